@@ -39,6 +39,8 @@ type Refused struct {
 	// CurrentIndex is the index of the key's newest version, with the codes "condition_failed" and "deleted". It is nil
 	// if the key has none.
 	CurrentIndex *uint64
+	// RequestID names the request in the node's log.
+	RequestID string
 }
 
 func (e *Refused) Error() string {

@@ -43,11 +43,12 @@ type problem struct {
 	Detail       string
 	Hint         string
 	CurrentIndex *uint64 `json:"current_index"`
+	RequestID    string  `json:"request_id"`
 	RetryAfterMs uint64  `json:"retry_after_ms"`
 }
 
 func (p *problem) refused() *Refused {
-	return &Refused{shown(p.Code), p.Status, shown(p.Detail), shown(p.Hint), p.CurrentIndex}
+	return &Refused{shown(p.Code), p.Status, shown(p.Detail), shown(p.Hint), p.CurrentIndex, shown(p.RequestID)}
 }
 
 // failure judges a refusal. Codes that are not named here, also a newer node's, are judged by their status.

@@ -201,6 +201,8 @@ export class Refused extends Error {
   readonly hint?: string;
   /** The key's newest version, if the node told it. */
   readonly currentIndex?: number;
+  /** Names the request in the node's log. */
+  readonly requestId?: string;
 }
 /** Something does not match. Do not use the answer. */
 export { VerificationError as VerificationFailed } from './verify.js';

@@ -38,6 +38,7 @@ export function refusal(problem, status = problem.status, retryAfter = null) {
   const detail = show(fromNode ? problem.detail ?? problem.title : text || 'an answer without text');
   const hint = fromNode ? problem.hint && show(problem.hint) : 'no ledger node says this: check the address, and any proxy';
   const fields = { code, status, detail, hint, currentIndex: fromNode ? problem.current_index : undefined };
+  if (fromNode && typeof problem.request_id === "string") fields.requestId = problem.request_id;
   const afterMs = problem?.retry_after_ms ?? (Number(retryAfter) * 1000 || 0);
   const error = new Refused(`${code}: ${detail}${hint ? `; hint: ${hint}` : ''}`, fields);
   return new Failure(error, { ...judge({ status, code, fromNode }), afterMs });

@@ -28,8 +28,8 @@ pub use bulk::{
 };
 pub use bytes::{BytesError, HexHash, Text};
 pub use cluster::{
-    CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Health, KeyRotated,
-    Leader, LeaderRequest, Member, Members, ReplaceRequest,
+    CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Diagnosis, Health,
+    KeyRotated, Leader, LeaderRequest, Member, Members, ReplaceRequest,
 };
 pub use receipts::{EntryReceipt, ReceiptWanted, ReceiptsRequest, ReceiptsResponse};
 
@@ -674,6 +674,13 @@ pub struct Problem {
     /// Address of the leader, where one is known (`not_leader`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
+    /// Id of the request, as in the header X-Request-Id and in the node's log.
+    #[serde(
+        default,
+        deserialize_with = "bytes::maybe_one_line",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub request_id: Option<String>,
 }
 
 impl Problem {
@@ -694,6 +701,7 @@ impl Problem {
             tree_size: None,
             retry_after_ms: None,
             leader: None,
+            request_id: None,
         }
     }
 

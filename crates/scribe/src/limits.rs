@@ -269,6 +269,13 @@ pub const WITNESSED_LENGTH_MAX: u64 = MIB as u64;
 /// File with the logs a witness follows.
 pub const WITNESS_LOGS_LENGTH_MAX: u64 = MIB as u64;
 
+/// Longest request id taken from a client. A UUID has 36 characters.
+pub const REQUEST_ID_LENGTH_MAX: usize = 64;
+/// Failed requests logged as warnings in a second. An outage fails all requests, and must not fill the disk with its log.
+pub const FAILURES_LOGGED_PER_SECOND: u64 = 10;
+/// The end of its log that a node keeps in memory for `scribe diagnose`, in bytes.
+pub const LOG_TAIL_BYTES: usize = 256 * 1_024;
+
 /// A piece of the archive is created once it has this many bytes, or is one longer frame. Larger pieces are hardly faster,
 /// take more memory, and lose more when a slow connection breaks.
 pub const ARCHIVE_PIECE_LENGTH: u64 = 16 * MIB as u64;

@@ -81,6 +81,7 @@ def problem(status: int, body: object) -> Refused:
             hint if isinstance(hint, str) else None,
             index if type(index) is int else None,
             body["type"].startswith("urn:scribe-ledger:problem:"),
+            body.get("request_id"),
         )
     hint = "a ledger's node did not send this answer: check the address, and any proxy before the node"
     return Refused(f"status_{status}", status, "no reason was given", hint, from_node=False)

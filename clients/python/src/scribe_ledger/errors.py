@@ -38,7 +38,9 @@ class Refused(ScribeError):
         hint: str | None = None,
         current_index: int | None = None,
         from_node: bool = True,
+        request_id: str | None = None,
     ) -> None:
+        self.request_id = None if request_id is None else visible(request_id)
         self.code, self.status, self.current_index, self.from_node = visible(code), status, current_index, from_node
         self.detail, self.hint = visible(detail), None if hint is None else visible(hint)
         super().__init__(f"{self.code}: {self.detail}" + (f"; hint: {self.hint}" if self.hint else ""))

@@ -9,8 +9,8 @@ use super::{Call, Client};
 use crate::error::Error;
 use crate::retry::Safety;
 use crate::wire::{
-    Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, KeyRotated, Leader, LeaderRequest,
-    Member, Members, ReplaceRequest,
+    Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Diagnosis, KeyRotated, Leader,
+    LeaderRequest, Member, Members, ReplaceRequest,
 };
 
 /// How long the client waits for a change, which may need an election. The node gives up after 30 s.
@@ -23,6 +23,23 @@ impl Client {
     /// See [`Error`].
     pub async fn cluster(&self) -> Result<Cluster, Error> {
         self.call_json(&Call::get("/v1/cluster"), Safety::Read).await
+    }
+
+    /// Asks for the node's metrics, as Prometheus text.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn metrics(&self) -> Result<String, Error> {
+        let call = Call::get("/metrics");
+        self.call(&call, Safety::Read).await?.text(&call)
+    }
+
+    /// Asks for the node's settings and the end of its log. Only its operator may.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn diagnosis(&self) -> Result<Diagnosis, Error> {
+        self.call_json(&Call::get("/v1/diagnosis"), Safety::Read).await
     }
 
     /// Asks for the members only.

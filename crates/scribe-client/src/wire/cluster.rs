@@ -29,6 +29,17 @@ pub struct Health {
     pub current_term: u64,
 }
 
+/// Answer to `GET /v1/diagnosis`. The texts are for people, and their form may change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Diagnosis {
+    /// The version of Scribe Ledger that the node runs.
+    pub version: String,
+    /// Each setting with its value and its source, one per line.
+    pub settings: String,
+    /// The newest lines of the log, without debug events.
+    pub log: String,
+}
+
 /// Answer to `GET /v1/cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Cluster {

@@ -31,7 +31,7 @@ struct Line<'a> {
 pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let config = arguments.settings.load()?;
     config.check_exposure()?;
-    super::serve::check_log_filter(&config.log)?;
+    super::logging::check_log_filter(&config.log)?;
     for warning in &config.warnings {
         say(format_args!("warning: {warning}"));
     }
@@ -39,10 +39,7 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     for resolved in &config.resolved {
         let line =
             Line { name: resolved.name, value: &resolved.value, source: resolved.source_text() };
-        // A list has one text per line.
-        let value = line.value.replace('\n', ", ");
-        let text = format!("{:<26} {value:<28} # {}", line.name, line.source);
-        output.print(text, &line)?;
+        output.print(resolved, &line)?;
     }
     Ok(())
 }

@@ -3,11 +3,16 @@
 //! A closed pipe, a slow reader or a full disk must not stop a node or block the threads that serve clients: lines
 //! that do not fit into the queue are dropped and counted.
 
+use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use crate::limits;
 
 /// Longest queue in lines: some hundred KiB.
 const WAITING_MAX: usize = 4_096;
@@ -23,9 +28,13 @@ enum Item {
 
 static QUEUE: OnceLock<SyncSender<Item>> = OnceLock::new();
 static DROPPED: AtomicU64 = AtomicU64::new(0);
+static JSON: AtomicBool = AtomicBool::new(false);
+/// The last [`limits::LOG_TAIL_BYTES`] of the log.
+static TAIL: Mutex<VecDeque<u8>> = Mutex::new(VecDeque::new());
 
 /// Starts the thread. Without it, lines are written at once.
-pub(super) fn start() {
+pub(super) fn start(json: bool) {
+    JSON.store(json, Relaxed);
     let (sender, lines) = sync_channel(WAITING_MAX);
     let thread = std::thread::Builder::new().name("log-lines".to_owned());
     if thread.spawn(move || write_all(&lines, io::stderr())).is_ok() {
@@ -34,8 +43,41 @@ pub(super) fn start() {
     }
 }
 
+/// Writes a message for people, whatever the log's filter says.
+pub(super) fn say(message: &str) {
+    write(as_line(message).into_bytes());
+}
+
+/// In a JSON log every line is JSON: a collector drops all others, also the reason why the node stopped.
+fn as_line(message: &str) -> String {
+    if !JSON.load(Relaxed) {
+        return format!("{message}\n");
+    }
+    let level = match message.split_once(": ") {
+        Some(("error", _)) => "ERROR",
+        Some(("warning", _)) => "WARN",
+        _ => "INFO",
+    };
+    let timestamp = format!("{:.6}", jiff::Timestamp::now());
+    let line = serde_json::json!({ "timestamp": timestamp, "level": level, "message": message, "target": "scribe" });
+    format!("{line}\n")
+}
+
+/// Adds a line to the end of a log, and drops the oldest lines that no longer fit.
+pub(super) fn keep(tail: &mut VecDeque<u8>, line: &[u8]) {
+    tail.extend(line);
+    while tail.len() > limits::LOG_TAIL_BYTES {
+        while tail.pop_front().is_some_and(|byte| byte != b'\n') {}
+    }
+}
+
+/// The newest lines of this process's log.
+pub(super) fn tail() -> String {
+    String::from_utf8_lossy(TAIL.lock().make_contiguous()).into_owned()
+}
+
 /// Writes a whole line, newline included.
-pub(super) fn write(line: Vec<u8>) {
+fn write(line: Vec<u8>) {
     match QUEUE.get() {
         Some(queue) => {
             if queue.try_send(Item::Line(line)).is_err() {
@@ -63,7 +105,8 @@ fn write_all(lines: &Receiver<Item>, mut out: impl Write) {
             Item::Line(line) => {
                 let dropped = DROPPED.swap(0, Relaxed);
                 if dropped > 0 {
-                    let _ = writeln!(out, "{dropped} lines are missing here: stderr was not read");
+                    let gap = format!("{dropped} lines are missing here: stderr was not read");
+                    let _ = out.write_all(as_line(&gap).as_bytes());
                 }
                 let _ = out.write_all(&line);
             }
@@ -73,10 +116,16 @@ fn write_all(lines: &Receiver<Item>, mut out: impl Write) {
 }
 
 /// Takes each log event as one line. Never fails.
-pub(super) struct LogLines;
+pub(super) struct LogLines {
+    /// Whether [`tail`] has the line, too.
+    pub(super) kept: bool,
+}
 
 impl Write for LogLines {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        if self.kept {
+            keep(&mut TAIL.lock(), line);
+        }
         write(line.to_vec());
         Ok(line.len())
     }

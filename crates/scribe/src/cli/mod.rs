@@ -11,7 +11,9 @@ mod bench;
 mod check_config;
 mod checkpoint;
 mod cluster;
+mod completions;
 mod delete;
+mod diagnose;
 mod export;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
@@ -21,6 +23,8 @@ mod import;
 mod keygen;
 mod list;
 mod log_lines;
+mod logging;
+mod man;
 mod monitor;
 mod output;
 mod policy;
@@ -30,6 +34,7 @@ mod repair;
 mod restore;
 mod serve;
 pub mod settings;
+mod top;
 mod transfer;
 mod verify;
 mod watch;
@@ -90,10 +95,14 @@ enum Verb {
     Restore(Box<restore::Arguments>),
     Access(Box<access::Arguments>),
     Cluster(Box<cluster::Arguments>),
+    Top(top::Arguments),
+    Diagnose(diagnose::Arguments),
     Witness(Box<witness::Arguments>),
     Keygen(keygen::Arguments),
     Bench(bench::Arguments),
     CheckConfig(Box<check_config::Arguments>),
+    Completions(completions::Arguments),
+    Man(man::Arguments),
 }
 
 /// Runs the program with these arguments (the first is its name) and returns the exit code.
@@ -160,14 +169,18 @@ async fn run(verb: Verb) -> Result<(), Failure> {
         Verb::Restore(arguments) => restore::run(*arguments).await,
         Verb::Access(arguments) => access::run(*arguments).await,
         Verb::Cluster(arguments) => cluster::run(*arguments).await,
+        Verb::Top(arguments) => top::run(arguments).await,
+        Verb::Diagnose(arguments) => diagnose::run(arguments).await,
         Verb::Witness(arguments) => witness::run(*arguments).await,
         Verb::Keygen(arguments) => keygen::run(arguments),
         Verb::Bench(arguments) => bench::run(arguments).await,
         Verb::CheckConfig(arguments) => check_config::run(*arguments),
+        Verb::Completions(arguments) => completions::run(&arguments, command()),
+        Verb::Man(arguments) => man::run(&arguments, command()),
     }
 }
 
-/// The clap command, for tests of the help texts.
+/// The clap command, for completions, manual pages and tests of the help texts.
 #[doc(hidden)]
 pub fn command() -> Command {
     <CommandLine as clap::CommandFactory>::command()

@@ -177,7 +177,9 @@ impl From<scribe_client::Error> for Failure {
                     _ => Exit::Unexpected,
                 };
                 let message = format!("{} ({})", problem.detail, problem.code);
-                Failure { exit, message, hints: problem.hint.into_iter().collect() }
+                let id = problem.request_id.filter(|_| exit == Exit::Unexpected);
+                let id = id.map(|id| format!("the request's id, for the node's log, is {id}"));
+                Failure { exit, message, hints: problem.hint.into_iter().chain(id).collect() }
             }
             Error::Transport(error) => {
                 Failure::unexpected(error.to_string()).maybe_hint(transport_hint(&error))
@@ -273,7 +275,7 @@ pub fn print_document(text: &str) -> Result<(), Failure> {
 
 pub fn say(message: impl Display) {
     // Text of a node must not control the terminal.
-    log_lines::write((readable::lines(&message.to_string()) + "\n").into_bytes());
+    log_lines::say(&readable::lines(&message.to_string()));
 }
 
 /// A progress bar on stderr, hidden unless stderr is a terminal. A pipe has no `total`.

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 
 use super::args::{DirectoryArgs, OutputArgs, expect_no_member};
+use super::logging::start_logging;
 use super::output::{Failure, Output, ProgressUnit, progress, say};
-use super::serve::{node_options, start_failure, start_logging};
+use super::serve::{node_options, start_failure};
 use super::verify::{SMALL_FILE_LENGTH_MAX, read_text};
 use crate::node::options::StartError;
 use crate::node::repair::{
@@ -62,7 +63,7 @@ struct Repaired {
 /// Damage that is left (exit 3), a directory in use, or damage that cannot be repaired.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let config = arguments.directory.load()?;
-    start_logging(&config.log)?;
+    start_logging(&config)?;
     let action = match (arguments.check, arguments.rebuild_index) {
         (true, _) => Repair::Check,
         (_, true) => Repair::RebuildIndex,

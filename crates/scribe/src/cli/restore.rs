@@ -12,7 +12,8 @@ use serde::Serialize;
 use super::archive::open;
 use super::args::{DirectoryArgs, OutputArgs, parse_at};
 use super::output::{Failure, Output, ProgressUnit, progress, say, show_time};
-use super::serve::{node_options, start_failure, start_logging};
+use super::logging::start_logging;
+use super::serve::{node_options, start_failure};
 use super::settings::Config;
 use super::verify::{SMALL_FILE_LENGTH_MAX, read_text};
 use crate::archive::Bucket;
@@ -123,7 +124,7 @@ fn until(at: Option<&At>) -> Result<Until, Failure> {
 /// No archive, a damaged one (exit 3), a directory in use, or a store that does not answer.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let config = arguments.directory.load()?;
-    start_logging(&config.log)?;
+    start_logging(&config)?;
     let bucket = open(&arguments.url, &config)?;
     let options = node_options(&config);
     let bar = progress(Some(0), ProgressUnit::Bytes);

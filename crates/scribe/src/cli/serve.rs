@@ -4,25 +4,24 @@ mod certificates;
 mod joining;
 
 use std::future::Future;
-use std::io::{IsTerminal as _, Read as _};
+use std::io::Read as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::{Args as _, FromArgMatches as _};
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tracing_subscriber::filter::Targets;
-use tracing_subscriber::layer::SubscriberExt as _;
 
 use self::certificates::Certificates;
 use super::archive::archive_options;
 use super::args::SettingArgs;
 use super::log_lines;
+use super::logging::start_logging;
 use super::output::{Failure, ProgressUnit, progress, say};
 use super::settings::Config;
 use crate::cluster::files::ClusterFiles;
 use crate::cluster::peer::PeerTimeouts;
-use crate::consensus::{ConsensusOptions, LOG_TARGET};
+use crate::consensus::ConsensusOptions;
 use crate::http::options::HttpOptions;
 use crate::http::server::own_ca::{CA_FILE, OwnCa};
 use crate::http::{self, HttpTls};
@@ -75,7 +74,7 @@ pub struct Arguments {
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let config = arguments.settings.load()?;
     config.check_exposure()?;
-    start_logging(&config.log)?;
+    start_logging(&config)?;
     for warning in config.warnings.iter().chain(&Descriptors::warning()) {
         tracing::warn!("{warning}");
     }
@@ -280,6 +279,8 @@ fn http_options(config: &Config) -> Result<HttpOptions, Failure> {
         raft_addr: config.raft_addr.clone(),
         any_host: config.insecure,
         console: config.http_console,
+        settings: config.resolved.iter().map(|setting| format!("{setting}\n")).collect(),
+        log_tail: log_lines::tail,
         key_dir: Some(config.key_dir.clone()),
         tls: load_tls(config.http_tls.as_ref())?,
         ..HttpOptions::default()
@@ -384,36 +385,6 @@ fn cluster_facts(node: &Node) -> String {
         raft = node.raft_addr(),
         members = if members.is_empty() { "not known yet" } else { &members },
     )
-}
-
-/// Refuses a log filter that cannot be parsed.
-///
-/// # Errors
-/// The filter and what is wrong with it.
-pub(super) fn check_log_filter(filter: &str) -> Result<Targets, Failure> {
-    filter.parse::<Targets>().map_err(|error| {
-        Failure::user(format!("invalid `log`: found `{filter}`, but {error}"))
-            .hint("allowed is error, warn, info, debug, trace, or a filter like info,scribe=debug")
-    })
-}
-
-/// Sends logs to stderr. A second call in one process changes nothing.
-pub(super) fn start_logging(filter: &str) -> Result<(), Failure> {
-    // At `info`, libraries would log more than the node, and the Raft library would warn of an absent node at each
-    // heartbeat.
-    let filter = match filter {
-        "info" => format!("warn,{LOG_TARGET}=error,scribe=info"),
-        other => other.to_owned(),
-    };
-    let subscriber = tracing_subscriber::fmt()
-        .with_max_level(tracing::Level::TRACE)
-        .with_writer(|| log_lines::LogLines)
-        .with_ansi(std::io::stderr().is_terminal())
-        .finish()
-        .with(check_log_filter(&filter)?);
-    log_lines::start();
-    let _ = tracing::subscriber::set_global_default(subscriber);
-    Ok(())
 }
 
 /// Resolves at the next SIGINT or SIGTERM; both are caught from now on.

@@ -6,8 +6,9 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use super::args::OutputArgs;
+use super::logging::start_logging_as;
 use super::output::{Failure, Output, say};
-use super::serve::{hangup_signal, load_tls, start_logging, stop_signal};
+use super::serve::{hangup_signal, load_tls, stop_signal};
 use super::verify::read_text;
 use crate::http;
 use crate::limits;
@@ -70,6 +71,10 @@ pub struct Arguments {
         default_value = "info"
     )]
     log_filter: String,
+    /// Format of the log
+    #[arg(long, value_name = "FORMAT", env = "SCRIBE_LOG_FORMAT", default_value = "text")]
+    #[arg(hide_env_values = true)]
+    log_format: super::output::Format,
     #[command(flatten)]
     output: OutputArgs,
 }
@@ -83,7 +88,7 @@ struct Started<'a> {
 /// # Errors
 /// Wrong arguments, unusable directories, a lost state, or a disk that failed.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
-    start_logging(&arguments.log_filter)?;
+    start_logging_as(&arguments.log_filter, arguments.log_format == super::output::Format::Json)?;
     let stop = stop_signal()?;
     let mut hangup = hangup_signal()?;
     let tls_files = arguments.http_tls_cert.clone().zip(arguments.http_tls_key.clone());

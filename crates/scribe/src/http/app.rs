@@ -45,6 +45,8 @@ pub(crate) struct AppInner {
     pub(crate) requests: Rates<u64>,
     /// Wrong tokens from each address.
     pub(crate) wrong_tokens: Rates<IpAddr>,
+    /// Failed requests that were logged.
+    pub(crate) failures: Rates<()>,
     pub(crate) stopping: CancellationToken,
     pub(crate) metrics: HttpMetrics,
 }

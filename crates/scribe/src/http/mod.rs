@@ -43,7 +43,7 @@ use self::options::HttpOptions;
 use self::patience::Watch;
 use self::rates::{Places, Rates};
 use self::reply::body::ReplyBody;
-use self::reply::error::{ApiError, Reply};
+use self::reply::error::{ApiError, Reply, name_request};
 use self::request::body::within;
 use self::request::caller::Caller;
 use self::server::connection::Site;
@@ -58,6 +58,9 @@ pub use self::server::tls::{HttpTls, HttpTlsError, TlsTarget, certificate_expire
 
 /// Connections that wait in the kernel until the server accepts them.
 const LISTEN_BACKLOG: u32 = 4_096;
+
+/// The log target of requests. Operators name it in the setting `log`.
+const REQUESTS: &str = "scribe::requests";
 
 /// A bound socket that does not answer yet.
 #[derive(Debug)]
@@ -126,6 +129,7 @@ pub async fn serve(
         page_readers: Semaphore::new(limits::PAGE_READERS_MAX),
         requests: Rates::new(),
         wrong_tokens: Rates::new(),
+        failures: Rates::new(),
         stopping: CancellationToken::new(),
         metrics: HttpMetrics::default(),
     }));
@@ -150,12 +154,27 @@ struct Server {
 impl Site for Server {
     async fn answer(&self, request: Request<Incoming>, watch: &Arc<Watch>) -> Response<ReplyBody> {
         let started = Instant::now();
+        let id = request::id::request_id(request.headers());
+        let trace_id = request::id::trace_id(request.headers()).map(str::to_owned);
         let (route, answer) = match self.caller(&request, watch).await {
             Ok(caller) => self.answer_to(&caller, request, watch).await,
             Err(error) => (Route::Other, Err(error.leaving_request_unread())),
         };
-        let reply = answer.unwrap_or_else(ApiError::into_reply);
-        self.app.metrics.record(route, reply.status().as_u16(), started.elapsed());
+        let mut reply = answer.unwrap_or_else(ApiError::into_reply);
+        let (status, elapsed) = (reply.status().as_u16(), started.elapsed());
+        self.app.metrics.record(route, status, elapsed);
+        let request_id = id.to_str().unwrap_or_default();
+        let problem = name_request(&mut reply, request_id);
+        // Never the path, and no detail of a client's mistake: both may name a key.
+        let (route, elapsed_us) = (route.name(), elapsed.as_micros() as u64);
+        let (code, detail) = problem.map(|problem| (problem.code, problem.detail)).unzip();
+        let failed = status >= 500 && code.is_some();
+        if failed && self.app.failures.take((), limits::FAILURES_LOGGED_PER_SECOND).is_ok() {
+            tracing::warn!(target: REQUESTS, request_id, trace_id, route, status, code, elapsed_us, detail, "request failed");
+        } else {
+            tracing::debug!(target: REQUESTS, request_id, trace_id, route, status, code, elapsed_us, "request answered");
+        }
+        reply.headers_mut().insert(reply::headers::X_REQUEST_ID, id);
         reply
     }
 

@@ -29,6 +29,10 @@ pub struct HttpOptions {
     pub tls: Option<Arc<HttpTls>>,
     /// When the certificate for other nodes expires, in milliseconds since 1970, for `/metrics`; 0 without one.
     pub node_certificate_expires_ms: Arc<AtomicU64>,
+    /// The node's settings as text, for `/v1/diagnosis`.
+    pub settings: String,
+    /// Returns the newest lines of the log, for `/v1/diagnosis`.
+    pub log_tail: fn() -> String,
 }
 
 impl Default for HttpOptions {
@@ -43,6 +47,8 @@ impl Default for HttpOptions {
             key_dir: None,
             tls: None,
             node_certificate_expires_ms: Arc::default(),
+            settings: String::new(),
+            log_tail: String::new,
         }
     }
 }

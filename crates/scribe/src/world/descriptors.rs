@@ -74,7 +74,7 @@ pub fn raise_limit() {
     }
 }
 
-fn limit() -> usize {
+pub(super) fn limit() -> usize {
     let limit = getrlimit(Resource::Nofile).current;
     limit.map_or(usize::MAX, |limit| limit.try_into().unwrap_or(usize::MAX))
 }

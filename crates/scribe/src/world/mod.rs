@@ -7,6 +7,7 @@ pub(crate) mod blocking;
 pub mod descriptors;
 pub mod disk;
 pub mod net;
+pub(crate) mod process;
 pub(crate) mod worker;
 
 use std::fmt::Debug;

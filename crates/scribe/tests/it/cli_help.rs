@@ -20,7 +20,7 @@ fn help_of_every_verb() {
     assert_eq!(
         verbs.join(" "),
         "serve put get delete history list watch prove verify audit monitor checkpoint policy import export repair archive \
-         restore access cluster witness keygen bench check-config"
+         restore access cluster top diagnose witness keygen bench check-config completions man"
     );
     insta::assert_snapshot!("help", help_of(&[]));
     for verb in &verbs {

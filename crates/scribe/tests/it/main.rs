@@ -15,6 +15,7 @@ mod cli_help;
 mod cli_log;
 mod cli_node;
 mod cli_offline;
+mod cli_operating;
 mod cli_policy;
 mod clock;
 mod cluster;

@@ -9,7 +9,7 @@ mod init;
 mod renew;
 mod rotate_key;
 mod seeds;
-mod status;
+pub(super) mod status;
 mod token;
 mod up;
 

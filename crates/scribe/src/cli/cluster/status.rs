@@ -12,7 +12,7 @@ use crate::limits;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// Clears a terminal and goes to its first line.
-const CLEAR: &str = "\x1b[2J\x1b[H";
+pub(crate) const CLEAR: &str = "\x1b[2J\x1b[H";
 const CLOCK_DIFFERS_MS: i64 = 10_000;
 const ROOT_DIGITS: usize = 16;
 
@@ -119,6 +119,15 @@ fn unsettled(cluster: &Cluster) -> Vec<String> {
         }
     });
     unserved(cluster).into_iter().chain(members).collect()
+}
+
+/// The table of members, and everything that is wrong with them.
+pub(crate) fn show_with_remarks(cluster: &Cluster) -> String {
+    let differ = diverged(&cluster.members).map(|(left, right)| {
+        format!("error: nodes {left} and {right} have the same tree size and different roots")
+    });
+    let remarks = remarks(cluster).into_iter().chain(unserved(cluster)).chain(differ);
+    remarks.fold(show(cluster), |text, remark| text + &remark + "\n")
 }
 
 fn show(cluster: &Cluster) -> String {

@@ -10,8 +10,9 @@ mod tiles;
 use std::path::PathBuf;
 
 use super::args::{ClientArgs, DirectoryArgs, expect_no_member};
+use super::logging::start_logging;
 use super::output::Failure;
-use super::serve::{node_options, start_logging, start_node};
+use super::serve::{node_options, start_node};
 use crate::node::Node;
 use crate::node::options::NodeOptions;
 
@@ -75,7 +76,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
 /// Starts the stopped node of these directories, to read from it.
 async fn offline(directory: &DirectoryArgs) -> Result<Node, Failure> {
     let config = directory.load()?;
-    start_logging(&config.log)?;
+    start_logging(&config)?;
     // A missing directory would become a new ledger.
     if !config.data_dir.is_dir() {
         return Err(Failure::user(format!("no data directory `{}`", config.data_dir.display())));

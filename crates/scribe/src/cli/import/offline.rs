@@ -9,8 +9,9 @@ use tokio::sync::mpsc;
 use super::lines::{ExportLine, parse_export};
 use super::{Arguments, Input, LineFormat, open};
 use crate::cli::args::expect_no_member;
+use crate::cli::logging::start_logging;
 use crate::cli::output::{Failure, say};
-use crate::cli::serve::{node_options, start_failure, start_logging, start_node};
+use crate::cli::serve::{node_options, start_failure, start_node};
 use crate::cli::transfer::{Carried, Checked, End, read_line};
 use crate::node::options::NodeOptions;
 use crate::node::{IMPORTING_FILE, Node};
@@ -54,7 +55,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         &config,
         "import into directories of no cluster, then make them the first member: `scribe cluster init`",
     )?;
-    start_logging(&config.log)?;
+    start_logging(&config)?;
     let (input, bar) = open(&arguments.file)?;
     // The file has the ledger's first entry: the node must not make one.
     let options = NodeOptions { importing: true, ..node_options(&config) };

@@ -273,4 +273,10 @@ pub const SETTINGS: &[Setting] = &[
         "info",
         "what is logged to stderr: error, warn, info, debug, trace, or a filter like info,scribe=debug",
     ),
+    setting(
+        "log_format",
+        Kind::Text,
+        "text",
+        "format of the log: text, or json for one object per line",
+    ),
 ];

@@ -75,6 +75,15 @@ impl Resolved {
     }
 }
 
+/// One line: name, value and source.
+impl std::fmt::Display for Resolved {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        // A list has one text per line.
+        let value = self.value.replace('\n', ", ");
+        write!(f, "{:<26} {value:<28} # {}", self.name, self.source_text())
+    }
+}
+
 /// The settings a node runs with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
@@ -94,7 +103,7 @@ pub struct Config {
     pub peers: BTreeMap<u64, String>,
     /// Whether nodes talk to each other without TLS.
     pub raft_plaintext: bool,
-    /// Whether `http_addr` may be reachable from other machines. The HTTP API has no authentication.
+    /// Whether other machines may use an open ledger.
     pub insecure: bool,
     /// Whether the node serves the console.
     pub http_console: bool,
@@ -154,6 +163,8 @@ pub struct Config {
     pub scrub_bytes_per_second: u64,
     /// Log filter.
     pub log: String,
+    /// Whether each line of the log is a JSON object.
+    pub log_json: bool,
     /// Every setting with its source, in the order of [`SETTINGS`].
     pub resolved: Vec<Resolved>,
     /// The settings file that was read.
@@ -340,6 +351,11 @@ pub fn resolve(
         entry_cache_bytes: values.number("entry_cache")?,
         scrub_bytes_per_second: values.number("scrub_rate")?,
         log: values.text("log").to_owned(),
+        log_json: match values.text("log_format") {
+            "text" => false,
+            "json" => true,
+            _ => return Err(values.invalid("log_format", "it is either `text` or `json`")),
+        },
         resolved: values.resolved,
         file: file.map(|(path, _)| path.to_path_buf()),
         warnings: unknown_variables(variables),

@@ -386,8 +386,19 @@ impl ApiError {
         if request_unread {
             reply.extensions_mut().insert(RequestUnread);
         }
+        reply.extensions_mut().insert(problem);
         reply
     }
+}
+
+/// Writes the request's id into the body of a refusal, and returns its problem. `None` for other replies.
+pub(crate) fn name_request(reply: &mut Response<ReplyBody>, id: &str) -> Option<Problem> {
+    let mut problem = reply.extensions_mut().remove::<Problem>()?;
+    problem.request_id = Some(id.to_owned());
+    *reply.body_mut() = ReplyBody::full(serde_json::to_vec(&problem).unwrap_or_default());
+    // The router has counted the old body.
+    reply.headers_mut().remove(http::header::CONTENT_LENGTH);
+    Some(problem)
 }
 
 fn too_large_code(what: &str) -> ErrorCode {

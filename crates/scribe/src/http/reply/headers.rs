@@ -12,6 +12,8 @@ pub const SCRIBE_REPLAYED: HeaderName = HeaderName::from_static(wire::HEADER_REP
 pub const SCRIBE_ERROR: HeaderName = HeaderName::from_static(wire::HEADER_ERROR);
 /// The read must see this index: clients read their own writes.
 pub const SCRIBE_MIN_INDEX: HeaderName = HeaderName::from_static(wire::HEADER_MIN_INDEX);
+/// The name that proxies use, too.
+pub const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 pub const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 /// Asks nginx not to hold a streamed answer back.
 pub const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");

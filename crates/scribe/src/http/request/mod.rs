@@ -3,6 +3,7 @@
 pub(crate) mod body;
 pub(crate) mod caller;
 pub(crate) mod cursor;
+pub(crate) mod id;
 pub(crate) mod key_path;
 pub(crate) mod operator;
 pub(crate) mod pages;

@@ -55,7 +55,7 @@ pub(crate) async fn change(
     };
     let body = read_json(&app, request, limits::ACCESS_BODY_LENGTH_MAX).await?;
     let asked: AccessRequest =
-        serde_json::from_slice(&body.bytes).map_err(|error| bad_json(&error))?;
+        scribe_client::wire::json::from_slice(&body.bytes).map_err(|error| bad_json(&error))?;
     let mut reply = json_reply(&app.node.change_access(asked, uid).await?);
     *reply.status_mut() = StatusCode::CREATED;
     Ok(fresh(reply))

@@ -1,4 +1,4 @@
-//! `/health/live` and `/health/ready`: the state of this node alone. For all nodes see [`super::cluster`].
+//! `/health/…` and `/v1/diagnosis`: the state of this node alone. For all nodes see [`super::cluster`].
 
 use std::time::Duration;
 
@@ -6,13 +6,14 @@ use axum::Extension;
 use axum::extract::State;
 use http::header::CACHE_CONTROL;
 use http::{Response, StatusCode};
-use scribe_client::wire::Health;
+use scribe_client::wire::{Diagnosis, Health};
 
 use crate::http::app::App;
 use crate::http::reply::body::ReplyBody;
-use crate::http::reply::error::{Reply, json_bytes};
+use crate::http::reply::error::{Reply, json_bytes, json_reply};
 use crate::http::reply::headers;
 use crate::http::request::caller::Caller;
+use crate::http::request::operator::Operator;
 use crate::limits;
 
 /// `GET /health/live`: the process answers.
@@ -36,6 +37,18 @@ pub(crate) async fn ready(State(app): State<App>, Extension(caller): Extension<C
         found = health(&app, reason);
     }
     Ok(health_reply(&shown_to(&caller, found)))
+}
+
+/// `GET /v1/diagnosis`: what only the running process knows about itself.
+pub(crate) async fn diagnosis(State(app): State<App>, operator: Operator) -> Reply {
+    operator.confirm(&app).await?;
+    let mut reply = json_reply(&Diagnosis {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        settings: app.options.settings.clone(),
+        log: (app.options.log_tail)(),
+    });
+    reply.headers_mut().insert(CACHE_CONTROL, headers::NO_STORE);
+    Ok(reply)
 }
 
 /// Hides from strangers how much is written to a closed ledger.

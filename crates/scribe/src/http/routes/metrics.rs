@@ -9,7 +9,9 @@ use http::{HeaderValue, Response};
 use crate::http::app::App;
 use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::Reply;
-use crate::node::metrics::family;
+use crate::node::metrics::{family, metric};
+use crate::world::blocking;
+use crate::world::process::Usage;
 
 /// When the certificates in use expire, in seconds since 1970.
 fn render_certificates(text: &mut String, app: &App) {
@@ -24,6 +26,31 @@ fn render_certificates(text: &mut String, app: &App) {
     );
 }
 
+/// The version, and the metrics of the process under the names that all Prometheus libraries use.
+async fn render_process(text: &mut String) {
+    let version = [(env!("CARGO_PKG_VERSION"), 1)];
+    family(
+        text,
+        "scribe_build_info Always 1; the label is the program's version",
+        "version",
+        version,
+    );
+    let Ok(Some(usage)) = blocking::run(Usage::read).await else { return };
+    for (head, value) in [
+        ("process_resident_memory_bytes Memory in use", usage.resident_bytes),
+        ("process_virtual_memory_bytes Address space in use", usage.virtual_bytes),
+        ("process_open_fds Open file descriptors", usage.descriptors),
+        ("process_max_fds Limit of open file descriptors", usage.descriptors_max),
+        ("process_threads Threads", usage.threads),
+        ("process_start_time_seconds When the process started, since 1970", usage.started_s),
+    ] {
+        metric(text, head, value);
+    }
+    // The only counter with a fraction.
+    let (name, cpu_s) = ("process_cpu_seconds_total", usage.cpu_s);
+    *text += &format!("# HELP {name} Processor time\n# TYPE {name} counter\n{name} {cpu_s}\n");
+}
+
 pub(crate) async fn metrics(State(app): State<App>) -> Reply {
     let mut text = crate::node::metrics::render(&app.node);
     if !text.is_empty() && !text.ends_with('\n') {
@@ -31,6 +58,7 @@ pub(crate) async fn metrics(State(app): State<App>) -> Reply {
     }
     app.metrics.render(&mut text);
     render_certificates(&mut text, &app);
+    render_process(&mut text).await;
     Ok(metrics_reply(text))
 }
 

@@ -66,6 +66,11 @@ impl Route {
         (Route::Other, "other"),
     ];
 
+    /// Its name in metrics and logs.
+    pub fn name(self) -> &'static str {
+        Self::ALL[self as usize].1
+    }
+
     /// The route of a path outside `/v1/keys/`.
     pub fn of(method: &Method, path: &str) -> Route {
         match path {

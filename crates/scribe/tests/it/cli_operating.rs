@@ -1,0 +1,135 @@
+//! What an operator looks at: the log, request ids, `top`, `diagnose`, completions and manual pages.
+
+use std::fs;
+use std::path::Path;
+use std::process::{Child, Command};
+
+use serde_json::Value;
+
+use crate::processes::{command, get, ok, outcome, signal};
+use crate::support::{Connection, TestServer, request};
+use crate::test_cluster::eventually;
+
+const TRACE: &str = "5b8aa5a2d2c872e8321cf37308d69df2";
+
+/// A node whose log is JSON, in the file `log`.
+struct Logged {
+    child: Child,
+    url: String,
+}
+
+impl Logged {
+    async fn start(dir: &Path, flags: &[&str]) -> Logged {
+        let mut serve =
+            command(dir, &["serve", "--http-addr", "127.0.0.1:0", "--log-format", "json"]);
+        serve.args(flags).stderr(fs::File::create(dir.join("log")).unwrap());
+        let mut node = Logged { child: serve.spawn().unwrap(), url: String::new() };
+        let log = || fs::read_to_string(dir.join("log")).unwrap();
+        eventually("the node is ready", async || log().contains("curl ")).await;
+        node.url =
+            log().split_once("URL ").unwrap().1.split('\\').next().unwrap().trim().to_owned();
+        node
+    }
+
+    fn stop(&mut self) {
+        signal(self.child.id(), "TERM");
+        assert!(self.child.wait().unwrap().success());
+    }
+}
+
+impl Drop for Logged {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_refusal_has_the_id_of_its_header() {
+    let server = TestServer::start().await;
+    let mut ids = std::collections::BTreeSet::new();
+    // Keys, tiles and the router each make their replies in another place.
+    for target in ["/v1/keys/absent", "/tile/0/999", "/v1/entries/999", "/nowhere"] {
+        let reply = server.get(target).await;
+        let id = reply.header("x-request-id").unwrap();
+        assert_eq!(reply.json()["request_id"], id, "{target}");
+        assert!(ids.insert(id.to_owned()));
+        assert_eq!(server.send("HEAD", target, &[], None).await.status, reply.status);
+    }
+    let written = server.send("PUT", "/v1/keys/k", &[("x-request-id", "mine")], Some(b"v")).await;
+    assert_eq!((written.status, written.header("x-request-id")), (201, Some("mine")));
+}
+
+#[tokio::test]
+async fn json_log_names_a_failed_request_and_its_trace() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = Logged::start(dir.path(), &[]).await;
+    let mut connection = Connection::open(node.url["http://".len()..].parse().unwrap()).await;
+    let parent = format!("00-{TRACE}-051581bf3cb55c13-01");
+    let headers = [("traceparent", parent.as_str()), ("x-request-id", "mine")];
+    connection.write(&request("GET", "/v1/archive", &headers, None)).await;
+    assert_eq!(connection.reply(false).await.status, 501);
+    node.stop();
+    let log = fs::read_to_string(dir.path().join("log")).unwrap();
+    let lines: Vec<Value> = log.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    assert!(lines.iter().all(|line| line["timestamp"].is_string() && line["message"].is_string()));
+    let line = lines.iter().find(|line| line["request_id"] == "mine").unwrap();
+    assert_eq!(
+        [&line["level"], &line["trace_id"], &line["code"]],
+        ["WARN", TRACE, "not_supported"]
+    );
+}
+
+#[tokio::test]
+async fn diagnosis_has_no_secret_and_no_entry() {
+    let dir = tempfile::tempdir().unwrap();
+    let scribe = |arguments: &[&str]| command(dir.path(), arguments);
+    let flags = ["--log", "trace", "--archive-endpoint", "https://me:hunter2@store.example"];
+    let mut node = Logged::start(dir.path(), &flags).await;
+    ok(&mut scribe(&["put", "patient-7", "has-measles", "--server", &node.url]));
+    assert_eq!(get(&node.url, "/v1/keys/patient-8").0, 404);
+    let token = ok(&mut scribe(&["access", "add", "shop", "--write", "orders/"]));
+    assert_eq!(get(&node.url, "/v1/diagnosis").0, 401);
+
+    ok(&mut scribe(&["diagnose", "--out", "report"]));
+    assert_eq!(outcome(&mut scribe(&["diagnose", "--out", "report"])).0, 1, "no file is replaced");
+    let running = fs::read_to_string(dir.path().join("report")).unwrap();
+    for part in ["flag --log-format", "leader", "\"INFO\"", "scribe_build_info", "process_open_fds"]
+    {
+        assert!(running.contains(part), "{part}: {running}");
+    }
+    node.stop();
+    let log = format!("INFO token={token}DEBUG entry:\n  has-measles\nerror: cannot listen\n");
+    fs::write(dir.path().join("old.log"), log).unwrap();
+    let stopped = ok(&mut scribe(&["diagnose", "--out", "-", "--log-file", "old.log"]));
+    assert!(stopped.contains("cannot listen") && stopped.contains("ledger.key"), "{stopped}");
+
+    let key = fs::read_to_string(dir.path().join("scribe-keys/ledger.key")).unwrap();
+    for secret in ["patient", "measles", "hunter2", "DEBUG", token.trim(), key.trim()] {
+        assert!(!running.contains(secret) && !stopped.contains(secret), "{secret}");
+    }
+}
+
+#[tokio::test]
+async fn top_shows_the_moments_and_the_members() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Logged::start(dir.path(), &[]).await;
+    let scribe =
+        |arguments: &[&str]| ok(command(dir.path(), arguments).args(["--server", &node.url]));
+    scribe(&["put", "k", "v", "--wait", "published"]);
+    let text = scribe(&["top", "--count", "1", "--interval", "100ms"]);
+    assert!(text.starts_with("appended 4  >  published 4  >  no archive"), "{text}");
+    assert!(text.contains("leader") && text.contains("MiB of memory"), "{text}");
+}
+
+#[test]
+fn bash_completes_commands_and_each_has_a_manual_page() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("script"), ok(&mut command(dir.path(), &["completions", "bash"])))
+        .unwrap();
+    let typed = ". ./script; COMP_WORDS=(scribe cluster rot); COMP_CWORD=2; _scribe scribe rot cluster; echo $COMPREPLY";
+    assert_eq!(ok(Command::new("bash").current_dir(&dir).args(["-c", typed])), "rotate-key\n");
+    ok(&mut command(dir.path(), &["man", "pages"]));
+    let page = fs::read_to_string(dir.path().join("pages/scribe-cluster-up.1")).unwrap();
+    assert!(page.contains("nodes"), "{page}");
+}
