@@ -216,7 +216,7 @@ impl Node {
 
     /// The tree size applied on this node now. Reads at this size may be stale.
     pub fn applied_size(&self) -> TreeSize {
-        self.inner.store.applied().tree_size
+        self.inner.store.applied_size()
     }
 
     /// Waits until this node has applied at least `size` leaves.

@@ -5,7 +5,7 @@
 //! `Origin`. With DNS rebinding, a page's own name leads to this node: then its origin looks right, but `Host` has
 //! that name. Programs send no such headers.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddrV4};
 
 use http::header::{HOST, ORIGIN};
 use http::uri::Authority;
@@ -108,15 +108,23 @@ fn foreign(fields: &HeaderMap) -> Option<(HeaderName, &HeaderValue)> {
 
 /// The `Host`, if there is exactly one.
 fn host(fields: &HeaderMap) -> Option<Authority> {
+    host_text(fields)?.parse().ok()
+}
+
+fn host_text(fields: &HeaderMap) -> Option<&str> {
     let mut hosts = fields.get_all(HOST).iter();
     match (hosts.next(), hosts.next()) {
-        (Some(host), None) => host.to_str().ok()?.parse().ok(),
+        (Some(host), None) => host.to_str().ok(),
         _ => None,
     }
 }
 
 /// Whether `Host` is an IP address or `localhost`.
 pub(crate) fn names_an_address(fields: &HeaderMap) -> bool {
+    // Nearly every request to an open ledger: nothing is allocated for it.
+    if host_text(fields).is_some_and(|host| host.parse::<SocketAddrV4>().is_ok()) {
+        return true;
+    }
     let Some(authority) = host(fields) else {
         return false;
     };

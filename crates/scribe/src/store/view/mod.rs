@@ -131,6 +131,11 @@ impl Store {
         self.0.view.read().applied.clone()
     }
 
+    /// The applied tree size. Every read asks for it, so it copies nothing else.
+    pub fn applied_size(&self) -> TreeSize {
+        self.0.view.read().applied.tree_size
+    }
+
     /// Tree size after the newest system entry, or after a later entry if the store was opened since. While it stays the
     /// same, there are no new system entries.
     pub fn system_size(&self) -> TreeSize {
