@@ -43,8 +43,10 @@ impl Place {
 
 /// Bytes that cannot be at a place of the series.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("segment {} is wrong at byte {}: {reason}", place.segment, place.offset)]
+#[error("segment {} is wrong at byte {}, in `{}`: {reason}", place.segment, place.offset, piece.name())]
 pub struct Misfit {
+    /// Where the piece begins.
+    pub piece: Place,
     /// Where.
     pub place: Place,
     /// The rule, the value found, the value allowed.
@@ -101,7 +103,7 @@ impl Cursor {
         cut: bool,
         mut visit: impl FnMut(&Self, &Bytes, Unit<'_>) -> Result<(), String>,
     ) -> Result<usize, Misfit> {
-        let mut at = 0;
+        let (piece, mut at) = (self.place, 0);
         while at < bytes.len() {
             let rest = bytes.slice(at..);
             let length = if self.place.offset == 0 {
@@ -116,7 +118,7 @@ impl Cursor {
                     Ok(footer) => {
                         self.footer(&footer)
                             .and_then(|()| visit(self, &rest, Unit::Footer(&footer)))
-                            .map_err(|reason| self.misfit(reason))?;
+                            .map_err(|reason| Misfit { piece, place: self.place, reason })?;
                         self.place = Place { segment: self.place.segment + 1, offset: 0 };
                         self.expected = None;
                         return Ok(bytes.len());
@@ -129,7 +131,7 @@ impl Cursor {
                     Ok(found) => self.frame(&found, &rest, &mut visit),
                 }
             };
-            let length = length.map_err(|reason| self.misfit(reason))?;
+            let length = length.map_err(|reason| Misfit { piece, place: self.place, reason })?;
             at += length;
             self.place.offset += length as u64;
         }
@@ -182,10 +184,6 @@ impl Cursor {
             return Ok(());
         }
         Err(format!("the footer is of {says:?}, allowed {here:?}"))
-    }
-
-    fn misfit(&self, reason: String) -> Misfit {
-        Misfit { place: self.place, reason }
     }
 }
 

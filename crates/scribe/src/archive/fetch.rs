@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use tokio::sync::mpsc;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::bucket::{Bucket, BucketError};
 use super::cursor::{LOG_PREFIX, Misfit, Place};
@@ -92,12 +93,17 @@ impl Pieces {
         let ahead = ahead.clamp(2, limits::ARCHIVE_READ_AHEAD_MAX) as usize;
         let (sender, receiver) = mpsc::channel(1);
         let bucket = bucket.clone();
-        // A task of its own: the store is asked for the next pieces while the reader checks the last ones.
         tokio::spawn(async move {
-            let reads =
-                stream::iter(pieces).map(|(place, length)| read(bucket.clone(), place, length));
+            // A task for each piece: it must go on while this one waits for the reader.
+            let reads = stream::iter(pieces).map(|(place, length)| {
+                AbortOnDropHandle::new(tokio::spawn(read(bucket.clone(), place, length)))
+            });
             let mut reads = std::pin::pin!(reads.buffered(ahead));
             while let Some(read) = reads.next().await {
+                let read = read.unwrap_or_else(|error| {
+                    Err(BucketError { message: format!("a read stopped: {error}"), hint: None }
+                        .into())
+                });
                 let failed = read.is_err();
                 if sender.send(read).await.is_err() || failed {
                     return;

@@ -1,5 +1,6 @@
 //! How far the archive is, for all who wait for it. [`crate::node`] keeps it up to date.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -57,8 +58,10 @@ pub struct Archive {
     pub(crate) asked: Notify,
     problem: Mutex<Option<String>>,
     taken: AtomicBool,
-    /// Since when the oldest entry waits for the archive; on the leader alone.
-    pub(crate) waits_since: Mutex<Option<Instant>>,
+    /// Why a gap before the archive's end stays; on the leader alone. New pieces are created all the same.
+    pub(crate) gap: Mutex<Option<String>>,
+    /// Sizes of the ledger that the archive does not hold yet, and when this node saw them. Ascending.
+    waiting: Mutex<VecDeque<(TreeSize, Instant)>>,
 }
 
 impl Archive {
@@ -71,7 +74,8 @@ impl Archive {
             asked: Notify::new(),
             problem: Mutex::default(),
             taken: AtomicBool::new(false),
-            waits_since: Mutex::default(),
+            gap: Mutex::default(),
+            waiting: Mutex::default(),
         }
     }
 
@@ -80,7 +84,27 @@ impl Archive {
     }
 
     pub(crate) fn problem(&self) -> Option<String> {
-        self.problem.lock().clone()
+        self.problem.lock().clone().or_else(|| self.gap.lock().clone())
+    }
+
+    /// Notes that the ledger has `size` leaves now.
+    pub(crate) fn note_applied(&self, size: TreeSize, now: Instant) {
+        let (held, mut waiting) = (self.size(), self.waiting.lock());
+        waiting.retain(|(size, _)| *size > held);
+        // Notes get rarer as the wait grows: a year without the store needs some 1,400.
+        let is_news = waiting
+            .front()
+            .zip(waiting.back())
+            .is_none_or(|(first, last)| size > last.0 && now - last.1 >= (now - first.1) / 100);
+        if size > held && is_news {
+            waiting.push_back((size, now));
+        }
+    }
+
+    /// Since when the oldest entry waits for the archive, as far as this node has seen.
+    pub(crate) fn waits_since(&self) -> Option<Instant> {
+        let held = self.size();
+        self.waiting.lock().iter().find(|(size, _)| *size > held).map(|(_, since)| *since)
     }
 
     pub(crate) fn is_taken(&self) -> bool {
@@ -152,12 +176,32 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
-    async fn caller_waits_for_its_size_and_is_told_what_is_wrong() {
+    fn archive() -> Archive {
         let bucket = Bucket::in_store(Arc::new(InMemory::new()));
         let options =
             ArchiveOptions { bucket, interval_ms: 1, keep_bytes: None, tiles: false, first: false };
-        let archive = Archive::new(options, Arc::new(Background::start().unwrap()));
+        Archive::new(options, Arc::new(Background::start().unwrap()))
+    }
+
+    #[test]
+    fn backlog_of_a_week_is_as_old_as_its_oldest_entry_while_it_drains() {
+        const WEEK_MINUTES: u64 = 7 * 24 * 60;
+        let (archive, start) = (archive(), Instant::now());
+        let at = |minute: u64| start + Duration::from_secs(60 * minute);
+        for minute in 1..=WEEK_MINUTES {
+            archive.note_applied(TreeSize::new(minute), at(minute));
+        }
+        assert!(archive.waiting.lock().len() < 1_000);
+        assert_eq!(archive.waits_since(), Some(at(1)));
+        archive.reached(TreeSize::new(5_000));
+        assert!((at(5_001)..at(5_060)).contains(&archive.waits_since().unwrap()));
+        archive.reached(TreeSize::new(WEEK_MINUTES));
+        assert_eq!(archive.waits_since(), None);
+    }
+
+    #[tokio::test]
+    async fn caller_waits_for_its_size_and_is_told_what_is_wrong() {
+        let archive = archive();
         let wait = |size| archive.wait(TreeSize::new(size), Duration::from_millis(1));
         assert_eq!(wait(5).await, Err(ArchiveError::NotArchived { reason: None }));
         assert_eq!(archive.wanted(), TreeSize::new(5));

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak, mpsc};
 
 use parking_lot::Mutex;
-use scribe_proof::hash::sha256;
+use sha2::{Digest as _, Sha256};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant};
@@ -33,7 +33,7 @@ pub struct Remote {
     this: Weak<Self>,
     bucket: Bucket,
     requests: Handle,
-    /// Of each segment that was read.
+    /// Of each segment that was read or evicted since the start: then a read needs no list.
     pieces: Mutex<BTreeMap<u32, Places>>,
     reads: Mutex<BTreeMap<u32, (Instant, u32)>>,
     /// Segments that are read often, and should be here again.
@@ -121,6 +121,8 @@ impl Remote {
         let at = pieces.partition_point(|(start, _)| *start <= offset);
         let piece = at.checked_sub(1).and_then(|at| pieces.get(at)).copied();
         let missing = || {
+            // The leader may create the object again, with another length.
+            self.pieces.lock().remove(&segment);
             io::Error::new(
                 io::ErrorKind::InvalidData,
                 format!("the archive lacks byte {offset} of segment {segment}"),
@@ -156,48 +158,50 @@ impl Remote {
         }
     }
 
-    /// All bytes of a segment file, piece after piece. `take` gets each with its place in the file.
-    ///
-    /// # Errors
-    /// The store does not answer, a piece is missing, or `take` refuses.
-    pub async fn fetch(
+    /// All bytes of a segment file, piece after piece. `take` adds each to `into`, on a thread that may block.
+    async fn fetch<T: Send + 'static>(
         &self,
         segment: &SealedSegment,
-        mut take: impl FnMut(u64, bytes::Bytes) -> io::Result<()>,
-    ) -> Result<(), FetchError> {
-        let mut end = 0;
+        mut into: T,
+        take: fn(&mut T, u64, &[u8]) -> io::Result<()>,
+    ) -> Result<T, FetchError> {
+        let (mut end, mut places) = (0, Vec::new());
         for (place, length) in self.bucket.pieces(&Place::folder(segment.number)).await? {
-            let next = Place { segment: segment.number, offset: end };
-            if place != next {
-                return Err(FetchError::missing(next));
+            if place.offset != end {
+                break;
             }
             let bytes = self.bucket.read(&place.name()).await?;
             let bytes = bytes.ok_or_else(|| FetchError::missing(place))?;
-            end += length;
-            take(place.offset, bytes).map_err(|error| FetchError::Incomplete {
+            let taken = blocking::io(move || take(&mut into, end, &bytes).map(|()| into));
+            into = taken.await.map_err(|error| FetchError::Incomplete {
                 name: place.name(),
                 reason: error.to_string(),
             })?;
+            places.push((end, length));
+            end += length;
         }
-        match end == segment.file_length {
-            true => Ok(()),
-            false => Err(FetchError::missing(Place { segment: segment.number, offset: end })),
+        if end != segment.file_length {
+            return Err(FetchError::missing(Place { segment: segment.number, offset: end }));
         }
+        self.pieces.lock().insert(segment.number, Arc::new(places));
+        Ok(into)
     }
 
     /// Reads a whole segment back, and compares it with the own record. Only then may the own file be deleted.
     ///
     /// # Errors
-    /// As [`Remote::fetch`], or other bytes.
+    /// The store does not answer, a piece is missing, or has other bytes.
     pub async fn confirm(&self, segment: &SealedSegment) -> Result<(), FetchError> {
-        let mut file = Vec::with_capacity(segment.file_length as usize);
-        self.fetch(segment, |_, bytes| {
-            file.extend_from_slice(&bytes);
+        let parts = (Sha256::new(), Vec::new(), segment.body_length);
+        let read = self.fetch(segment, parts, |(body, footer, body_length), offset, bytes| {
+            let left = body_length.saturating_sub(offset) as usize;
+            let (frames, behind) = bytes.split_at(left.min(bytes.len()));
+            body.update(frames);
+            footer.extend_from_slice(behind);
             Ok(())
-        })
-        .await?;
-        let (body, footer) = file.split_at((segment.body_length as usize).min(file.len()));
-        if sha256(body) == segment.body_sha256 && footer == segment.encode_footer() {
+        });
+        let (body, footer, _) = read.await?;
+        if body.finalize()[..] == segment.body_sha256.0 && footer == segment.encode_footer() {
             return Ok(());
         }
         let reason = "is not the segment that this node has".to_owned();
@@ -207,7 +211,7 @@ impl Remote {
     /// Fills a repair from the archive. Returns the bytes of the file that is in its place then.
     ///
     /// # Errors
-    /// As [`Remote::fetch`], or other bytes.
+    /// The store does not answer, a piece is missing, or has other bytes.
     pub async fn refill(&self, repair: Repair) -> Result<u64, FetchError> {
         let segment = repair.segment().clone();
         let name = Place::folder(segment.number);
@@ -215,13 +219,14 @@ impl Remote {
             name: name.clone(),
             reason: error.to_string(),
         };
-        repair.clear();
-        let taking = repair.clone();
-        self.fetch(&segment, move |offset, bytes| {
+        let filled = self.fetch(&segment, repair, |repair, offset, bytes| {
+            if offset == 0 {
+                repair.clear();
+            }
             // Behind the frames there is the footer, which the repair makes itself.
-            if offset < taking.wanted() { taking.append(offset, &bytes) } else { Ok(()) }
-        })
-        .await?;
+            if offset < repair.wanted() { repair.append(offset, bytes) } else { Ok(()) }
+        });
+        let repair = filled.await?;
         let finished = blocking::io(move || repair.finish()).await;
         self.reads.lock().remove(&segment.number);
         match finished.map_err(|error| failed(&error))? {

@@ -377,7 +377,36 @@ async fn archive_is_one_history_and_holds_what_was_called_archived() {
     assert!(wrong.is_empty(), "{wrong:?}");
 }
 
-/// The judge of the test above would notice a store that replaces objects: the reason for [`Bucket::claim`].
+#[tokio::test]
+async fn lost_pieces_are_created_again_without_overlap() {
+    use object_store::ObjectStoreExt as _;
+    for seed in 0..200 {
+        let mut chance = SmallRng::seed_from_u64(seed);
+        let store = Arc::new(Faulty::new(seed));
+        let direct = Bucket::in_store(Arc::clone(&store.inner));
+        let log = Copy(Arc::new(Mutex::new(History::new())));
+        let mut uploader = Uploader::find(log.clone(), direct.clone()).await.unwrap();
+        for _ in 0..40 {
+            log.0.lock().append(1, &[7; 40]);
+            while uploader.step(true).await.unwrap() {}
+        }
+        let pieces = direct.pieces(LOG_PREFIX).await.unwrap();
+        let lost_of_ten = chance.random_range(1..10);
+        for (place, _) in &pieces[..pieces.len() - 1] {
+            if chance.random_ratio(lost_of_ten, 10) {
+                store.inner.delete(&place.name().into()).await.unwrap();
+            }
+        }
+        let end = Uploader::find(log.clone(), direct).await.unwrap().archived().place;
+        let faulty = Bucket::in_store(Arc::clone(&store) as Arc<dyn ObjectStore>);
+        while let Err(error) = Uploader::fill_gaps(log.clone(), faulty.clone(), end).await {
+            assert!(matches!(error, UploadError::Bucket(_)), "seed {seed}: {error}");
+        }
+        assert!(contents(&store).await.0 == log.0.lock().bytes(), "seed {seed}");
+    }
+}
+
+/// The judge of the worlds would notice a store that replaces objects: the reason for [`Bucket::claim`].
 #[tokio::test]
 async fn store_that_ignores_conditions_mixes_histories() {
     let mut wrong = 0;

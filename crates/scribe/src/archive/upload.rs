@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::future::join;
 
 use super::bucket::{Bucket, BucketError};
-use super::cursor::{Cursor, Misfit, Place};
+use super::cursor::{Cursor, LOG_PREFIX, Misfit, Place};
 use super::source::Source;
 use crate::limits;
 use crate::world::blocking;
@@ -69,6 +69,8 @@ pub struct Uploader<S> {
     archived: Cursor,
     /// Pieces that were not read back yet, oldest first.
     unchecked: VecDeque<Piece>,
+    /// While a gap is filled: where the piece behind it begins. No new piece may overlap that one.
+    until: Option<Place>,
 }
 
 impl<S: Source> Uploader<S> {
@@ -78,24 +80,18 @@ impl<S: Source> Uploader<S> {
     /// # Errors
     /// The archive is of another history, or holds more; the store does not answer.
     pub async fn find(source: S, bucket: Bucket) -> Result<Self, UploadError> {
+        let last = last_piece(&bucket, source.sealed().len() as u32).await?;
+        Self::behind(last, source, bucket).await
+    }
+
+    /// Compares the piece at `last` with the log, and goes on behind it; `None`: at the start of the ledger.
+    async fn behind(last: Option<Place>, source: S, bucket: Bucket) -> Result<Self, UploadError> {
         let sealed = source.sealed();
-        let segment = newest_segment(&bucket, sealed.len() as u32).await?;
-        let previous = segment.and_then(|segment| sealed.get(segment.checked_sub(1)? as usize));
+        let previous = last.and_then(|last| sealed.get(last.segment.checked_sub(1)? as usize));
         let start = Cursor::behind(previous, source.cluster_id());
         let unchecked = VecDeque::new();
-        let mut uploader = Self { source, bucket, next: start, archived: start, unchecked };
-        let mut pieces = Vec::new();
-        if let Some(segment) = segment {
-            pieces = uploader.bucket.pieces(&Place::folder(segment)).await?;
-        }
-        let (mut last, mut end) = (None, 0);
-        for (place, length) in pieces {
-            if place.offset != end {
-                // The piece between them is missing, and is created again.
-                break;
-            }
-            (last, end) = (Some(place), end + length);
-        }
+        let mut uploader =
+            Self { source, bucket, next: start, archived: start, unchecked, until: None };
         if let Some(last) = last {
             uploader.walk_to(last).await?;
             uploader.compare().await?;
@@ -103,6 +99,34 @@ impl<S: Source> Uploader<S> {
             uploader.archived = uploader.next;
         }
         Ok(uploader)
+    }
+
+    /// Creates the pieces again that the store has lost before `end`, which [`Uploader::find`] found. Lists the whole
+    /// archive: one request for 1,000 pieces.
+    ///
+    /// # Errors
+    /// See [`UploadError`]. The piece before a gap must be from this log.
+    pub async fn fill_gaps(source: S, bucket: Bucket, end: Place) -> Result<(), UploadError> {
+        let (pieces, sealed) = (bucket.pieces(LOG_PREFIX).await?, source.sealed());
+        let (mut last, mut next) = (None, Place { segment: 0, offset: 0 });
+        for (place, length) in pieces.into_iter().filter(|(place, _)| *place < end) {
+            if next < place {
+                tracing::warn!(
+                    name = next.name(),
+                    "the archive lacks an object: it is created again"
+                );
+                let mut uploader = Self::behind(last, source.clone(), bucket.clone()).await?;
+                uploader.until = Some(place);
+                // Crash here: a shorter gap, which the next leader fills.
+                while uploader.step(true).await? {}
+            }
+            (last, next) = (Some(place), Place { offset: place.offset + length, ..place });
+            let segment = sealed.get(place.segment as usize);
+            if segment.is_some_and(|segment| segment.file_length == next.offset) {
+                next = Place { segment: place.segment + 1, offset: 0 };
+            }
+        }
+        Ok(())
     }
 
     /// The end of what the archive holds. All of it was read back.
@@ -204,9 +228,15 @@ impl<S: Source> Uploader<S> {
     }
 
     async fn next_piece(&self, now: bool) -> Result<Option<Piece>, UploadError> {
-        let (source, from) = (self.source.clone(), self.next);
+        let (source, from, until) = (self.source.clone(), self.next, self.until);
+        if until.is_some_and(|until| until <= from.place) {
+            return Ok(None);
+        }
         let piece = blocking::io(move || {
-            let committed = source.committed(from.place.segment);
+            let mut committed = source.committed(from.place.segment);
+            if let Some(until) = until.filter(|until| until.segment == from.place.segment) {
+                committed.length = committed.length.min(until.offset);
+            }
             let left = committed.length.saturating_sub(from.place.offset);
             let full = left >= limits::ARCHIVE_PIECE_LENGTH;
             if left == 0 || !(now || full || committed.whole) {
@@ -254,25 +284,27 @@ fn read_piece(source: &impl Source, from: Cursor, end: u64, length_max: u64) -> 
     }
 }
 
-/// The newest segment with a piece in the archive; `own` is the number of this log's newest one. Needs no list: pieces
-/// are created in order.
-async fn newest_segment(bucket: &Bucket, own: u32) -> Result<Option<u32>, BucketError> {
-    let has = async |segment: u32| bucket.has(&Place { segment, offset: 0 }.name()).await;
-    let (mut found, mut lacks, mut stride) = (own, own + 1, 1);
-    while !has(found).await? {
-        if found == 0 {
-            return Ok(None);
+/// Where the archive's last piece begins; `own` is the number of this log's newest segment. Lists a few segments, not all:
+/// pieces are created in order.
+async fn last_piece(bucket: &Bucket, own: u32) -> Result<Option<Place>, BucketError> {
+    let last_of = async |segment: u32| {
+        let pieces = bucket.pieces(&Place::folder(segment)).await?;
+        Ok::<_, BucketError>(pieces.last().map(|(place, _)| *place))
+    };
+    let (mut asked, mut lacks, mut stride) = (own, own + 1, 1);
+    let mut last = loop {
+        match last_of(asked).await? {
+            Some(last) => break last,
+            None if asked == 0 => return Ok(None),
+            None => (asked, lacks, stride) = (asked.saturating_sub(stride), asked, stride * 2),
         }
-        lacks = found;
-        found = found.saturating_sub(stride);
-        stride *= 2;
-    }
-    while lacks - found > 1 {
-        let middle = found + (lacks - found) / 2;
-        match has(middle).await? {
-            true => found = middle,
-            false => lacks = middle,
+    };
+    while lacks - last.segment > 1 {
+        let middle = last.segment.midpoint(lacks);
+        match last_of(middle).await? {
+            Some(found) => last = found,
+            None => lacks = middle,
         }
     }
-    Ok(Some(found))
+    Ok(Some(last))
 }

@@ -11,8 +11,8 @@ use serde::Serialize;
 
 use super::archive::open;
 use super::args::{DirectoryArgs, OutputArgs, parse_at};
-use super::output::{Failure, Output, ProgressUnit, progress, say, show_time};
 use super::logging::start_logging;
+use super::output::{Failure, Output, ProgressUnit, progress, say, show_time};
 use super::serve::{node_options, start_failure};
 use super::settings::Config;
 use super::verify::{SMALL_FILE_LENGTH_MAX, read_text};
@@ -84,18 +84,25 @@ const NEW_KEYS: &str = "clients have checkpoints of entries that are lost: the l
                         one for those who verify: scribe repair --new-keys, with an empty --key-dir";
 
 /// The largest checkpoint that the archive itself or a configured witness knows. A client may have a larger one.
-async fn known_outside(config: &Config, bucket: &Bucket) -> Option<(TreeSize, String)> {
-    let note = bucket.read(CHECKPOINT).await.ok()??;
-    let signed = SignedCheckpoint::parse(std::str::from_utf8(&note).ok()?).ok()?;
+async fn known_outside(
+    config: &Config,
+    bucket: &Bucket,
+) -> Result<Option<(TreeSize, String)>, RestoreError> {
+    // A store that does not answer is not a store without a checkpoint.
+    let Some(note) = bucket.read(CHECKPOINT).await? else { return Ok(None) };
+    let Ok(signed) = SignedCheckpoint::parse(&String::from_utf8_lossy(&note)) else {
+        say("warning: the archive's `checkpoint` is damaged: the entries are not compared with it");
+        return Ok(None);
+    };
     let mut largest = (signed.checkpoint().size, "the archive's `checkpoint`".to_owned());
     for address in &config.witnesses {
         let name = address.key.name().to_owned();
-        let request = AddCheckpoint {
-            old: TreeSize::EMPTY,
-            proof: Vec::new(),
-            checkpoint: for_witnesses(&signed).ok()?,
+        let (Ok(checkpoint), Ok(witness)) = (for_witnesses(&signed), Witness::new(address.clone()))
+        else {
+            say(format_args!("warning: {name} cannot be asked for its checkpoint"));
+            continue;
         };
-        let witness = Witness::new(address.clone()).ok()?;
+        let request = AddCheckpoint { old: TreeSize::EMPTY, proof: Vec::new(), checkpoint };
         // A proof from size 0 is refused with the size that the witness has.
         match witness.add_checkpoint(&request, World::real().now_ms() / 1_000).await {
             Err(NoCosignature::Conflict { size }) if size > largest.0 => {
@@ -105,7 +112,7 @@ async fn known_outside(config: &Config, bucket: &Bucket) -> Option<(TreeSize, St
             Err(error) => say(format_args!("warning: {name}: {error}")),
         }
     }
-    Some(largest)
+    Ok(Some(largest))
 }
 
 fn until(at: Option<&At>) -> Result<Until, Failure> {
@@ -144,7 +151,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             aside.display()
         ));
     }
-    let outside = known_outside(&config, &bucket).await;
+    let outside = known_outside(&config, &bucket).await?;
     if let Some((size, by)) = outside.filter(|(size, _)| *size > restored.size)
         && arguments.at.is_none()
     {

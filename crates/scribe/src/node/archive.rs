@@ -17,7 +17,7 @@ pub struct ArchiveStatus {
     pub url: String,
     /// Leaves that it holds. All of them were read back.
     pub size: TreeSize,
-    /// How long the oldest entry has waited for it, in milliseconds; on the leader alone.
+    /// How long the oldest entry has waited for it, in milliseconds.
     pub behind_ms: u64,
     /// What keeps it from going on, if something does.
     pub problem: Option<String>,
@@ -34,7 +34,7 @@ impl Node {
     /// The state of the archive; `None` without one.
     pub fn archive_status(&self) -> Option<ArchiveStatus> {
         let archive = self.inner.archive.as_ref()?;
-        let waits = archive.waits_since.lock().map_or(Duration::ZERO, |since| since.elapsed());
+        let waits = archive.waits_since().map_or(Duration::ZERO, |since| since.elapsed());
         Some(ArchiveStatus {
             url: archive.options.bucket.url().to_owned(),
             size: archive.size(),

@@ -138,7 +138,7 @@ fn archive(out: &mut String, node: &Node) {
     for (head, value) in [
         ("scribe_archive_size_leaves Leaves that the archive holds", status.size.get()),
         (
-            "scribe_archive_behind_seconds How long the oldest entry has waited for the archive; on the leader alone",
+            "scribe_archive_behind_seconds How long the oldest entry has waited for the archive",
             status.behind_ms / 1_000,
         ),
         (

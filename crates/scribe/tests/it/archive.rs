@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::ObjectStore;
 use object_store::memory::InMemory;
+use object_store::{ObjectStore, ObjectStoreExt as _};
 use scribe::archive::Bucket;
 use scribe::archive::bucket::Owner;
 use scribe::archive::check::check;
@@ -376,4 +376,32 @@ async fn ledger_is_restored_to_a_point_and_goes_on_elsewhere() {
         node.append(put("another", "history")).await.unwrap();
         node.shutdown().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_object_is_named_and_comes_back_after_it_is_deleted() {
+    let store = store();
+    let mut ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
+    fill(&ledger, 0..150).await;
+    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
+    ledger.node.shutdown().await;
+    let bucket = Bucket::in_store(Arc::clone(&store));
+    let owner = bucket.owner().await.unwrap().unwrap();
+    let check = async || check(&bucket, &owner, |_, _| {}).await;
+    let pieces = bucket.pieces("log").await.unwrap();
+    for (place, _) in &pieces {
+        let good = bucket.read(&place.name()).await.unwrap().unwrap();
+        for at in (0..good.len()).step_by(997).chain([good.len() - 1]) {
+            let mut flipped = good.to_vec();
+            flipped[at] ^= 1;
+            bucket.replace(&place.name(), flipped.into()).await.unwrap();
+            let error = check().await.expect_err("a flipped bit passed").to_string();
+            assert!(error.contains(&place.name()), "byte {at}: {error}");
+        }
+        bucket.replace(&place.name(), good).await.unwrap();
+    }
+    store.delete(&pieces[0].0.name().into()).await.unwrap();
+    check().await.unwrap_err();
+    ledger.restart().await;
+    eventually("the archive is whole", async || check().await.is_ok()).await;
 }

@@ -23,6 +23,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Shortest time between two pieces that clients wait for.
 const HURRY_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a node notes its tree size, for the age of the entries that wait.
+const NOTE_INTERVAL: Duration = Duration::from_secs(1);
+/// Pause after a gap could not be filled. Each attempt lists the whole archive.
+const GAP_PAUSE: Duration = Duration::from_secs(10 * 60);
 /// How often a follower asks the leader.
 const ASK_INTERVAL: Duration = Duration::from_secs(5);
 /// How often each node checks that it could write to the archive. So a failover is not what finds out.
@@ -34,19 +38,33 @@ pub(crate) async fn run(
     consensus: ConsensusNode,
     owner: Owner,
 ) {
+    // Beside the requests: the wait must show also while one of them hangs.
+    let note_waits = async {
+        loop {
+            archive.note_applied(store.applied_size(), Instant::now());
+            tokio::time::sleep(NOTE_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        () = note_waits => {}
+        () = keep(&archive, &store, &consensus, &owner) => {}
+    }
+}
+
+async fn keep(archive: &Arc<Archive>, store: &Store, consensus: &ConsensusNode, owner: &Owner) {
     let mut leadership = consensus.leadership();
     let mut pause = PAUSE;
     loop {
         let now = *leadership.borrow_and_update();
         let work = async {
-            archive.options.bucket.claim(&owner).await?;
+            archive.options.bucket.claim(owner).await?;
             match now {
                 Leadership::Leading { .. } => {
-                    let lead = lead(Arc::clone(&archive), store.clone());
+                    let lead = lead(Arc::clone(archive), store.clone());
                     archive.background.run(lead).await.map_err(std::io::Error::other)?
                 }
                 Leadership::Waiting { leader: Some(leader) } => {
-                    follow(&archive, &consensus, leader).await
+                    follow(archive, consensus, leader).await
                 }
                 Leadership::Waiting { leader: None } | Leadership::Stopped => {
                     std::future::pending().await
@@ -63,6 +81,7 @@ pub(crate) async fn run(
             },
             changed = leadership.changed() => {
                 pause = PAUSE;
+                *archive.gap.lock() = None;
                 if changed.is_err() {
                     return;
                 }
@@ -71,9 +90,31 @@ pub(crate) async fn run(
     }
 }
 
-/// Appends to the archive. Returns only errors.
+/// Appends to the archive, and creates again what the store has lost. Returns only errors.
 async fn lead(archive: Arc<Archive>, store: Store) -> Result<(), UploadError> {
-    let mut uploader = Uploader::find(store.clone(), archive.options.bucket.clone()).await?;
+    let bucket = &archive.options.bucket;
+    let uploader = Uploader::find(store.clone(), bucket.clone()).await?;
+    let end = uploader.archived().place;
+    let fill_gaps = async {
+        while let Err(error) = Uploader::fill_gaps(store.clone(), bucket.clone(), end).await {
+            let problem = format!("older objects cannot be listed or created again: {error}");
+            tracing::error!(hint = "`scribe archive check` names a missing object", "{problem}");
+            *archive.gap.lock() = Some(problem);
+            tokio::time::sleep(GAP_PAUSE).await;
+        }
+        *archive.gap.lock() = None;
+        Ok(())
+    };
+    tokio::try_join!(append(&archive, &store, uploader), fill_gaps).map(drop)
+}
+
+async fn append(
+    archive: &Archive,
+    store: &Store,
+    mut uploader: Uploader<Store>,
+) -> Result<(), UploadError> {
+    // After a failure, entries do not wait a whole interval again.
+    let mut since = archive.waits_since();
     let interval = Duration::from_millis(archive.options.interval_ms);
     let mut applied = store.watch_applied();
     let mut hurried: Option<Instant> = None;
@@ -82,21 +123,20 @@ async fn lead(archive: Arc<Archive>, store: Store) -> Result<(), UploadError> {
         let taken = *uploader.taken();
         // Frames without leaves wait for the next entry: an idle ledger sends no request.
         let waits = applied.borrow_and_update().tree_size > taken.tree_size;
-        let since = {
-            let mut since = archive.waits_since.lock();
-            *since = if waits { Some(since.unwrap_or_else(Instant::now)) } else { None };
-            *since
-        };
+        since = waits.then(|| since.unwrap_or_else(Instant::now));
         let hurry = archive.wanted() > taken.tree_size
             && hurried.is_none_or(|hurried| hurried.elapsed() >= HURRY_INTERVAL);
         let due = since.is_some_and(|since| hurry || since.elapsed() >= interval);
         if uploader.step(due).await? {
             archive.works();
             if uploader.taken().place != taken.place {
-                *archive.waits_since.lock() = None;
+                since = None;
                 hurried = hurry.then(Instant::now).or(hurried);
             }
             continue;
+        }
+        if !waits {
+            archive.works();
         }
         tokio::select! {
             () = tokio::time::sleep(POLL_INTERVAL), if waits => {}

@@ -28,7 +28,11 @@ pub(crate) async fn run(archive: Arc<Archive>, remote: Arc<Remote>, store: Store
         };
         for segment in due(&store, &archive, keep_bytes) {
             let number = segment.number;
-            if let Err(error) = remote.confirm(&segment).await {
+            let remote = Arc::clone(&remote);
+            let confirm = archive.background.run(async move { remote.confirm(&segment).await });
+            // An error of the task means that the node stops.
+            let Ok(confirmed) = confirm.await else { return };
+            if let Err(error) = confirmed {
                 tracing::error!(segment = number, %error, "a segment stays on the disk: the archive does not give it back");
                 tokio::time::sleep(PAUSE).await;
                 break;
