@@ -3,18 +3,21 @@
 //! The plain judge knows all records, so it compares instead of hashing. What it accepts must be what the versions
 //! of all keys say.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use scribe_proof::policy::{Checked, PolicyReport, Trust as _};
 use scribe_proof::{
     Answer, Checkpoint, Hash, Leaf, LeafIndex, LeafKind, MemoryTree, Question, SignedCheckpoint,
-    SigningKey, SystemKind, TreeSize, VerifierKey, inclusion, leaf_hash, node_hash,
+    SigningKey, SystemKind, TreeSize, inclusion, leaf_hash, node_hash,
 };
 
 use crate::Forger;
 use crate::flaws::AnswerFlaw;
-use crate::plain::{encode_base64, number_text};
+use crate::plain::number_text;
 use crate::rng::Rng;
 use crate::trees::split;
 
@@ -39,39 +42,35 @@ type Record = (u16, Vec<u8>, u64, u8);
 struct Run {
     leaves: Range<u64>,
     records: Vec<Record>,
-    hashes: RefCell<HashMap<(u64, u64), Hash>>,
+    /// The hash of each inner node, by the place where its right half begins.
+    hashes: Vec<OnceCell<Hash>>,
 }
 
 impl Run {
     fn new(leaves: Range<u64>, all: &[Record]) -> Run {
         let mut records = all[leaves.start as usize..leaves.end as usize].to_vec();
         records.sort();
-        Run { leaves, records, hashes: RefCell::default() }
+        Run { leaves, hashes: vec![OnceCell::new(); records.len()], records }
     }
 
     fn hash(&self, low: u64, high: u64) -> Hash {
         if high - low == 1 {
             return leaf_hash(&record_bytes(&self.records[low as usize]));
         }
-        if let Some(hash) = self.hashes.borrow().get(&(low, high)) {
-            return *hash;
-        }
         let middle = low + split(high - low);
-        let hash = node_hash(&self.hash(low, middle), &self.hash(middle, high));
-        self.hashes.borrow_mut().insert((low, high), hash);
-        hash
+        let hash = || node_hash(&self.hash(low, middle), &self.hash(middle, high));
+        *self.hashes[middle as usize].get_or_init(hash)
     }
 
-    /// The hashes beside the shown places, left to right.
+    /// The hashes beside these ascending places, left to right.
     fn proof(&self, low: u64, high: u64, places: &[u64], out: &mut Vec<Hash>) {
-        match places.iter().any(|place| (low..high).contains(place)) {
-            false => out.push(self.hash(low, high)),
-            true if high - low > 1 => {
-                let middle = low + split(high - low);
-                self.proof(low, middle, places, out);
-                self.proof(middle, high, places, out);
-            }
-            true => (),
+        if places.is_empty() {
+            out.push(self.hash(low, high));
+        } else if high - low > 1 {
+            let middle = low + split(high - low);
+            let (left, right) = places.split_at(places.partition_point(|place| *place < middle));
+            self.proof(low, middle, left, out);
+            self.proof(middle, high, right, out);
         }
     }
 
@@ -107,6 +106,8 @@ struct State {
     is_state: bool,
     proof: Vec<Hash>,
     note: String,
+    /// No case changes a checkpoint, so its signature is checked once. Other forgers attack signatures.
+    checked: (SignedCheckpoint, PolicyReport),
     runs: Vec<Run>,
 }
 
@@ -179,7 +180,6 @@ type Versions = BTreeMap<(u16, Vec<u8>), Vec<(u64, u8)>>;
 type Claim = (Vec<(Vec<u8>, u64, u8)>, Option<Hash>);
 
 pub struct Answers {
-    key: VerifierKey,
     leaves: Vec<Vec<u8>>,
     records: Vec<Record>,
     /// Ascending, of each subtype and key.
@@ -187,6 +187,8 @@ pub struct Answers {
     keys: Vec<Vec<u8>>,
     states: Vec<State>,
     tree: MemoryTree,
+    /// Inclusion proofs, by leaf index and tree size.
+    proofs: RefCell<HashMap<(u64, u64), Vec<Hash>>>,
 }
 
 impl Answers {
@@ -234,7 +236,7 @@ impl Answers {
             let mut places: Vec<u64> = range.start.checked_sub(1).into_iter().collect();
             if asked.claim == 3 {
                 // First and last version of each key, and those beside the size.
-                for key in &self.keys {
+                for key in self.keys.iter().filter(|key| **key >= asked.key) {
                     let [first, at, end] =
                         [0, asked.at, LEAVES].map(|index| run.find(asked.subtype, key, index));
                     let beside = [first, at.saturating_sub(1), at, end.saturating_sub(1)];
@@ -265,7 +267,6 @@ impl Answers {
     }
 
     fn change(&self, rng: &mut Rng, case: &mut AnswerCase) -> &'static str {
-        let other = self.honest(rng);
         let count = case.shown.len();
         let part = rng.place(count.max(1));
         match rng.below(13) {
@@ -302,7 +303,7 @@ impl Answers {
                 "run left out"
             }
             4 => {
-                case.asked = other.asked;
+                case.asked = self.honest(rng).asked;
                 "another question"
             }
             5 => {
@@ -422,16 +423,18 @@ impl Answers {
             extra.push(proof.len() as u8);
             proof.iter().for_each(|hash| extra.extend(hash.0));
         }
-        let mut text = format!("c2sp.org/tlog-proof@v1\nextra {}\n", encode_base64(&extra));
+        let mut text = format!("c2sp.org/tlog-proof@v1\nextra {}\n", STANDARD.encode(&extra));
         text += &format!("index {}\n", number_text(state.index));
         for hash in &state.proof {
-            text += &format!("{}\n", encode_base64(&hash.0));
+            text += &format!("{}\n", STANDARD.encode(hash.0));
         }
         text + "\n" + &state.note
     }
 
     fn inclusion(&self, index: u64, size: u64) -> Vec<Hash> {
-        inclusion::prove(&self.tree, LeafIndex::new(index), TreeSize::new(size)).unwrap()
+        let prove =
+            || inclusion::prove(&self.tree, LeafIndex::new(index), TreeSize::new(size)).unwrap();
+        self.proofs.borrow_mut().entry((index, size)).or_insert_with(prove).clone()
     }
 
     /// What the versions of all keys say.
@@ -623,19 +626,29 @@ impl Forger for Answers {
         for (covered, index, size) in STATES {
             let root = scribe_proof::root_at(&tree, TreeSize::new(size)).unwrap();
             let checkpoint = Checkpoint::new("example.com/answers", TreeSize::new(size), root);
-            let note = SignedCheckpoint::sign(checkpoint, &[&signing]).unwrap().to_text();
+            let signed = SignedCheckpoint::sign(checkpoint, &[&signing]).unwrap();
+            let (note, report) =
+                (signed.to_text(), signing.verifier_key().evaluate(&signed).unwrap());
             let proof =
                 inclusion::prove(&tree, LeafIndex::new(index), TreeSize::new(size)).unwrap();
             let runs = plain_runs(covered).into_iter().map(|run| Run::new(run, &records)).collect();
             let is_state = records[index as usize].0 == 4 && index + 1 == size;
-            states.push(State { covered, index, size, is_state, proof, note, runs });
+            states.push(State {
+                covered,
+                index,
+                size,
+                is_state,
+                proof,
+                note,
+                checked: (signed, report),
+                runs,
+            });
         }
         let mut versions = Versions::new();
         for (subtype, key, index, kind) in &records {
             versions.entry((*subtype, key.clone())).or_default().push((*index, *kind));
         }
-        let key = signing.verifier_key().clone();
-        Answers { key, leaves, records, versions, keys, states, tree }
+        Answers { leaves, records, versions, keys, states, tree, proofs: RefCell::default() }
     }
 
     fn forge(&self, rng: &mut Rng, changes: &mut Vec<&'static str>) -> AnswerCase {
@@ -660,7 +673,8 @@ impl Forger for Answers {
     fn verify(&self, case: &AnswerCase) -> Option<Claim> {
         let answer = Answer::parse(&self.text(case)).ok()?;
         let at = Some(TreeSize::new(case.asked.at));
-        let found = answer.verify(&self.key, &case.asked.question(), at).ok()?;
+        let (signed, report) = &self.states[case.state].checked;
+        let found = answer.verify(&Checked { signed, report }, &case.asked.question(), at).ok()?;
         let versions = found.versions.iter();
         let versions =
             versions.map(|found| (found.key.clone(), found.index.get(), found.kind as u8));
