@@ -8,6 +8,7 @@ use std::ops::Range;
 use criterion::{Criterion, criterion_group, criterion_main};
 use scribe_proof::answer::to_text;
 use scribe_proof::order::{MemoryRun, Record, State, runs};
+use scribe_proof::policy::{Checked, Trust as _};
 use scribe_proof::{
     Answer, Checkpoint, Leaf, LeafIndex, LeafKind, MemoryTree, Question, Receipt, SignedCheckpoint,
     SigningKey, TreeSize, inclusion, leaf_hash,
@@ -80,6 +81,15 @@ fn answers(c: &mut Criterion) {
         b.iter(|| {
             let answer = Answer::parse(black_box(&text)).expect("it is whole");
             answer.verify(trust, &question, None).expect("it is true")
+        });
+    });
+    // All answers under one checkpoint share its signatures.
+    let report = trust.evaluate(&signed).expect("the key signed it");
+    let checked = Checked { signed: &signed, report: &report };
+    group.bench_function("parse and verify, checkpoint known", |b| {
+        b.iter(|| {
+            let answer = Answer::parse(black_box(&text)).expect("it is whole");
+            answer.verify(&checked, &question, None).expect("it is true")
         });
     });
     group.finish();

@@ -243,7 +243,7 @@ impl Question {
                 latest = record.filter(|record| self.is_about(record)).map(|record| record.index);
             }
         }
-        let hashes = shown::prove(run, run.length(), places.into_iter())?;
+        let hashes = shown::prove(run, run.length(), &places)?;
         hashes.iter().for_each(|hash| out.extend_from_slice(&hash.0));
         Ok(latest)
     }
@@ -253,7 +253,7 @@ impl Question {
     }
 }
 
-/// The first place from `from` on whose record is not before `bound`. Looks nearby first.
+/// The first place from `from` on whose record is not before `bound`. Behind an earlier find it looks nearby first.
 fn find<R: RunReader + ?Sized>(run: &R, from: u64, bound: Bound<'_>) -> Result<u64, R::Error> {
     let mut bytes = Vec::new();
     let mut is_before = |place| {
@@ -261,7 +261,8 @@ fn find<R: RunReader + ?Sized>(run: &R, from: u64, bound: Bound<'_>) -> Result<u
         run.record(place, &mut bytes)?;
         Ok(Record::parse(&bytes).is_ok_and(|record| bound_of(&record) < bound))
     };
-    let (mut low, mut high, mut step) = (from, run.length(), 1);
+    let (mut low, mut high) = (from, run.length());
+    let mut step = if from == 0 { u64::MAX } else { 1 };
     while low < high {
         let place = low.saturating_add(step - 1).min(low + (high - low) / 2);
         if is_before(place)? {

@@ -10,10 +10,10 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use crate::hash::{Hash, leaf_hash};
+use crate::hash::{Hash, empty_root, leaf_hash, node_hash};
 use crate::index::{LeafIndex, TreeSize};
 use crate::leaf::{Cursor, KEY_LENGTH_MAX, Leaf, LeafError, LeafKind};
-use crate::tree::{HashReader, MemoryTree, OutOfRange};
+use crate::tree::{HashReader, OutOfRange};
 
 /// The first byte of a record. A leaf begins with another one, so neither passes for the other.
 const RECORD_VERSION: u8 = 2;
@@ -179,7 +179,8 @@ pub trait RunReader: HashReader {
 pub struct MemoryRun {
     bytes: Vec<u8>,
     ends: Vec<usize>,
-    tree: MemoryTree,
+    /// The roots of all full subtrees, by height: a proof needs no hashing.
+    rows: Vec<Vec<Hash>>,
 }
 
 impl MemoryRun {
@@ -195,13 +196,22 @@ impl MemoryRun {
     pub fn push(&mut self, record: &Record<'_>) {
         let start = self.bytes.len();
         record.encode_into(&mut self.bytes);
-        self.tree.append(leaf_hash(&self.bytes[start..]));
         self.ends.push(self.bytes.len());
+        self.rows.resize_with(self.ends.len().ilog2() as usize + 1, Vec::new);
+        let mut hash = leaf_hash(&self.bytes[start..]);
+        for row in &mut self.rows {
+            row.push(hash);
+            if row.len() % 2 == 1 {
+                break;
+            }
+            hash = node_hash(&row[row.len() - 2], &hash);
+        }
     }
 
     /// The root hash over all records.
     pub fn root(&self) -> Hash {
-        self.tree.root()
+        let peaks = self.rows.iter().filter(|row| row.len() % 2 == 1).filter_map(|row| row.last());
+        peaks.copied().reduce(|right, left| node_hash(&left, &right)).unwrap_or_else(empty_root)
     }
 }
 
@@ -215,7 +225,15 @@ impl HashReader for MemoryRun {
         count: usize,
         out: &mut Vec<Hash>,
     ) -> Result<(), OutOfRange> {
-        self.tree.read(level, start, count, out)
+        let row = self.rows.get(8 * usize::from(level));
+        let hashes = row.and_then(|row| row.get(usize::try_from(start).ok()?..)?.get(..count));
+        out.extend_from_slice(hashes.ok_or(OutOfRange { level, start, count })?);
+        Ok(())
+    }
+
+    fn subtree(&self, height: u32, number: u64) -> Result<Option<Hash>, OutOfRange> {
+        let row = self.rows.get(height as usize);
+        Ok(row.and_then(|row| row.get(usize::try_from(number).ok()?)).copied())
     }
 }
 

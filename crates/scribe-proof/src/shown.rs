@@ -33,15 +33,19 @@ pub(crate) fn root<E>(
 pub(crate) fn prove<R: HashReader + ?Sized>(
     reader: &R,
     length: u64,
-    places: impl Iterator<Item = u64>,
+    places: &[u64],
 ) -> Result<Vec<Hash>, R::Error> {
-    let places: Vec<_> = places.map(|place| (place, Hash::default())).collect();
     let mut subtrees = Subtrees::new(reader, TreeSize::new(length));
     let mut hashes = Vec::new();
-    root(0, length, &places, &mut |low, high| {
-        let hash = subtrees.range(low, high)?;
-        hashes.push(hash);
-        Ok(hash)
-    })?;
+    let mut open = alloc::vec![(0, length, places)];
+    while let Some((low, high, shown)) = open.pop() {
+        if shown.is_empty() {
+            hashes.push(subtrees.range(low, high)?);
+        } else if high - low > 1 {
+            let middle = low + split(high - low);
+            let (left, right) = shown.split_at(shown.partition_point(|place| *place < middle));
+            open.extend([(middle, high, right), (low, middle, left)]);
+        }
+    }
     Ok(hashes)
 }

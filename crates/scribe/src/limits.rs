@@ -304,7 +304,7 @@ pub const ARCHIVE_READ_AHEAD_MAX: u64 = 64;
 pub const STATE_WAIT_MS: u64 = 8_000;
 /// Leaves sorted at once, about 200 bytes each. More are merged afterwards.
 pub const SORTED_AT_ONCE: u64 = if SIMULATED { 100 } else { 1 << 17 };
-/// Records of a sorted run that stays in memory, about 100 bytes each.
+/// Records of a sorted run that stays in memory, about 130 bytes each.
 pub const RUN_IN_MEMORY_MAX: u64 = if SIMULATED { 32 } else { 1 << 16 };
 /// Sorted runs merged at once: each is an open file.
 pub const RUNS_MERGED_MAX: usize = if SIMULATED { 4 } else { 64 };

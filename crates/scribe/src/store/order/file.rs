@@ -15,6 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use scribe_proof::hash::{Hash, leaf_hash, node_hash};
 use scribe_proof::leaf::KEY_LENGTH_MAX;
@@ -34,8 +35,10 @@ const BLOCK_RECORDS: u64 = 1 << BLOCK_HEIGHT;
 /// Of a key with 1,024 bytes.
 const RECORD_LENGTH_MAX: u64 = 14 + KEY_LENGTH_MAX as u64;
 const BUFFER_LENGTH: usize = 256 * 1_024;
-/// Blocks of a run that stay in memory, about 1.5 KiB each.
-const CACHED_BLOCKS: usize = 512;
+/// Memory for a run's blocks, about 1.5 KiB each with short keys. A billion leaves have five runs in files.
+const CACHED_BLOCKS_BYTES: u64 = 2 << 20;
+/// Roots of a run's subtrees that stay in memory, about 100 bytes each.
+const CACHED_NODES: usize = 8_192;
 /// Bytes of a block's entry in the table without its hashes.
 const ENTRY_LENGTH: u64 = 16;
 
@@ -100,8 +103,9 @@ impl Entry {
         let records_crc = u32::from_be_bytes(*rest_of_head.first_chunk::<4>()?);
         let hashes = rest.as_chunks::<{ Hash::LENGTH }>().0.iter().map(|hash| Hash(*hash));
         let end = u64::from_be_bytes(*end);
-        let entry = Entry { end, records_crc, hashes: hashes.collect() };
-        (entry.to_bytes() == bytes).then_some(entry)
+        let (covered, crc) = head.split_last_chunk::<4>()?;
+        let is_whole = crc32c::crc32c_append(crc32c::crc32c(covered), rest).to_be_bytes() == *crc;
+        is_whole.then(|| Entry { end, records_crc, hashes: hashes.collect() })
     }
 }
 
@@ -112,7 +116,18 @@ pub(super) struct FileRun {
     /// The block read last. A merge reads the records in order.
     last: Mutex<Arc<Block>>,
     /// Searches begin with the same blocks.
-    blocks: Cache<u64, Arc<Block>>,
+    blocks: Cache<u64, Arc<Block>, BlockBytes>,
+    /// Proofs end with the same hashes. By height and number.
+    nodes: Cache<(u32, u64), Hash>,
+}
+
+#[derive(Debug, Clone)]
+struct BlockBytes;
+
+impl Weighter<u64, Arc<Block>> for BlockBytes {
+    fn weight(&self, _: &u64, block: &Arc<Block>) -> u64 {
+        (block.bytes.len() + size_of_val(&block.ends[..])) as u64
+    }
 }
 
 #[derive(Debug)]
@@ -139,23 +154,26 @@ impl FileRun {
 
     fn new(file: Arc<dyn DiskFile>, count: u64) -> FileRun {
         let none = Block { number: u64::MAX, ends: Vec::new(), bytes: Vec::new() };
-        let blocks = Cache::new(CACHED_BLOCKS);
-        FileRun { file, count, last: Mutex::new(Arc::new(none)), blocks }
+        let blocks = Cache::with_weighter(1_024, CACHED_BLOCKS_BYTES, BlockBytes);
+        let nodes = Cache::new(CACHED_NODES);
+        FileRun { file, count, last: Mutex::new(Arc::new(none)), blocks, nodes }
     }
 
-    fn entry(&self, block: u64) -> io::Result<Entry> {
-        let end = table_offset(block + 1).min(records_offset(self.count));
-        let mut bytes = vec![0; (end - table_offset(block)) as usize];
-        self.file.read_exact_at(&mut bytes, table_offset(block))?;
-        Entry::parse(&bytes).ok_or_else(|| corrupt("the table of a sorted run is damaged"))
+    /// The entries of these blocks, by one read.
+    fn entries(&self, blocks: Range<u64>) -> io::Result<Vec<Entry>> {
+        let start = table_offset(blocks.start);
+        let within = |block| (table_offset(block).min(records_offset(self.count)) - start) as usize;
+        let mut bytes = vec![0; within(blocks.end)];
+        self.file.read_exact_at(&mut bytes, start)?;
+        let entries = blocks.map(|block| Entry::parse(&bytes[within(block)..within(block + 1)]));
+        let entries = entries.collect::<Option<_>>();
+        entries.ok_or_else(|| corrupt("the table of a sorted run is damaged"))
     }
 
     fn read_block(&self, number: u64) -> io::Result<Block> {
-        let start = match number.checked_sub(1) {
-            Some(before) => self.entry(before)?.end,
-            None => 0,
-        };
-        let entry = self.entry(number)?;
+        let entries = self.entries(number.saturating_sub(1)..number + 1)?;
+        let start = if number == 0 { 0 } else { entries[0].end };
+        let entry = &entries[entries.len() - 1];
         let length = entry.end.saturating_sub(start).min(BLOCK_RECORDS * RECORD_LENGTH_MAX);
         let mut bytes = vec![0; length as usize];
         self.file.read_exact_at(&mut bytes, records_offset(self.count) + start)?;
@@ -183,8 +201,8 @@ impl FileRun {
             }
             return Ok(subtree_root(&hashes));
         };
-        let hashes = self.entry(((number + 1) << above) - 1)?.hashes;
-        let hash = hashes.get(above as usize).copied();
+        let behind = (number + 1) << above;
+        let hash = self.entries(behind - 1..behind)?[0].hashes.get(above as usize).copied();
         hash.ok_or_else(|| corrupt("the table of a sorted run is cut"))
     }
 }
@@ -200,7 +218,7 @@ impl HashReader for FileRun {
     }
 
     fn subtree(&self, height: u32, number: u64) -> io::Result<Option<Hash>> {
-        self.node(height, number).map(Some)
+        self.nodes.get_or_insert_with(&(height, number), || self.node(height, number)).map(Some)
     }
 }
 
@@ -213,9 +231,11 @@ impl RunReader for FileRun {
         let number = place / BLOCK_RECORDS;
         let mut last = self.last.lock();
         if last.number != number {
-            *last = self
-                .blocks
-                .get_or_insert_with(&number, || self.read_block(number).map(Arc::new))?;
+            let read = || self.read_block(number).map(Arc::new);
+            // A merge reads each block once: it must not take the memory of the searches.
+            let is_next = place == last.number.wrapping_add(1).wrapping_mul(BLOCK_RECORDS);
+            *last =
+                if is_next { read()? } else { self.blocks.get_or_insert_with(&number, read)? };
         }
         let within = (place % BLOCK_RECORDS) as usize;
         let start = within.checked_sub(1).map_or(Some(0), |before| last.ends.get(before).copied());

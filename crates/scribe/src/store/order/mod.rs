@@ -359,7 +359,7 @@ impl HashReader for Run {
 
     fn subtree(&self, height: u32, number: u64) -> io::Result<Option<Hash>> {
         match &self.data {
-            Data::Memory(_) => Ok(None),
+            Data::Memory(run) => run.subtree(height, number).map_err(io::Error::other),
             Data::File(run) => run.subtree(height, number),
         }
     }
