@@ -66,7 +66,7 @@ fn every_folder_uses_only_what_is_below_it() {
 fn no_files_use_each_other_in_a_circle() {
     let mut broken =
         Report::new("files use each other in a circle: move what they share below them");
-    for package in ["scribe", "scribe-proof", "scribe-client", "scribe-oracle"] {
+    for package in ["scribe", "scribe-proof", "scribe-client", "scribe-convert", "scribe-oracle"] {
         let house = House::of(&format!("crates/{package}/src"));
         let arrows = house.arrows();
         for circle in circles(&arrows) {

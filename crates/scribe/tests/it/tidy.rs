@@ -244,7 +244,7 @@ fn only_the_command_line_prints() {
     let mut broken = Report::new(
         "libraries do not print: data goes through cli/output.rs, talk through tracing",
     );
-    for package in ["scribe-proof", "scribe-client", "scribe-oracle", "scribe"] {
+    for package in ["scribe-proof", "scribe-client", "scribe-convert", "scribe-oracle", "scribe"] {
         let source = format!("crates/{package}/src");
         for file in rust_files(&source) {
             if file.within(&source, "cli/") || file.is_test() {

@@ -1,0 +1,21 @@
+//! Turns the files of other systems into the bulk format of Scribe Ledger. `docs/importing.md` is the user's guide.
+//!
+//! Each source reads one record at a time and adds entries to a [`Conversion`], which prints them once the whole
+//! source is read. A [`Checker`] tells the importer whether that output arrived complete. Nothing here talks to a node.
+
+#![warn(missing_docs, clippy::unwrap_used)]
+
+mod conversion;
+mod csv;
+mod error;
+mod ion;
+pub mod postgres;
+pub mod qldb;
+pub mod rows;
+pub mod stores;
+#[cfg(test)]
+mod tests;
+mod text;
+
+pub use conversion::{Checker, Conversion, IMPORT_PREFIX, VALUE_LENGTH_MAX};
+pub use error::{Error, ErrorKind};
