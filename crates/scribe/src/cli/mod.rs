@@ -12,6 +12,7 @@ mod check_config;
 mod checkpoint;
 mod cluster;
 mod completions;
+mod convert;
 mod delete;
 mod diagnose;
 mod export;
@@ -88,6 +89,7 @@ enum Verb {
     Monitor(monitor::Arguments),
     Checkpoint(checkpoint::Arguments),
     Policy(policy::Arguments),
+    Convert(Box<convert::Arguments>),
     Import(Box<import::Arguments>),
     Export(Box<export::Arguments>),
     Repair(Box<repair::Arguments>),
@@ -162,6 +164,7 @@ async fn run(verb: Verb) -> Result<(), Failure> {
         Verb::Monitor(arguments) => monitor::run(arguments).await,
         Verb::Checkpoint(arguments) => checkpoint::run(arguments).await,
         Verb::Policy(arguments) => policy::run(arguments).await,
+        Verb::Convert(arguments) => convert::run(*arguments),
         Verb::Import(arguments) => import::run(*arguments).await,
         Verb::Export(arguments) => export::run(*arguments).await,
         Verb::Repair(arguments) => repair::run(*arguments).await,

@@ -148,6 +148,20 @@ impl From<JoinError> for Failure {
     }
 }
 
+impl From<scribe_convert::Error> for Failure {
+    fn from(error: scribe_convert::Error) -> Failure {
+        use io::ErrorKind::{BrokenPipe, IsADirectory, NotFound, PermissionDenied};
+        use scribe_convert::ErrorKind::{Input, Io, Verification};
+        let exit = match error.kind {
+            Input | Io(NotFound | PermissionDenied | IsADirectory) => Exit::User,
+            Verification => Exit::Verification,
+            Io(BrokenPipe) => Exit::Pipe,
+            Io(_) => Exit::Unexpected,
+        };
+        Failure { exit, message: error.message, hints: error.hint.into_iter().collect() }
+    }
+}
+
 impl From<TokenError> for Failure {
     fn from(error: TokenError) -> Failure {
         let hint = error.hint().map(str::to_owned);
