@@ -1,0 +1,137 @@
+//! Imports the output of `scribe convert`: at most once, and the closing entry only after all others.
+
+use std::collections::BTreeSet;
+
+use futures::StreamExt as _;
+use scribe_client::wire::{BulkLine, BulkReply};
+use scribe_client::{Client, Wait};
+use scribe_convert::{Checker, IMPORT_PREFIX};
+
+use super::super::output::{Failure, ProgressUnit, progress, show_key, show_time};
+use super::super::transfer::read_line;
+use super::Input;
+use super::online::Imported;
+use crate::limits::PAGE_LIMIT_MAX;
+
+/// Bytes sent before the importer waits for their results. A refused line stops the import after its batch.
+const BATCH_BYTES: usize = 512 << 10;
+/// A node keeps idempotency keys for 24 hours. One hour is left for the repeated upload.
+const RESUME_HOURS: u64 = 23;
+
+/// The key of the closing entry, if the ledger has this conversion already.
+///
+/// # Errors
+/// An earlier import stopped so long ago that its lines would be appended again.
+pub(super) async fn find_earlier(
+    client: &Client,
+    checker: &Checker,
+) -> Result<Option<String>, Failure> {
+    let opening_key = checker.opening_key();
+    let Some(opening) = client.head(&opening_key).send().await.map_err(|error| {
+        Failure::from(error)
+            .hint(format!("this import reads and writes keys under {IMPORT_PREFIX}"))
+    })?
+    else {
+        return Ok(None);
+    };
+    let list = || client.list().prefix(IMPORT_PREFIX).limit(PAGE_LIMIT_MAX as u64);
+    let mut request = Some(list());
+    while let Some(next) = request {
+        let page = next.send().await?;
+        let mut keys = page.keys.into_iter().filter_map(|version| version.key);
+        if let Some(key) = keys.find(|key| checker.is_closing_key(key)) {
+            return Ok(Some(key));
+        }
+        request = page.next.map(|cursor| list().cursor(cursor));
+    }
+    let now_ms = u64::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or_default();
+    if now_ms.saturating_sub(opening.timestamp_ms) < RESUME_HOURS * 3_600_000 {
+        return Ok(None);
+    }
+    Err(Failure::user(format!(
+        "an unfinished import can go on within {RESUME_HOURS} hours, found that it started at {}, index {}",
+        show_time(opening.timestamp_ms),
+        opening.index
+    ))
+    .hint("nothing was written; docs/importing.md shows how to append the rest"))
+}
+
+/// Appends a conversion of `total` lines, all of them checked.
+pub(super) async fn upload(
+    client: &Client,
+    mut input: Input,
+    total: u64,
+) -> Result<Imported, Failure> {
+    let bar = progress(Some(total), ProgressUnit::Entries);
+    let mut imported = Imported::default();
+    let (mut line, mut batch, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for number in 1..=total {
+        read_line(&mut input, &mut line, number)?;
+        let read = BulkLine::read(&line)
+            .map_err(|error| Failure::unexpected(format!("line {number}: {error}")))?;
+        batch.push(read.into_owned());
+        bytes += line.len();
+        // The opening and the closing entry each go alone.
+        if number == 1 || number + 1 >= total || bytes >= BATCH_BYTES {
+            bytes = 0;
+            send(client, std::mem::take(&mut batch), &mut imported).await.map_err(|failure| {
+                failure.hint(format!(
+                    "the import is not finished; repeat it with the same token within {RESUME_HOURS} hours, and no line is appended twice"
+                ))
+            })?;
+            bar.set_position(number);
+        }
+    }
+    bar.finish_and_clear();
+    Ok(imported)
+}
+
+async fn send(
+    client: &Client,
+    batch: Vec<BulkLine<'static>>,
+    imported: &mut Imported,
+) -> Result<(), Failure> {
+    let mut replies = client.bulk(futures::stream::iter(batch.clone()), Wait::Appended).await?;
+    let mut refusal: Option<Failure> = None;
+    let mut refused_keys = BTreeSet::new();
+    for line in batch {
+        let result = match replies.next().await {
+            Some(Ok(BulkReply::Result(result))) => result,
+            Some(Err(error)) => return Err(refusal.unwrap_or_else(|| error.into())),
+            _ => {
+                return Err(
+                    refusal.unwrap_or_else(|| Failure::unexpected("the node's answer ended early"))
+                );
+            }
+        };
+        imported.lines += 1;
+        let key = line.operation().map(|operation| operation.key).unwrap_or_default();
+        match result.outcome {
+            Ok(appended) => {
+                imported.replayed += u64::from(appended.replayed);
+                imported.last_index = Some(appended.index);
+                if refused_keys.remove(&key) {
+                    let hint = format!(
+                        "line {} went in ahead of an older version of {}: check that key when the import is finished",
+                        imported.lines,
+                        show_key(&key)
+                    );
+                    refusal = refusal.map(|failure| failure.hint(hint));
+                }
+            }
+            Err(problem) => {
+                refused_keys.insert(key);
+                refusal.get_or_insert_with(|| {
+                    let failure = Failure::from(scribe_client::Error::Server(problem));
+                    Failure {
+                        message: format!("line {}: {}", imported.lines, failure.message),
+                        ..failure
+                    }
+                });
+            }
+        }
+    }
+    // Reading to the end keeps the connection for the next batch.
+    while let Some(Ok(_)) = replies.next().await {}
+    refusal.map_or(Ok(()), Err)
+}
