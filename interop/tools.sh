@@ -82,17 +82,22 @@ find_browser() {
   [[ -n $chromium && -n $chromedriver ]]
 }
 
+# conda_create DIR NAME...: installs programs into DIR/bin, if there is a conda.
+conda_create() {
+  # GitHub's machines name their conda in $CONDA.
+  local conda
+  conda=$(command -v micromamba || command -v conda || ls "${CONDA:-/nonexistent}/bin/conda" 2>/dev/null || true)
+  if [[ -n $conda ]]; then
+    "$conda" create -y -q -p "$1" -c conda-forge "${@:2}" >"$work/conda.log" 2>&1 || tail -n 5 "$work/conda.log" >&2
+  fi
+}
+
 # find_stores: sets $weed (SeaweedFS, an S3 server) and $rclone (one that cannot hold an archive), or skips.
 find_stores() {
   local stores=$cache/stores
   if ! command -v weed rclone >/dev/null && [[ ! -x $stores/bin/weed ]]; then
     say "installing SeaweedFS and rclone"
-    # GitHub's machines name their conda in $CONDA.
-    local conda
-    conda=$(command -v micromamba || command -v conda || ls "${CONDA:-/nonexistent}/bin/conda" 2>/dev/null || true)
-    if [[ -n $conda ]]; then
-      "$conda" create -y -q -p "$stores" -c conda-forge seaweedfs rclone >"$work/stores.log" 2>&1 || tail -n 5 "$work/stores.log" >&2
-    fi
+    conda_create "$stores" seaweedfs rclone
   fi
   weed=$(PATH=$stores/bin:$PATH command -v weed || true)
   rclone=$(PATH=$stores/bin:$PATH command -v rclone || true)
