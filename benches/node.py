@@ -1,8 +1,11 @@
 """A node that a measurement starts, fills and asks."""
+import base64
 import contextlib
 import json
 import pathlib
+import random
 import re
+import shutil
 import signal
 import sys
 import time
@@ -10,7 +13,7 @@ import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "interop" / "python"))
 # Python finds this module only after the line above. The measurements import these names from here.
-from archive import Scribe, Store, wait_until, write  # noqa: F401
+from archive import Scribe, Store, drill, wait_until, write  # noqa: F401
 
 MIB = 1 << 20
 # Of large entries.
@@ -19,6 +22,16 @@ VALUE_BYTES = 64 << 10
 
 def say(text):
     print(f"{time.strftime('%T')} {text}", flush=True)
+
+
+def fill(url, length):
+    """Writes large entries with so many bytes in all, as fast as the node takes them."""
+    value = base64.b64encode(random.randbytes(VALUE_BYTES * 3 // 4))
+    for _ in range(length // (256 * VALUE_BYTES)):
+        lines = b"".join(b'{"key":"large-%x","value":"%s"}\n' % (random.getrandbits(64), value) for _ in range(256))
+        request = urllib.request.Request(f"{url}/v1/entries", lines, {"Content-Type": "application/x-ndjson"})
+        with urllib.request.urlopen(request, timeout=120) as answer:
+            answer.read()
 
 
 class Node:
@@ -64,15 +77,14 @@ class Node:
         lines = self.scribe.run("bench", "--server", self.url, "--output", "json", *arguments).splitlines()
         return json.loads(next(line for line in lines if line.startswith("{")))
 
-    def bulk(self, seconds):
-        """Writes large entries as fast as it can."""
-        self.bench("--operation", "bulk", "--bulk-lines", "64", "--value-bytes", str(VALUE_BYTES), "--connections", "2",
-                   "--seconds", str(seconds), "--warmup-seconds", "0")
+    def unarchived(self):
+        """Number of entries that the archive lacks."""
+        ledger = json.loads(self.get("/v1/ledger"))
+        return ledger["tree_size"] - (ledger.get("archived_size") or 0)
 
     def archived(self):
         """Whether the archive holds every entry."""
-        ledger = json.loads(self.get("/v1/ledger"))
-        return (ledger.get("archived_size") or 0) >= ledger["tree_size"]
+        return self.unarchived() == 0
 
     def log_bytes(self):
         """Length of the log's segments on this disk."""
@@ -85,3 +97,8 @@ class Node:
     def stop(self):
         self.process.send_signal(signal.SIGTERM)
         self.process.wait()
+
+    def remove(self):
+        self.stop()
+        for part in ("data", "keys"):
+            shutil.rmtree(self.work / f"{self.name}-{part}")

@@ -81,6 +81,11 @@ class Store:
         urllib.request.urlopen(made, timeout=30).close()
         self.settings = KEYS | {"SCRIBE_ARCHIVE_ENDPOINT": f"http://127.0.0.1:{self.port}"}
 
+    def warm_up(self, program, work):
+        """The server's second write takes 20 s, once."""
+        for place in range(3):
+            assert "can hold an archive" in Scribe(program, work, self.settings).run("archive", "check", f"s3://ledger/empty/{place}")
+
     def stop(self):
         # It takes 40 s to stop, and answers 500 meanwhile.
         self.process.kill()
@@ -112,77 +117,75 @@ def write(url, key, wait):
         return json.load(answer)["index"]
 
 
-def drill(program, weed, work):
-    store = Store(weed, work / "store")
-    try:
-        # Nothing is signed that the archive does not hold: so the ledger can go on under its keys, whenever it is lost.
-        archive = {"SCRIBE_ARCHIVE": "s3://ledger/one", "SCRIBE_ARCHIVE_FIRST": "true"}
-        scribe = Scribe(program, work, store.settings | archive)
-        # The server's second write takes 20 s, once.
-        for place in range(3):
-            assert "can hold an archive" in scribe.run("archive", "check", f"s3://ledger/empty/{place}")
-        began = time.monotonic()
-        cluster, text = scribe.start("cluster", "up", "--nodes", "3", "--any-port", "--data-dir", "cluster", ready="cluster is ready")
-        urls = re.findall(r"node \d+ +http (\S+)", text)
-        archived, killing, stopping = {}, threading.Event(), threading.Event()
+def drill(program, store, work, prepare=lambda url: None):
+    """Returns the seconds of the restore. `prepare` may fill the ledger first."""
+    # Nothing is signed that the archive does not hold: so the ledger can go on under its keys, whenever it is lost.
+    archive = {"SCRIBE_ARCHIVE": "s3://ledger/one", "SCRIBE_ARCHIVE_FIRST": "true"}
+    scribe = Scribe(program, work, store.settings | archive)
+    began = time.monotonic()
+    cluster, text = scribe.start("cluster", "up", "--nodes", "3", "--any-port", "--data-dir", "cluster", ready="cluster is ready")
+    urls = re.findall(r"node \d+ +http (\S+)", text)
+    prepare(urls[0])
+    archived, killing, stopping = {}, threading.Event(), threading.Event()
 
-        def client(number):
-            for count in range(1_000_000):
-                if stopping.is_set():
-                    return
-                key = f"client{number}.{count}"
-                try:
-                    index = write(urls[number % 3], key, "archived" if count % 20 == 19 else "appended")
-                except OSError as error:
-                    # Only the killing may end a client.
-                    if not killing.is_set():
-                        print(f"error: {key}: {error} {getattr(error, 'read', bytes)()}")
-                    return
-                if count % 20 == 19:
-                    archived[key] = index
+    def client(number):
+        for count in range(1_000_000):
+            if stopping.is_set():
+                return
+            key = f"client{number}.{count}"
+            try:
+                index = write(urls[number % 3], key, "archived" if count % 20 == 19 else "appended")
+            except OSError as error:
+                # Only the killing may end a client.
+                if not killing.is_set():
+                    print(f"error: {key}: {error} {getattr(error, 'read', bytes)()}")
+                return
+            if count % 20 == 19:
+                archived[key] = index
 
-        clients = [threading.Thread(target=client, args=(number,)) for number in range(6)]
-        for thread in clients:
-            thread.start()
-        wait_until("30 writes are archived", lambda: len(archived) >= 30)
-        server = ["--server", urls[0]]
-        (work / "vkey").write_text(scribe.run("checkpoint", "--print", "vkey", *server))
-        scribe.run("prove", "client0.3", "--out", "old.tlog-proof", *server)
-        (work / "newest.txt").write_text(scribe.run("checkpoint", *server))
-        killing.set()
-        for pid in re.findall(r"pid (\d+)", text):
-            os.kill(int(pid), signal.SIGKILL)
-        promised = dict(archived)
-        stopping.set()
-        for thread in clients:
-            thread.join()
-        cluster.kill()
-        cluster.wait()
-        # A backup of one node's keys is all that is left.
-        keys = next((work / "cluster").glob("*2/keys"))
-        shutil.copytree(keys, work / "keys", ignore=shutil.ignore_patterns("*.sock"))
-        shutil.rmtree(work / "cluster")
+    clients = [threading.Thread(target=client, args=(number,)) for number in range(6)]
+    for thread in clients:
+        thread.start()
+    wait_until("30 writes are archived", lambda: len(archived) >= 30)
+    server = ["--server", urls[0]]
+    (work / "vkey").write_text(scribe.run("checkpoint", "--print", "vkey", *server))
+    scribe.run("prove", "client0.3", "--out", "old.tlog-proof", *server)
+    (work / "newest.txt").write_text(scribe.run("checkpoint", *server))
+    killing.set()
+    for pid in re.findall(r"pid (\d+)", text):
+        os.kill(int(pid), signal.SIGKILL)
+    promised = dict(archived)
+    stopping.set()
+    for thread in clients:
+        thread.join()
+    cluster.kill()
+    cluster.wait()
+    # A backup of one node's keys is all that is left.
+    keys = next((work / "cluster").glob("*2/keys"))
+    shutil.copytree(keys, work / "keys", ignore=shutil.ignore_patterns("*.sock"))
+    shutil.rmtree(work / "cluster")
 
-        print("archive:", scribe.run("archive", "check").splitlines()[0])
-        restored = scribe.run("restore", "s3://ledger/one", "--data-dir", "data", "--key-dir", "keys", "--trust-checkpoint", "archive")
-        assert "moved to" in restored, restored
-        node, text = scribe.start("serve", "--data-dir", "data", "--key-dir", "keys", "--http-addr", "127.0.0.1:0",
-                                  "--raft-addr", "127.0.0.1:0", ready="public key")
-        url = re.search(r"URL +(\S+)", text)[1]
-        for key, index in promised.items():
-            with urllib.request.urlopen(f"{url}/v1/keys/{key}?index={index}") as answer:
-                assert answer.read() == key.encode() * 50, key
-        scribe.run("verify", "old.tlog-proof", "--vkey", "vkey")
-        scribe.run("checkpoint", "--vkey", "vkey", "--server", url)
-        scribe.run("put", "after", "the loss", "--wait", "archived", "--server", url)
-        node.send_signal(signal.SIGTERM)
-        node.wait()
-        scribe.run("repair", "--check", "--data-dir", "data")
-        size = re.search(r"restored (\d+) entries", restored)[1]
-        print(f"archive: three nodes killed and deleted, {size} entries restored from S3, all {len(promised)} that were called "
-              f"archived among them, in {time.monotonic() - began:.0f} s")
-    finally:
-        store.stop()
+    print("archive:", scribe.run("archive", "check").splitlines()[0])
+    restoring = time.monotonic()
+    restored = scribe.run("restore", "s3://ledger/one", "--data-dir", "data", "--key-dir", "keys", "--trust-checkpoint", "archive")
+    seconds = time.monotonic() - restoring
+    assert "moved to" in restored, restored
+    node, text = scribe.start("serve", "--data-dir", "data", "--key-dir", "keys", "--http-addr", "127.0.0.1:0",
+                              "--raft-addr", "127.0.0.1:0", ready="public key")
+    url = re.search(r"URL +(\S+)", text)[1]
+    for key, index in promised.items():
+        with urllib.request.urlopen(f"{url}/v1/keys/{key}?index={index}") as answer:
+            assert answer.read() == key.encode() * 50, key
+    scribe.run("verify", "old.tlog-proof", "--vkey", "vkey")
+    scribe.run("checkpoint", "--vkey", "vkey", "--server", url)
+    scribe.run("put", "after", "the loss", "--wait", "archived", "--server", url)
+    node.send_signal(signal.SIGTERM)
+    node.wait()
+    scribe.run("repair", "--check", "--data-dir", "data")
+    size = re.search(r"restored (\d+) entries", restored)[1]
+    print(f"archive: three nodes killed and deleted, {size} entries restored from S3, all {len(promised)} that were called "
+          f"archived among them, in {time.monotonic() - began:.0f} s")
+    return seconds
 
 
 def refused(program, rclone, work):
@@ -210,7 +213,12 @@ def main():
     parser.add_argument("--rclone")
     arguments = parser.parse_args()
     arguments.work.mkdir(parents=True, exist_ok=True)
-    drill(arguments.scribe, arguments.weed, arguments.work)
+    store = Store(arguments.weed, arguments.work / "store")
+    try:
+        store.warm_up(arguments.scribe, arguments.work)
+        drill(arguments.scribe, store, arguments.work)
+    finally:
+        store.stop()
     if arguments.rclone:
         refused(arguments.scribe, arguments.rclone, arguments.work)
 
