@@ -265,9 +265,15 @@ fn member(status: MemberStatus, leaders_last: Option<u64>, time_ms: u64) -> Memb
     answer
 }
 
-/// Number of voters that answer.
+/// Whether a member answers and has no entry: it has lost its data, or has not begun.
+fn is_empty(member: &Member) -> bool {
+    member.tree_size == Some(0)
+}
+
+/// Number of voters that answer, and have the ledger.
 fn answering(members: &[Member]) -> usize {
-    members.iter().filter(|member| member.role == VOTER && member.reachable).count()
+    let voters = members.iter().filter(|member| member.role == VOTER);
+    voters.filter(|member| member.reachable && !is_empty(member)).count()
 }
 
 /// How many more voters may fail before the majority is lost.
@@ -288,6 +294,12 @@ fn warning(voters: usize, members: &[Member], waiting: &[u64]) -> Option<String>
             "two voters tolerate no failure: while either is gone nothing can be written; add a third".to_owned(),
         );
     }
+    for empty in members.iter().filter(|member| member.role == VOTER && is_empty(member)) {
+        warnings.push(format!(
+            "node {} has no entry, and does not count: if that lasts, replace it (docs/cluster.md)",
+            empty.node_id
+        ));
+    }
     let up = answering(members);
     if voters > 2 && up <= voters / 2 + 1 && up < voters {
         warnings.push(format!("{up} of {voters} voters answer, a majority is {}", voters / 2 + 1));
@@ -302,7 +314,7 @@ fn warning(voters: usize, members: &[Member], waiting: &[u64]) -> Option<String>
         if let Some(other) = differs {
             warnings.push(format!(
                 "nodes {} and {} have different trees of the same size: one of them is damaged, see \
-                 docs/operating.md",
+                 docs/troubleshooting.md",
                 one.node_id, other.node_id
             ));
         }
@@ -348,6 +360,13 @@ mod tests {
             let found = failures_tolerated(voters, answering);
             assert_eq!(found, tolerated, "{answering} of {voters}");
         }
+    }
+
+    #[test]
+    fn voter_without_entries_does_not_count() {
+        let members = [voter(1, true, 9, 1), voter(2, true, 9, 1), voter(3, true, 0, 0)];
+        assert_eq!(failures_tolerated(3, answering(&members)), 0);
+        assert!(warning(3, &members, &[]).unwrap().contains("node 3 has no entry"));
     }
 
     #[test]
