@@ -61,21 +61,23 @@ fn answers(c: &mut Criterion) {
     };
     let state = receipt(size.last_index().expect("it has leaves"), state);
     let question = Question::latest(&key(covered.get() / 3));
-    let make = || {
+    let show = || {
         let (mut shown, mut latest) = (Vec::new(), None);
         for (_, run) in runs.iter().rev() {
             if latest.is_none() {
                 latest = question.show(covered, run, &mut shown).expect("it is in memory");
             }
         }
-        let index = latest.expect("the key has a version");
-        let version = receipt(index, leaf(LeafKind::Put, 0, &key(index.get()), b""));
-        to_text(&question, covered, &state, &shown, Some(&version))
+        (shown, latest.expect("the key has a version"))
     };
+    // A node takes the version's receipt from cached tiles. This tree has none, so the receipt is made once.
+    let (_, index) = show();
+    let version = receipt(index, leaf(LeafKind::Put, 0, &key(index.get()), b""));
+    let make = || to_text(&question, covered, &state, &show().0, Some(&version));
     let text = make();
     let name = format!("latest of {covered} leaves, {} bytes", text.len());
     let mut group = c.benchmark_group(name);
-    group.bench_function("make", |b| b.iter(make));
+    group.bench_function("make, without the version's receipt", |b| b.iter(make));
     let trust = signer.verifier_key();
     group.bench_function("parse and verify", |b| {
         b.iter(|| {

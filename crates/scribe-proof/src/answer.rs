@@ -12,7 +12,6 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use crate::checkpoint::SignedCheckpoint;
 use crate::commitment::SALT_LENGTH;
 use crate::hash::{Hash, leaf_hash};
 use crate::index::{LeafIndex, TreeSize};
@@ -499,7 +498,8 @@ impl Answer {
         if self.question != *question {
             return Err(AnswerError::OtherQuestion);
         }
-        let entry = self.state.verify(trust)?;
+        let signed = self.state.signed()?;
+        let entry = self.state.verify_under(&signed, trust)?;
         // A checkpoint has one state or none: a prover cannot choose among several.
         if entry.index().tree_size() != entry.tree_size()
             || entry.system_kind != Some(SystemKind::State)
@@ -512,8 +512,6 @@ impl Answer {
             return Err(AnswerError::OtherSize { found: self.at, expected });
         }
         // The latest version is under the same checkpoint: its signatures need not be checked again.
-        let signed = SignedCheckpoint::parse(&self.state.checkpoint_note);
-        let signed = signed.map_err(ReceiptError::Checkpoint)?;
         let found = self.found(&Checked { signed: &signed, report: entry.report() }, &state)?;
         Ok(AsOf { value: found, at: self.at, state: entry })
     }
@@ -621,9 +619,9 @@ impl Answer {
                 Some(Opening { salt, metadata })
             }
         };
-        let checkpoint_note = self.state.checkpoint_note.clone();
+        let checkpoint_note = String::new();
         let receipt = Receipt { leaf, opening, index: record.index, proof, checkpoint_note };
-        let entry = receipt.verify(trust)?;
+        let entry = receipt.verify_under(trust.signed, trust)?;
         let subtype = entry.system_kind.map_or(0, |kind| kind as u16);
         if (subtype, &entry.key[..], entry.kind) != (record.subtype, record.key, record.kind) {
             return Err(AnswerError::OtherVersion);

@@ -162,6 +162,7 @@ impl Receipt {
         let (leaf, opening) = parse_extra(&extra)?;
         let receipt = Receipt { leaf, opening, index, proof, checkpoint_note: note.into() };
         receipt.parts()?;
+        receipt.signed()?;
         Ok(receipt)
     }
 
@@ -191,11 +192,24 @@ impl Receipt {
     /// # Errors
     /// The first check that fails. [`ReceiptError::NotUnderstood`] comes last: all other checks succeeded.
     pub fn verify(&self, trust: &(impl Trust + ?Sized)) -> Result<Included<Entry>, ReceiptError> {
-        let Parts { leaf, metadata, checkpoint: signed } = self.parts()?;
+        self.verify_under(&self.signed()?, trust)
+    }
+
+    pub(crate) fn signed(&self) -> Result<SignedCheckpoint, ReceiptError> {
+        SignedCheckpoint::parse(&self.checkpoint_note).map_err(ReceiptError::Checkpoint)
+    }
+
+    /// As [`Receipt::verify`], under this checkpoint instead of the receipt's own note.
+    pub(crate) fn verify_under(
+        &self,
+        signed: &SignedCheckpoint,
+        trust: &(impl Trust + ?Sized),
+    ) -> Result<Included<Entry>, ReceiptError> {
+        let Parts { leaf, metadata } = self.parts()?;
         let checkpoint = signed.checkpoint();
         let leaf_hash = leaf_hash(&self.leaf);
         inclusion::verify(&leaf_hash, self.index, checkpoint.size, &self.proof, &checkpoint.root)?;
-        let report = trust.evaluate(&signed).map_err(|error| match error {
+        let report = trust.evaluate(signed).map_err(|error| match error {
             PolicyError::UnknownOrigin { .. }
             | PolicyError::Checkpoint(CheckpointError::OtherOrigin { .. }) => {
                 ReceiptError::Origin(error)
@@ -214,7 +228,7 @@ impl Receipt {
         })
     }
 
-    /// Parses every part. A leaf of a later format is an inner error, so that the rest is still checked.
+    /// Parses leaf and metadata. A leaf of a later format is an inner error, so that the rest is still checked.
     fn parts(&self) -> Result<Parts<'_>, ReceiptError> {
         let leaf = match Leaf::parse(&self.leaf) {
             Err(error) if !error.is_unknown() => return Err(ReceiptError::Leaf(error)),
@@ -235,9 +249,7 @@ impl Receipt {
                 max: RECEIPT_LENGTH_MAX,
             });
         }
-        let checkpoint =
-            SignedCheckpoint::parse(&self.checkpoint_note).map_err(ReceiptError::Checkpoint)?;
-        Ok(Parts { leaf, metadata, checkpoint })
+        Ok(Parts { leaf, metadata })
     }
 }
 
@@ -252,7 +264,6 @@ impl core::str::FromStr for Receipt {
 struct Parts<'a> {
     leaf: Result<Leaf<'a>, LeafError>,
     metadata: Option<Metadata>,
-    checkpoint: SignedCheckpoint,
 }
 
 /// What was verified to be in the ledger, at an index, under a signed checkpoint.

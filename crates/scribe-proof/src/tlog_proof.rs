@@ -36,14 +36,17 @@ impl<'a> ProofText<'a> {
         if text.len() > max {
             return Err(Malformed::TooLong { found: text.len(), max });
         }
-        let (head, note) = text.split_once("\n\n").ok_or(Malformed::Line {
+        // A search for one character is several times as fast as a search for two.
+        let mut ends = text.match_indices('\n').map(|(at, _)| text.split_at(at));
+        let parts = ends.find_map(|(head, rest)| Some((head, rest.strip_prefix("\n\n")?)));
+        let (head, note) = parts.ok_or_else(|| Malformed::Line {
             line: text.matches('\n').count() + 1,
             expected: "followed by an empty line and a checkpoint",
         })?;
         let mut lines = head.split('\n').enumerate().map(|(at, line)| (at + 1, line));
         // Returns the rest of the next line, which must begin with `prefix`.
         let mut field = |prefix: &str, expected: &'static str| {
-            let (line, text) = lines.next().unwrap_or((head.matches('\n').count() + 2, ""));
+            let (line, text) = lines.next().unwrap_or_else(|| (head.matches('\n').count() + 2, ""));
             text.strip_prefix(prefix).ok_or(Malformed::Line { line, expected })
         };
         if !field(HEADER, HEADER)?.is_empty() {
@@ -80,7 +83,7 @@ impl<'a> ProofText<'a> {
         text.push_str(&self.index.to_string());
         for hash in &self.proof {
             text.push('\n');
-            text.push_str(&hash.to_base64());
+            STANDARD.encode_string(hash.0, &mut text);
         }
         text.push_str("\n\n");
         text.push_str(self.note);

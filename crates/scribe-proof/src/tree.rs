@@ -373,7 +373,12 @@ impl<'r, R: HashReader + ?Sized> Subtrees<'r, R> {
     /// Root (MTH of RFC 6962) over the leaves `[low, high)`, which are not empty. `low` must be a multiple of a power
     /// of two that is at least `high - low`, as it is in every proof.
     pub(crate) fn range(&mut self, low: u64, high: u64) -> Result<Hash, R::Error> {
-        Ok(fold_peaks(&self.peaks(low, high)?))
+        let height = (high - low).ilog2();
+        // All ranges of a proof but one are full subtrees.
+        match (high - low).is_power_of_two() {
+            true => self.full(height, low >> height),
+            false => Ok(fold_peaks(&self.peaks(low, high)?)),
+        }
     }
 
     /// The roots of the maximal full subtrees of `[low, high)`, larger ones first.
