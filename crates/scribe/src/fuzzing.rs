@@ -76,6 +76,8 @@ targets! {
     import_line => crate::cli::fuzzing::import_line,
     /// The openings beside an exported bundle.
     openings => crate::cli::fuzzing::openings,
+    /// A file of another system.
+    converted_file => crate::cli::fuzzing::converted_file,
     config_file => self::settings,
     /// Sizes and durations.
     quantities => self::amounts,

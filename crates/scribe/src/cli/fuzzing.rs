@@ -1,7 +1,30 @@
 //! Fuzz targets: the files that commands read.
 
+use scribe_convert::{Checker, Conversion, postgres, stores};
+
 pub(crate) use super::export::fuzzing::openings;
 pub(crate) use super::import::fuzzing::import_line;
+
+/// The importer takes the output of every conversion that succeeds. PostgreSQL's table goes through the CSV reader, and
+/// the exports of Consul and etcd go through the Ion reader.
+pub(crate) fn converted_file(data: &[u8]) {
+    let mut conversion = Conversion::new(String::new(), None).expect("a temporary file");
+    let read = match data.first() {
+        Some(b'[') => stores::consul(&mut &*data, &mut conversion),
+        Some(b'{') => stores::etcd(&mut &*data, &mut conversion),
+        _ => postgres::convert(&mut &*data, &[], &mut conversion),
+    };
+    let mut output = Vec::new();
+    if read.is_err() || conversion.print("2030-01-02", &mut output).is_err() {
+        return;
+    }
+    let mut checker = Checker::recognize(&output).expect("the opening entry comes first");
+    for line in output.trim_ascii_end().split(|byte| *byte == b'\n') {
+        checker.add(line).expect("no line was changed");
+        crate::http::check_line(&line.to_vec().into()).expect("a node takes the line");
+    }
+    checker.finish().expect("the closing entry comes last");
+}
 
 /// Inputs as other commands write them: target, name, bytes.
 #[cfg(test)]
