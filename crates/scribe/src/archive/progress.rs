@@ -144,7 +144,7 @@ impl Archive {
         let hint = match error {
             UploadError::Bucket(error) => error.hint,
             _ if taken => Some(
-                "an older copy of this ledger, or a restored one, writes to the same place; name another place, or stop it \
+                "an older copy of this ledger, or a restored one, writes to the same place; or the object is damaged \
                  (docs/archive.md)",
             ),
             _ => None,

@@ -15,7 +15,8 @@ use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{
     CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
-    ObjectStore, PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+    ObjectStore, ObjectStoreExt as _, PutMode, PutMultipartOptions, PutOptions, PutPayload,
+    PutResult, Result,
 };
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
@@ -377,20 +378,49 @@ async fn archive_is_one_history_and_holds_what_was_called_archived() {
     assert!(wrong.is_empty(), "{wrong:?}");
 }
 
+/// A log of several segments, with a piece for each frame.
+async fn archived(direct: &Bucket) -> (Copy, Vec<(Place, u64)>) {
+    let log = Copy(Arc::new(Mutex::new(History::new())));
+    let mut uploader = Uploader::find(log.clone(), direct.clone()).await.unwrap();
+    for _ in 0..40 {
+        log.0.lock().append(1, &[7; 40]);
+        while uploader.step(true).await.unwrap() {}
+    }
+    let pieces = direct.pieces(LOG_PREFIX).await.unwrap();
+    (log, pieces)
+}
+
+/// A leader may stop after it has created a piece, and before it has read back the piece before.
+#[tokio::test]
+async fn piece_that_was_never_read_back_is_not_called_archived() {
+    let bucket = Bucket::in_store(Arc::new(InMemory::new()));
+    let (log, pieces) = archived(&bucket).await;
+    let (place, length) = pieces[pieces.len() - 2];
+    bucket.replace(&place.name(), vec![0; length as usize].into()).await.unwrap();
+    let error = Uploader::find(log, bucket).await.unwrap_err();
+    assert!(error.to_string().contains(&place.name()), "{error}");
+}
+
+#[tokio::test]
+async fn overlap_is_reported_and_later_gaps_are_filled() {
+    let bucket = Bucket::in_store(Arc::new(InMemory::new()));
+    let (log, pieces) = archived(&bucket).await;
+    let two_pieces = log.read(0, 0, pieces[2].0.offset).unwrap();
+    bucket.replace(&pieces[0].0.name(), two_pieces).await.unwrap();
+    let lost = pieces[20].0.name();
+    bucket.store.delete(&lost.clone().into()).await.unwrap();
+    let error = Uploader::fill_gaps(log, bucket.clone(), pieces[30].0).await.unwrap_err();
+    assert!(matches!(error, UploadError::Overlap { .. }), "{error}");
+    assert!(bucket.has(&lost).await.unwrap());
+}
+
 #[tokio::test]
 async fn lost_pieces_are_created_again_without_overlap() {
-    use object_store::ObjectStoreExt as _;
     for seed in 0..200 {
         let mut chance = SmallRng::seed_from_u64(seed);
         let store = Arc::new(Faulty::new(seed));
         let direct = Bucket::in_store(Arc::clone(&store.inner));
-        let log = Copy(Arc::new(Mutex::new(History::new())));
-        let mut uploader = Uploader::find(log.clone(), direct.clone()).await.unwrap();
-        for _ in 0..40 {
-            log.0.lock().append(1, &[7; 40]);
-            while uploader.step(true).await.unwrap() {}
-        }
-        let pieces = direct.pieces(LOG_PREFIX).await.unwrap();
+        let (log, pieces) = archived(&direct).await;
         let lost_of_ten = chance.random_range(1..10);
         for (place, _) in &pieces[..pieces.len() - 1] {
             if chance.random_ratio(lost_of_ten, 10) {

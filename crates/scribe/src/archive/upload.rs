@@ -42,7 +42,13 @@ pub enum UploadError {
         /// The object.
         name: String,
     },
-    /// The store had taken an object, and has lost or changed it. It is created again.
+    /// Two objects have the same bytes of the log.
+    #[error("`{name}` does not begin where the object before it ends")]
+    Overlap {
+        /// The later object.
+        name: String,
+    },
+    /// The store had taken an object, and has lost or changed it. A lost object is created again; a changed one stays.
     #[error("the store has lost or changed `{name}`, which it had accepted")]
     Lost {
         /// The object.
@@ -74,14 +80,45 @@ pub struct Uploader<S> {
 }
 
 impl<S: Source> Uploader<S> {
-    /// Finds the end of the archive, and compares its last piece with the log. Each piece was compared with the one before
-    /// when it was created, so the last one speaks for all.
+    /// Finds the end of the archive, and compares its last two pieces with the log. The last one tells whose history the
+    /// archive is. An earlier uploader has read back all but these two, see `UNCHECKED_MAX`.
     ///
     /// # Errors
     /// The archive is of another history, or holds more; the store does not answer.
     pub async fn find(source: S, bucket: Bucket) -> Result<Self, UploadError> {
         let last = last_piece(&bucket, source.sealed().len() as u32).await?;
-        Self::behind(last, source, bucket).await
+        let uploader = Self::behind(last, source.clone(), bucket.clone()).await?;
+        if let Some(last) = last {
+            // Segment by segment: a bisection could jump over pieces between two gaps.
+            let (mut before, mut segments) = (None, 0..=last.segment);
+            while let (None, Some(segment)) = (before, segments.next_back()) {
+                let pieces = bucket.pieces(&Place::folder(segment)).await?;
+                before = pieces.iter().map(|(place, _)| *place).rfind(|place| *place < last);
+            }
+            Self::fill(before, last, source, bucket).await?;
+        }
+        Ok(uploader)
+    }
+
+    /// Compares the piece at `before` with the log, and creates the pieces between it and `until`.
+    async fn fill(
+        before: Option<Place>,
+        until: Place,
+        source: S,
+        bucket: Bucket,
+    ) -> Result<(), UploadError> {
+        let mut uploader = Self::behind(before, source, bucket).await?;
+        uploader.until = Some(until);
+        if uploader.next.place < until {
+            let name = uploader.next.place.name();
+            tracing::warn!(name, "the archive lacks an object: it is created again");
+        }
+        // Crash here: a shorter gap, which the next leader fills.
+        while uploader.step(true).await? {}
+        match uploader.next.place == until {
+            true => Ok(()),
+            false => Err(UploadError::Overlap { name: until.name() }),
+        }
     }
 
     /// Compares the piece at `last` with the log, and goes on behind it; `None`: at the start of the ledger.
@@ -109,16 +146,12 @@ impl<S: Source> Uploader<S> {
     pub async fn fill_gaps(source: S, bucket: Bucket, end: Place) -> Result<(), UploadError> {
         let (pieces, sealed) = (bucket.pieces(LOG_PREFIX).await?, source.sealed());
         let (mut last, mut next) = (None, Place { segment: 0, offset: 0 });
+        let mut outcome = Ok(());
         for (place, length) in pieces.into_iter().filter(|(place, _)| *place < end) {
-            if next < place {
-                tracing::warn!(
-                    name = next.name(),
-                    "the archive lacks an object: it is created again"
-                );
-                let mut uploader = Self::behind(last, source.clone(), bucket.clone()).await?;
-                uploader.until = Some(place);
-                // Crash here: a shorter gap, which the next leader fills.
-                while uploader.step(true).await? {}
+            if next != place {
+                // Also behind a gap that stays: this disk may still have the later segments.
+                outcome =
+                    outcome.and(Self::fill(last, place, source.clone(), bucket.clone()).await);
             }
             (last, next) = (Some(place), Place { offset: place.offset + length, ..place });
             let segment = sealed.get(place.segment as usize);
@@ -126,7 +159,7 @@ impl<S: Source> Uploader<S> {
                 next = Place { segment: place.segment + 1, offset: 0 };
             }
         }
-        Ok(())
+        outcome
     }
 
     /// The end of what the archive holds. All of it was read back.

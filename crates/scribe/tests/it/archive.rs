@@ -405,3 +405,21 @@ async fn damaged_object_is_named_and_comes_back_after_it_is_deleted() {
     ledger.restart().await;
     eventually("the archive is whole", async || check().await.is_ok()).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn segment_with_a_damaged_object_stays_and_the_others_are_evicted() {
+    let store = store();
+    let mut ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
+    fill(&ledger, 0..600).await;
+    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
+    let bucket = Bucket::in_store(Arc::clone(&store));
+    for (place, length) in bucket.pieces("log").await.unwrap() {
+        if place.segment < 2 {
+            bucket.replace(&place.name(), vec![0; length as usize].into()).await.unwrap();
+        }
+    }
+    ledger.options.archive.as_mut().unwrap().keep_bytes = Some(0);
+    ledger.restart().await;
+    eventually("others are evicted", async || ledger.node.evicted().unwrap().0 >= 3).await;
+    assert_eq!(ledger.value("key/0").unwrap(), "v".repeat(1_000));
+}
