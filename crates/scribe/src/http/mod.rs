@@ -213,7 +213,9 @@ impl Server {
         }
         let reads = matches!(*request.method(), Method::GET | Method::HEAD)
             || matches!(path, "/v1/keys:get" | "/v1/receipts");
-        let stale = request.uri().query().is_some_and(|query| query.contains("consistency=stale"));
+        // Monitoring must see a node most of all while it is cut off. Neither route tells of a key.
+        let stale = matches!(path, "/metrics" | "/v1/cluster")
+            || request.uri().query().is_some_and(|query| query.contains("consistency=stale"));
         let (route, mut answer) = if path.starts_with(request::key_path::KEYS_PREFIX) {
             routes::keys::answer(&self.app, caller, watch, request).await
         } else if routes::tiles::serves(path) {

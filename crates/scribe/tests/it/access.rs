@@ -595,8 +595,12 @@ async fn entry_asked_for_by_index_needs_the_right_to_its_key() {
 async fn node_without_a_majority_answers_only_reads_that_may_be_stale() {
     let mut cluster = TestCluster::new(3).await;
     let leader = cluster.leader().await;
-    let (_, auditor) =
-        admit(cluster.node(leader), 1, Principal { read_all: true, ..named("auditor") }).await;
+    let (_, auditor) = admit(
+        cluster.node(leader),
+        1,
+        Principal { read_all: true, status: true, ..named("auditor") },
+    )
+    .await;
     cluster.same_everywhere().await;
     let alone = cluster.all_but(leader)[0];
     let server = TestServer::over(cluster.node(alone)).await;
@@ -608,8 +612,9 @@ async fn node_without_a_majority_answers_only_reads_that_may_be_stale() {
         send(&server, Some(&auditor), "GET", "/v1/entries/0", None).await.status == 503
     })
     .await;
-    let stale = "/v1/entries/0?consistency=stale";
-    assert_eq!(send(&server, Some(&auditor), "GET", stale, None).await.status, 200);
+    for stale in ["/v1/entries/0?consistency=stale", "/metrics", "/v1/cluster"] {
+        assert_eq!(send(&server, Some(&auditor), "GET", stale, None).await.status, 200, "{stale}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
