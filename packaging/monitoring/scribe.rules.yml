@@ -1,0 +1,147 @@
+# Alerts for Scribe Ledger (docs/monitoring.md). Each ledger needs a job of its own, with "scribe" in its name.
+groups:
+  - name: scribe
+    rules:
+      - alert: ScribeLedgerForked
+        expr: max_over_time(scribe_outside_witness_forks_total[1h]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: A witness holds another history of the ledger.
+          description: "Witness {{ $labels.witness }} cosigned entries that {{ $labels.instance }} does not have."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribeledgerforked
+      - alert: ScribeNoLeader
+        expr: count by (job) (up{job=~".*scribe.*"}) unless on (job) (scribe_raft_is_leader == 1 and scribe_ready == 1)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The ledger has no working leader.
+          description: "No node of {{ $labels.job }} leads and is ready, so writes may fail."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribenoleader
+      - alert: ScribeDiskFull
+        expr: scribe_disk_full == 1
+        labels: { severity: critical }
+        annotations:
+          summary: A node's disk is full.
+          description: "{{ $labels.instance }} has less free space than disk_reserve."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribediskfull
+      - alert: ScribePublishingStalled
+        expr: >-
+          scribe_tree_size_leaves > scribe_published_size_leaves
+          and changes(scribe_published_size_leaves[5m]) == 0
+          and scribe_raft_is_leader == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: New entries get no checkpoint.
+          description: "{{ $labels.instance }} leads and has entries that no checkpoint covers, so they have no receipts."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribepublishingstalled
+      - alert: ScribeArchiveTaken
+        expr: scribe_archive_taken == 1
+        labels: { severity: critical }
+        annotations:
+          summary: Another copy of the ledger writes to the archive.
+          description: "New entries of {{ $labels.instance }} reach no archive."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribearchivetaken
+      - alert: ScribeNothingScraped
+        expr: absent(up{job=~".*scribe.*"})
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Prometheus knows no node.
+          description: "No job with scribe in its name has a target, so the other alerts cannot fire."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribenothingscraped
+      - alert: ScribeRepairStalled
+        expr: scribe_mending_bytes > 0 or scribe_index_damaged == 1
+        for: 1h
+        labels: { severity: critical }
+        annotations:
+          summary: A node cannot repair its damage.
+          description: "{{ $labels.instance }} has had a damaged segment or key index for an hour."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scriberepairstalled
+      - alert: ScribeNodeDown
+        expr: up{job=~".*scribe.*"} == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: A node does not answer.
+          description: "Prometheus cannot read the metrics of {{ $labels.instance }}."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribenodedown
+      - alert: ScribeMemberNotScraped
+        expr: max by (job) (scribe_cluster_members) > count by (job) (up)
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Prometheus does not know every member.
+          description: "{{ $labels.job }} has more members than targets."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribemembernotscraped
+      - alert: ScribeNodeNotReady
+        expr: scribe_ready == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A node runs but is not ready.
+          description: "{{ $labels.instance }} gives the reason at /health/ready."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribenodenotready
+      - alert: ScribeNodeRestarts
+        expr: changes(process_start_time_seconds[30m]) >= 3 and on (job, instance) scribe_ready
+        labels: { severity: warning }
+        annotations:
+          summary: A node starts again and again.
+          description: "{{ $labels.instance }} started three times or more in 30 minutes."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribenoderestarts
+      - alert: ScribeRequestsFail
+        expr: >-
+          sum by (job, instance) (rate(scribe_http_requests_total{route!="other",status="5xx"}[5m]))
+          / sum by (job, instance) (rate(scribe_http_requests_total{route!="other"}[5m])) > 0.01
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Requests fail.
+          description: "{{ $labels.instance }} answers {{ $value | humanizePercentage }} of its requests with 5xx."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scriberequestsfail
+      - alert: ScribeDiskFillsUp
+        expr: predict_linear(scribe_disk_free_bytes[6h], 4 * 86400) < 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: A node's disk will be full within four days.
+          description: "{{ $labels.instance }} runs out of space at the rate of the last six hours."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribediskfillsup
+      - alert: ScribeDiskDamaged
+        expr: scribe_damaged_segments_total > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A node found damage on its disk.
+          description: "{{ $labels.instance }} found damaged segments since its start."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribediskdamaged
+      - alert: ScribeArchiveBehind
+        expr: scribe_archive_behind_seconds > 10 * 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: New entries do not reach the archive.
+          description: "Entries of {{ $labels.instance }} have waited {{ $value | humanizeDuration }} for the archive."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribearchivebehind
+      - alert: ScribeWitnessFailing
+        expr: scribe_outside_witness_failing == 1 and on (job, instance) scribe_raft_is_leader == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: A witness does not cosign.
+          description: "{{ $labels.instance }} gets no cosignature from {{ $labels.witness }}."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribewitnessfailing
+      - alert: ScribeClockWrong
+        expr: abs(scribe_clock_ahead_seconds) > 10
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A machine's clock is wrong.
+          description: "The clock of {{ $labels.instance }} differs from the ledger's time by {{ $value | humanizeDuration }}."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribeclockwrong
+      - alert: ScribeCertificateExpires
+        expr: scribe_certificate_expires_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: A certificate ends within 14 days.
+          description: "Renew the {{ $labels.certificate }} certificate of {{ $labels.instance }}."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribecertificateexpires

@@ -1,0 +1,230 @@
+"""Fires each alert by a real fault in a closed cluster of three, and runs each panel's expression.
+
+Only the durations of the rules are changed. packaging/check gives this script its own network and mounts.
+"""
+import contextlib
+import json
+import os
+import re
+import signal
+import ssl
+import subprocess
+import sys
+import threading
+import time
+import urllib.parse
+import urllib.request
+from pathlib import Path
+
+import yaml
+from common import PACKAGING, ROOT, attempt, poll, run
+
+SCRIBE, NODES, MIB = sys.argv[1], (1, 2, 3), 1 << 20
+RULES = (PACKAGING / "monitoring/scribe.rules.yml").read_text()
+os.environ["no_proxy"] = os.environ["NO_PROXY"] = "*"
+os.umask(0o077)
+processes, fired = {}, set()
+
+
+def spawn(name, *command, **options):
+    log = open(f"{name}.log", "a")
+    processes[name] = subprocess.Popen(command, **{"stdout": log, "stderr": log} | options)
+    return processes[name]
+
+
+def kill(*names):
+    for name in names:
+        processes[name].kill()
+        processes[name].wait()
+
+
+def start(*nodes, **variables):
+    for node in nodes:
+        spawn(node, SCRIBE, "serve", "--member", f"--data-dir=disk-{node}/data", f"--key-dir=cluster/node-{node}/keys",
+              f"--raft-addr=10.0.0.{node}:9001", f"--http-addr=10.0.0.{node}:8001", "--http-tls-cert=auto",
+              f"--archive=file://{os.getcwd()}/archive", "--archive-interval=1s", "--scrub-rate=16MiB", env=os.environ | variables)
+
+
+def operator(*words):
+    return SCRIBE, *words, "--server=unix:cluster/node-1/keys/operator.sock"
+
+
+def settle():
+    poll("all members are well", lambda: attempt(*operator("cluster", "status", "--wait=5s")).returncode == 0)
+
+
+def start_witness(vkey):
+    command = [SCRIBE, "witness", "--name=example.com/witness", "--http-addr=127.0.0.1:8101", "--log", vkey]
+    return spawn("witness", *command, stdout=subprocess.PIPE, text=True).stdout.readline().strip() + " http://127.0.0.1:8101"
+
+
+def put(value):
+    request = urllib.request.Request("https://10.0.0.1:8001/v1/keys/a", value, {"Authorization": f"Bearer {token}"}, method="PUT")
+    return urllib.request.urlopen(request, timeout=10, context=ssl.create_default_context(cafile="scribe-ca.pem")).read()
+
+
+def keep_writing():
+    while True:
+        with contextlib.suppress(Exception):
+            put(os.urandom(16))
+        time.sleep(0.25)
+
+
+def configure_prometheus(targets):
+    """Writes the settings that docs/monitoring.md shows for a closed ledger."""
+    settings = yaml.safe_load(re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/monitoring.md").read_text(), re.S)[1])
+    settings["global"] = {"scrape_interval": "1s", "evaluation_interval": "1s"}
+    del settings["scrape_configs"][0]["static_configs"][0]["targets"][targets:]
+    Path("prometheus.yml").write_text(yaml.dump(settings))
+    if "prometheus" in processes:
+        processes["prometheus"].send_signal(signal.SIGHUP)
+
+
+def query(expression):
+    return json.load(urllib.request.urlopen("http://127.0.0.1:9090/api/v1/query?query=" + urllib.parse.quote(expression)))["data"]["result"]
+
+
+def firing():
+    return {alert["metric"]["alertname"].removeprefix("Scribe") for alert in query('ALERTS{alertstate="firing"}')}
+
+
+def quiet():
+    settle()
+    try:
+        poll("all alerts end", lambda: not firing())
+    except SystemExit as error:
+        sys.exit(f"{error}: {firing()}")
+
+
+@contextlib.contextmanager
+def fault(what, *alerts):
+    """The alerts must be silent before the block, and fire after it."""
+    assert not firing() & set(alerts), firing()
+    started, seen = time.monotonic(), set()
+    yield
+    for alert in alerts:
+        poll(f"{what}: {alert}", lambda: seen.update(firing()) or alert in seen)
+    fired.update(alerts)
+    print(f"{what}: {', '.join(alerts)} ({time.monotonic() - started:.0f} s)")
+
+
+def flip_byte(node):
+    with min(Path(f"disk-{node}/data/log").glob("0*.seg")).open("r+b") as segment:
+        byte = os.pread(segment.fileno(), 1, 20 * MIB)[0]
+        os.pwrite(segment.fileno(), bytes([byte ^ 1]), 20 * MIB)
+
+
+def clock(offset):
+    """Variables that shift the wall clock of a process."""
+    return {"LD_PRELOAD": run("faketime", "-m", "now", "printenv", "LD_PRELOAD").strip(), "FAKETIME": offset, "DONT_FAKE_MONOTONIC": "1"}
+
+
+run("ip", "link", "set", "lo", "up")
+run("ip", "address", "add", "10.0.0.1/24", "dev", "lo")
+for disk in "disk-1", "disk-2", "disk-3", "archive":
+    run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=1g", "tmpfs", disk)
+run(SCRIBE, "cluster", "init", "--out=cluster", "--origin=example.com/drill", *(f"--node={n}=10.0.0.{n}:9001,10.0.0.{n}:8001" for n in NODES))
+start(*NODES)
+vkey = poll("a first checkpoint", lambda: attempt(*operator("checkpoint", "--print=vkey")).stdout.strip())
+kill(*NODES)
+os.environ["SCRIBE_WITNESS"] = start_witness(vkey)
+start(*NODES)
+settle()
+Path("scribe.token").write_text(run(SCRIBE, "access", "add", "prometheus", "--status", "--key-dir=cluster/node-1/keys"))
+token = run(SCRIBE, "access", "add", "shop", "--write-all", "--key-dir=cluster/node-1/keys").strip()
+Path("scribe-ca.pem").write_text("".join(path.read_text() for path in Path("cluster").glob("*/keys/http-ca.pem")))
+# Enough to seal a segment.
+for _ in range(18):
+    poll("a large write", lambda: put(os.urandom(4 * MIB)))
+threading.Thread(target=keep_writing, daemon=True).start()
+
+print("durations are shortened: `for` to 3 s, ranges to 15 s, the disk's four days to 60 s, the archive's ten minutes to 5 s")
+short = re.sub(r"\[\d+[mh]\]", "[15s]", re.sub(r"for: \w+", "for: 3s", RULES))
+Path("scribe.rules.yml").write_text(short.replace(", 4 * 86400", ", 60").replace("> 10 * 60", "> 5"))
+configure_prometheus(3)
+spawn("prometheus", "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=series", "--web.listen-address=127.0.0.1:9090")
+poll("Prometheus scrapes three nodes", lambda: query("sum(up) == 3"))
+quiet()
+
+panels = json.loads((PACKAGING / "monitoring/scribe.dashboard.json").read_text())["panels"]
+expressions = [target["expr"] for panel in panels for target in panel.get("targets", [])]
+for expression in expressions:
+    expression = expression.replace("$job", "scribe").replace("$instance", ".*").replace("$__rate_interval", "15s")
+    # A default value would hide a wrong name.
+    poll(expression, lambda: any(sample["value"][1] != "NaN" for sample in query(expression.replace(" or vector(0)", ""))))
+print(f"a healthy cluster: no alert fires, and all {len(expressions)} panels have data")
+
+with fault("one node killed", "NodeDown"):
+    kill(3)
+with fault("a second node killed", "NoLeader", "NodeNotReady"):
+    kill(2)
+start(2, 3)
+quiet()
+
+with fault("one node killed again and again", "NodeRestarts"):
+    for _ in range(4):
+        kill(3)
+        now = time.time()
+        start(3)
+        poll("Prometheus sees the start", lambda: query(f'timestamp(scribe_ready{{instance="10.0.0.3:8001"}}) > {now + 1}'))
+with fault("one clock is a minute fast", "ClockWrong"):
+    kill(3)
+    start(3, **clock("+60"))
+kill(3)
+start(3)
+with fault("a certificate was made 725 days ago", "CertificateExpires"):
+    run(SCRIBE, "cluster", "renew", "--key-dir=cluster/node-2/keys", env=os.environ | clock("-725d"))
+    processes[2].send_signal(signal.SIGHUP)
+run(SCRIBE, "cluster", "renew", "--key-dir=cluster/node-2/keys")
+processes[2].send_signal(signal.SIGHUP)
+with fault("the witness killed", "WitnessFailing"):
+    kill("witness")
+start_witness(vkey)
+quiet()
+
+with fault("another file fills the disks", "DiskFillsUp", "DiskFull", "RequestsFail"):
+    for node in NODES:
+        space = os.statvfs(f"disk-{node}")
+        run("fallocate", "-l", space.f_bavail * space.f_frsize - 200 * MIB, f"disk-{node}/filler")
+for node in NODES:
+    os.remove(f"disk-{node}/filler")
+with fault("the key directories are read-only", "PublishingStalled"):
+    run("mount", "--bind", "-o", "ro", "cluster", "cluster")
+run("umount", "--lazy", "cluster")
+quiet()
+
+with fault("the archive's share is gone", "ArchiveBehind"):
+    run("mount", "-t", "tmpfs", "-o", "ro", "tmpfs", "archive")
+with fault("and the same byte is damaged on every disk", "DiskDamaged", "RepairStalled"):
+    kill(*NODES)
+    for node in NODES:
+        flip_byte(node)
+    start(*NODES)
+run("umount", "--lazy", "archive")
+poll("the nodes repair the segment from the archive", lambda: query("count(scribe_mended_segments_total > 0) == 3"), 180)
+
+kill(*NODES)
+directories = ["cluster", *(f"disk-{node}/data" for node in NODES)]
+for directory in directories:
+    run("cp", "-a", directory, f"{directory}.old")
+start(*NODES)
+quiet()
+print("every alert so far ended after its fault")
+with fault("all nodes start from an old copy", "LedgerForked", "ArchiveTaken"):
+    run(*operator("put", "b", "lost", "--wait=archived"))
+    size = query("max(scribe_tree_size_leaves)")[0]["value"][1]
+    poll("the witness cosigns newer entries", lambda: query(f"scribe_outside_witness_cosigned_size_leaves > {size}"))
+    kill(*NODES)
+    for directory in directories:
+        run("rm", "-r", directory)
+        os.rename(f"{directory}.old", directory)
+    start(*NODES)
+
+with fault("a member is taken off the targets", "MemberNotScraped"):
+    configure_prometheus(2)
+with fault("all members are taken off the targets", "NothingScraped"):
+    configure_prometheus(0)
+
+missing = set(re.findall(r"alert: Scribe(\w+)", RULES)) - fired
+assert not missing, f"no fault fires {missing}"
+print(f"all {len(fired)} alerts fired")
