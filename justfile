@@ -11,7 +11,7 @@ run *arguments:
 # Everything a change must pass; changes nothing
 check: ci
 
-# What CI runs: fmt, clippy, doc, wasm, deny, walk, interop, clients, sim, test
+# What CI runs: fmt, clippy, doc, wasm, deny, walk, interop, clients, packaging, sim, test
 ci *steps:
     .ci/run {{steps}}
 
@@ -91,6 +91,18 @@ interop *arguments:
 # The Python, JavaScript and Go clients against real nodes
 clients *arguments:
     clients/run {{arguments}}
+
+# Build and test wheels, npm packages, Debian package and archive in target/dist; see --help
+release *arguments:
+    packaging/release {{arguments}}
+
+# Fire each alert by a real fault under a real Prometheus, and query each panel (root; minutes)
+alerts *binary:
+    packaging/check alerts {{binary}}
+
+# Run the pods of the Kubernetes manifests as local processes (root)
+pods *binary:
+    packaging/check pods {{binary}}
 
 # Licences, advisories, bans and sources of all dependencies
 deny:

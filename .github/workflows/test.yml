@@ -35,6 +35,7 @@ jobs:
       - run: .ci/run walk
       - run: .ci/run interop
       - run: .ci/run clients
+      - run: .ci/run packaging
       - run: .ci/run test
 
   deny:

@@ -1,0 +1,29 @@
+"""Checks that rules, dashboard, runbook and manifests agree with each other and with the program."""
+import json
+import os
+import re
+import sys
+from pathlib import Path
+
+import yaml
+from common import PACKAGING, ROOT, run
+
+scribe, work = map(Path, sys.argv[1:])
+rules = yaml.safe_load((PACKAGING / "monitoring/scribe.rules.yml").read_text())["groups"][0]["rules"]
+for rule in rules:
+    name = rule["alert"]
+    assert rule["annotations"]["runbook_url"].endswith(f"docs/monitoring.md#{name.lower()}"), name
+    assert f"\n### {name}\n" in (ROOT / "docs/monitoring.md").read_text(), f"{name} has no paragraph"
+    assert name in (PACKAGING / "tests/scribe.rules.test.yml").read_text(), f"{name} has no test"
+
+panels = json.loads((PACKAGING / "monitoring/scribe.dashboard.json").read_text())["panels"]
+targets = [target for panel in panels for target in panel.get("targets", [])]
+metrics = {name for item in rules + targets for name in re.findall(r"\b(?:scribe|process)_\w+", item["expr"])}
+# Some metrics need a cluster, an archive or a witness; alerts.py reads those from running nodes.
+program = scribe.read_bytes()
+unknown = [name for name in metrics if name.encode() not in program]
+assert not unknown, f"the program has no such metrics: {unknown}"
+
+settings = os.environ | {"SCRIBE_CONFIG": str(PACKAGING / "kubernetes/scribe.toml")}
+run(scribe, "check-config", cwd=work, env=settings)
+print(f"{len(rules)} alerts have a paragraph and a test; the program has all {len(metrics)} metrics, and takes the pods' settings")
