@@ -35,6 +35,7 @@ def poll(what, condition, seconds=90):
         try:
             if result := condition():
                 return result
+            problem = ""
         except OSError as error:
             problem = f" ({error})"
         time.sleep(0.2)

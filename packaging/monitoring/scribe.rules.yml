@@ -26,14 +26,13 @@ groups:
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribediskfull
       - alert: ScribePublishingStalled
         expr: >-
-          scribe_tree_size_leaves > scribe_published_size_leaves
-          and changes(scribe_published_size_leaves[5m]) == 0
-          and scribe_raft_is_leader == 1
+          max by (job) (scribe_tree_size_leaves) > max by (job) (scribe_published_size_leaves)
+          and max by (job) (changes(scribe_published_size_leaves[5m])) == 0
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: New entries get no checkpoint.
-          description: "{{ $labels.instance }} leads and has entries that no checkpoint covers, so they have no receipts."
+          description: "{{ $labels.job }} has entries that no checkpoint covers, so they have no receipts."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribepublishingstalled
       - alert: ScribeArchiveTaken
         expr: scribe_archive_taken == 1
@@ -115,12 +114,12 @@ groups:
           description: "{{ $labels.instance }} found damaged segments since its start."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribediskdamaged
       - alert: ScribeArchiveBehind
-        expr: scribe_archive_behind_seconds > 10 * 60
+        expr: max by (job) (scribe_archive_behind_seconds) > 10 * 60
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: New entries do not reach the archive.
-          description: "Entries of {{ $labels.instance }} have waited {{ $value | humanizeDuration }} for the archive."
+          description: "Entries of {{ $labels.job }} have waited {{ $value | humanizeDuration }} for the archive."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribearchivebehind
       - alert: ScribeWitnessFailing
         expr: scribe_outside_witness_failing == 1 and on (job, instance) scribe_raft_is_leader == 1

@@ -99,7 +99,7 @@ def quiet():
 @contextlib.contextmanager
 def fault(what, *alerts):
     """The alerts must be silent before the block, and fire after it."""
-    assert not firing() & set(alerts), firing()
+    poll(f"{alerts} are silent", lambda: not firing() & set(alerts))
     started, seen = time.monotonic(), set()
     yield
     for alert in alerts:
@@ -156,7 +156,7 @@ print(f"a healthy cluster: no alert fires, and all {len(expressions)} panels hav
 
 with fault("one node killed", "NodeDown"):
     kill(3)
-with fault("a second node killed", "NoLeader", "NodeNotReady"):
+with fault("a second node killed", "NoLeader"):
     kill(2)
 start(2, 3)
 quiet()
@@ -170,7 +170,12 @@ with fault("one node killed again and again", "NodeRestarts"):
 with fault("one clock is a minute fast", "ClockWrong"):
     kill(3)
     start(3, **clock("+60"))
+with fault("one node lost the record of what it signed", "NodeNotReady"):
+    kill(3)
+    os.rename("cluster/node-3/keys/last-signed", "last-signed")
+    start(3)
 kill(3)
+os.rename("last-signed", "cluster/node-3/keys/last-signed")
 start(3)
 with fault("a certificate was made 725 days ago", "CertificateExpires"):
     run(SCRIBE, "cluster", "renew", "--key-dir=cluster/node-2/keys", env=os.environ | clock("-725d"))

@@ -27,7 +27,6 @@ tests:
     input_series:
       - { series: 'scribe_tree_size_leaves{job="scribe",instance="a"}', values: 9+5x40 }
       - { series: 'scribe_published_size_leaves{job="scribe",instance="a"}', values: 0+5x20 100x20 }
-      - { series: 'scribe_raft_is_leader{job="scribe",instance="a"}', values: 1x40 }
     alert_rule_test: [{ alertname: ScribePublishingStalled, eval_time: 27m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribePublishingStalled",alertstate="firing"})', eval_time: 31m, exp_samples: [{ value: 1, labels: '{}' }] }]
   - name: ScribeArchiveTaken, at once
