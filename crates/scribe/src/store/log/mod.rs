@@ -420,20 +420,24 @@ impl Log {
     pub fn read_raw(&self, segment: u32, offset: u32, length: u32) -> io::Result<Bytes> {
         let inner = &self.inner;
         let end = u64::from(offset) + u64::from(length);
-        let mut out = Vec::new();
+        let (mut at, mut parts) = (offset, Vec::new());
         {
             let state = inner.state.lock();
-            let mut at = offset;
             while u64::from(at) < end
                 && let Some(open) = state.open_segment(segment)
                 && let Some(index) = open.index_at(at)
                 && let (Some(meta), Some(cached)) = (open.meta(index), state.cache.get(index))
             {
                 let step = (end.min(u64::from(meta.end())) - u64::from(at)) as usize;
-                if cached.slice((at - meta.offset) as usize, step, &mut out).is_none() {
-                    break;
-                }
+                parts.push((cached.clone(), (at - meta.offset) as usize, step));
                 at += step as u32;
+            }
+        }
+        // Every write needs that lock, so the bytes are copied without it: the archive asks for 16 MiB at once.
+        let mut out = Vec::with_capacity((at - offset) as usize);
+        for (frame, start, length) in parts {
+            if frame.slice(start, length, &mut out).is_none() {
+                break;
             }
         }
         let cached = out.len();
