@@ -242,8 +242,8 @@ fn try_test(
 ) -> Result<Row, Box<dyn std::error::Error>> {
     let root = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
     let (arguments, test) = match test.strip_prefix("it ") {
-        Some(test) => ("test -p scribe-ledger --test it", test),
-        None => ("test -p scribe-ledger --lib", test),
+        Some(test) => ("test --workspace --test it", test),
+        None => ("test --workspace --lib", test),
     };
     let run = |awake: &str| {
         let mut command = std::process::Command::new("cargo");
