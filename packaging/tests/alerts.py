@@ -156,7 +156,7 @@ print(f"a healthy cluster: no alert fires, and all {len(expressions)} panels hav
 
 with fault("one node killed", "NodeDown"):
     kill(3)
-with fault("a second node killed", "NoLeader"):
+with fault("a second node killed", "NoLeader", "NodeNotReady"):
     kill(2)
 start(2, 3)
 quiet()
