@@ -34,6 +34,8 @@ pub struct Health {
 pub struct Diagnosis {
     /// The version of Scribe Ledger that the node runs.
     pub version: String,
+    /// Absolute path of its data directory.
+    pub data_dir: String,
     /// Each setting with its value and its source, one per line.
     pub settings: String,
     /// The newest lines of the log, without debug events.

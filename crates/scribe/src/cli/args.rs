@@ -245,6 +245,14 @@ impl TrustArgs {
     }
 }
 
+/// The key directory of the node that `SCRIBE_SERVER=unix:…` names. Commands for operators must not act on another node
+/// than all other commands in the same shell.
+pub(crate) fn key_dir_of_server() -> Option<String> {
+    let server = std::env::var("SCRIBE_SERVER").ok()?;
+    let socket = server.strip_prefix(SOCKET_SCHEME)?;
+    Some(Path::new(".").join(socket.trim_end_matches(SOCKET_FILE)).display().to_string())
+}
+
 /// A client of the node whose operator's socket this is.
 pub(crate) fn socket_client(path: &Path) -> Result<scribe_client::Client, Failure> {
     let socket = short_path(path).map_err(|error| Failure::file("open", path, &error))?;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use scribe_client::token::TOKEN_LENGTH;
 
-use super::args::socket_client;
+use super::args::{key_dir_of_server, socket_client};
 use super::cluster::status;
 use super::log_lines;
 use super::output::{Failure, print_document, say};
@@ -58,19 +58,21 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let now = jiff::Timestamp::now();
     let mut report = Report(format!("# Scribe Ledger: diagnosis of {now:.0}\n"));
     report.add("Machine", machine());
-    let named = [("data_dir", arguments.data_dir), ("key_dir", arguments.key_dir)];
+    let of_server = key_dir_of_server().filter(|_| arguments.config.is_none());
+    let named = [("data_dir", arguments.data_dir), ("key_dir", arguments.key_dir.or(of_server))];
     let flags: Flags = named.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
     match settings::load(&flags, arguments.config.as_deref()) {
         Ok(config) => {
-            if let Err(failure) = ask_node(&mut report, &config.key_dir.join(SOCKET_FILE)).await {
+            let asked = ask_node(&mut report, &config.key_dir.join(SOCKET_FILE)).await;
+            let data_dir = asked.unwrap_or_else(|failure| {
                 report.lacks("Running node", failure.message);
                 say(
                     "hint: --key-dir or --config names the node; --log-file adds the log of a stopped one",
                 );
                 let lines: Vec<_> = config.resolved.iter().map(ToString::to_string).collect();
                 report.add("Settings of this command", lines.join("\n"));
-            }
-            for directory in [&config.data_dir, &config.key_dir] {
+ config.data_dir.clone()           });
+            for directory in [&data_dir, &config.key_dir] {
                 report.try_add(&format!("Files in {}", directory.display()), files(directory));
             }
         }
@@ -123,7 +125,8 @@ fn machine() -> String {
     format!("scribe {version}, Linux {kernel}, {processor}, {cores} cores\n{memory}")
 }
 
-async fn ask_node(report: &mut Report, socket: &Path) -> Result<(), Failure> {
+/// Adds what the running node tells. Returns its data directory.
+async fn ask_node(report: &mut Report, socket: &Path) -> Result<PathBuf, Failure> {
     fs::metadata(socket).map_err(|error| Failure::file("open", socket, &error))?;
     let client = socket_client(socket)?;
     let node = in_time(client.diagnosis()).await.map_err(Failure::unexpected)?;
@@ -135,7 +138,7 @@ async fn ask_node(report: &mut Report, socket: &Path) -> Result<(), Failure> {
         text.lines().filter(|line| !line.starts_with('#')).collect::<Vec<_>>().join("\n")
     });
     report.try_add("Metrics", metrics);
-    Ok(())
+    Ok(node.data_dir.into())
 }
 
 /// The node's answer, or the reason why there is none.

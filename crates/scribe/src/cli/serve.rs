@@ -279,6 +279,7 @@ fn http_options(config: &Config) -> Result<HttpOptions, Failure> {
         raft_addr: config.raft_addr.clone(),
         any_host: config.insecure,
         console: config.http_console,
+        data_dir: std::path::absolute(&config.data_dir).unwrap_or_default(),
         settings: config.resolved.iter().map(|setting| format!("{setting}\n")).collect(),
         log_tail: log_lines::tail,
         key_dir: Some(config.key_dir.clone()),

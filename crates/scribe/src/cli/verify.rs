@@ -146,7 +146,9 @@ fn read_vkey(vkey: &str) -> Result<VerifierKey, Failure> {
         false => parse_own(path, &read_text(path, SMALL_FILE_LENGTH_MAX)?, parse),
     };
     parsed.map_err(|error| {
-        Failure::user(format!("cannot read --vkey: {error}"))
+        let no_file =
+            if is_key_text(vkey) || path.is_file() { "" } else { "; no file has this name either" };
+        Failure::user(format!("cannot read --vkey: {error}{no_file}"))
             .hint("the node prints it when it starts; `scribe checkpoint --print vkey` asks for it")
     })
 }

@@ -29,6 +29,8 @@ pub struct HttpOptions {
     pub tls: Option<Arc<HttpTls>>,
     /// When the certificate for other nodes expires, in milliseconds since 1970, for `/metrics`; 0 without one.
     pub node_certificate_expires_ms: Arc<AtomicU64>,
+    /// Absolute path of the data directory, for `/v1/diagnosis`.
+    pub data_dir: PathBuf,
     /// The node's settings as text, for `/v1/diagnosis`.
     pub settings: String,
     /// Returns the newest lines of the log, for `/v1/diagnosis`.
@@ -47,6 +49,7 @@ impl Default for HttpOptions {
             key_dir: None,
             tls: None,
             node_certificate_expires_ms: Arc::default(),
+            data_dir: PathBuf::new(),
             settings: String::new(),
             log_tail: String::new,
         }

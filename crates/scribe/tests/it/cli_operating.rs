@@ -98,6 +98,11 @@ async fn diagnosis_has_no_secret_and_no_entry() {
     {
         assert!(running.contains(part), "{part}: {running}");
     }
+    let server = format!("unix:{}/scribe-keys/operator.sock", dir.path().display());
+    let elsewhere =
+        |arguments: &[&str]| ok(command(Path::new("/"), arguments).env("SCRIBE_SERVER", &server));
+    assert!(elsewhere(&["diagnose", "--out", "-"]).contains("watermarks"));
+    assert!(elsewhere(&["access", "list"]).contains("shop"));
     node.stop();
     let log = format!("INFO token={token}DEBUG entry:\n  has-measles\nerror: cannot listen\n");
     fs::write(dir.path().join("old.log"), log).unwrap();

@@ -159,7 +159,8 @@ impl From<Level> for Public {
 /// # Errors
 /// No node runs here, a rule is broken (exit 1), or there is no leader.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let key_dir = arguments.key_dir.map(|key_dir| ("key_dir", key_dir));
+    let of_server = super::args::key_dir_of_server().filter(|_| arguments.config.is_none());
+    let key_dir = arguments.key_dir.or(of_server).map(|key_dir| ("key_dir", key_dir));
     let flags: Flags = key_dir.into_iter().collect();
     let config = settings::load(&flags, arguments.config.as_deref())?;
     let socket = config.key_dir.join(SOCKET_FILE);

@@ -121,16 +121,20 @@ fn unsettled(cluster: &Cluster) -> Vec<String> {
     unserved(cluster).into_iter().chain(members).collect()
 }
 
-/// The table of members, and everything that is wrong with them.
+/// The table of members without their addresses, so that it fits 80 columns, and everything that is wrong with them.
 pub(crate) fn show_with_remarks(cluster: &Cluster) -> String {
     let differ = diverged(&cluster.members).map(|(left, right)| {
         format!("error: nodes {left} and {right} have the same tree size and different roots")
     });
     let remarks = remarks(cluster).into_iter().chain(unserved(cluster)).chain(differ);
-    remarks.fold(show(cluster), |text, remark| text + &remark + "\n")
+    remarks.fold(table(cluster, 9), |text, remark| text + &remark + "\n")
 }
 
 fn show(cluster: &Cluster) -> String {
+    table(cluster, 10)
+}
+
+fn table(cluster: &Cluster, columns: usize) -> String {
     let heads =
         ["NODE", "ROLE", "STATE", "TERM", "APPLIED", "LAG", "SIZE", "ROOT", "REACHABLE", "ADDRESS"];
     let mut rows = vec![heads.map(str::to_owned)];
@@ -140,7 +144,7 @@ fn show(cluster: &Cluster) -> String {
     let mut text = String::new();
     for row in &rows {
         let mut line = String::new();
-        for (cell, width) in row.iter().zip(widths) {
+        for (cell, width) in row.iter().zip(widths).take(columns) {
             let _ = write!(line, "{cell:<width$}  ");
         }
         text.push_str(line.trim_end());

@@ -44,6 +44,7 @@ pub(crate) async fn diagnosis(State(app): State<App>, operator: Operator) -> Rep
     operator.confirm(&app).await?;
     let mut reply = json_reply(&Diagnosis {
         version: env!("CARGO_PKG_VERSION").to_owned(),
+        data_dir: app.options.data_dir.display().to_string(),
         settings: app.options.settings.clone(),
         log: (app.options.log_tail)(),
     });
