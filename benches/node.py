@@ -26,9 +26,10 @@ def say(text):
 
 def fill(url, length):
     """Writes large entries with so many bytes in all, as fast as the node takes them."""
-    value = base64.b64encode(random.randbytes(VALUE_BYTES * 3 // 4))
+    # Not text: the store would spend its time compressing it.
+    value = base64.b64encode(random.randbytes(VALUE_BYTES))
     for _ in range(length // (256 * VALUE_BYTES)):
-        lines = b"".join(b'{"key":"large-%x","value":"%s"}\n' % (random.getrandbits(64), value) for _ in range(256))
+        lines = b"".join(b'{"key":"large-%x","value_base64":"%s"}\n' % (random.getrandbits(64), value) for _ in range(256))
         request = urllib.request.Request(f"{url}/v1/entries", lines, {"Content-Type": "application/x-ndjson"})
         with urllib.request.urlopen(request, timeout=120) as answer:
             answer.read()
