@@ -167,7 +167,7 @@ fn frame(index: u64, first: u64, count: u64) -> Outcome<(Frame, Effects)> {
         batch.push(&bytes, Some((salt, &[0, 0], &value)));
         leaves.push(AppliedLeaf {
             leaf_hash: leaf_hash(&bytes),
-            key: Bytes::copy_from_slice(key.as_bytes()),
+            key: Some(Bytes::copy_from_slice(key.as_bytes())),
             kind: LeafKind::Put,
             timestamp_ms: leaf.timestamp_ms,
         });

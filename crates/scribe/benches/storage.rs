@@ -176,7 +176,7 @@ fn effects(frame: &Frame, hashes: &[(Hash, u64)]) -> Outcome<Effects> {
         let leaf = Leaf::parse(&bytes)?;
         leaves.push(AppliedLeaf {
             leaf_hash: *hash,
-            key: bytes.slice_ref(leaf.key),
+            key: Some(bytes.slice_ref(leaf.key)),
             kind: leaf.kind,
             timestamp_ms: *timestamp_ms,
         });

@@ -279,6 +279,8 @@ pub const LOG_TAIL_BYTES: usize = 256 * 1_024;
 /// A piece of the archive is created once it has this many bytes, or is one longer frame. Larger pieces are hardly faster,
 /// take more memory, and lose more when a slow connection breaks.
 pub const ARCHIVE_PIECE_LENGTH: u64 = 16 * MIB as u64;
+/// Bytes of a piece that are copied or compared at once. The log holds a lock of the writers while it finds them.
+pub const ARCHIVE_STEP_LENGTH: usize = 128 * 1_024;
 /// Longest object read from an archive: one frame of the longest parts, and a footer behind it.
 pub const ARCHIVE_OBJECT_LENGTH_MAX: u64 = 128 * MIB as u64;
 /// How long the object store may take to accept a connection …
@@ -302,10 +304,14 @@ pub const ARCHIVE_READ_AHEAD_MAX: u64 = 64;
 
 /// How long an answer waits for a state entry: clients give up after 12 s.
 pub const STATE_WAIT_MS: u64 = 8_000;
-/// Leaves sorted at once, about 200 bytes each. More are merged afterwards.
+/// Leaves sorted at once. More are merged afterwards.
 pub const SORTED_AT_ONCE: u64 = if SIMULATED { 100 } else { 1 << 17 };
-/// Records of a sorted run that stays in memory, about 130 bytes each.
-pub const RUN_IN_MEMORY_MAX: u64 = if SIMULATED { 32 } else { 1 << 16 };
+/// With long keys, fewer leaves are sorted at once: about so many bytes of records.
+pub const SORTED_AT_ONCE_BYTES: usize = 4 * MIB;
+/// Bytes of records in a sorted run that stays in memory. Its hashes take up to five times as much.
+pub const RUN_IN_MEMORY_BYTES: u64 = if SIMULATED { 700 } else { MIB as u64 / 2 };
+/// Records of the smallest sorted run that is synced. A restart sorts the leaves of smaller runs again.
+pub const RUN_DURABLE_MIN: u64 = if SIMULATED { 64 } else { 1 << 18 };
 /// Sorted runs merged at once: each is an open file.
 pub const RUNS_MERGED_MAX: usize = if SIMULATED { 4 } else { 64 };
 /// Ledgers in the simulated world are short, and must have files of sorted runs, too.

@@ -13,7 +13,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind};
 
 use super::batch::{Batch, BatchError, IdempotencyDigest, parse_refusals};
-use super::rules::{takes_leaves, takes_refusals};
+use super::rules::{indexed_key, takes_leaves, takes_refusals};
 
 /// What the decision about the next frame depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,8 +53,8 @@ pub struct Entries {
 pub struct AppliedLeaf {
     /// RFC 6962 leaf hash.
     pub leaf_hash: Hash,
-    /// The entry's key (empty for system entries).
-    pub key: Bytes,
+    /// The key it is indexed under: empty for system entries, `None` for a state entry.
+    pub key: Option<Bytes>,
     /// Put, delete or system.
     pub kind: LeafKind,
     /// Leaf timestamp.
@@ -124,7 +124,7 @@ pub fn apply(state: LedgerState, term: u64, frame: &EntriesFrame) -> Result<Outc
         last_timestamp_ms = leaf.timestamp_ms;
         leaves.push(AppliedLeaf {
             leaf_hash: leaf_hash(&bytes),
-            key: bytes.slice_ref(leaf.key),
+            key: indexed_key(&leaf).map(|key| bytes.slice_ref(key)),
             kind: leaf.kind,
             timestamp_ms: leaf.timestamp_ms,
         });

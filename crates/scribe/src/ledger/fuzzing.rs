@@ -89,7 +89,7 @@ pub(crate) fn applied_frame(data: &[u8]) {
             for (position, leaf) in entries.leaves.iter().enumerate() {
                 assert!(leaf.timestamp_ms >= last, "time goes back");
                 last = leaf.timestamp_ms;
-                assert!(leaf.key.len() <= limits::KEY_LENGTH_MAX);
+                assert!(leaf.key.as_ref().is_none_or(|key| key.len() <= limits::KEY_LENGTH_MAX));
                 let bytes = batch.leaf(position).expect("every leaf is there");
                 assert_eq!(leaf.leaf_hash, leaf_hash(&bytes));
             }

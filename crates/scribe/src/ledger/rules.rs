@@ -1,7 +1,7 @@
 //! Rules for all readers of frames. A second copy could differ, and replicas would fork in silence.
 
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::{Leaf, LeafKind};
+use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
 
 use super::batch::REFUSALS_TERM;
 
@@ -29,15 +29,13 @@ pub fn takes_refusals(
 
 /// The key a leaf is indexed under.
 ///
-/// System leaves have the empty key, which no client can write: its history lists them all. A key named inside a
-/// system leaf gets no new version.
-pub(crate) fn indexed_key(kind: LeafKind, key: &[u8]) -> &[u8] {
-    match kind {
-        LeafKind::System => &[],
-        LeafKind::Put | LeafKind::Delete => key,
+/// System leaves have the empty key, which no client can write: its history lists them. A key named inside a
+/// system leaf gets no new version. State entries are not indexed: a busy ledger writes one a second, and each checkpoint
+/// reads the history of the empty key.
+pub(crate) fn indexed_key<'a>(leaf: &Leaf<'a>) -> Option<&'a [u8]> {
+    match leaf.kind {
+        LeafKind::System if leaf.system_kind() == Some(SystemKind::State) => None,
+        LeafKind::System => Some(&[]),
+        LeafKind::Put | LeafKind::Delete => Some(leaf.key),
     }
-}
-
-pub(crate) fn key_of<'a>(leaf: &Leaf<'a>) -> &'a [u8] {
-    indexed_key(leaf.kind, leaf.key)
 }

@@ -1,6 +1,6 @@
 //! Answers about keys, proved under a checkpoint that ends with a state entry (see [`scribe_proof::answer`]).
 //!
-//! A state entry is made when a caller needs it: the leader writes one at most every second. Nothing here is on the way
+//! A state entry is made when a caller needs it: the leader begins one at most every second. Nothing here is on the way
 //! to an acknowledgement.
 
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::publisher::state_entries::state_in;
 use crate::sequencer::Reply;
 use crate::store::order::Sorted;
 
-/// Least time between two state entries.
+/// Least time between the beginnings of two states.
 const STATE_INTERVAL: Duration = Duration::from_secs(1);
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 
@@ -80,9 +80,15 @@ impl Node {
         loop {
             let state = self.state_covering(covers).await;
             let state = state.map_err(|error| ReadError::Unavailable(error.to_string()))?;
+            // From warm caches, this answer takes less time than the way to another thread and back.
+            if question.claim() == Claim::Latest
+                && let Ok(answered) = self.prove_answer(&state, question.clone(), at, true)
+            {
+                return Ok(answered);
+            }
             let (node, asked) = (self.clone(), question.clone());
             let answered =
-                crate::world::blocking::run(move || node.prove_answer(&state, asked, at));
+                crate::world::blocking::run(move || node.prove_answer(&state, asked, at, false));
             match answered.await.map_err(|error| ReadError::Unavailable(error.to_string()))? {
                 // The runs are made again now.
                 Err(ReadError::Damaged(reason)) if !is_again => {
@@ -94,13 +100,20 @@ impl Node {
         }
     }
 
+    /// With `memory_only`, the latest version is proved without a wait for the disk or the sorter, or not at all.
     fn prove_answer(
         &self,
         state: &ProvedState,
         mut question: Question,
         at: Option<TreeSize>,
+        memory_only: bool,
     ) -> Result<Answered, ReadError> {
         let store = &self.inner.store;
+        let not_in_memory = || ReadError::Unavailable("the answer needs the disk".to_owned());
+        let failed = |error: &dyn std::fmt::Display| match memory_only {
+            true => not_in_memory(),
+            false => self.sort_again(&error.to_string()),
+        };
         let at = at.unwrap_or(state.sorted.state.covered);
         // One more than fits shows where the answer must begin or end.
         let most = limits::PAGE_LIMIT_MAX;
@@ -123,11 +136,15 @@ impl Node {
         let (mut shown, mut latest) = (Vec::new(), None);
         for run in state.sorted.runs.iter().rev() {
             if latest.is_none() && question.concerns(&run.leaves, at) {
-                let part = question.show(at, &**run, &mut shown);
-                latest = part.map_err(|error| self.sort_again(&error.to_string()))?;
+                let part = run.show(&question, at, memory_only, &mut shown);
+                latest = part.map_err(|error| failed(&error))?;
             }
         }
         let version = match latest {
+            Some(index) if memory_only => {
+                let entry = store.entry_in_memory(index).ok_or_else(not_in_memory)?;
+                Some(self.receipt_in_memory(&entry, &state.published)?.ok_or_else(not_in_memory)?)
+            }
             Some(index) => {
                 let entry = self.entry(index)?.ok_or_else(|| wrong("names a missing entry"))?;
                 Some(self.receipt(&entry, &state.published)?)
@@ -145,7 +162,7 @@ impl Node {
         let trust = Checked { signed: &state.signed, report: &state.report };
         let found = Answer::parse(&text)
             .and_then(|answer| answer.verify(&trust, &question, Some(at)))
-            .map_err(|error| self.sort_again(&error.to_string()))?;
+            .map_err(|error| failed(&error))?;
         Ok(Answered { text, found })
     }
 
@@ -250,17 +267,18 @@ impl Node {
         if let Some(next) = *next {
             tokio::time::sleep_until(next).await;
         }
+        let began = Instant::now();
         let state = inner.publisher.agree_on_state().await?;
-        *next = Some(Instant::now() + STATE_INTERVAL);
-        let (sender, receiver) = oneshot::channel();
-        let kind = SystemKind::State as u16;
-        let unit = inner.preparer.system(kind, state.to_body().into(), Reply::One(sender));
-        inner.sequencer.submit(unit);
-        // Crash here: a state entry that no checkpoint ends with. It means nothing.
-        let appended = outcome(receiver).await.map_err(|error| error.to_string())?;
-        let wait = Duration::from_millis(limits::PUBLISH_WAIT_MS);
-        let published = inner.publisher.publish_state(appended.first.tree_size(), wait).await;
-        published.map_err(|error| error.to_string())
+        *next = Some(began + STATE_INTERVAL);
+        let write = async {
+            let (sender, receiver) = oneshot::channel();
+            let kind = SystemKind::State as u16;
+            let unit = inner.preparer.system(kind, state.to_body().into(), Reply::One(sender));
+            inner.sequencer.submit(unit);
+            let appended = outcome(receiver).await.map_err(|error| error.to_string())?;
+            Ok(appended.first.tree_size())
+        };
+        inner.publisher.publish_state(write).await
     }
 }
 

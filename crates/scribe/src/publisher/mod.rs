@@ -109,8 +109,8 @@ struct Shared {
     newest: watch::Sender<Option<Arc<Published>>>,
     /// The newest one that may end with a state entry.
     newest_state: Mutex<Option<Arc<Published>>>,
-    /// The size of the next tree head, if a state entry ends it.
-    exact_size: AtomicU64,
+    /// While a state entry is written: the tree size before. The next tree head ends with that entry.
+    state_behind: Mutex<Option<TreeSize>>,
     /// Outside witnesses, whose cosignatures are asked for and kept.
     outside: Vec<Outside>,
     witnessed: Witnessed,
@@ -214,7 +214,7 @@ impl Publisher {
             wanted_size: AtomicU64::new(floor.get()),
             newest: newest_sender,
             newest_state: Mutex::default(),
-            exact_size: AtomicU64::new(0),
+            state_behind: Mutex::default(),
             floor,
             archive: archive.filter(|archive| archive.options.first),
             outside: open_witnesses(outside),
@@ -410,6 +410,8 @@ impl Shared {
                 _ => {}
             }
             *newest = Some(Arc::new(published.clone()));
+            // Before callers wake up: they look for the state next.
+            self.keep_state(&published);
             true
         });
         self.keep_state(&published);
@@ -642,8 +644,9 @@ impl Task {
         let applied = shared.store.applied();
         let mut size = shared.may_publish(&applied);
         let newest = shared.newest.borrow().as_ref().map(|shown| shown.size);
-        let exact = TreeSize::new(shared.exact_size.load(Ordering::Acquire));
-        if exact <= size && newest.is_some_and(|newest| newest < exact) {
+        let exact = shared.store.system_size();
+        let is_state = shared.state_behind.lock().is_some_and(|behind| behind < exact);
+        if is_state && exact <= size && newest.is_some_and(|newest| newest < exact) {
             size = exact;
         }
         let new = newest.is_none_or(|newest| newest < size);
@@ -695,7 +698,7 @@ impl Task {
                 tracing::info!(%size, answered, voters, "too few voters have recomputed the tree head");
                 if shared.ending(size).await == Ok(Ending::OwnState) {
                     self.refused_state = size;
-                    shared.exact_size.store(0, Ordering::Release);
+                    *shared.state_behind.lock() = None;
                 }
                 return Ok(());
             }

@@ -5,7 +5,6 @@
 //! majority's signatures.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use prost::Message as _;
@@ -55,7 +54,9 @@ impl Publisher {
                 "{answered} of {voters} voters have sorted the ledger's first {covered} entries"
             )),
             Agreement::Outvoted { by, .. } => {
-                shared.store.forget_sorted();
+                let store = shared.store.clone();
+                // It fails only while the node stops.
+                let _ = blocking::run(move || store.forget_sorted()).await;
                 Err(format!("the voters {by:?} agree on another state than this node"))
             }
         }
@@ -70,18 +71,25 @@ impl Publisher {
         Ok(sha256(&self.shared.sorted_at(covered).await?.state.to_body()))
     }
 
-    /// As leader, publishes a tree head of exactly this size, which a state entry ends.
+    /// As leader, runs `write`, which appends a state entry and returns the tree size behind it. Then publishes the tree
+    /// head of exactly this size.
     ///
     /// # Errors
-    /// It was not published in time, or a larger one came first.
+    /// The entry was not written, or not published in time, or a larger tree head came first.
     pub async fn publish_state(
         &self,
-        size: TreeSize,
-        timeout: Duration,
-    ) -> Result<Arc<Published>, PublishError> {
-        self.shared.exact_size.store(size.get(), Ordering::Release);
-        self.wait(size, timeout).await?;
-        self.newest_state().filter(|state| state.size == size).ok_or(PublishError::NotPublished)
+        write: impl Future<Output = Result<TreeSize, String>>,
+    ) -> Result<Arc<Published>, String> {
+        // Before the write: other clients may ask for a checkpoint as soon as the entry is applied.
+        let before = self.shared.store.applied_size();
+        *self.shared.state_behind.lock() = Some(before);
+        let size = write.await?;
+        // Crash here: a state entry that no checkpoint ends with. It means nothing.
+        let waited = self.wait(size, Duration::from_millis(limits::PUBLISH_WAIT_MS)).await;
+        waited.map_err(|error| error.to_string())?;
+        *self.shared.state_behind.lock() = None;
+        let state = self.newest_state().filter(|state| state.size == size);
+        state.ok_or_else(|| PublishError::NotPublished.to_string())
     }
 
     /// As a follower, asks the leader for a checkpoint that ends with a state entry covering `size` leaves.

@@ -21,8 +21,8 @@ pub struct SystemEntry<'a> {
     pub body: &'a [u8],
 }
 
-/// Calls `visit` with every system entry from index `since` on, newest first, until it returns `true`. If an entry is
-/// damaged, the error is of kind `InvalidData`.
+/// Calls `visit` with every system entry from index `since` on, newest first, until it returns `true`. State entries are
+/// left out. If an entry is damaged, the error is of kind `InvalidData`.
 pub fn system_entries(
     store: &Store,
     since: LeafIndex,

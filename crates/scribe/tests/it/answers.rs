@@ -8,14 +8,16 @@ use base64::engine::general_purpose::STANDARD;
 use scribe::node::Node;
 use scribe_client::{Client, MemoryPin, VerifyingClient};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::LeafKind;
+use scribe_proof::leaf::{LeafKind, SystemKind};
 use scribe_proof::policy::Policy;
 use scribe_proof::{Answer, Question};
 
+use crate::audit::audit_directory;
 use crate::cli_node::Served;
+use crate::files::copy_dir;
 use crate::support::TestServer;
 use crate::test_cluster::TestCluster;
-use crate::test_ledger::{TestLedger, append_all, delete, put};
+use crate::test_ledger::{TestLedger, append_all, delete, put, wait_until};
 
 #[test]
 fn latest_absent_and_complete_are_proved_to_a_user() {
@@ -163,15 +165,19 @@ async fn every_node_proves_the_same_under_a_majority() {
 #[tokio::test(flavor = "multi_thread")]
 async fn state_ends_its_checkpoint_also_beside_writers() {
     let ledger = TestLedger::start_with(|options| options.publish_interval_ms = 5).await;
-    let node = ledger.node.clone();
-    let writer = tokio::spawn(async move {
-        for n in 0..100_000 {
-            if node.append(put(&format!("k{}", n % 50), "v")).await.is_err() {
-                return;
+    // So many that their entries follow the state entry in its frame.
+    let mut writers = tokio::task::JoinSet::new();
+    for writer in 0..32 {
+        let node = ledger.node.clone();
+        writers.spawn(async move {
+            for n in 0..100_000 {
+                if node.append(put(&format!("k{writer}"), &n.to_string())).await.is_err() {
+                    return;
+                }
             }
-        }
-    });
-    for _ in 0..3 {
+        });
+    }
+    for _ in 0..4 {
         let size = ledger.put("mine", "v").await.tree_size;
         let question = Question::latest(b"mine");
         let answered = ledger.node.answer(question, None, size).await.unwrap();
@@ -179,7 +185,12 @@ async fn state_ends_its_checkpoint_also_beside_writers() {
         let entry = answered.found.entry.as_ref().unwrap();
         assert_eq!(entry.index().tree_size(), size);
     }
-    writer.abort();
+    writers.shutdown().await;
+    let all = (0..ledger.node.applied_size().get())
+        .map(|index| ledger.node.entry(LeafIndex::new(index)).unwrap().unwrap());
+    let states =
+        all.filter(|entry| entry.parsed().unwrap().system_kind() == Some(SystemKind::State));
+    assert_eq!(states.count(), 4, "a state entry got no checkpoint, and was written again");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -205,4 +216,30 @@ async fn answers_over_http_name_what_is_wrong() {
     }
     server.get("/v1/answer?proves=latest&key=").await.problem(400, "invalid_key");
     server.get("/v1/answer?proves=latest&key=k&at=9999").await.problem(400, "future");
+}
+
+/// Each checkpoint and each start reads the history of the empty key.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn state_entries_are_not_in_the_key_index() {
+    let mut ledger = TestLedger::start().await;
+    let own = |node: &Node| node.history(b"", node.applied_size(), 100).unwrap().len();
+    let before = own(&ledger.node);
+    // One state in a sealed segment, and one in the open segment.
+    for round in 0..2 {
+        for key in 0..100 {
+            ledger.put(&format!("{round}/{key}"), &"v".repeat(1_000)).await;
+        }
+        ledger.node.answer(Question::latest(b"k"), None, ledger.node.applied_size()).await.unwrap();
+    }
+    wait_until(|| ledger.node.sealed_segments() >= 2).await;
+    for _ in 0..2 {
+        assert_eq!(own(&ledger.node), before);
+        ledger.node.check(|_, _| {}).unwrap();
+        ledger.node.shutdown().await;
+        let copy = tempfile::tempdir().unwrap();
+        copy_dir(&ledger.options.data_dir, &copy.path().join("data"));
+        audit_directory(&copy.path().join("data"), &Default::default()).unwrap();
+        fs::remove_dir_all(ledger.options.data_dir.join("index")).unwrap();
+        ledger.restart().await;
+    }
 }

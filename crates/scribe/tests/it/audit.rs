@@ -38,7 +38,7 @@ async fn audit_live(addr: SocketAddr, options: &AuditOptions) -> Result<AuditRep
 }
 
 /// Audits a stopped node. Another test's child process may hold the lock between fork and exec.
-fn audit_directory(path: &Path, options: &AuditOptions) -> Result<AuditReport, AuditError> {
+pub fn audit_directory(path: &Path, options: &AuditOptions) -> Result<AuditReport, AuditError> {
     loop {
         match directory::audit(path, options, &|_, _| ()) {
             Err(AuditError::User { message, .. }) if message.contains("is open") => {

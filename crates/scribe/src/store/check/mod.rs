@@ -27,7 +27,7 @@ use super::view::open_segment::identity;
 use super::view::tree::{HASH_LENGTH, LevelRun};
 use super::view::types::{Entry, Remembered, Version};
 use super::view::{Store, View};
-use crate::ledger::rules::key_of;
+use crate::ledger::rules::indexed_key;
 use crate::limits;
 
 /// What a complete check has read.
@@ -170,9 +170,9 @@ impl<'a> Checker<'a> {
                 self.report.commitments += 1;
             }
             let version = Version { index, kind: leaf.kind, position: placed.position, slot };
+            let Some(key) = indexed_key(leaf) else { return Ok(()) };
             self.versions += 1;
-            self.sum =
-                self.sum.wrapping_add(fingerprint(key_of(leaf), &version, &mut self.scratch));
+            self.sum = self.sum.wrapping_add(fingerprint(key, &version, &mut self.scratch));
             Ok(())
         })
     }
@@ -363,7 +363,7 @@ impl Store {
             }
             let entry = inner.load_uncached(version.index, version.position, version.slot);
             let wrong = match &entry {
-                Ok(entry) => entry.parsed().map_or(true, |leaf| key_of(&leaf) != key),
+                Ok(entry) => entry.parsed().map_or(true, |leaf| indexed_key(&leaf) != Some(key)),
                 Err(_) => true,
             };
             if wrong {
@@ -386,8 +386,9 @@ impl Store {
             placed.for_each_leaf(|slot, at, _, leaf| {
                 let expected =
                     Version { index: at, kind: leaf.kind, position: placed.position, slot };
-                let found = index.version(key_of(leaf), at)?;
-                expect_version(key_of(leaf), found, expected)
+                let Some(key) = indexed_key(leaf) else { return Ok(()) };
+                let found = index.version(key, at)?;
+                expect_version(key, found, expected)
             })?;
         }
         Ok(())
@@ -442,8 +443,9 @@ impl Store {
             }
             placed.for_each_leaf(|slot, at, _, leaf| {
                 let expected = Version { index: at, kind: leaf.kind, position, slot };
-                let found = self.is_version(key_of(leaf), at)?;
-                expect_version(key_of(leaf), found, expected)
+                let Some(key) = indexed_key(leaf) else { return Ok(()) };
+                let found = self.is_version(key, at)?;
+                expect_version(key, found, expected)
             })?;
             self.check_remembered(&placed, 0)?;
         }

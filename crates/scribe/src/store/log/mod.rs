@@ -433,7 +433,7 @@ impl Log {
                 at += step as u32;
             }
         }
-        // Every write needs that lock, so the bytes are copied without it: the archive asks for 16 MiB at once.
+        // Every write needs that lock, so the bytes are copied without it.
         let mut out = Vec::with_capacity((at - offset) as usize);
         for (frame, start, length) in parts {
             if frame.slice(start, length, &mut out).is_none() {

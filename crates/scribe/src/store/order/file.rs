@@ -1,7 +1,7 @@
 //! A run in a file. It is derived data: whatever is wrong with it, it is made again.
 //!
 //! ```text
-//! header                    128 bytes, written last: magic, range of leaves, CRC-32C
+//! header                    128 bytes, written last: magic, range of leaves, CRC-32C. Zeros if the run is not durable
 //! for each 32 records       u64 end of their bytes ‖ CRC-32C of these bytes ‖ CRC-32C of this entry without itself ‖
 //!                           hash of each full subtree that they complete, smallest first
 //! records                   as in scribe_proof::order
@@ -9,33 +9,34 @@
 //!
 //! The number of records is known before the first is written, and so is the place of every part.
 
+use std::cell::RefCell;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use scribe_proof::hash::{Hash, leaf_hash, node_hash};
-use scribe_proof::leaf::KEY_LENGTH_MAX;
-use scribe_proof::order::{Record, RunReader};
-use scribe_proof::tree::{HashReader, subtree_root};
+use scribe_proof::order::RunReader;
+use scribe_proof::tree::HashReader;
 
+use super::record::{Encoded, RECORD_LENGTH_MAX};
 use crate::store::damage::corrupt;
 use crate::world::disk::{Disk, DiskFile, Open};
 
 const MAGIC: [u8; 16] = *b"scribe run v2\n\0\0";
-/// Of a part, which has zeros for hashes.
-const PART_MAGIC: [u8; 16] = *b"scribe part v2\n\0";
 const HEADER_LENGTH: u64 = 128;
 /// Records of a block: a power of two, with this exponent.
 const BLOCK_HEIGHT: u32 = 5;
 const BLOCK_RECORDS: u64 = 1 << BLOCK_HEIGHT;
-/// Of a key with 1,024 bytes.
-const RECORD_LENGTH_MAX: u64 = 14 + KEY_LENGTH_MAX as u64;
+/// Most bytes and blocks that a merge reads from one run at once. The longest block fits.
+pub(super) const SCAN_LENGTH: usize = 2 * BLOCK_RECORDS as usize * RECORD_LENGTH_MAX;
+const SCAN_BLOCKS: u64 = 64;
+/// A durable run is synced after so many bytes. One sync of a whole run would hold up the syncs of the log.
+const SYNC_LENGTH: usize = 4 << 20;
 const BUFFER_LENGTH: usize = 256 * 1_024;
-/// Memory for a run's blocks, about 1.5 KiB each with short keys. A billion leaves have five runs in files.
+/// Memory for a run's blocks, about 1 KiB each with short keys. A billion leaves have five runs in files.
 const CACHED_BLOCKS_BYTES: u64 = 2 << 20;
 /// Roots of a run's subtrees that stay in memory, about 100 bytes each.
 const CACHED_NODES: usize = 8_192;
@@ -58,15 +59,16 @@ const fn records_offset(count: u64) -> u64 {
 /// What a run is made for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// Answers: a state names its root hash.
-    State,
-    /// To be merged into others, and never read after a restart.
+    /// To be merged into others. It has zeros for hashes.
     Part,
+    /// Answers: a state names its root hash. A later state soon replaces it, so it is never synced.
+    State,
+    /// Answers, also after a restart.
+    DurableState,
 }
 
-fn header(leaves: &Range<u64>, purpose: Purpose) -> Vec<u8> {
-    let magic = if purpose == Purpose::State { MAGIC } else { PART_MAGIC };
-    let mut bytes = magic.to_vec();
+fn header(leaves: &Range<u64>) -> Vec<u8> {
+    let mut bytes = MAGIC.to_vec();
     bytes.extend_from_slice(&leaves.start.to_be_bytes());
     bytes.extend_from_slice(&leaves.end.to_be_bytes());
     let crc = crc32c::crc32c(&bytes);
@@ -75,25 +77,38 @@ fn header(leaves: &Range<u64>, purpose: Purpose) -> Vec<u8> {
     bytes
 }
 
+/// The root of a full subtree, row by row: the processor works on several hashes of a row at once.
+fn root_of<'a>(records: impl Iterator<Item = Encoded<'a>>) -> Hash {
+    let (mut row, mut width) = ([Hash::default(); BLOCK_RECORDS as usize], 0);
+    for (hash, record) in row.iter_mut().zip(records) {
+        *hash = leaf_hash(record.0);
+        width += 1;
+    }
+    while width > 1 {
+        width /= 2;
+        for at in 0..width {
+            row[at] = node_hash(&row[2 * at], &row[2 * at + 1]);
+        }
+    }
+    row[0]
+}
+
 /// What the table says about a block.
 struct Entry {
     /// Where its records end, from the first record of the file on.
     end: u64,
     records_crc: u32,
-    hashes: Vec<Hash>,
+    hashes: Vec<[u8; Hash::LENGTH]>,
 }
 
 impl Entry {
-    fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = self.end.to_be_bytes().to_vec();
-        bytes.extend_from_slice(&self.records_crc.to_be_bytes());
-        let crc = self
-            .hashes
-            .iter()
-            .fold(crc32c::crc32c(&bytes), |crc, hash| crc32c::crc32c_append(crc, &hash.0));
-        bytes.extend_from_slice(&crc.to_be_bytes());
-        self.hashes.iter().for_each(|hash| bytes.extend_from_slice(&hash.0));
-        bytes
+    fn encode_into(&self, out: &mut Vec<u8>) {
+        let (start, hashes) = (out.len(), self.hashes.as_flattened());
+        out.extend_from_slice(&self.end.to_be_bytes());
+        out.extend_from_slice(&self.records_crc.to_be_bytes());
+        let crc = crc32c::crc32c_append(crc32c::crc32c(&out[start..]), hashes);
+        out.extend_from_slice(&crc.to_be_bytes());
+        out.extend_from_slice(hashes);
     }
 
     /// `None` if it is damaged.
@@ -101,11 +116,10 @@ impl Entry {
         let (head, rest) = bytes.split_first_chunk::<{ ENTRY_LENGTH as usize }>()?;
         let (end, rest_of_head) = head.split_first_chunk::<8>()?;
         let records_crc = u32::from_be_bytes(*rest_of_head.first_chunk::<4>()?);
-        let hashes = rest.as_chunks::<{ Hash::LENGTH }>().0.iter().map(|hash| Hash(*hash));
         let end = u64::from_be_bytes(*end);
         let (covered, crc) = head.split_last_chunk::<4>()?;
         let is_whole = crc32c::crc32c_append(crc32c::crc32c(covered), rest).to_be_bytes() == *crc;
-        is_whole.then(|| Entry { end, records_crc, hashes: hashes.collect() })
+        is_whole.then(|| Entry { end, records_crc, hashes: rest.as_chunks().0.to_vec() })
     }
 }
 
@@ -113,29 +127,22 @@ impl Entry {
 pub(super) struct FileRun {
     file: Arc<dyn DiskFile>,
     count: u64,
-    /// The block read last. A merge reads the records in order.
-    last: Mutex<Arc<Block>>,
     /// Searches begin with the same blocks.
-    blocks: Cache<u64, Arc<Block>, BlockBytes>,
+    blocks: Cache<u64, Block, BlockBytes>,
     /// Proofs end with the same hashes. By height and number.
     nodes: Cache<(u32, u64), Hash>,
 }
 
+/// The records of a block.
+type Block = Arc<[u8]>;
+
 #[derive(Debug, Clone)]
 struct BlockBytes;
 
-impl Weighter<u64, Arc<Block>> for BlockBytes {
-    fn weight(&self, _: &u64, block: &Arc<Block>) -> u64 {
-        (block.bytes.len() + size_of_val(&block.ends[..])) as u64
+impl Weighter<u64, Block> for BlockBytes {
+    fn weight(&self, _: &u64, block: &Block) -> u64 {
+        block.len() as u64
     }
-}
-
-#[derive(Debug)]
-struct Block {
-    number: u64,
-    /// Ends of its records.
-    ends: Vec<usize>,
-    bytes: Vec<u8>,
 }
 
 impl FileRun {
@@ -147,16 +154,18 @@ impl FileRun {
     ) -> io::Result<Option<FileRun>> {
         let file = disk.open(path, Open::READ)?;
         let mut found = vec![0; HEADER_LENGTH as usize];
-        let is_complete =
-            file.read_exact_at(&mut found, 0).is_ok() && found == header(leaves, Purpose::State);
+        let is_complete = file.read_exact_at(&mut found, 0).is_ok() && found == header(leaves);
         Ok(is_complete.then(|| FileRun::new(file, leaves.end - leaves.start)))
     }
 
     fn new(file: Arc<dyn DiskFile>, count: u64) -> FileRun {
-        let none = Block { number: u64::MAX, ends: Vec::new(), bytes: Vec::new() };
         let blocks = Cache::with_weighter(1_024, CACHED_BLOCKS_BYTES, BlockBytes);
-        let nodes = Cache::new(CACHED_NODES);
-        FileRun { file, count, last: Mutex::new(Arc::new(none)), blocks, nodes }
+        FileRun { file, count, blocks, nodes: Cache::new(CACHED_NODES) }
+    }
+
+    /// Length of all records.
+    pub(super) fn bytes(&self) -> io::Result<u64> {
+        Ok(self.file.len()?.saturating_sub(records_offset(self.count)))
     }
 
     /// The entries of these blocks, by one read.
@@ -170,44 +179,94 @@ impl FileRun {
         entries.ok_or_else(|| corrupt("the table of a sorted run is damaged"))
     }
 
-    fn read_block(&self, number: u64) -> io::Result<Block> {
-        let entries = self.entries(number.saturating_sub(1)..number + 1)?;
-        let start = if number == 0 { 0 } else { entries[0].end };
-        let entry = &entries[entries.len() - 1];
-        let length = entry.end.saturating_sub(start).min(BLOCK_RECORDS * RECORD_LENGTH_MAX);
-        let mut bytes = vec![0; length as usize];
-        self.file.read_exact_at(&mut bytes, records_offset(self.count) + start)?;
-        if crc32c::crc32c(&bytes) != entry.records_crc {
-            return Err(corrupt("a block of a sorted run is damaged"));
+    /// Replaces `out` by the records of as many of these blocks as fit into [`SCAN_LENGTH`]. Returns the next block.
+    fn read_blocks(&self, blocks: Range<u64>, out: &mut Vec<u8>) -> io::Result<u64> {
+        let damaged = || corrupt("a block of a sorted run is damaged");
+        let mut entries = self.entries(blocks.start.saturating_sub(1)..blocks.end)?;
+        let start = if blocks.start == 0 { 0 } else { entries.remove(0).end };
+        let end_of = |entry: &Entry| entry.end.saturating_sub(start) as usize;
+        entries.truncate(entries.partition_point(|entry| end_of(entry) <= SCAN_LENGTH));
+        out.resize(end_of(entries.last().ok_or_else(damaged)?), 0);
+        self.file.read_exact_at(out, records_offset(self.count).saturating_add(start))?;
+        let mut at = 0;
+        for entry in &entries {
+            if out.get(at..end_of(entry)).map(crc32c::crc32c) != Some(entry.records_crc) {
+                return Err(damaged());
+            }
+            at = end_of(entry);
         }
-        let mut ends = Vec::with_capacity(BLOCK_RECORDS as usize);
-        let mut end = 0;
-        while let Some(key) = bytes.get(end + 3..end + 5) {
-            end += 14 + usize::from(u16::from_be_bytes([key[0], key[1]]));
-            ends.push(end);
-        }
-        Ok(Block { number, ends, bytes })
+        Ok(blocks.start + entries.len() as u64)
     }
 
-    fn node(&self, height: u32, number: u64) -> io::Result<Hash> {
-        let Some(above) = height.checked_sub(BLOCK_HEIGHT) else {
-            let places = number << height..(number + 1) << height;
-            let mut hashes = Vec::with_capacity(1 << height);
-            let mut record = Vec::new();
-            for place in places {
-                record.clear();
-                self.record(place, &mut record)?;
-                hashes.push(leaf_hash(&record));
-            }
-            return Ok(subtree_root(&hashes));
-        };
-        let behind = (number + 1) << above;
-        let hash = self.entries(behind - 1..behind)?[0].hashes.get(above as usize).copied();
-        hash.ok_or_else(|| corrupt("the table of a sorted run is cut"))
+    /// Replaces `out` by some records from `place` on, which is 0 or the result of the call before. Returns the place
+    /// behind them. A merge reads each block once, so it leaves the cache to the searches.
+    pub(super) fn scan(&self, place: u64, out: &mut Vec<u8>) -> io::Result<u64> {
+        let first = place / BLOCK_RECORDS;
+        let end = self.count.div_ceil(BLOCK_RECORDS).min(first + SCAN_BLOCKS);
+        Ok(self.count.min(self.read_blocks(first..end, out)? * BLOCK_RECORDS))
+    }
+
+    /// With `memory_only`, the search fails with kind `WouldBlock` where it would read the disk.
+    pub(super) fn search(&self, memory_only: bool) -> Search<'_> {
+        Search { run: self, memory_only, last: RefCell::default() }
     }
 }
 
-impl HashReader for FileRun {
+/// Reads a run for one answer.
+pub(super) struct Search<'a> {
+    run: &'a FileRun,
+    memory_only: bool,
+    /// The block read last, with its number.
+    last: RefCell<Option<(u64, Block)>>,
+}
+
+impl Search<'_> {
+    fn disk(&self) -> io::Result<&FileRun> {
+        if self.memory_only { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(self.run) }
+    }
+
+    /// Passes the records from `place` to the end of its block to `take`.
+    fn records<T>(
+        &self,
+        place: u64,
+        take: impl FnOnce(&mut dyn Iterator<Item = Encoded<'_>>) -> T,
+    ) -> io::Result<T> {
+        let number = place / BLOCK_RECORDS;
+        let last = self.last.take().filter(|(last, _)| *last == number).map(|(_, block)| block);
+        let block = match last.or_else(|| self.run.blocks.get(&number)) {
+            Some(block) => block,
+            None => {
+                let mut bytes = Vec::new();
+                self.disk()?.read_blocks(number..number + 1, &mut bytes)?;
+                let block = Block::from(bytes);
+                self.run.blocks.insert(number, Arc::clone(&block));
+                block
+            }
+        };
+        let taken = take(&mut Encoded::all(&block).skip((place % BLOCK_RECORDS) as usize));
+        self.last.replace(Some((number, block)));
+        Ok(taken)
+    }
+
+    fn node(&self, height: u32, number: u64) -> io::Result<Hash> {
+        if let Some(hash) = self.run.nodes.get(&(height, number)) {
+            return Ok(hash);
+        }
+        let hash = match height.checked_sub(BLOCK_HEIGHT) {
+            None => self.records(number << height, |records| root_of(records.take(1 << height)))?,
+            Some(above) => {
+                let behind = (number + 1) << above;
+                let entries = self.disk()?.entries(behind - 1..behind)?;
+                let hash = entries[0].hashes.get(above as usize);
+                Hash(*hash.ok_or_else(|| corrupt("the table of a sorted run is cut"))?)
+            }
+        };
+        self.run.nodes.insert((height, number), hash);
+        Ok(hash)
+    }
+}
+
+impl HashReader for Search<'_> {
     type Error = io::Error;
 
     fn read(&self, level: u8, start: u64, count: usize, out: &mut Vec<Hash>) -> io::Result<()> {
@@ -218,31 +277,18 @@ impl HashReader for FileRun {
     }
 
     fn subtree(&self, height: u32, number: u64) -> io::Result<Option<Hash>> {
-        self.nodes.get_or_insert_with(&(height, number), || self.node(height, number)).map(Some)
+        self.node(height, number).map(Some)
     }
 }
 
-impl RunReader for FileRun {
+impl RunReader for Search<'_> {
     fn length(&self) -> u64 {
-        self.count
+        self.run.count
     }
 
     fn record(&self, place: u64, out: &mut Vec<u8>) -> io::Result<()> {
-        let number = place / BLOCK_RECORDS;
-        let mut last = self.last.lock();
-        if last.number != number {
-            let read = || self.read_block(number).map(Arc::new);
-            // A merge reads each block once: it must not take the memory of the searches.
-            let is_next = place == last.number.wrapping_add(1).wrapping_mul(BLOCK_RECORDS);
-            *last =
-                if is_next { read()? } else { self.blocks.get_or_insert_with(&number, read)? };
-        }
-        let within = (place % BLOCK_RECORDS) as usize;
-        let start = within.checked_sub(1).map_or(Some(0), |before| last.ends.get(before).copied());
-        let record =
-            start.zip(last.ends.get(within)).and_then(|(start, end)| last.bytes.get(start..*end));
-        out.extend_from_slice(record.ok_or_else(|| corrupt("a block of a sorted run is cut"))?);
-        Ok(())
+        self.records(place, |records| records.next().map(|record| out.extend_from_slice(record.0)))?
+            .ok_or_else(|| corrupt("a block of a sorted run is cut"))
     }
 }
 
@@ -253,10 +299,11 @@ pub(super) struct RunWriter {
     purpose: Purpose,
     table: Appender,
     records: Appender,
-    /// Hashes of the records since the last full block, and the CRC-32C of their bytes.
-    hashes: Vec<Hash>,
-    records_crc: u32,
-    blocks: u64,
+    /// Records so far.
+    count: u64,
+    /// Where the records since the last full block begin in their buffer.
+    block_start: usize,
+    unsynced_bytes: usize,
     /// Roots of the largest full subtrees so far.
     peaks: Vec<Hash>,
 }
@@ -295,67 +342,70 @@ impl RunWriter {
             purpose,
             table: Appender { offset: HEADER_LENGTH, buffer: Vec::new() },
             records: Appender { offset: records_offset(count), buffer: Vec::new() },
-            hashes: Vec::with_capacity(BLOCK_RECORDS as usize),
-            records_crc: 0,
-            blocks: 0,
+            count: 0,
+            block_start: 0,
+            unsynced_bytes: 0,
             peaks: Vec::new(),
         })
     }
 
-    pub(super) fn push(&mut self, record: &Record<'_>) -> io::Result<()> {
-        let start = self.records.buffer.len();
-        record.encode_into(&mut self.records.buffer);
-        let bytes = &self.records.buffer[start..];
-        self.hashes.push(match self.purpose {
-            Purpose::State => leaf_hash(bytes),
-            Purpose::Part => Hash::default(),
-        });
-        self.records_crc = crc32c::crc32c_append(self.records_crc, bytes);
-        if self.hashes.len() as u64 == BLOCK_RECORDS {
-            let subtrees = self.blocks.trailing_ones();
-            let mut completed = vec![Hash::default(); 1 + subtrees as usize];
-            if self.purpose == Purpose::State {
-                let mut hash = subtree_root(&self.hashes);
-                completed[0] = hash;
-                for above in &mut completed[1..] {
-                    if let Some(left) = self.peaks.pop() {
-                        hash = node_hash(&left, &hash);
-                    }
-                    *above = hash;
+    #[inline]
+    pub(super) fn push(&mut self, record: Encoded<'_>) -> io::Result<()> {
+        self.records.buffer.extend_from_slice(record.0);
+        self.count += 1;
+        if self.count.is_multiple_of(BLOCK_RECORDS) { self.end_full_block() } else { Ok(()) }
+    }
+
+    fn end_full_block(&mut self) -> io::Result<()> {
+        let subtrees = 1 + (self.count / BLOCK_RECORDS).trailing_zeros();
+        let mut completed = vec![[0; Hash::LENGTH]; subtrees as usize];
+        if self.purpose != Purpose::Part {
+            let mut hash = root_of(Encoded::all(&self.records.buffer[self.block_start..]));
+            completed[0] = hash.0;
+            for above in &mut completed[1..] {
+                if let Some(left) = self.peaks.pop() {
+                    hash = node_hash(&left, &hash);
                 }
-                self.peaks.push(hash);
+                *above = hash.0;
             }
-            self.hashes.clear();
-            self.end_block(completed);
-            self.blocks += 1;
+            self.peaks.push(hash);
         }
+        self.end_block(completed);
         if self.records.buffer.len() >= BUFFER_LENGTH {
-            self.records.flush(&*self.file)?;
-            self.table.flush(&*self.file)?;
+            self.flush()?;
+        }
+        if self.purpose == Purpose::DurableState && self.unsynced_bytes >= SYNC_LENGTH {
+            self.unsynced_bytes = 0;
+            self.file.sync_data()?;
         }
         Ok(())
     }
 
-    fn end_block(&mut self, hashes: Vec<Hash>) {
+    fn end_block(&mut self, hashes: Vec<[u8; Hash::LENGTH]>) {
         let begin = records_offset(self.leaves.end - self.leaves.start);
         let end = self.records.offset + self.records.buffer.len() as u64 - begin;
-        let records_crc = std::mem::take(&mut self.records_crc);
-        self.table.buffer.extend_from_slice(&Entry { end, records_crc, hashes }.to_bytes());
+        let records_crc = crc32c::crc32c(&self.records.buffer[self.block_start..]);
+        Entry { end, records_crc, hashes }.encode_into(&mut self.table.buffer);
+        self.block_start = self.records.buffer.len();
     }
 
-    /// Makes the run durable. The header comes last: without it the file counts for nothing.
+    /// Call it between two blocks.
+    fn flush(&mut self) -> io::Result<()> {
+        self.unsynced_bytes += std::mem::take(&mut self.block_start);
+        self.records.flush(&*self.file)?;
+        self.table.flush(&*self.file)
+    }
+
+    /// Completes the file. The header comes last: without it, the file counts for nothing after a restart.
     pub(super) fn finish(mut self) -> io::Result<FileRun> {
-        if !self.hashes.is_empty() {
+        if !self.count.is_multiple_of(BLOCK_RECORDS) {
             self.end_block(Vec::new());
         }
-        self.records.flush(&*self.file)?;
-        self.table.flush(&*self.file)?;
-        if self.purpose == Purpose::State {
+        self.flush()?;
+        if self.purpose == Purpose::DurableState {
             self.file.sync_data()?;
-        }
-        // Crash here: a file without a header, which the next start removes.
-        self.file.write_all_at(&header(&self.leaves, self.purpose), 0)?;
-        if self.purpose == Purpose::State {
+            // Crash here: a file without a header, which the next start removes.
+            self.file.write_all_at(&header(&self.leaves), 0)?;
             self.file.sync_data()?;
         }
         Ok(FileRun::new(self.file, self.leaves.end - self.leaves.start))

@@ -5,6 +5,8 @@
 //! derived: a missing or damaged file is made again.
 
 mod file;
+mod record;
+mod run;
 #[cfg(test)]
 mod tests;
 
@@ -16,42 +18,32 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use parking_lot::Mutex;
-use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::{Leaf, LeafKind};
-use scribe_proof::order::{MemoryRun, Record, RunReader, State, runs};
-use scribe_proof::tree::{HashReader, root_at};
+use scribe_proof::leaf::Leaf;
+use scribe_proof::order::{MemoryRun, Record, State, runs};
 
 use self::file::{FileRun, Purpose, RunWriter};
+use self::record::Encoded;
+pub use self::run::Run;
+use self::run::Scan;
 use crate::limits;
 use crate::store::damage::corrupt;
 use crate::world::disk::Disk;
 
+/// Leaves asked for at once.
+const PAGE_LEAVES: u64 = 4_096;
+
+/// Takes a leaf. The leaf is only lent: its bytes lie in a buffer with values, which may be large.
+pub type TakeLeaf<'a> = &'a mut dyn FnMut(LeafIndex, &[u8]) -> io::Result<()>;
+
 /// Where leaves come from.
 pub trait Leaves {
-    /// Up to `count` leaves from `from` on, at least one.
+    /// Passes the leaves with these indexes to `take`, in order.
     ///
     /// # Errors
-    /// They cannot be read, or the node is stopping.
-    fn leaves(&self, from: LeafIndex, count: usize) -> io::Result<Vec<Bytes>>;
-}
-
-/// A sorted run.
-#[derive(Debug)]
-pub struct Run {
-    /// The leaves it is over.
-    pub leaves: Range<u64>,
-    purpose: Purpose,
-    root: Hash,
-    data: Data,
-}
-
-#[derive(Debug)]
-enum Data {
-    Memory(MemoryRun),
-    File(FileRun),
+    /// They cannot be read, `take` fails, or the node is stopping.
+    fn scan_leaves(&self, leaves: Range<u64>, take: TakeLeaf<'_>) -> io::Result<()>;
 }
 
 /// The runs of a state, oldest first.
@@ -68,8 +60,12 @@ pub struct Sorted {
 pub struct Sorter {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
-    /// Records of the largest run that stays in memory.
-    in_memory_max: u64,
+    /// Most leaves of a part.
+    sorted_at_once: u64,
+    /// Bytes of records in the largest run that stays in memory.
+    in_memory_bytes: u64,
+    /// Records of the smallest run that is kept over a restart.
+    durable_min: u64,
     /// The newest runs, which adjoin from leaf 0 on.
     newest: Mutex<Vec<Arc<Run>>>,
 }
@@ -83,7 +79,14 @@ impl Sorter {
             Vec::new()
         });
         let newest = Mutex::new(newest);
-        Sorter { disk, directory, in_memory_max: limits::RUN_IN_MEMORY_MAX, newest }
+        Sorter {
+            disk,
+            directory,
+            sorted_at_once: limits::SORTED_AT_ONCE,
+            in_memory_bytes: limits::RUN_IN_MEMORY_BYTES,
+            durable_min: limits::RUN_DURABLE_MIN,
+            newest,
+        }
     }
 
     /// The state of the first `covered` leaves, which are at least one. Takes as long as it takes to merge what changed:
@@ -93,14 +96,18 @@ impl Sorter {
     /// Leaves cannot be read, or a run cannot be written.
     pub fn at(&self, covered: TreeSize, source: &dyn Leaves) -> io::Result<Sorted> {
         let mut newest = self.newest.lock();
-        match self.make(&mut newest, covered, source) {
+        let made = match self.make(&mut newest, covered, source) {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 tracing::warn!(%error, "a sorted run is damaged; all of them are made again");
-                self.remove_all(&mut newest);
+                newest.clear();
+                self.remove_all_but(&newest);
                 self.make(&mut newest, covered, source)
             }
             made => made,
-        }
+        };
+        // Also after an error: the disk may be full, and the log needs it.
+        self.remove_all_but(&newest);
+        made
     }
 
     /// [`io::ErrorKind::InvalidData`] means that a run cannot be read.
@@ -116,69 +123,75 @@ impl Sorter {
             if end >= covered.get() {
                 break;
             }
-            let chunk = end..covered.get().min(end + limits::SORTED_AT_ONCE);
-            have.push(Arc::new(self.sort(chunk, source)?));
+            have.push(Arc::new(self.sort(end..covered.get(), source)?));
             if have.len() > limits::RUNS_MERGED_MAX {
-                let parts = have.split_off(have.len() / 2);
-                let leaves = parts[0].leaves.start..parts[parts.len() - 1].leaves.end;
-                have.push(Arc::new(self.merge(leaves, &parts, Purpose::Part)?));
+                // The shortest neighbours: a long part is not written again and again.
+                let count = limits::RUNS_MERGED_MAX / 2;
+                let span =
+                    |first: usize| have[first].leaves.start..have[first + count - 1].leaves.end;
+                let shortest = (0..=have.len() - count).min_by_key(|first| span(*first).count());
+                let first = shortest.unwrap_or_default();
+                let merged = self.merge(span(first), &have, Purpose::Part)?;
+                have.splice(first..first + count, [Arc::new(merged)]);
+                self.remove_all_but(&[&newest[..], &have].concat());
             }
         }
         let mut made: Vec<Arc<Run>> = Vec::new();
         for leaves in runs(covered) {
             let found =
-                have.iter().find(|run| run.leaves == leaves && run.purpose == Purpose::State);
+                newest.iter().chain(&have).find(|run| run.leaves == leaves && run.root.is_some());
+            let is_large = leaves.end - leaves.start >= self.durable_min;
+            let purpose = if is_large { Purpose::DurableState } else { Purpose::State };
             made.push(match found {
                 Some(run) => Arc::clone(run),
-                None => Arc::new(self.merge(leaves, &have, Purpose::State)?),
+                None => Arc::new(self.merge(leaves, &have, purpose)?),
             });
         }
-        let state = State { covered, roots: made.iter().map(|run| run.root).collect() };
-        // An older state than the newest: its runs are of no use later.
-        let is_newest = newest.last().is_none_or(|run| run.leaves.end <= covered.get());
-        let kept = if is_newest { made.clone() } else { newest.clone() };
-        for run in newest.iter().chain(&have).chain(&made) {
-            let is_kept = kept.iter().any(|kept| kept.leaves == run.leaves);
-            let path = self.directory.join(name(&run.leaves));
-            if matches!(run.data, Data::File(_)) && !is_kept && self.disk.exists(&path)? {
-                // Answers that still read it have it open.
-                self.disk.remove(&path)?;
-            }
+        let state = State { covered, roots: made.iter().filter_map(|run| run.root).collect() };
+        // The runs of an older state than the newest are of no use later.
+        if newest.last().is_none_or(|run| run.leaves.end <= covered.get()) {
+            newest.clone_from(&made);
         }
-        *newest = kept;
         Ok(Sorted { state, runs: made })
     }
 
     /// Forgets all runs, because one of them was wrong.
     pub fn forget(&self) {
-        self.remove_all(&mut self.newest.lock());
-    }
-
-    fn remove_all(&self, newest: &mut Vec<Arc<Run>>) {
+        let mut newest = self.newest.lock();
         newest.clear();
-        for name in self.disk.list(&self.directory).unwrap_or_default() {
-            // The next start removes a file that stays.
-            let _ = self.disk.remove(&self.directory.join(name));
+        self.remove_all_but(&newest);
+    }
+
+    /// Removes the files of all other runs. Answers that still read such a file have it open.
+    fn remove_all_but(&self, kept: &[Arc<Run>]) {
+        for found in self.disk.list(&self.directory).unwrap_or_default() {
+            if !kept.iter().any(|run| run.is_file() && name(&run.leaves) == found) {
+                // The next call removes a file that stays.
+                let _ = self.disk.remove(&self.directory.join(found));
+            }
         }
     }
 
-    /// Sorts leaves.
+    /// Sorts the first of these leaves: as many as the memory for it allows.
     fn sort(&self, leaves: Range<u64>, source: &dyn Leaves) -> io::Result<Run> {
-        let count = (leaves.end - leaves.start) as usize;
-        let mut bytes: Vec<Bytes> = Vec::with_capacity(count);
-        while bytes.len() < count {
-            let from = LeafIndex::new(leaves.start + bytes.len() as u64);
-            let found = source.leaves(from, (count - bytes.len()).min(4_096));
-            bytes.extend(found.map_err(io::Error::other)?);
+        // Address space, not memory. Growing would leave a trail of shorter buffers.
+        let (mut bytes, mut end) = (Vec::with_capacity(limits::SORTED_AT_ONCE_BYTES), leaves.start);
+        let end_max = leaves.end.min(leaves.start + self.sorted_at_once);
+        while end < end_max && bytes.len() < limits::SORTED_AT_ONCE_BYTES {
+            let page = end..end_max.min(end + PAGE_LEAVES);
+            end = page.end;
+            let scanned = source.scan_leaves(page, &mut |index, leaf| {
+                let leaf = Leaf::parse(leaf).map_err(io::Error::other)?;
+                Record::of_leaf(&leaf, index).encode_into(&mut bytes);
+                Ok(())
+            });
+            scanned.map_err(io::Error::other)?;
         }
-        let mut records = Vec::with_capacity(count);
-        for (index, leaf) in leaves.clone().zip(&bytes) {
-            let leaf = Leaf::parse(leaf).map_err(io::Error::other)?;
-            records.push(Record::of_leaf(&leaf, LeafIndex::new(index)));
-        }
-        records.sort_unstable();
-        let mut writer = self.begin(leaves, Purpose::Part)?;
-        for record in &records {
+        let mut records = Vec::with_capacity((end - leaves.start) as usize);
+        records.extend(Encoded::all(&bytes));
+        records.sort_unstable_by(|one, other| one.order(*other));
+        let mut writer = self.begin(leaves.start..end, bytes.len() as u64, Purpose::Part)?;
+        for record in records {
             writer.push(record)?;
         }
         self.finish(writer)
@@ -186,61 +199,52 @@ impl Sorter {
 
     /// Merges runs, and keeps the records of these leaves.
     fn merge(&self, leaves: Range<u64>, from: &[Arc<Run>], purpose: Purpose) -> io::Result<Run> {
-        let overlaps =
-            |run: &&Arc<Run>| run.leaves.start < leaves.end && leaves.start < run.leaves.end;
-        let mut sources: Vec<(&Run, u64)> =
-            from.iter().filter(overlaps).map(|run| (&**run, 0)).collect();
-        let mut bytes = Vec::new();
-        let mut heads = BinaryHeap::with_capacity(sources.len());
-        for (source, (run, _)) in sources.iter().enumerate() {
-            let mut head = Head { source, ..Head::default() };
-            head.read(run, 0, &mut bytes)?;
-            heads.push(Reverse(head));
-        }
-        let mut writer = self.begin(leaves.clone(), purpose)?;
-        while let Some(mut least) = heads.peek_mut() {
-            let head = &mut least.0;
-            if leaves.contains(&head.index) {
-                writer.push(&head.record())?;
+        let (mut scans, mut bytes) = (BinaryHeap::new(), 0);
+        for run in from {
+            let Range { start, end } = run.leaves;
+            let shared = end.min(leaves.end).saturating_sub(start.max(leaves.start));
+            if shared > 0 {
+                scans.push(Reverse(Box::new(Scan::new(run)?)));
+                bytes += run.bytes / (end - start) * shared;
             }
-            let (run, place) = &mut sources[head.source];
-            *place += 1;
-            if *place < run.length() {
-                head.read(run, *place, &mut bytes)?;
-            } else {
+        }
+        let mut writer = self.begin(leaves.clone(), bytes, purpose)?;
+        while let Some(mut least) = scans.peek_mut() {
+            let record = least.0.record();
+            if leaves.contains(&record.index()) {
+                writer.push(record)?;
+            }
+            if !least.0.advance()? {
                 PeekMut::pop(least);
             }
         }
         self.finish(writer)
     }
 
-    fn begin(&self, leaves: Range<u64>, purpose: Purpose) -> io::Result<Writer> {
-        let sink = if leaves.end - leaves.start <= self.in_memory_max {
+    /// Begins a run whose records have about so many bytes.
+    fn begin(&self, leaves: Range<u64>, bytes: u64, purpose: Purpose) -> io::Result<Writer> {
+        let sink = if bytes <= self.in_memory_bytes {
             Sink::Memory(MemoryRun::default())
         } else {
             self.disk.create_dir_all(&self.directory)?;
             let path = self.directory.join(NEW_NAME);
             Sink::File(Box::new(RunWriter::create(&*self.disk, &path, leaves.clone(), purpose)?))
         };
-        // In memory, hashes cost little: those runs are short.
-        let purpose = if matches!(sink, Sink::Memory(_)) { Purpose::State } else { purpose };
-        Ok(Writer { leaves, purpose, sink })
+        Ok(Writer { leaves, purpose, bytes: 0, sink })
     }
 
     fn finish(&self, writer: Writer) -> io::Result<Run> {
-        let Writer { leaves, purpose, sink } = writer;
-        let data = match sink {
-            Sink::Memory(run) => Data::Memory(run),
-            Sink::File(run) => {
-                let run = run.finish()?;
-                // Crash here: the file has no name of a run, and the next start removes it.
-                self.disk
-                    .rename(&self.directory.join(NEW_NAME), &self.directory.join(name(&leaves)))?;
-                self.disk.sync_dir(&self.directory)?;
-                Data::File(run)
-            }
+        let Writer { leaves, purpose, bytes, sink } = writer;
+        let run = match sink {
+            Sink::Memory(run) => return Ok(Run::in_memory(leaves, run, bytes)),
+            Sink::File(run) => run.finish()?,
         };
-        Run::new(leaves, purpose, data)
+        // Crash here: the file has no name of a run, and the next start removes it.
+        self.disk.rename(&self.directory.join(NEW_NAME), &self.directory.join(name(&leaves)))?;
+        if purpose == Purpose::DurableState {
+            self.disk.sync_dir(&self.directory)?;
+        }
+        Run::in_file(leaves, run, purpose)
     }
 }
 
@@ -260,7 +264,7 @@ fn find_runs(disk: &Arc<dyn Disk>, directory: &Path) -> io::Result<Vec<Arc<Run>>
         if leaves.start == runs.last().map_or(0, |run| run.leaves.end)
             && let Some(run) = FileRun::open(&**disk, &directory.join(name), &leaves)?
         {
-            runs.push(Arc::new(Run::new(leaves, Purpose::State, Data::File(run))?));
+            runs.push(Arc::new(Run::in_file(leaves, run, Purpose::DurableState)?));
             kept.push(name);
         }
     }
@@ -286,6 +290,7 @@ fn parse_name(name: &str) -> Option<Range<u64>> {
 struct Writer {
     leaves: Range<u64>,
     purpose: Purpose,
+    bytes: u64,
     sink: Sink,
 }
 
@@ -295,85 +300,15 @@ enum Sink {
 }
 
 impl Writer {
-    fn push(&mut self, record: &Record<'_>) -> io::Result<()> {
+    #[inline]
+    fn push(&mut self, record: Encoded<'_>) -> io::Result<()> {
+        self.bytes += record.0.len() as u64;
         match &mut self.sink {
-            Sink::Memory(run) => run.push(record),
-            Sink::File(run) => run.push(record)?,
-        }
-        Ok(())
-    }
-}
-
-/// The next record of a source. Ordered as records are.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Head {
-    subtype: u16,
-    key: Vec<u8>,
-    index: u64,
-    kind: LeafKind,
-    source: usize,
-}
-
-impl Default for Head {
-    fn default() -> Self {
-        Head { subtype: 0, key: Vec::new(), index: 0, kind: LeafKind::Put, source: 0 }
-    }
-}
-
-impl Head {
-    fn read(&mut self, run: &Run, place: u64, bytes: &mut Vec<u8>) -> io::Result<()> {
-        bytes.clear();
-        run.record(place, bytes).map_err(|error| corrupt(error.to_string()))?;
-        let record = Record::parse(bytes).map_err(|error| corrupt(error.to_string()))?;
-        (self.subtype, self.index, self.kind) = (record.subtype, record.index.get(), record.kind);
-        self.key.clear();
-        self.key.extend_from_slice(record.key);
-        Ok(())
-    }
-
-    fn record(&self) -> Record<'_> {
-        let index = LeafIndex::new(self.index);
-        Record { subtype: self.subtype, key: &self.key, index, kind: self.kind }
-    }
-}
-
-impl Run {
-    fn new(leaves: Range<u64>, purpose: Purpose, data: Data) -> io::Result<Run> {
-        let mut run = Run { leaves, purpose, root: Hash::default(), data };
-        if purpose == Purpose::State {
-            run.root = root_at(&run, TreeSize::new(run.length()))?;
-        }
-        Ok(run)
-    }
-}
-
-impl HashReader for Run {
-    type Error = io::Error;
-
-    fn read(&self, level: u8, start: u64, count: usize, out: &mut Vec<Hash>) -> io::Result<()> {
-        match &self.data {
-            Data::Memory(run) => run.read(level, start, count, out).map_err(io::Error::other),
-            Data::File(run) => run.read(level, start, count, out),
-        }
-    }
-
-    fn subtree(&self, height: u32, number: u64) -> io::Result<Option<Hash>> {
-        match &self.data {
-            Data::Memory(run) => run.subtree(height, number).map_err(io::Error::other),
-            Data::File(run) => run.subtree(height, number),
-        }
-    }
-}
-
-impl RunReader for Run {
-    fn length(&self) -> u64 {
-        self.leaves.end - self.leaves.start
-    }
-
-    fn record(&self, place: u64, out: &mut Vec<u8>) -> io::Result<()> {
-        match &self.data {
-            Data::Memory(run) => run.record(place, out).map_err(io::Error::other),
-            Data::File(run) => run.record(place, out),
+            Sink::Memory(run) => {
+                run.push(&Record::parse(record.0).map_err(|error| corrupt(error.to_string()))?);
+                Ok(())
+            }
+            Sink::File(run) => run.push(record),
         }
     }
 }

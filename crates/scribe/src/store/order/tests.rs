@@ -1,8 +1,11 @@
 //! Every way to a state gives the same state: at once, step by step, after a restart, after a power cut.
 
+use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
-use scribe_proof::leaf::Prev;
+use scribe_proof::Question;
+use scribe_proof::hash::Hash;
+use scribe_proof::leaf::{KEY_LENGTH_MAX, LeafKind, Prev};
 
 use super::*;
 use crate::world::disk::simulated::SimDisk;
@@ -11,6 +14,11 @@ struct Made(Vec<Bytes>);
 
 impl Made {
     fn new(count: u64) -> Made {
+        Made::with_keys(count, 0)
+    }
+
+    /// Keys have at least `length` bytes.
+    fn with_keys(count: u64, length: usize) -> Made {
         let mut chance = SmallRng::seed_from_u64(1);
         let leaf = |index: u64| {
             let (kind, subtype) = match index % 50 {
@@ -27,7 +35,7 @@ impl Made {
                 transaction_length: 1,
                 prev: Prev::NotAsserted,
                 commitment: Hash::default(),
-                key: format!("key {}", chance.random_range(0..count)).as_bytes(),
+                key: format!("{:length$}", chance.random_range(0..count)).as_bytes(),
                 author: b"",
                 body: b"",
             }
@@ -38,28 +46,33 @@ impl Made {
         Made((0..count).map(leaf).collect())
     }
 
-    /// The state by a plain sort.
-    fn state(&self, covered: TreeSize) -> State {
+    /// The run by a plain sort.
+    fn run(&self, leaves: Range<u64>) -> MemoryRun {
         let record = |index: u64| {
             let leaf = Leaf::parse(&self.0[index as usize]).unwrap();
             Record::of_leaf(&leaf, LeafIndex::new(index))
         };
-        let run = |leaves: Range<u64>| MemoryRun::of(leaves.map(record).collect()).root();
-        State { covered, roots: runs(covered).into_iter().map(run).collect() }
+        MemoryRun::of(leaves.map(record).collect())
+    }
+
+    fn state(&self, covered: TreeSize) -> State {
+        let roots = runs(covered).into_iter().map(|leaves| self.run(leaves).root());
+        State { covered, roots: roots.collect() }
     }
 }
 
 impl Leaves for Made {
-    fn leaves(&self, from: LeafIndex, count: usize) -> io::Result<Vec<Bytes>> {
-        let from = from.get() as usize;
-        Ok(self.0[from..(from + count).min(self.0.len())].to_vec())
+    fn scan_leaves(&self, mut leaves: Range<u64>, take: TakeLeaf<'_>) -> io::Result<()> {
+        leaves.try_for_each(|index| {
+            take(LeafIndex::new(index), self.0.get(index as usize).ok_or(io::ErrorKind::NotFound)?)
+        })
     }
 }
 
 /// Keeps only small runs in memory.
 fn open(disk: &SimDisk) -> Sorter {
     let order = Sorter::open(Arc::new(disk.clone()), Path::new("/data"));
-    Sorter { in_memory_max: 3_000, ..order }
+    Sorter { in_memory_bytes: 40_000, durable_min: 4_000, ..order }
 }
 
 #[test]
@@ -127,4 +140,52 @@ fn state_is_right_beside_a_damaged_run() {
         assert_eq!(order.at(then, &made).unwrap().state, expected, "byte {offset}");
         assert_eq!(open(&disk).at(then, &made).unwrap().state, expected, "byte {offset}");
     }
+}
+
+#[test]
+fn long_keys_are_sorted_in_smaller_parts_and_stay_on_the_disk() {
+    let (made, size) = (Made::with_keys(9_000, KEY_LENGTH_MAX), TreeSize::new(9_000));
+    let order = Sorter::open(Arc::new(SimDisk::new()), Path::new("/data"));
+    assert_eq!(order.sort(0..9_000, &made).unwrap().leaves, 0..PAGE_LEAVES);
+    let sorted = order.at(size, &made).unwrap();
+    assert_eq!(sorted.state, made.state(size));
+    assert!(sorted.runs.iter().all(|run| run.is_file()));
+}
+
+#[test]
+fn only_synced_runs_count_after_a_restart() {
+    let disk = SimDisk::new();
+    let sorted = open(&disk).at(TreeSize::new(7_000), &Made::new(7_000)).unwrap();
+    assert_eq!(sorted.runs.iter().filter(|run| run.is_file()).count(), 2);
+    let ends: Vec<_> = open(&disk).newest.lock().iter().map(|run| run.leaves.end).collect();
+    assert_eq!(ends, [4_096]);
+}
+
+#[test]
+fn run_in_a_file_shows_the_same_and_then_from_memory() {
+    let (made, size) = (Made::new(5_000), TreeSize::new(5_000));
+    let (sorted, plain) = (open(&SimDisk::new()).at(size, &made).unwrap(), made.run(0..5_000));
+    let cold = sorted.runs[0].show(&Question::latest(b"1"), size, true, &mut Vec::new());
+    assert_eq!(cold.unwrap_err().kind(), io::ErrorKind::WouldBlock);
+    for key in (0..1_000).step_by(9).map(|number| number.to_string()) {
+        for question in [Question::latest(key.as_bytes()), Question::prefix(key.as_bytes())] {
+            let mut expected = Vec::new();
+            question.show(size, &plain, &mut expected).unwrap();
+            for memory_only in [false, true] {
+                let mut shown = Vec::new();
+                sorted.runs[0].show(&question, size, memory_only, &mut shown).unwrap();
+                assert!(shown == expected, "{question:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn no_part_stays_on_the_disk_after_many_parts_or_an_error() {
+    let (made, disk, size) = (Made::new(4_000), SimDisk::new(), TreeSize::new(2_000));
+    let order = Sorter { sorted_at_once: 10, in_memory_bytes: 0, ..open(&disk) };
+    assert_eq!(order.at(size, &made).unwrap().state, made.state(size));
+    assert_eq!(disk.list(&order.directory).unwrap(), ["0-2000.run"]);
+    order.at(TreeSize::new(4_001), &made).unwrap_err();
+    assert_eq!(disk.list(&order.directory).unwrap(), ["0-2000.run"]);
 }

@@ -484,7 +484,7 @@ pub fn effects_of(frame: &Frame, tree_size: TreeSize) -> Effects {
                 let leaf = Leaf::parse(&bytes).unwrap();
                 AppliedLeaf {
                     leaf_hash: leaf_hash(&bytes),
-                    key: bytes.slice_ref(leaf.key),
+                    key: crate::ledger::rules::indexed_key(&leaf).map(|key| bytes.slice_ref(key)),
                     kind: leaf.kind,
                     timestamp_ms: leaf.timestamp_ms,
                 }

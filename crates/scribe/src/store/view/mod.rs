@@ -40,7 +40,6 @@ use super::log::Log;
 use super::order::Sorter;
 use super::segment::frame::{Frame, FramePosition};
 use super::segment::transfer::Transfers;
-use crate::ledger::rules::indexed_key;
 use crate::limits;
 use crate::world::worker::{Bell, Worker};
 
@@ -244,18 +243,20 @@ impl Store {
                 (&effects, view.current.as_mut())
             {
                 current.push_frame(position);
-                if leaves.iter().any(|leaf| leaf.kind == LeafKind::System) {
-                    system_size = Some(ticket.tree_size);
-                }
                 for (slot, leaf) in leaves.iter().enumerate() {
-                    let key = indexed_key(leaf.kind, &leaf.key);
+                    let key = leaf.key.as_deref();
                     let version = Version {
                         index: LeafIndex::new(ticket.first_leaf.get() + slot as u64),
                         kind: leaf.kind,
                         position,
                         slot: slot as u16,
                     };
-                    self.0.caches.replace_latest(key, version);
+                    if leaf.kind == LeafKind::System {
+                        system_size = Some(version.index.tree_size());
+                    }
+                    if let Some(key) = key {
+                        self.0.caches.replace_latest(key, version);
+                    }
                     current.push_leaf(key, leaf.kind, leaf.timestamp_ms);
                 }
                 applier.move_hashes(current, ticket.first_leaf);

@@ -159,7 +159,7 @@ impl OpenSegment {
         self.start_size.grown_by(u64::from(self.leaves))
     }
 
-    /// Number of versions: one per leaf.
+    /// Number of versions for the watermark of the index: one per leaf, state entries included.
     pub fn version_count(&self) -> u64 {
         u64::from(self.leaves)
     }
@@ -179,12 +179,17 @@ impl OpenSegment {
     }
 
     /// Adds the next leaf of the last frame: its version and timestamp, not its hashes.
-    pub fn push_leaf(&mut self, key: &[u8], kind: LeafKind, timestamp_ms: u64) {
+    pub fn push_leaf(&mut self, key: Option<&[u8]>, kind: LeafKind, timestamp_ms: u64) {
         let version = OpenVersion {
             leaf: self.leaves,
             frame: self.frames.len().saturating_sub(1) as u32,
             kind,
         };
+        if self.times.last().is_none_or(|(last, _)| timestamp_ms > *last) {
+            self.times.push((timestamp_ms, self.end_size().next_index()));
+        }
+        self.leaves += 1;
+        let Some(key) = key else { return };
         match self.keys.entry(MapKey::new(key)) {
             Entry::Vacant(vacant) => {
                 vacant.insert(Versions::One(version));
@@ -201,10 +206,6 @@ impl OpenSegment {
                 }
             },
         }
-        if self.times.last().is_none_or(|(last, _)| timestamp_ms > *last) {
-            self.times.push((timestamp_ms, self.end_size().next_index()));
-        }
-        self.leaves += 1;
     }
 
     /// Appends hashes to a level. `start` must be the end of the level's hashes so far.
@@ -398,10 +399,10 @@ mod tests {
         let mut segment = OpenSegment::new(3, TreeSize::new(100), Hash([0; 32]));
         let place = |offset| FramePosition { segment: 3, offset, length: 80 };
         segment.push_frame(place(64));
-        segment.push_leaf(b"a", LeafKind::Put, 10);
-        segment.push_leaf(b"b", LeafKind::Put, 10);
+        segment.push_leaf(Some(b"a"), LeafKind::Put, 10);
+        segment.push_leaf(Some(b"b"), LeafKind::Put, 10);
         segment.push_frame(place(144));
-        segment.push_leaf(b"a", LeafKind::Delete, 20);
+        segment.push_leaf(Some(b"a"), LeafKind::Delete, 20);
         segment
     }
 

@@ -21,7 +21,7 @@ use super::tree::TreeFiles;
 use super::types::Remembered;
 use super::window::expired_by_footers;
 use super::{Store, View};
-use crate::ledger::rules::key_of;
+use crate::ledger::rules::indexed_key;
 use crate::store::damage::{CheckError, Damage, corrupt};
 use crate::store::error::{IoContext, StoreError};
 use crate::store::log::Log;
@@ -151,7 +151,7 @@ fn take_frame(
     let mut times = Vec::with_capacity(batch.count());
     let mut hashes = Vec::new();
     placed.for_each_leaf(|_, index, bytes, leaf| {
-        segment.push_leaf(key_of(leaf), leaf.kind, leaf.timestamp_ms);
+        segment.push_leaf(indexed_key(leaf), leaf.kind, leaf.timestamp_ms);
         times.push(leaf.timestamp_ms);
         if let Some(builder) = &mut builder {
             let size = TreeSize::new(index.get());

@@ -4,6 +4,7 @@
 //! partial one against the root of the checkpoint, each leaf of a bundle against its hash.
 
 use std::io;
+use std::ops::Range;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
@@ -16,7 +17,7 @@ use super::entry::slice_of;
 use super::types::StoredTile;
 use super::{Store, View};
 use crate::store::damage::{corrupt, invalid, is_damage};
-use crate::store::order::{Leaves, Sorted};
+use crate::store::order::{Leaves, Sorted, TakeLeaf};
 use crate::store::segment::format::SealedSegment;
 use crate::store::segment::frame::{self, FrameHeader, FramePosition, HEADER_LENGTH, damaged_at};
 
@@ -40,17 +41,27 @@ impl Store {
         if let Some(tile) = self.0.caches.tile(path) {
             return Ok(tile);
         }
+        let tile = self.read_tile(path, size, root)?;
+        self.0.caches.insert_tile(path, &tile);
+        Ok(tile)
+    }
+
+    /// As [`Store::tile`] for a tile of that tree, without the cache: the archive reads each tile once.
+    pub(crate) fn read_tile(
+        &self,
+        path: &TilePath,
+        size: TreeSize,
+        root: &Hash,
+    ) -> io::Result<StoredTile> {
         let read = match path {
-            TilePath::Hashes(tile) => self.read_tile(tile, size, root),
+            TilePath::Hashes(tile) => self.read_hashes(tile, size, root),
             TilePath::Entries(tile) => self.read_bundle(tile, size, root),
         };
         if read.as_ref().is_err_and(is_damage) {
             let tile = path.tile();
             self.suspect_hashes(tile.level(), tile.start(), tile.width().into());
         }
-        let tile = read?;
-        self.0.caches.insert_tile(path, &tile);
-        Ok(tile)
+        read
     }
 
     /// Queues a check of every segment that wrote one of these hashes: the segment with the last leaf below the hash.
@@ -66,7 +77,7 @@ impl Store {
         }
     }
 
-    fn read_tile(&self, tile: &Tile, size: TreeSize, root: &Hash) -> io::Result<StoredTile> {
+    fn read_hashes(&self, tile: &Tile, size: TreeSize, root: &Hash) -> io::Result<StoredTile> {
         let hashes = self.checked_hashes(tile, size, root)?;
         let bytes: Vec<u8> = hashes.iter().flat_map(|hash| hash.0).collect();
         Ok(StoredTile { bytes: bytes.into(), identity: identity(&hashes) })
@@ -74,19 +85,22 @@ impl Store {
 
     fn read_bundle(&self, tile: &Tile, size: TreeSize, root: &Hash) -> io::Result<StoredTile> {
         let hashes = self.checked_hashes(tile, size, root)?;
-        let leaves = self.leaves(LeafIndex::new(tile.start()), hashes.len())?;
-        let length = leaves.iter().map(|leaf| leaf.len() + 2).sum();
-        let mut bytes = Vec::with_capacity(length);
-        for (place, (leaf, hash)) in leaves.iter().zip(&hashes).enumerate() {
-            let found = leaf_hash(leaf);
-            if found != *hash {
-                return Err(corrupt(format!(
-                    "leaf {} hashes to {found}, the tree has {hash}",
-                    tile.start() + place as u64
-                )));
-            }
-            push_entry(&mut bytes, leaf).map_err(|error| corrupt(error.to_string()))?;
-        }
+        let mut bytes = Vec::new();
+        self.0.scan_leaves(
+            tile.start()..tile.start() + hashes.len() as u64,
+            &mut |index, leaf| {
+                let (found, hash) =
+                    (leaf_hash(leaf), hashes[(index.get() - tile.start()) as usize]);
+                if found != hash {
+                    return Err(corrupt(format!(
+                        "leaf {index} hashes to {found}, the tree has {hash}"
+                    )));
+                }
+                push_entry(&mut bytes, leaf).map_err(|error| corrupt(error.to_string()))
+            },
+        )?;
+        // The cache counts the length.
+        bytes.shrink_to_fit();
         Ok(StoredTile { bytes: bytes.into(), identity: identity(&hashes) })
     }
 
@@ -128,27 +142,24 @@ impl Store {
 
     /// The leaves of `count` entries from `from` on, not compared with the tree.
     pub(crate) fn leaves(&self, from: LeafIndex, count: usize) -> io::Result<Vec<Bytes>> {
-        let mut page = Page { out: Vec::with_capacity(count), count, next: from };
-        while !page.full() {
-            let index = page.next;
-            let Some((position, slot)) = self.0.locate(index)? else {
-                return Err(invalid(format!("leaf {index} is not in the tree")));
-            };
-            match self.0.sealed_segment_of(index) {
-                Some(sealed) => self.0.leaves_from_sealed(&sealed, position, slot, &mut page)?,
-                None => self.0.leaves_of_frame(position, slot, &mut page)?,
-            }
-        }
-        Ok(page.out)
+        let mut leaves = Vec::with_capacity(count);
+        self.0.scan_leaves(
+            from.get()..from.get().saturating_add(count as u64),
+            &mut |_, leaf| {
+                leaves.push(Bytes::copy_from_slice(leaf));
+                Ok(())
+            },
+        )?;
+        Ok(leaves)
     }
 }
 
 impl Leaves for Store {
-    fn leaves(&self, from: LeafIndex, count: usize) -> io::Result<Vec<Bytes>> {
+    fn scan_leaves(&self, leaves: Range<u64>, take: TakeLeaf<'_>) -> io::Result<()> {
         if self.0.stopping.load(Ordering::Acquire) {
             return Err(io::Error::new(io::ErrorKind::Interrupted, "the node is stopping"));
         }
-        self.leaves(from, count)
+        self.0.scan_leaves(leaves, take)
     }
 }
 
@@ -168,11 +179,26 @@ impl Store {
 }
 
 impl View {
+    fn scan_leaves(&self, leaves: Range<u64>, take: TakeLeaf<'_>) -> io::Result<()> {
+        let mut page = Page { take, next: LeafIndex::new(leaves.start), end: leaves.end };
+        while !page.full() {
+            let index = page.next;
+            let Some((position, slot)) = self.locate(index)? else {
+                return Err(invalid(format!("leaf {index} is not in the tree")));
+            };
+            match self.sealed_segment_of(index) {
+                Some(sealed) => self.leaves_from_sealed(&sealed, position, slot, &mut page)?,
+                None => self.leaves_of_frame(position, slot, &mut page)?,
+            }
+        }
+        Ok(())
+    }
+
     fn leaves_of_frame(
         &self,
         position: FramePosition,
         slot: u16,
-        page: &mut Page,
+        page: &mut Page<'_>,
     ) -> io::Result<()> {
         if let Some(frame) = self.log.cached(position) {
             return page.take(frame.count, &frame.public, slot);
@@ -191,7 +217,7 @@ impl View {
         sealed: &SealedSegment,
         position: FramePosition,
         mut slot: u16,
-        page: &mut Page,
+        page: &mut Page<'_>,
     ) -> io::Result<()> {
         let mut size = TreeSize::new(page.next.get().saturating_sub(u64::from(slot)));
         let frames = self.log.frames(sealed, position.offset.into(), size)?;
@@ -211,20 +237,20 @@ impl View {
     }
 }
 
-struct Page {
-    out: Vec<Bytes>,
-    count: usize,
+struct Page<'a> {
+    take: TakeLeaf<'a>,
     next: LeafIndex,
+    end: u64,
 }
 
-impl Page {
+impl Page<'_> {
     fn full(&self) -> bool {
-        self.out.len() >= self.count
+        self.next.get() >= self.end
     }
 
     /// Adds the leaves of a frame from `slot` on, at least one.
     fn take(&mut self, count: u32, public: &Bytes, slot: u16) -> io::Result<()> {
-        let before = self.out.len();
+        let before = self.next;
         for slot in u32::from(slot)..count {
             if self.full() {
                 break;
@@ -232,10 +258,10 @@ impl Page {
             let leaf = slice_of(public, 0, count as usize, slot as u16).ok_or_else(|| {
                 corrupt(format!("the tables of the frame with leaf {} do not fit", self.next))
             })?;
-            self.out.push(leaf);
+            (self.take)(self.next, &leaf)?;
             self.next = self.next.next();
         }
-        if self.out.len() == before {
+        if self.next == before {
             return Err(corrupt(format!("leaf {} is not in the frame the index says", self.next)));
         }
         Ok(())

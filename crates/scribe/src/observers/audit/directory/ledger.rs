@@ -28,6 +28,8 @@ pub(crate) struct Ledger {
     pub(crate) system_entries: u64,
     pub(crate) heads: u64,
     pub(crate) index_sum: u64,
+    /// Number of versions in that sum.
+    pub(crate) index_versions: u64,
     /// The first entry that contradicts the index.
     pub(crate) doubt: Option<Finding>,
 }
@@ -47,6 +49,7 @@ impl Ledger {
             system_entries: 0,
             heads: 0,
             index_sum: 0,
+            index_versions: 0,
             doubt: None,
         }
     }
@@ -138,6 +141,7 @@ impl Ledger {
         let followed = self.authors.append(facts.entries.authors);
         followed.map_err(|reason| Finding::new(name, reason).entry(start_size.get()))?;
         self.index_sum = self.index_sum.wrapping_add(facts.sum);
+        self.index_versions += facts.versions;
         self.previous = facts.last;
         self.doubt = self.doubt.take().or(facts.doubt);
         shared.give_back(facts.hashes);

@@ -86,10 +86,10 @@ pub fn audit(
     let files = tree.check_lengths()?;
     match &index {
         Some(index) => {
-            if in_index != (sealed_size.get(), ledger.index_sum) {
+            if in_index != (ledger.index_versions, ledger.index_sum) {
                 return Err(IndexCopy::finding(format!(
-                    "its {} versions are not the {sealed_size} of the sealed segments",
-                    in_index.0
+                    "its {} versions are not the {} of the sealed segments",
+                    in_index.0, ledger.index_versions
                 ))
                 .into());
             }

@@ -59,6 +59,8 @@ pub(crate) struct FrameRules<'a> {
     /// In a sealed segment: its number, and the hasher for [`record_fingerprint`].
     pub(crate) in_index: Option<(u32, &'a RandomState)>,
     pub(crate) sum: u64,
+    /// Number of versions in that sum.
+    pub(crate) versions: u64,
     pub(crate) index_key: Vec<u8>,
     /// Which entries add to `claims`.
     pub(crate) keep: Keep,
@@ -172,7 +174,7 @@ impl<'a> FrameRules<'a> {
                         offset: offset + within as u64,
                     });
                 }
-                if let Some((segment, hasher)) = self.in_index {
+                if let (Some((segment, hasher)), Some(key)) = (self.in_index, indexed_key(&leaf)) {
                     let version = Version {
                         index: LeafIndex::new(index),
                         kind: leaf.kind,
@@ -183,11 +185,11 @@ impl<'a> FrameRules<'a> {
                         },
                         slot: slot as u16,
                     };
-                    let key = indexed_key(leaf.kind, leaf.key);
                     version_key_into(key, version.index, &mut self.index_key);
                     let record = encode_version(&version);
                     let print = record_fingerprint(hasher, &self.index_key, &record);
                     self.sum = self.sum.wrapping_add(print);
+                    self.versions += 1;
                 }
                 Ok(scribe_proof::leaf_hash(bytes))
             });
@@ -265,6 +267,8 @@ pub(crate) struct Facts {
     pub(crate) footer: Vec<u8>,
     /// Sum of the records that the index must have for this segment.
     pub(crate) sum: u64,
+    /// Number of versions in that sum.
+    pub(crate) versions: u64,
     /// An entry that contradicts the index. Either may be wrong.
     pub(crate) doubt: Option<Finding>,
 }
@@ -327,6 +331,7 @@ impl Job {
             frames: 0,
             in_index: shared.index.map(|_| (sealed.number, shared.hasher)),
             sum: 0,
+            versions: 0,
             index_key: Vec::new(),
             keep: match shared.index {
                 Some(_) => Keep::Asserted,
@@ -379,6 +384,7 @@ impl Job {
             sparse: sparse.finish().1,
             footer,
             sum: rules.sum,
+            versions: rules.versions,
             doubt,
         })
     }

@@ -102,6 +102,7 @@ impl OpenJob {
             frames: 0,
             in_index: None,
             sum: 0,
+            versions: 0,
             index_key: Vec::new(),
             keep: Keep::All,
             claims: Vec::new(),
