@@ -11,7 +11,7 @@ use scribe_proof::order::{MemoryRun, Record, State, runs};
 use scribe_proof::policy::{Checked, Trust as _};
 use scribe_proof::{
     Answer, Checkpoint, Leaf, LeafIndex, LeafKind, MemoryTree, Question, Receipt, SignedCheckpoint,
-    SigningKey, TreeSize, inclusion, leaf_hash,
+    SigningKey, TreeSize, inclusion, leaf_hash, node_hash,
 };
 
 const LEAVES: u64 = 1_000_000;
@@ -93,6 +93,16 @@ fn answers(c: &mut Criterion) {
             let answer = Answer::parse(black_box(&text)).expect("it is whole");
             answer.verify(&checked, &question, None).expect("it is true")
         });
+    });
+    let answer = Answer::parse(&text).expect("it is whole");
+    group.bench_function("verify alone, checkpoint known", |b| {
+        b.iter(|| black_box(&answer).verify(&checked, &question, None).expect("it is true"));
+    });
+    // The yardstick: a verifier computes about one node hash for each 32 bytes of evidence.
+    let hashes = show().0.len() / 32 + state.proof.len() + version.proof.len();
+    group.bench_function(format!("{hashes} node hashes"), |b| {
+        let first = leaf_hash(b"");
+        b.iter(|| (0..hashes).fold(black_box(first), |hash, _| node_hash(&hash, &first)));
     });
     group.finish();
 }

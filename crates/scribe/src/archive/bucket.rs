@@ -2,6 +2,7 @@
 
 use std::error::Error as _;
 use std::future::Future;
+use std::io::Read as _;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -15,15 +16,15 @@ use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{
-    Attribute, Error, GetOptions, GetRange, ObjectStore, PutMode, PutOptions, PutPayload,
-    RetryConfig,
+    Attribute, Error, GetOptions, GetRange, GetResultPayload, ObjectStore, PutMode, PutOptions,
+    PutPayload, RetryConfig,
 };
 
-use super::cursor::Place;
+use super::cursor::{LOG_PREFIX, Place};
 use super::service::Connector;
 use crate::codec::{hex, parse_hex};
 use crate::limits;
-use crate::world::World;
+use crate::world::{World, blocking};
 
 pub use super::service::{BucketStats, Lock};
 
@@ -286,6 +287,40 @@ impl Bucket {
         }
     }
 
+    /// Whether there is an object with exactly these bytes. Compares them as they arrive, without a second copy in memory.
+    ///
+    /// # Errors
+    /// The store refused or did not answer.
+    pub async fn holds(&self, name: &str, mut bytes: Bytes) -> Result<bool, BucketError> {
+        self.stats.gets.fetch_add(1, Relaxed);
+        let (path, length) = (self.path(name), bytes.len() as u64);
+        let compared = async {
+            let found = self.store.get_opts(&path, GetOptions::default()).await?;
+            if found.range != (0..length) {
+                return Ok(false);
+            }
+            self.stats.received_bytes.fetch_add(length, Relaxed);
+            match found.payload {
+                GetResultPayload::Stream(mut parts) => {
+                    while let Some(part) = parts.try_next().await? {
+                        if bytes.split_to(part.len().min(bytes.len())) != part {
+                            return Ok(false);
+                        }
+                    }
+                    Ok(bytes.is_empty())
+                }
+                // The library's stream of a file changes threads for each 8 KiB.
+                GetResultPayload::File(file, _) => blocking::io(move || begins_with(file, &bytes))
+                    .await
+                    .map_err(|error| Error::Generic { store: "archive", source: error.into() }),
+            }
+        };
+        match within(length, compared).await {
+            Err(Error::NotFound { .. }) => Ok(false),
+            compared => compared.map_err(|error| self.failed("read", name, &error)),
+        }
+    }
+
     /// Whether there is an object of this name.
     ///
     /// # Errors
@@ -319,9 +354,31 @@ impl Bucket {
     /// # Errors
     /// As [`Bucket::read`].
     pub async fn pieces(&self, folder: &str) -> Result<Vec<(Place, u64)>, BucketError> {
+        self.list(folder, None).await
+    }
+
+    /// As [`Bucket::pieces`]: those of this segment and of all later ones.
+    ///
+    /// # Errors
+    /// As [`Bucket::read`].
+    pub async fn pieces_from(&self, segment: u32) -> Result<Vec<(Place, u64)>, BucketError> {
+        let after =
+            segment.checked_sub(1).map(|segment| Place { segment, offset: u32::MAX.into() });
+        self.list(LOG_PREFIX, after).await
+    }
+
+    async fn list(
+        &self,
+        folder: &str,
+        after: Option<Place>,
+    ) -> Result<Vec<(Place, u64)>, BucketError> {
         self.stats.lists.fetch_add(1, Relaxed);
         let path = self.path(folder);
-        let listed = self.store.list(Some(&path)).map_ok(|found| {
+        let listed = match after {
+            Some(after) => self.store.list_with_offset(Some(&path), &self.path(&after.name())),
+            None => self.store.list(Some(&path)),
+        };
+        let listed = listed.map_ok(|found| {
             let name = found.location.prefix_match(&self.prefix).map(|parts| {
                 parts.map(|part| part.as_ref().to_owned()).collect::<Vec<_>>().join("/")
             });
@@ -417,6 +474,17 @@ impl Bucket {
     }
 }
 
+fn begins_with(mut file: std::fs::File, bytes: &[u8]) -> std::io::Result<bool> {
+    let mut found = vec![0; limits::ARCHIVE_STEP_LENGTH];
+    for part in bytes.chunks(found.len()) {
+        file.read_exact(&mut found[..part.len()])?;
+        if !found.starts_with(part) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 /// What to do, by a word in the store's answer.
 const HINTS: [(&str, &str); 11] = [
     ("RequestTimeTooSkewed", "set this machine's clock: the store allows 15 minutes of difference"),
@@ -476,6 +544,7 @@ fn reason_of(error: &Error) -> String {
 
 #[cfg(test)]
 mod tests {
+    use object_store::chunked::ChunkedStore;
     use object_store::memory::InMemory;
 
     use super::*;
@@ -497,6 +566,27 @@ mod tests {
         open("s3://bucket/a/folder/").unwrap();
         let world = World::real();
         Bucket::open("gs://bucket", Some("http://127.0.0.1:1"), &world).unwrap_err();
+    }
+
+    #[tokio::test]
+    async fn object_is_held_only_with_exactly_its_bytes() {
+        let folder = tempfile::tempdir().unwrap();
+        let url = format!("file://{}", folder.path().display());
+        let in_parts = ChunkedStore::new(Arc::new(InMemory::new()), 1_000);
+        let bytes = vec![7; limits::ARCHIVE_STEP_LENGTH + 9];
+        for bucket in [
+            Bucket::in_store(Arc::new(in_parts)),
+            Bucket::open(&url, None, &World::real()).unwrap(),
+        ] {
+            let holds =
+                async |parts: &[&[u8]]| bucket.holds("a", parts.concat().into()).await.unwrap();
+            assert!(!holds(&[&bytes]).await);
+            bucket.create("a", bytes.clone().into()).await.unwrap();
+            assert!(holds(&[&bytes]).await);
+            assert!(!holds(&[&bytes[1..]]).await);
+            assert!(!holds(&[&bytes, &[7]]).await);
+            assert!(!holds(&[&bytes[1..], &[8]]).await);
+        }
     }
 
     #[tokio::test]

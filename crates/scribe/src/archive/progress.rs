@@ -60,6 +60,8 @@ pub struct Archive {
     taken: AtomicBool,
     /// Why a gap before the archive's end stays; on the leader alone. New pieces are created all the same.
     pub(crate) gap: Mutex<Option<String>>,
+    /// When this leader last listed the whole archive and left no gap.
+    pub(crate) listed: Mutex<Option<Instant>>,
     /// Sizes of the ledger that the archive does not hold yet, and when this node saw them. Ascending.
     waiting: Mutex<VecDeque<(TreeSize, Instant)>>,
 }
@@ -75,6 +77,7 @@ impl Archive {
             problem: Mutex::default(),
             taken: AtomicBool::new(false),
             gap: Mutex::default(),
+            listed: Mutex::default(),
             waiting: Mutex::default(),
         }
     }
@@ -137,9 +140,18 @@ impl Archive {
         self.taken.store(false, Ordering::Relaxed);
     }
 
+    /// On a follower: the leader has found another copy's entries in the archive.
+    pub(crate) fn taken_from_leader(&self) {
+        self.taken.store(true, Ordering::Relaxed);
+        let problem =
+            "the leader has found entries of another copy of this ledger: its log names the object";
+        *self.problem.lock() = Some(problem.to_owned());
+    }
+
     pub(crate) fn fails(&self, error: &UploadError) {
         let taken = matches!(error, UploadError::Taken { .. } | UploadError::Ahead { .. });
-        self.taken.store(taken, Ordering::Relaxed);
+        // A store that does not answer is still taken.
+        self.taken.fetch_or(taken, Ordering::Relaxed);
         let text = error.to_string();
         let hint = match error {
             UploadError::Bucket(error) => error.hint,
@@ -197,6 +209,16 @@ mod tests {
         assert!((at(5_001)..at(5_060)).contains(&archive.waits_since().unwrap()));
         archive.reached(TreeSize::new(WEEK_MINUTES));
         assert_eq!(archive.waits_since(), None);
+    }
+
+    #[test]
+    fn archive_stays_taken_until_an_upload_works() {
+        let archive = archive();
+        archive.fails(&UploadError::Taken { name: "log/1".to_owned() });
+        archive.fails(&std::io::Error::other("no answer").into());
+        assert!(archive.is_taken());
+        archive.works();
+        assert!(!archive.is_taken());
     }
 
     #[tokio::test]

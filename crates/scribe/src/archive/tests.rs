@@ -116,6 +116,14 @@ impl ObjectStore for Faulty {
         self.inner.list(prefix)
     }
 
+    fn list_with_offset(
+        &self,
+        prefix: Option<&Path>,
+        offset: &Path,
+    ) -> BoxStream<'static, Result<ObjectMeta>> {
+        self.inner.list_with_offset(prefix, offset)
+    }
+
     async fn put_multipart_opts(
         &self,
         location: &Path,
@@ -399,6 +407,21 @@ async fn piece_that_was_never_read_back_is_not_called_archived() {
     bucket.replace(&place.name(), vec![0; length as usize].into()).await.unwrap();
     let error = Uploader::find(log, bucket).await.unwrap_err();
     assert!(error.to_string().contains(&place.name()), "{error}");
+}
+
+#[tokio::test]
+async fn lost_segment_is_not_taken_for_the_end() {
+    for (lost, frames_behind) in (0..3).flat_map(|lost| (0..12).map(move |n| (lost, 8 * n))) {
+        let bucket = Bucket::in_store(Arc::new(InMemory::new()));
+        let (log, pieces) = archived(&bucket).await;
+        let size = log.0.lock().size;
+        for (place, _) in pieces.iter().filter(|(place, _)| place.segment == lost) {
+            bucket.store.delete(&place.name().into()).await.unwrap();
+        }
+        (0..frames_behind).for_each(|_| log.0.lock().append(1, &[7; 40]));
+        let found = Uploader::find(log, bucket).await.unwrap();
+        assert_eq!(found.archived().tree_size, size, "segment {lost}, {frames_behind} behind");
+    }
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::io;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use futures::future::join;
 
 use super::bucket::{Bucket, BucketError};
@@ -77,6 +77,8 @@ pub struct Uploader<S> {
     unchecked: VecDeque<Piece>,
     /// While a gap is filled: where the piece behind it begins. No new piece may overlap that one.
     until: Option<Place>,
+    /// The memory of an earlier piece, for the next one: getting new pages takes longer than filling them.
+    spare: BytesMut,
 }
 
 impl<S: Source> Uploader<S> {
@@ -86,15 +88,14 @@ impl<S: Source> Uploader<S> {
     /// # Errors
     /// The archive is of another history, or holds more; the store does not answer.
     pub async fn find(source: S, bucket: Bucket) -> Result<Self, UploadError> {
-        let last = last_piece(&bucket, source.sealed().len() as u32).await?;
+        let own = source.sealed().len() as u32;
+        let (before, last) = last_two_pieces(&bucket, own).await?;
+        if let Some(last) = last.filter(|last| last.segment as usize > source.sealed().len()) {
+            return Err(UploadError::Ahead { name: last.name() });
+        }
         let uploader = Self::behind(last, source.clone(), bucket.clone()).await?;
+        // Only now: no gap is filled in the archive of another history.
         if let Some(last) = last {
-            // Segment by segment: a bisection could jump over pieces between two gaps.
-            let (mut before, mut segments) = (None, 0..=last.segment);
-            while let (None, Some(segment)) = (before, segments.next_back()) {
-                let pieces = bucket.pieces(&Place::folder(segment)).await?;
-                before = pieces.iter().map(|(place, _)| *place).rfind(|place| *place < last);
-            }
             Self::fill(before, last, source, bucket).await?;
         }
         Ok(uploader)
@@ -127,8 +128,15 @@ impl<S: Source> Uploader<S> {
         let previous = last.and_then(|last| sealed.get(last.segment.checked_sub(1)? as usize));
         let start = Cursor::behind(previous, source.cluster_id());
         let unchecked = VecDeque::new();
-        let mut uploader =
-            Self { source, bucket, next: start, archived: start, unchecked, until: None };
+        let mut uploader = Self {
+            source,
+            bucket,
+            next: start,
+            archived: start,
+            unchecked,
+            until: None,
+            spare: BytesMut::new(),
+        };
         if let Some(last) = last {
             uploader.walk_to(last).await?;
             uploader.compare().await?;
@@ -189,7 +197,7 @@ impl<S: Source> Uploader<S> {
         };
         let read_back = async {
             let oldest = oldest.as_ref()?;
-            Some(self.bucket.read(&oldest.from.place.name()).await)
+            Some(self.bucket.holds(&oldest.from.place.name(), oldest.bytes.clone()).await)
         };
         let (created, read_back) = join(create, read_back).await;
         let mut outcome = Ok(piece.is_some() || oldest.is_some());
@@ -215,11 +223,15 @@ impl<S: Source> Uploader<S> {
             _ => {}
         }
         match (oldest, read_back) {
-            (Some(piece), Some(Ok(found))) if found.as_ref() == Some(&piece.bytes) => {
+            (Some(piece), Some(Ok(true))) => {
                 self.archived = piece.to;
                 self.unchecked.pop_front();
+                let spare = piece.bytes.try_into_mut().unwrap_or_default();
+                if spare.capacity() as u64 <= limits::ARCHIVE_PIECE_LENGTH {
+                    self.spare = spare;
+                }
             }
-            (Some(piece), Some(Ok(_))) => {
+            (Some(piece), Some(Ok(false))) => {
                 self.next = piece.from;
                 self.unchecked.clear();
                 return Err(UploadError::Lost { name: piece.from.place.name() });
@@ -260,12 +272,13 @@ impl<S: Source> Uploader<S> {
         Ok(true)
     }
 
-    async fn next_piece(&self, now: bool) -> Result<Option<Piece>, UploadError> {
+    async fn next_piece(&mut self, now: bool) -> Result<Option<Piece>, UploadError> {
         let (source, from, until) = (self.source.clone(), self.next, self.until);
         if until.is_some_and(|until| until <= from.place) {
             return Ok(None);
         }
-        let piece = blocking::io(move || {
+        let spare = std::mem::take(&mut self.spare);
+        let read = blocking::io(move || {
             let mut committed = source.committed(from.place.segment);
             if let Some(until) = until.filter(|until| until.segment == from.place.segment) {
                 committed.length = committed.length.min(until.offset);
@@ -273,11 +286,15 @@ impl<S: Source> Uploader<S> {
             let left = committed.length.saturating_sub(from.place.offset);
             let full = left >= limits::ARCHIVE_PIECE_LENGTH;
             if left == 0 || !(now || full || committed.whole) {
-                return Ok(None);
+                return Ok((None, spare));
             }
-            read_piece(&source, from, committed.length, limits::ARCHIVE_PIECE_LENGTH).map(Some)
+            let piece =
+                read_piece(&source, from, committed.length, limits::ARCHIVE_PIECE_LENGTH, spare)?;
+            Ok((Some(piece), BytesMut::new()))
         });
-        Ok(piece.await?)
+        let (piece, spare) = read.await?;
+        self.spare = spare;
+        Ok(piece)
     }
 
     /// Moves over the log to a place in the same segment where an object begins.
@@ -289,7 +306,8 @@ impl<S: Source> Uploader<S> {
                 return Err(UploadError::Ahead { name: place.name() });
             }
             let length = (place.offset - from.place.offset).min(limits::ARCHIVE_PIECE_LENGTH);
-            let piece = blocking::io(move || read_piece(&source, from, committed, length));
+            let piece =
+                blocking::io(move || read_piece(&source, from, committed, length, BytesMut::new()));
             self.next = piece.await?.to;
         }
         match self.next.place == place {
@@ -302,12 +320,28 @@ impl<S: Source> Uploader<S> {
 
 /// Whole committed units from a place on: at most `length_max` bytes, but at least one unit. The committed part of the
 /// file ends at byte `end`.
-fn read_piece(source: &impl Source, from: Cursor, end: u64, length_max: u64) -> io::Result<Piece> {
+fn read_piece(
+    source: &impl Source,
+    from: Cursor,
+    end: u64,
+    length_max: u64,
+    mut memory: BytesMut,
+) -> io::Result<Piece> {
     let damaged = |error: Misfit| io::Error::new(io::ErrorKind::InvalidData, error);
     let left = end - from.place.offset;
     let mut length = left.min(length_max);
     loop {
-        let bytes = source.read(from.place.segment, from.place.offset, length)?;
+        memory.clear();
+        memory.reserve((length as usize).next_power_of_two());
+        for at in (0..length).step_by(limits::ARCHIVE_STEP_LENGTH) {
+            let step = (length - at).min(limits::ARCHIVE_STEP_LENGTH as u64);
+            memory.extend_from_slice(&source.read(
+                from.place.segment,
+                from.place.offset + at,
+                step,
+            )?);
+        }
+        let bytes = std::mem::take(&mut memory).freeze();
         let mut to = from;
         let read = to.advance(&bytes, length < left, |_, _, _| Ok(())).map_err(damaged)?;
         if read > 0 {
@@ -317,27 +351,20 @@ fn read_piece(source: &impl Source, from: Cursor, end: u64, length_max: u64) -> 
     }
 }
 
-/// Where the archive's last piece begins; `own` is the number of this log's newest segment. Lists a few segments, not all:
-/// pieces are created in order.
-async fn last_piece(bucket: &Bucket, own: u32) -> Result<Option<Place>, BucketError> {
-    let last_of = async |segment: u32| {
-        let pieces = bucket.pieces(&Place::folder(segment)).await?;
-        Ok::<_, BucketError>(pieces.last().map(|(place, _)| *place))
-    };
-    let (mut asked, mut lacks, mut stride) = (own, own + 1, 1);
-    let mut last = loop {
-        match last_of(asked).await? {
-            Some(last) => break last,
-            None if asked == 0 => return Ok(None),
-            None => (asked, lacks, stride) = (asked.saturating_sub(stride), asked, stride * 2),
+/// Where the archive's last two pieces begin; `own` is the number of this log's newest segment. Lists ever more of the
+/// archive's end. A bisection would take a lost segment for the end.
+async fn last_two_pieces(
+    bucket: &Bucket,
+    own: u32,
+) -> Result<(Option<Place>, Option<Place>), BucketError> {
+    let mut back = 1_u32;
+    loop {
+        let mut places =
+            bucket.pieces_from(own.saturating_sub(back)).await?.into_iter().map(|(place, _)| place);
+        let (last, before) = (places.next_back(), places.next_back());
+        if before.is_some() || back >= own {
+            return Ok((before, last));
         }
-    };
-    while lacks - last.segment > 1 {
-        let middle = last.segment.midpoint(lacks);
-        match last_of(middle).await? {
-            Some(found) => last = found,
-            None => lacks = middle,
-        }
+        back = back.saturating_mul(4);
     }
-    Ok(Some(last))
 }

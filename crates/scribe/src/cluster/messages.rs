@@ -94,6 +94,9 @@ pub struct ArchiveMessage {
     /// Tree size.
     #[prost(uint64, tag = "1")]
     pub size: u64,
+    /// In the leader's answer: another copy of the ledger writes to the archive, so no segment may be evicted.
+    #[prost(bool, tag = "2")]
+    pub taken: bool,
 }
 
 /// A node's status, as the node sees it.

@@ -156,7 +156,7 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
             // Late: the answer says how far it is.
             let wait = Duration::from_millis(limits::ARCHIVE_WAIT_MS / 2);
             let _ = archive.wait(TreeSize::new(request.size), wait).await;
-            Ok(reply(&ArchiveMessage { size: archive.size().get() }))
+            Ok(reply(&ArchiveMessage { size: archive.size().get(), taken: archive.is_taken() }))
         }
         kind::CHECKPOINT => {
             let message = CheckpointMessage::decode(body).map_err(|error| malformed(&error))?;

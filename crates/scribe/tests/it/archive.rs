@@ -8,16 +8,18 @@ use object_store::{ObjectStore, ObjectStoreExt as _};
 use scribe::archive::Bucket;
 use scribe::archive::bucket::Owner;
 use scribe::archive::check::check;
+use scribe::archive::cursor::Place;
 use scribe::archive::progress::ArchiveOptions;
 use scribe::node::options::{FollowOptions, NodeOptions, StartError};
 use scribe::node::repair::{Trusted, new_keys, trust_checkpoint};
 use scribe::node::restore::{RestoreError, Until, follow, restore};
 use scribe::node::{ArchiveError, Node};
+use scribe_proof::SignedCheckpoint;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::tile::{Tile, TilePath};
 
 use crate::files::copy_dir;
-use crate::test_cluster::eventually;
+use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, check_log, options, policy, put};
 
 fn archive(store: &Arc<dyn ObjectStore>) -> Option<ArchiveOptions> {
@@ -40,6 +42,21 @@ async fn fill(ledger: &TestLedger, keys: std::ops::Range<u32>) {
     for key in keys {
         ledger.put(&format!("key/{key}"), &"v".repeat(1_000)).await;
     }
+}
+
+/// Checks that the archive has every tile and bundle of its checkpoint. Returns the checkpoint's size.
+async fn check_static_log(ledger: &TestLedger, bucket: &Bucket) -> TreeSize {
+    let Some(note) = bucket.read("checkpoint").await.unwrap() else { return TreeSize::EMPTY };
+    let signed = SignedCheckpoint::parse(std::str::from_utf8(&note).unwrap()).unwrap();
+    let (size, newest) = (signed.checkpoint().size, ledger.node.checkpoint().unwrap());
+    assert_eq!(signed.checkpoint().root, ledger.node.root_at(size).unwrap());
+    for tile in Tile::all(size) {
+        for path in [Some(tile.path()), tile.entries_path()].into_iter().flatten() {
+            let wanted = ledger.node.tile(&TilePath::parse(&path).unwrap(), &newest).unwrap();
+            assert!(bucket.read(&path).await.unwrap() == Some(wanted.bytes), "{path}");
+        }
+    }
+    size
 }
 
 /// Restores into `directory`, with a copy of the ledger's keys as they were when it was lost.
@@ -293,15 +310,9 @@ async fn follower_reads_the_archive_and_its_tiles_are_a_static_log() {
     let published = ledger.node.publish(size).await.unwrap();
     ledger.node.mirror(&published).await.unwrap();
 
-    // Every tile of the tree, and the checkpoint.
     let bucket = Bucket::in_store(Arc::clone(&store));
     assert_eq!(bucket.read("checkpoint").await.unwrap().unwrap(), published.note.as_bytes());
-    for tile in Tile::all(published.size) {
-        for path in [Some(tile.path()), tile.entries_path()].into_iter().flatten() {
-            let wanted = ledger.node.tile(&TilePath::parse(&path).unwrap(), &published).unwrap();
-            assert_eq!(bucket.read(&path).await.unwrap(), Some(wanted.bytes), "{path}");
-        }
-    }
+    check_static_log(&ledger, &bucket).await;
 
     let place = tempfile::tempdir().unwrap();
     let mut options = options(place.path());
@@ -422,4 +433,81 @@ async fn segment_with_a_damaged_object_stays_and_the_others_are_evicted() {
     ledger.restart().await;
     eventually("others are evicted", async || ledger.node.evicted().unwrap().0 >= 3).await;
     assert_eq!(ledger.value("key/0").unwrap(), "v".repeat(1_000));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_checkpoint_in_the_archive_has_its_tiles() {
+    let store = store();
+    let mut ledger = TestLedger::start_with(|options| {
+        options.archive = archive(&store).map(|archive| ArchiveOptions {
+            tiles: true,
+            interval_ms: 20,
+            ..archive
+        });
+    })
+    .await;
+    let bucket = Bucket::in_store(Arc::clone(&store));
+    for round in 0..4 {
+        fill(&ledger, 0..200).await;
+        let size = ledger.node.publish(ledger.node.applied_size()).await.unwrap().size;
+        eventually("it is shown", async || check_static_log(&ledger, &bucket).await >= size).await;
+        if round == 1 {
+            ledger.restart().await;
+        }
+    }
+}
+
+/// The archive is so if leaves were private for a while, or if a leader stopped while it sent older bundles.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bundles_behind_the_first_are_sent_if_they_are_missing() {
+    let store = store();
+    let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
+    let mirror = async |keys| {
+        fill(&ledger, keys).await;
+        let published = ledger.node.publish(ledger.node.applied_size()).await.unwrap();
+        ledger.node.mirror(&published).await.unwrap();
+        published.size
+    };
+    for path in Tile::all(mirror(0..520).await).filter_map(|tile| tile.entries_path()).skip(1) {
+        store.delete(&path.into()).await.unwrap();
+    }
+    let size = mirror(0..1).await;
+    assert_eq!(check_static_log(&ledger, &Bucket::in_store(store)).await, size);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn followers_learn_that_the_archive_is_taken() {
+    let store = store();
+    let first = Place { segment: 0, offset: 0 }.name();
+    store.put(&first.as_str().into(), "foreign".into()).await.unwrap();
+    let cluster = TestCluster::with(3, |options| options.archive = archive(&store)).await;
+    let is_taken = |id| cluster.node(id).archive_status().unwrap().taken;
+    eventually("no node may evict", async || cluster.ids().into_iter().all(is_taken)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tile_that_is_lost_before_its_checkpoint_is_sent_again() {
+    let store = store();
+    let ledger = TestLedger::start_with(|options| {
+        options.archive = archive(&store).map(|archive| ArchiveOptions {
+            tiles: true,
+            interval_ms: 500,
+            ..archive
+        });
+    })
+    .await;
+    let bucket = Bucket::in_store(Arc::clone(&store));
+    eventually("a first checkpoint", async || bucket.has("checkpoint").await.unwrap()).await;
+    let first = bucket.read("checkpoint").await.unwrap().unwrap();
+    let grow = async |keys| {
+        fill(&ledger, keys).await;
+        ledger.node.publish(ledger.node.applied_size()).await.unwrap().size
+    };
+    grow(0..260).await;
+    eventually("the full bundle", async || bucket.has("tile/entries/000").await.unwrap()).await;
+    // The store goes back.
+    bucket.replace("checkpoint", first).await.unwrap();
+    store.delete(&"tile/0/000".into()).await.unwrap();
+    let size = grow(0..1).await;
+    eventually("it is shown", async || check_static_log(&ledger, &bucket).await >= size).await;
 }

@@ -27,6 +27,8 @@ const HURRY_INTERVAL: Duration = Duration::from_secs(1);
 const NOTE_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a gap could not be filled. Each attempt lists the whole archive.
 const GAP_PAUSE: Duration = Duration::from_secs(10 * 60);
+/// After a failed upload, the leader lists the whole archive again, but not more often than this.
+const LIST_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// How often a follower asks the leader.
 const ASK_INTERVAL: Duration = Duration::from_secs(5);
 /// How often each node checks that it could write to the archive. So a failover is not what finds out.
@@ -53,9 +55,14 @@ pub(crate) async fn run(
 
 async fn keep(archive: &Arc<Archive>, store: &Store, consensus: &ConsensusNode, owner: &Owner) {
     let mut leadership = consensus.leadership();
-    let mut pause = PAUSE;
+    let (mut pause, mut before) = (PAUSE, None);
     loop {
         let now = *leadership.borrow_and_update();
+        if before.replace(now) != Some(now) {
+            pause = PAUSE;
+            *archive.gap.lock() = None;
+            *archive.listed.lock() = None;
+        }
         let work = async {
             archive.options.bucket.claim(owner).await?;
             match now {
@@ -80,8 +87,6 @@ async fn keep(archive: &Arc<Archive>, store: &Store, consensus: &ConsensusNode, 
                 tokio::time::sleep(pause).await;
             },
             changed = leadership.changed() => {
-                pause = PAUSE;
-                *archive.gap.lock() = None;
                 if changed.is_err() {
                     return;
                 }
@@ -96,6 +101,10 @@ async fn lead(archive: Arc<Archive>, store: Store) -> Result<(), UploadError> {
     let uploader = Uploader::find(store.clone(), bucket.clone()).await?;
     let end = uploader.archived().place;
     let fill_gaps = async {
+        let listed = *archive.listed.lock();
+        if let Some(listed) = listed {
+            tokio::time::sleep_until(listed + LIST_INTERVAL).await;
+        }
         while let Err(error) = Uploader::fill_gaps(store.clone(), bucket.clone(), end).await {
             let problem = format!("older objects cannot be listed or created again: {error}");
             tracing::error!(hint = "`scribe archive check` names a missing object", "{problem}");
@@ -103,6 +112,7 @@ async fn lead(archive: Arc<Archive>, store: Store) -> Result<(), UploadError> {
             tokio::time::sleep(GAP_PAUSE).await;
         }
         *archive.gap.lock() = None;
+        *archive.listed.lock() = Some(Instant::now());
         Ok(())
     };
     tokio::try_join!(append(&archive, &store, uploader), fill_gaps).map(drop)
@@ -156,13 +166,18 @@ async fn follow(
     loop {
         let wanted = archive.wanted();
         let unmet = wanted > archive.size();
-        let request = ArchiveMessage { size: if unmet { wanted.get() } else { 0 } };
+        let request = ArchiveMessage { size: if unmet { wanted.get() } else { 0 }, taken: false };
         let wait = Wait::Deadline(Duration::from_millis(limits::ARCHIVE_WAIT_MS));
         let answer = consensus.call(leader, Lane::Control, kind::ARCHIVE, parts(&request), wait);
         match answer.await.map(ArchiveMessage::decode) {
             Ok(Ok(answer)) => {
                 archive.reached(TreeSize::new(answer.size));
-                archive.works();
+                if answer.taken {
+                    archive.taken_from_leader();
+                } else if answer.size > 0 || !archive.is_taken() {
+                    // A leader that says 0 has just started, and has not compared the archive yet.
+                    archive.works();
+                }
             }
             Ok(Err(error)) => tracing::debug!(%error, "the leader's answer cannot be read"),
             Err(error) => tracing::debug!(%error, "the leader does not say how far the archive is"),

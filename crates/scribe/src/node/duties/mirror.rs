@@ -1,8 +1,9 @@
 //! Keeps the public half of the archive: tiles and checkpoint as files of a static log (c2sp.org/tlog-tiles), which any web
 //! server or bucket can show.
 //!
-//! Tiles first, the checkpoint last. A tile has one possible content, so it is only created. What is there depends on what
-//! the ledger makes public: see `scribe access public`.
+//! Full tiles follow the archived entries at an even pace: a burst of them would slow down writers. Partial tiles go with
+//! a checkpoint, and the checkpoint comes last. A tile has one possible content, so it is only created. What is there
+//! depends on what the ledger makes public: see `scribe access public`.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -12,8 +13,9 @@ use scribe_client::wire::Public;
 use scribe_proof::SignedCheckpoint;
 use scribe_proof::index::TreeSize;
 use scribe_proof::tile::{Tile, TilePath};
+use tokio::time::{Instant, sleep_until};
 
-use crate::archive::bucket::{Bucket, CHECKPOINT, PublicFile};
+use crate::archive::bucket::{CHECKPOINT, PublicFile};
 use crate::archive::progress::Archive;
 use crate::consensus::Leadership;
 use crate::node::{Inner, Node, Published};
@@ -23,80 +25,233 @@ use crate::world::blocking;
 const INTERVALS: u32 = 10;
 /// Files created at once.
 const FILES_AT_ONCE: usize = 8;
+/// Pauses before a file is tried again. One refusal among thousands of files must not end the round.
+const RETRY_PAUSES_MS: [u64; 3] = [100, 1_000, 5_000];
+/// Longest pause between two files.
+const PAUSE_MAX: Duration = Duration::from_millis(50);
+
+/// What the public half has, as tree sizes.
+#[derive(Debug, Clone, Copy)]
+struct Sent {
+    /// Its checkpoint.
+    shown: TreeSize,
+    /// All full tiles.
+    tiles: TreeSize,
+    /// All full entry bundles.
+    bundles: TreeSize,
+}
 
 pub(crate) async fn run(inner: Weak<Inner>, archive: Arc<Archive>) {
+    let background = Arc::clone(&archive.background);
+    if let Err(error) = background.run(keep(inner, archive)).await {
+        tracing::debug!(%error, "no more tiles are archived");
+    }
+}
+
+async fn keep(inner: Weak<Inner>, archive: Arc<Archive>) {
     let interval = Duration::from_millis(archive.options.interval_ms);
-    let mut shown = TreeSize::EMPTY;
+    let (mut shown, mut sent) = (TreeSize::EMPTY, None);
+    // The first checkpoint comes soon: an operator who sets up an archive wants to see it.
+    let (mut began, mut checkpoint_due) = (Instant::now(), Instant::now());
     loop {
-        // The first one comes soon: an operator who sets up an archive wants to see it.
-        tokio::time::sleep(if shown.is_empty() { interval } else { interval * INTERVALS }).await;
+        sleep_until(began + interval).await;
+        began = Instant::now();
         let Some(node) = Node::of(&inner) else { return };
-        let leads = matches!(*node.inner.leadership.borrow(), Leadership::Leading { .. });
-        let Some(published) = node.checkpoint().filter(|newest| leads && newest.size > shown)
-        else {
+        if !matches!(*node.inner.leadership.borrow(), Leadership::Leading { .. }) {
+            sent = None;
+            continue;
+        }
+        let Some(published) = node.checkpoint().filter(|newest| newest.size > shown) else {
             continue;
         };
-        match node.mirror(&published).await {
-            Ok(()) => shown = published.size,
-            Err(error) => tracing::error!(error, "the archive's tiles do not go on"),
+        let round = async {
+            let Some(mirror) = Mirror::of(&node, &published, interval).await? else {
+                return Ok(());
+            };
+            let sent = match &mut sent {
+                Some(sent) => sent,
+                None => sent.insert(mirror.find_sent().await?),
+            };
+            if began < checkpoint_due {
+                return mirror.send_full(sent, published.size.min(archive.size())).await;
+            }
+            mirror.show(sent).await?;
+            (shown, checkpoint_due) = (published.size, began + interval * INTERVALS);
+            Ok(())
+        };
+        if let Err(error) = round.await {
+            tracing::error!(error, "the archive's tiles do not go on");
+            sent = None;
         }
     }
 }
 
+/// One round of work on the public half.
+struct Mirror<'a> {
+    node: &'a Node,
+    archive: &'a Archive,
+    published: &'a Arc<Published>,
+    /// What the ledger made public when the round began.
+    public: Public,
+    /// Time over which a series of files is spread.
+    spread: Duration,
+}
+
+fn text(error: impl std::fmt::Display) -> String {
+    error.to_string()
+}
+
+async fn public_of(node: &Node) -> Result<Public, String> {
+    let rules = node.access().await.map_err(text)?;
+    Ok(if rules.is_closed() { rules.public() } else { Public::Names })
+}
+
+impl<'a> Mirror<'a> {
+    /// `None` if the ledger makes nothing public.
+    async fn of(
+        node: &'a Node,
+        published: &'a Arc<Published>,
+        spread: Duration,
+    ) -> Result<Option<Self>, String> {
+        let archive = node.inner.archive.as_ref().ok_or("there is no archive")?;
+        let public = public_of(node).await?;
+        Ok((public != Public::Nothing).then_some(Self { node, archive, published, public, spread }))
+    }
+
+    fn with_bundles(&self) -> bool {
+        self.public == Public::Names
+    }
+
+    /// `false` for no path.
+    async fn lacks(&self, path: Option<TilePath>) -> Result<bool, String> {
+        let Some(path) = path else { return Ok(false) };
+        Ok(!self.archive.options.bucket.has(&path.to_string()).await.map_err(text)?)
+    }
+
+    /// The size of the archive's checkpoint.
+    async fn shown(&self) -> Result<TreeSize, String> {
+        let note = self.archive.options.bucket.read(CHECKPOINT).await.map_err(text)?;
+        let (Some(note), node) = (note, self.node.clone()) else { return Ok(TreeSize::EMPTY) };
+        blocking::run(move || node.extends(&note)).await.map_err(text)?
+    }
+
+    /// What earlier leaders have sent. The archive's checkpoint has all its tiles. It has all its bundles if it has the
+    /// last one: leaves may not have been public then.
+    async fn find_sent(&self) -> Result<Sent, String> {
+        let shown = self.shown().await?;
+        let bundles = if self.lacks(last_bundle(shown)).await? { TreeSize::EMPTY } else { shown };
+        Ok(Sent { shown, tiles: shown, bundles })
+    }
+
+    /// Creates the full tiles and bundles of the first `size` leaves, which are archived.
+    async fn send_full(&self, sent: &mut Sent, size: TreeSize) -> Result<(), String> {
+        if size < sent.tiles {
+            return Ok(());
+        }
+        if self.with_bundles() && sent.bundles < sent.shown {
+            // Leaves have become public. `find_sent` looks for the checkpoint's last bundle, so that one goes last.
+            let mut older: Vec<_> = bundles(Tile::new_since(sent.bundles, sent.shown)).collect();
+            let last = older.pop();
+            self.send(older).await?;
+            // Crash here: the next leader sends these bundles again.
+            self.send(last.into_iter().collect()).await?;
+            sent.bundles = sent.shown;
+        }
+        let full = |since, size| Tile::new_since(since, size).filter(Tile::is_full);
+        let bundled = if self.with_bundles() { size } else { sent.bundles };
+        let tiles = full(sent.tiles, size).map(TilePath::Hashes);
+        self.send(tiles.chain(bundles(full(sent.bundles, bundled))).collect()).await?;
+        // A store that goes back to an earlier state loses the newest tiles first.
+        let earlier = full(sent.shown, sent.tiles).take_while(|tile| tile.level() == 0).last();
+        if self.lacks(earlier.map(TilePath::Hashes)).await? {
+            return Err("the store has lost tiles: they are sent again".to_owned());
+        }
+        (sent.tiles, sent.bundles) = (size, bundled);
+        Ok(())
+    }
+
+    /// Creates what the checkpoint still lacks, then shows it, unless the archive shows a larger one.
+    async fn show(&self, sent: &mut Sent) -> Result<(), String> {
+        let size = self.published.size;
+        self.node.wait_archived(size).await.map_err(text)?;
+        let shown = self.shown().await?;
+        if shown >= size {
+            return Ok(());
+        }
+        if shown < sent.shown {
+            // The store is back at an earlier state.
+            *sent = self.find_sent().await?;
+        }
+        self.send_full(sent, size).await?;
+        let partial = || Tile::new_since(shown, size).filter(|tile| !tile.is_full());
+        let bundles = bundles(partial()).filter(|_| self.with_bundles());
+        self.send(partial().map(TilePath::Hashes).chain(bundles).collect()).await?;
+        // Sending takes a while, and a newer leader may have shown more.
+        if self.shown().await? < size {
+            // Crash here: tiles without a checkpoint, which the next one needs, too.
+            let (bucket, note) = (&self.archive.options.bucket, self.published.note.clone());
+            bucket.publish(CHECKPOINT, note.into(), PublicFile::Checkpoint).await.map_err(text)?;
+        }
+        sent.shown = size;
+        Ok(())
+    }
+
+    async fn send(&self, paths: Vec<TilePath>) -> Result<(), String> {
+        let pause = PAUSE_MAX.min(self.spread.div_f64(paths.len().max(1) as f64));
+        let began = Instant::now();
+        let uploads =
+            stream::iter(paths.into_iter().zip(0_u32..)).map(|(path, number)| async move {
+                sleep_until(began + pause * number).await;
+                self.send_file(path).await
+            });
+        uploads.buffer_unordered(FILES_AT_ONCE).try_collect().await
+    }
+
+    async fn send_file(&self, path: TilePath) -> Result<(), String> {
+        // The first round of a large ledger takes hours.
+        if public_of(self.node).await? != self.public {
+            return Err(
+                "the ledger has changed what is public: the next round follows that".to_owned()
+            );
+        }
+        let (store, size, root) =
+            (self.node.inner.store.clone(), self.published.size, self.published.root);
+        let tile = blocking::io(move || store.read_tile(&path, size, &root)).await.map_err(text)?;
+        let (bucket, name) = (&self.archive.options.bucket, path.to_string());
+        let mut pauses = RETRY_PAUSES_MS.into_iter().map(Duration::from_millis);
+        while let Err(error) = bucket.publish(&name, tile.bytes.clone(), PublicFile::Tile).await {
+            tokio::time::sleep(pauses.next().ok_or(error.message)?).await;
+        }
+        Ok(())
+    }
+}
+
+fn bundles(tiles: impl Iterator<Item = Tile>) -> impl Iterator<Item = TilePath> {
+    tiles.filter(|tile| tile.level() == 0).map(TilePath::Entries)
+}
+
+fn last_bundle(size: TreeSize) -> Option<TilePath> {
+    bundles(Tile::new_since(TreeSize::new(size.last_index()?.get()), size)).next()
+}
+
 impl Node {
-    /// Makes the public half of the archive show this checkpoint. Does nothing if it shows a larger one, or if the ledger
-    /// makes nothing public.
+    /// Makes the public half of the archive show this checkpoint now. Does nothing if it shows a larger one, or if the
+    /// ledger makes nothing public.
     ///
     /// # Errors
     /// There is no archive, it does not hold the entries yet or does not answer, or it shows a checkpoint that this ledger
     /// does not extend.
     pub async fn mirror(&self, published: &Arc<Published>) -> Result<(), String> {
-        let text = |error: &dyn std::fmt::Display| error.to_string();
-        let rules = self.access().await.map_err(|error| text(&error))?;
-        let public = if rules.is_closed() { rules.public() } else { Public::Names };
-        if public == Public::Nothing {
-            return Ok(());
+        match Mirror::of(self, published, Duration::ZERO).await? {
+            Some(mirror) => mirror.show(&mut mirror.find_sent().await?).await,
+            None => Ok(()),
         }
-        self.wait_archived(published.size).await.map_err(|error| text(&error))?;
-        let archive = self.inner.archive.as_ref().ok_or("there is no archive")?;
-        let bucket = &archive.options.bucket;
-        let old = bucket.read(CHECKPOINT).await.map_err(|error| text(&error))?;
-        let old = match old {
-            Some(note) => self.extends(&note)?,
-            None => TreeSize::EMPTY,
-        };
-        if old >= published.size {
-            return Ok(());
-        }
-        let mut paths: Vec<String> =
-            Tile::new_since(old, published.size).map(|tile| tile.path()).collect();
-        if public == Public::Names {
-            // Leaves may be public only since a short time: then those of the first tiles are missing.
-            let first = Tile::all(old).next().and_then(|tile| tile.entries_path());
-            let has_leaves = match &first {
-                Some(first) => bucket.has(first).await.map_err(|error| text(&error))?,
-                None => true,
-            };
-            let since = if has_leaves { old } else { TreeSize::EMPTY };
-            paths.extend(
-                Tile::new_since(since, published.size).filter_map(|tile| tile.entries_path()),
-            );
-        }
-        let uploads = stream::iter(paths).map(|path| async {
-            let upload = upload(self.clone(), bucket.clone(), path, Arc::clone(published));
-            archive.background.run(upload).await.map_err(|error| error.to_string())?
-        });
-        uploads.buffer_unordered(FILES_AT_ONCE).try_collect::<()>().await?;
-        // Crash here: tiles without a checkpoint, which the next one needs, too.
-        let note = published.note.clone().into();
-        let done = bucket.publish(CHECKPOINT, note, PublicFile::Checkpoint).await;
-        done.map_err(|error| text(&error))
     }
 
     /// The size of a checkpoint that the archive shows, if this ledger extends it.
     fn extends(&self, note: &[u8]) -> Result<TreeSize, String> {
-        let note = std::str::from_utf8(note).map_err(|error| error.to_string())?;
-        let signed = SignedCheckpoint::parse(note).map_err(|error| error.to_string())?;
+        let note = std::str::from_utf8(note).map_err(text)?;
+        let signed = SignedCheckpoint::parse(note).map_err(text)?;
         let shown = signed.checkpoint();
         match self.root_at(shown.size) {
             Ok(root) if root != shown.root => Err(format!(
@@ -107,17 +262,4 @@ impl Node {
             _ => Ok(shown.size),
         }
     }
-}
-
-async fn upload(
-    node: Node,
-    bucket: Bucket,
-    path: String,
-    published: Arc<Published>,
-) -> Result<(), String> {
-    let tile = TilePath::parse(&path).map_err(|error| error.to_string())?;
-    let read = blocking::run(move || node.tile(&tile, &published)).await;
-    let read = read.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
-    let done = bucket.publish(&path, read.bytes, PublicFile::Tile).await;
-    done.map_err(|error| error.to_string())
 }
