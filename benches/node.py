@@ -8,6 +8,7 @@ import re
 import shutil
 import signal
 import sys
+import threading
 import time
 import urllib.request
 
@@ -74,9 +75,29 @@ class Node:
         status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
         return int(re.search(r"RssAnon:\s+(\d+)", status)[1]) // 1024
 
+    @contextlib.contextmanager
+    def watch_memory(self):
+        """Yields a list that gets the memory in MiB, many times a second."""
+        seen, done = [self.memory()], threading.Event()
+
+        def watch():
+            while not done.wait(0.02):
+                seen.append(self.memory())
+
+        watcher = threading.Thread(target=watch)
+        watcher.start()
+        try:
+            yield seen
+        finally:
+            done.set()
+            watcher.join()
+
     def bench(self, *arguments):
         lines = self.scribe.run("bench", "--server", self.url, "--output", "json", *arguments).splitlines()
         return json.loads(next(line for line in lines if line.startswith("{")))
+
+    def size(self):
+        return json.loads(self.get("/v1/ledger"))["tree_size"]
 
     def unarchived(self):
         """Number of entries that the archive lacks."""
