@@ -130,7 +130,7 @@ pub(crate) fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
 
     use crate::access::rules::{Credential, Writer};
     use crate::consensus::PeerAddress;
-    use crate::sequencer::error::AppendError;
+    use crate::sequencer::error::{AppendError, Part};
     use crate::sequencer::{Condition, Operation, Transaction, UnitAppended, Write, WriteKind};
 
     let mut made = Vec::new();
@@ -214,7 +214,7 @@ pub(crate) fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
             replayed: false,
         }),
         Err(AppendError::Overloaded { retry_after_ms: 9 }),
-        Err(AppendError::TooLarge { what: "key", found: 2_000, allowed: 1_024 }),
+        Err(AppendError::TooLarge { part: Part::Key, found: 2_000, allowed: 1_024 }),
     ];
     let answer = ForwardAnswer { outcomes: outcomes.iter().map(OutcomeMessage::new).collect() };
     add("forwarded", 10, answer.encode_to_vec());

@@ -7,6 +7,37 @@ use scribe_proof::index::LeafIndex;
 use crate::access::rules::NotAllowed;
 use crate::limits::MIB;
 
+/// A part of a write whose length has a limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Part {
+    /// A key.
+    Key,
+    /// A value.
+    Value,
+    /// Keys, metadata and values of a transaction together.
+    Transaction,
+    /// A part that only a leader of a later version knows.
+    Request,
+}
+
+impl Part {
+    /// Its name in error texts, and in messages between nodes.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Key => "key",
+            Self::Value => "value",
+            Self::Transaction => "transaction",
+            Self::Request => "request",
+        }
+    }
+
+    /// The part with this [`Part::name`].
+    pub(crate) fn named(name: &str) -> Self {
+        let known = [Self::Key, Self::Value, Self::Transaction];
+        known.into_iter().find(|part| part.name() == name).unwrap_or(Self::Request)
+    }
+}
+
 /// Why a write was not acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
@@ -18,11 +49,11 @@ pub enum AppendError {
         /// A next step, if there is one.
         hint: Option<String>,
     },
-    /// Something is over its limit.
-    #[error("{what} is {found} bytes, allowed {allowed}")]
+    /// A part of the write is over its limit.
+    #[error("{} is {found} bytes, allowed {allowed}", part.name())]
     TooLarge {
-        /// `key`, `value`, `transaction` …
-        what: &'static str,
+        /// Which part. It selects the HTTP error code.
+        part: Part,
         /// Bytes found.
         found: usize,
         /// Bytes allowed.

@@ -7,7 +7,7 @@ use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Metadata;
 
-use super::error::AppendError;
+use super::error::{AppendError, Part};
 use super::{Condition, Operation, Transaction, UnitAppended, UnitOutcome, Write, WriteKind};
 use crate::access::rules::{Credential, NotAllowed, Writer};
 use crate::cluster::messages::{MalformedMessage, check_count, malformed};
@@ -394,16 +394,13 @@ impl OutcomeMessage {
     }
 }
 
-/// The names in [`AppendError::TooLarge`], which holds a static text.
-const SIZED: [&str; 6] = ["key", "value", "metadata", "transaction", "author", "request"];
-
 impl ErrorMessage {
     fn new(error: &AppendError) -> Self {
         let text = |code: u32, text: &str| Self { code, text: text.to_owned(), ..Self::default() };
         match error {
             AppendError::Invalid { rule, hint } => Self { hint: hint.clone(), ..text(1, rule) },
-            AppendError::TooLarge { what, found, allowed } => {
-                Self { found: *found as u64, allowed: *allowed as u64, ..text(2, what) }
+            AppendError::TooLarge { part, found, allowed } => {
+                Self { found: *found as u64, allowed: *allowed as u64, ..text(2, part.name()) }
             }
             AppendError::ConditionFailed { operation, key, current_index, deleted } => Self {
                 found: *operation as u64,
@@ -435,7 +432,7 @@ impl ErrorMessage {
         match self.code {
             1 => AppendError::Invalid { rule: self.text, hint: self.hint },
             2 => AppendError::TooLarge {
-                what: SIZED.into_iter().find(|what| *what == self.text).unwrap_or("request"),
+                part: Part::named(&self.text),
                 found: self.found as usize,
                 allowed: self.allowed as usize,
             },

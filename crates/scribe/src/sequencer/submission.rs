@@ -12,7 +12,7 @@ use scribe_proof::leaf::{Metadata, SALT_LENGTH, SystemKind, commitment};
 use scribe_proof::rotation::ROTATION_LENGTH_MAX;
 use tokio::sync::oneshot;
 
-use super::error::AppendError;
+use super::error::{AppendError, Part};
 use crate::access::rules::Writer;
 use crate::ledger::batch::PrivateRecord;
 use crate::limits;
@@ -322,7 +322,7 @@ pub fn check_key(key: &[u8]) -> Result<(), AppendError> {
     }
     if key.len() > limits::KEY_LENGTH_MAX {
         return Err(AppendError::TooLarge {
-            what: "key",
+            part: Part::Key,
             found: key.len(),
             allowed: limits::KEY_LENGTH_MAX,
         });
@@ -351,7 +351,7 @@ impl Preparer {
             WriteKind::Put { metadata, value } => {
                 if value.len() > self.value_length_max {
                     return Err(AppendError::TooLarge {
-                        what: "value",
+                        part: Part::Value,
                         found: value.len(),
                         allowed: self.value_length_max,
                     });
@@ -462,7 +462,7 @@ impl Preparer {
         }
         if byte_length > limits::TRANSACTION_BYTES_MAX {
             return Err(AppendError::TooLarge {
-                what: "transaction",
+                part: Part::Transaction,
                 found: byte_length,
                 allowed: limits::TRANSACTION_BYTES_MAX,
             });

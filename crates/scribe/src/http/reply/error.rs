@@ -24,7 +24,7 @@ use crate::limits;
 use crate::node::error::ReadError;
 use crate::node::{AccessError, AdminError, ArchiveError};
 use crate::publisher::error::PublishError;
-use crate::sequencer::error::AppendError;
+use crate::sequencer::error::{AppendError, Part};
 
 /// What a handler returns.
 pub type Reply = Result<Response<ReplyBody>, ApiError>;
@@ -194,20 +194,21 @@ impl ApiError {
         error
     }
 
-    pub fn value_too_large(found: Option<u64>, allowed: usize) -> ApiError {
+    /// `found` is `None` if the node stopped reading at the limit.
+    fn too_long(code: ErrorCode, what: &str, found: Option<u64>, allowed: usize) -> ApiError {
         let detail = match found {
-            Some(found) => format!("value is {found} bytes long, allowed are {allowed}"),
-            None => format!("value is longer than the {allowed} bytes allowed"),
+            Some(found) => format!("{what} is {found} bytes long, allowed are {allowed}"),
+            None => format!("{what} is longer than the {allowed} bytes allowed"),
         };
-        ApiError::new(ErrorCode::ValueTooLarge, detail)
+        ApiError::new(code, detail)
+    }
+
+    pub fn value_too_large(found: Option<u64>, allowed: usize) -> ApiError {
+        ApiError::too_long(ErrorCode::ValueTooLarge, "value", found, allowed)
     }
 
     pub fn body_too_large(found: Option<u64>, allowed: usize) -> ApiError {
-        let detail = match found {
-            Some(found) => format!("body is {found} bytes long, allowed are {allowed}"),
-            None => format!("body is longer than the {allowed} bytes allowed"),
-        };
-        ApiError::new(ErrorCode::BodyTooLarge, detail)
+        ApiError::too_long(ErrorCode::BodyTooLarge, "body", found, allowed)
     }
 
     pub fn body_broken() -> ApiError {
@@ -274,9 +275,14 @@ impl ApiError {
                     None => refused,
                 }
             }
-            AppendError::TooLarge { what, found, allowed } => {
-                let code = too_large_code(what);
-                ApiError::new(code, format!("{what} has {found} bytes, allowed are {allowed}"))
+            AppendError::TooLarge { part, found, allowed } => {
+                let code = match part {
+                    Part::Key => ErrorCode::KeyTooLong,
+                    Part::Value => ErrorCode::ValueTooLarge,
+                    Part::Transaction => ErrorCode::TransactionTooLarge,
+                    Part::Request => ErrorCode::BodyTooLarge,
+                };
+                ApiError::too_long(code, part.name(), Some(found as u64), allowed)
             }
             AppendError::ConditionFailed { operation, key, current_index, deleted } => {
                 let refused =
@@ -399,16 +405,6 @@ pub(crate) fn name_request(reply: &mut Response<ReplyBody>, id: &str) -> Option<
     // The router has counted the old body.
     reply.headers_mut().remove(http::header::CONTENT_LENGTH);
     Some(problem)
-}
-
-fn too_large_code(what: &str) -> ErrorCode {
-    match what {
-        "value" => ErrorCode::ValueTooLarge,
-        "key" => ErrorCode::KeyTooLong,
-        "metadata" => ErrorCode::MetadataInvalid,
-        what if what.starts_with("transaction") => ErrorCode::TransactionTooLarge,
-        _ => ErrorCode::BodyTooLarge,
-    }
 }
 
 impl IntoResponse for ApiError {
