@@ -389,7 +389,7 @@ impl ConsensusNode {
     pub async fn client_write(&self, proposal: Proposal) -> ProposalResult {
         match self.raft.client_write(proposal).await {
             Ok(response) => ProposalResult::Applied(response.data),
-            Err(RaftError::APIError(error)) => refused(error),
+            Err(RaftError::APIError(error)) => result_of_error(error),
             Err(RaftError::Fatal(fatal)) => ProposalResult::Unknown(fatal.to_string()),
         }
     }
@@ -570,7 +570,7 @@ impl PendingProposal {
         };
         match receiver.await {
             Ok(Ok(response)) => ProposalResult::Applied(response.data),
-            Ok(Err(error)) => refused(error),
+            Ok(Err(error)) => result_of_error(error),
             // The core stopped, or a snapshot replaced the entry.
             Err(_) => {
                 ProposalResult::Unknown("the proposal was dropped without an answer".to_owned())
@@ -638,7 +638,7 @@ fn leadership_of(metrics: &RaftMetrics<TypeConfig>) -> Leadership {
     }
 }
 
-fn refused(error: ClientWriteError<TypeConfig>) -> ProposalResult {
+fn result_of_error(error: ClientWriteError<TypeConfig>) -> ProposalResult {
     match error {
         ClientWriteError::ForwardToLeader(forward) => {
             ProposalResult::Refused { leader: forward.leader_id }

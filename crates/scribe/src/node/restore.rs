@@ -23,7 +23,7 @@ use crate::archive::upload::{UploadError, Uploader};
 use crate::consensus::{self, ConsensusError, NodeId, PeerAddress};
 use crate::keys::{KeyDir, put_private};
 use crate::ledger::batch::Batch;
-use crate::sequencer::rules::CurrentRules;
+use crate::sequencer::current_rules::CurrentRules;
 use crate::store::Store;
 use crate::store::error::StoreError;
 use crate::store::log::files::vote::{give_to, read_identity};

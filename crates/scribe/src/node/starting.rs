@@ -32,8 +32,8 @@ use crate::consensus::{
 use crate::keys::{Keys, LastSigned};
 use crate::publisher::Publisher;
 use crate::sequencer::clock::LedgerTime;
+use crate::sequencer::current_rules::CurrentRules;
 use crate::sequencer::forward::Forwarder;
-use crate::sequencer::rules::CurrentRules;
 use crate::sequencer::{DiskRoom, Preparer, Sequencer};
 use crate::store::lock::DirLock;
 use crate::store::log::evicted::Elsewhere;

@@ -19,6 +19,7 @@
 //!   for sealing.
 
 pub mod clock;
+pub mod current_rules;
 mod draft;
 pub mod error;
 pub mod forward;
@@ -27,7 +28,6 @@ mod overlay;
 mod repeated;
 mod rights;
 mod room;
-pub mod rules;
 mod submission;
 
 use std::collections::{HashMap, VecDeque};
@@ -54,9 +54,9 @@ pub use submission::{
 pub(crate) use submission::{Collector, Permit, Preparer, Reply, Unit, UnitOutcome};
 use submission::{Content, Idempotency, Prepared};
 
+use self::current_rules::CurrentRules;
 use self::error::AppendError;
 use self::rights::{Written, judge_writer};
-use self::rules::CurrentRules;
 use crate::access::rules::Rules;
 use crate::consensus::{
     AppliedOutcome, ConsensusNode, Leadership, PendingProposal, Proposal, ProposalResult,
@@ -715,7 +715,7 @@ impl Task {
                 let mut requeue = VecDeque::new();
                 let mut pause = false;
                 if let Some(frame) = overlay.frames.pop_front() {
-                    pause |= self.take_back(frame, other, &mut requeue);
+                    pause |= self.settle_frame(frame, other, &mut requeue);
                 }
                 pause |= self.drain(overlay, &mut requeue).await;
                 self.requeue(requeue);
@@ -756,13 +756,14 @@ impl Task {
         let mut pause = false;
         while let Some(mut frame) = overlay.frames.pop_front() {
             let result = frame.pending.result().await;
-            pause |= self.take_back(frame, result, requeue);
+            pause |= self.settle_frame(frame, result, requeue);
         }
         pause
     }
 
-    /// Settles one frame after serving has ended. What certainly was not written goes to `requeue`. `true`: pause.
-    fn take_back(
+    /// Answers the writes of one frame after serving has ended. Writes that were surely not written go to `requeue`.
+    /// Returns whether to wait before the next proposal.
+    fn settle_frame(
         &self,
         frame: InFlight,
         result: ProposalResult,

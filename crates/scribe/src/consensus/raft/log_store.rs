@@ -360,7 +360,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let frames = entries.into_iter().map(|entry| frame_of(&entry)).collect();
-        // Crash here: a torn end of the log at most. The callback runs after the sync, so no node has been answered.
+        // Crash here: a torn end of the log at most. This node acknowledges the frames only after the sync.
         self.log.append(frames, Flushed::new(move |result| callback.io_completed(result)))
     }
 

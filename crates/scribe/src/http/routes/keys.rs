@@ -106,7 +106,7 @@ async fn put(
     let value =
         read_body(body, limit, &app.budget, watch, |found| ApiError::value_too_large(found, limit))
             .await?;
-    // Waits: if large values were refused instead, small ones would always take their room.
+    // Wait for memory. If the node refused instead, small writes would starve large ones.
     let room = app.writes.reserve(value.bytes.len()).await?;
     let appended = app
         .node

@@ -77,7 +77,7 @@ pub(crate) async fn run(inner: Weak<Inner>) {
         while let Some(number) = repairer.store.next_suspect() {
             repairer.check(number, &mut damaged, &mut trees).await;
         }
-        // A damaged segment may have stopped their rebuild before.
+        // Tries again to rebuild the tree files that a damaged segment has blocked.
         for number in std::mem::take(&mut trees) {
             repairer.check(number, &mut damaged, &mut trees).await;
         }

@@ -39,7 +39,7 @@ impl Log {
         let inner = &self.inner;
         let mut state = inner.state.lock();
         loop {
-            if let Some(first) = inner.queue.poison() {
+            if let Some(first) = inner.queue.first_error() {
                 return Err(poisoned(&first));
             }
             if state.flushed.is_some_and(|flushed| id.index <= flushed.index) {
@@ -101,7 +101,7 @@ impl Log {
         inner.queue.push(Item::Install(segments, Flushed::ignore()))?;
         let mut state = inner.state.lock();
         while state.sealed.last().map(|sealed| sealed.number) < Some(last) {
-            if let Some(first) = inner.queue.poison() {
+            if let Some(first) = inner.queue.first_error() {
                 return Err(poisoned(&first));
             }
             inner.flushed_changed.wait(&mut state);

@@ -547,7 +547,7 @@ impl Log {
 
     /// The first error, if the store has stopped.
     pub fn poisoned(&self) -> Option<String> {
-        self.inner.queue.poison()
+        self.inner.queue.first_error()
     }
 
     /// Stops the store because of an error outside the log, in tree files or index. Every later call fails with it.

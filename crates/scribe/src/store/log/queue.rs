@@ -126,7 +126,8 @@ impl Queue {
         Err(poisoned(&refused))
     }
 
-    pub(crate) fn poison(&self) -> Option<String> {
+    /// The error that poisoned the log, if there was one.
+    pub(crate) fn first_error(&self) -> Option<String> {
         self.state.lock().poison.clone()
     }
 

@@ -32,7 +32,7 @@ impl Shared {
     fn segment_to_seal(&self, segment: u32, footer: &FooterState) -> io::Result<OpenSegment> {
         let mut state = self.state.lock();
         loop {
-            if let Some(first) = self.queue.poison() {
+            if let Some(first) = self.queue.first_error() {
                 return Err(poisoned(&first));
             }
             let oldest = state.open.front().filter(|open| open.number == segment);

@@ -50,7 +50,7 @@ impl Shared {
     /// Stops the store. Returns the first error, which may be an earlier one.
     pub(crate) fn poison(&self, error: &str) -> String {
         let first = self.queue.set_poison(error);
-        // Waiters check for poison under this lock before they sleep: none is missed.
+        // Waiters check for poison under this lock before they sleep. So no waiter misses the wake-up.
         drop(self.state.lock());
         self.flushed_changed.notify_all();
         if let Some(next) = &self.next {
@@ -105,7 +105,7 @@ impl Writer {
     }
 
     fn end(&mut self) {
-        if self.inner.queue.poison().is_none() {
+        if self.inner.queue.first_error().is_none() {
             let outcome = self.write_marks().and_then(|()| self.marks.sync());
             if let Err(error) = outcome {
                 self.inner.poison(&error.to_string());

@@ -313,7 +313,8 @@ impl View {
         first.map_or(Ok(()), |first| Err(StoreError::Poisoned { first }.into()))
     }
 
-    /// Stops the store with its first error: nothing is applied or sealed any more.
+    /// Stops the store with its first error: nothing is applied or sealed any more. The node is not ready from now on. The
+    /// next append or apply returns the error to the Raft core, which ends the process.
     pub(crate) fn fail(&self, error: &dyn std::fmt::Display) {
         self.log.poison(&error.to_string());
         let mut failure = self.failure.lock();

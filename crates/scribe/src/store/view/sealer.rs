@@ -109,7 +109,8 @@ impl View {
         {
             self.index_fell_behind(&error);
         }
-        // Crash here: the index is ahead. Reads ignore versions beyond the sealed size, and sealing again compares.
+        // Crash here: the index is ahead. Reads ignore versions beyond the sealed size. The next start seals the
+        // segment again, and skips the index if it has this segment.
 
         // From here on the segment is sealed: the next start begins behind it.
         self.log.manifest_append(ManifestRecord::Sealed(Box::new(sealed)))
