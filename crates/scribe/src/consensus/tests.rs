@@ -327,6 +327,7 @@ async fn restarted_node_sends_the_newest_sealed_segments_as_entries() {
     let mut log = LogStore::new(store.log().clone());
     let state = log.get_log_state().await.unwrap();
     assert_eq!(state.last_purged_log_id, Some(to_raft_id(third.last_log_id)));
+    assert_eq!(store.log().purged(), Some(third.last_log_id), "eviction follows this watermark");
     let read = log.limited_get_log_entries(from, end).await.unwrap();
     assert_eq!(read, entries[from as usize..end as usize]);
     let range = entries[from as usize].log_id()..=entries[29].log_id();

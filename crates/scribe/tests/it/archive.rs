@@ -436,6 +436,22 @@ async fn segment_with_a_damaged_object_stays_and_the_others_are_evicted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restored_node_evicts_without_sealing_another_segment() {
+    let store = store();
+    let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
+    fill(&ledger, 0..400).await;
+    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
+    ledger.node.shutdown().await;
+    let place = tempfile::tempdir().unwrap();
+    let mut new = restored(&ledger, place.path()).await;
+    trust_checkpoint(&new, Trusted::Data).unwrap();
+    new.archive.as_mut().unwrap().keep_bytes = Some(0);
+    let node = Node::start(new).await.unwrap();
+    eventually("old segments are evicted", async || node.evicted().unwrap().0 >= 3).await;
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_checkpoint_in_the_archive_has_its_tiles() {
     let store = store();
     let mut ledger = TestLedger::start_with(|options| {

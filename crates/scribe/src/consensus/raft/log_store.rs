@@ -47,6 +47,11 @@ impl LogStore {
         // newest sealed segments stay readable as entries, for followers a little behind, and openraft asks where
         // their terms change. If they cannot be read, everything sealed counts as purged and is sent as files.
         let kept = log.purge_due().max(log.purged());
+        // openraft never purges this part again, but eviction waits for the log's own watermark. A log that refuses it
+        // is poisoned, and openraft hears that at its first append.
+        if let Some(kept) = kept {
+            let _ = log.purge(kept);
+        }
         let from = kept.map_or_else(|| log.first(), |kept| Some(kept.index.next()));
         let readable = match (from, sealed) {
             (Some(from), Some(sealed)) if from <= sealed.index => {
