@@ -513,13 +513,15 @@ async fn tile_that_is_lost_before_its_checkpoint_is_sent_again() {
     })
     .await;
     let bucket = Bucket::in_store(Arc::clone(&store));
-    eventually("a first checkpoint", async || bucket.has("checkpoint").await.unwrap()).await;
-    let first = bucket.read("checkpoint").await.unwrap().unwrap();
     let grow = async |keys| {
         fill(&ledger, keys).await;
         ledger.node.publish(ledger.node.applied_size()).await.unwrap().size
     };
-    grow(0..260).await;
+    // The next checkpoint is due ten intervals after this one. The few writes that fill the tile take much less.
+    let size = grow(0..250).await;
+    eventually("a checkpoint", async || check_static_log(&ledger, &bucket).await >= size).await;
+    let first = bucket.read("checkpoint").await.unwrap().unwrap();
+    grow(0..10).await;
     eventually("the full bundle", async || bucket.has("tile/entries/000").await.unwrap()).await;
     // The store goes back.
     bucket.replace("checkpoint", first).await.unwrap();
