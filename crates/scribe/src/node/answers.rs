@@ -9,6 +9,7 @@ use std::time::Duration;
 use scribe_proof::answer::{ANSWER_LENGTH_MAX, Found, to_text};
 use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::SystemKind;
+use scribe_proof::order::State;
 use scribe_proof::policy::{Checked, PolicyReport, Trust as _};
 use scribe_proof::{Answer, AsOf, Claim, Question, Receipt, SignedCheckpoint};
 use tokio::sync::oneshot;
@@ -270,15 +271,17 @@ impl Node {
         let began = Instant::now();
         let state = inner.publisher.agree_on_state().await?;
         *next = Some(began + STATE_INTERVAL);
-        let write = async {
-            let (sender, receiver) = oneshot::channel();
-            let kind = SystemKind::State as u16;
-            let unit = inner.preparer.system(kind, state.to_body().into(), Reply::One(sender));
-            inner.sequencer.submit(unit);
-            let appended = outcome(receiver).await.map_err(|error| error.to_string())?;
-            Ok(appended.first.tree_size())
-        };
-        inner.publisher.publish_state(write).await
+        inner.publisher.publish_state(self.write_state(&state)).await
+    }
+
+    /// Appends a state entry. Returns the tree size behind it.
+    async fn write_state(&self, state: &State) -> Result<TreeSize, String> {
+        let (sender, receiver) = oneshot::channel();
+        let kind = SystemKind::State as u16;
+        let unit = self.inner.preparer.system(kind, state.to_body().into(), Reply::One(sender));
+        self.inner.sequencer.submit(unit);
+        let appended = outcome(receiver).await.map_err(|error| error.to_string())?;
+        Ok(appended.first.tree_size())
     }
 }
 
@@ -286,4 +289,45 @@ fn wrong(reason: &str) -> ReadError {
     ReadError::Damaged(format!(
         "the sorted entries gave a wrong answer, and are sorted again: {reason}"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::access::rules::Writer;
+    use crate::node::options::NodeOptions;
+    use crate::sequencer::{Condition, Write, WriteKind};
+
+    /// Else a node that leads again later would insist on a tree head that the voters have left behind.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn state_that_was_given_up_does_not_end_a_later_checkpoint() {
+        let directory = tempfile::tempdir().unwrap();
+        let options = NodeOptions {
+            data_dir: directory.path().join("data"),
+            key_dir: directory.path().join("keys"),
+            disk_reserve_bytes: 0,
+            publish_interval_ms: 3_600_000,
+            ..NodeOptions::default()
+        };
+        let node = Node::start(options).await.unwrap();
+        let put = async || {
+            let write = Write {
+                key: "key".into(),
+                kind: WriteKind::Put { metadata: Default::default(), value: "value".into() },
+                condition: Condition::None,
+                idempotency_key: None,
+                writer: Writer::Anyone,
+            };
+            node.append(write).await.unwrap().tree_size
+        };
+        node.publish(put().await).await.unwrap();
+        let publisher = &node.inner.publisher;
+        publisher.publish_state(async { Err("leadership moved".to_owned()) }).await.unwrap_err();
+
+        let state = publisher.agree_on_state().await.unwrap();
+        let behind_state = node.write_state(&state).await.unwrap();
+        node.publish(put().await).await.unwrap();
+        assert_ne!(publisher.newest_state().map(|shown| shown.size), Some(behind_state));
+        node.shutdown().await;
+    }
 }

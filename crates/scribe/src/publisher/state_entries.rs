@@ -37,6 +37,23 @@ pub(super) enum Ending {
     OtherState,
 }
 
+/// While this lives, the next tree head ends with the newest system entry. It must end also after an error or a
+/// time-out: the voters may sign larger tree heads under another leader, and would refuse this one from then on.
+struct WritingState<'a>(&'a Shared);
+
+impl<'a> WritingState<'a> {
+    fn begin(shared: &'a Shared) -> Self {
+        *shared.state_behind.lock() = Some(shared.store.applied_size());
+        Self(shared)
+    }
+}
+
+impl Drop for WritingState<'_> {
+    fn drop(&mut self) {
+        *self.0.state_behind.lock() = None;
+    }
+}
+
 impl Publisher {
     /// The state of the leaves that are applied now, if a majority of voters has computed the same.
     ///
@@ -81,13 +98,11 @@ impl Publisher {
         write: impl Future<Output = Result<TreeSize, String>>,
     ) -> Result<Arc<Published>, String> {
         // Before the write: other clients may ask for a checkpoint as soon as the entry is applied.
-        let before = self.shared.store.applied_size();
-        *self.shared.state_behind.lock() = Some(before);
+        let _writing = WritingState::begin(&self.shared);
         let size = write.await?;
         // Crash here: a state entry that no checkpoint ends with. It means nothing.
         let waited = self.wait(size, Duration::from_millis(limits::PUBLISH_WAIT_MS)).await;
         waited.map_err(|error| error.to_string())?;
-        *self.shared.state_behind.lock() = None;
         let state = self.newest_state().filter(|state| state.size == size);
         state.ok_or_else(|| PublishError::NotPublished.to_string())
     }
