@@ -22,8 +22,8 @@ impl NotAllowed {
 
     /// No token was sent to a closed ledger.
     pub fn no_token() -> NotAllowed {
-        let hint = "send `Authorization: Bearer TOKEN`, or set SCRIBE_TOKEN for `scribe`; `scribe access add` makes a \
-                    token on a member's machine, where --server unix:KEY_DIR/operator.sock needs none";
+        let hint = "send `Authorization: Bearer TOKEN`, or set SCRIBE_TOKEN for `scribe`; on a member's machine, \
+                    `scribe access add` makes a token, and SCRIBE_SERVER=unix:KEY_DIR/operator.sock needs none";
         NotAllowed::unknown(
             "this ledger is closed: a request needs a token, this one has none",
             hint,

@@ -183,8 +183,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         time => show_time(time),
     };
     let mut text = format!(
-        "restored {} entries of {}, the newest of {}\nroot hash {}\nnode {}, which runs alone: others join it with `scribe \
-         cluster token`",
+        "restored {} entries of {}, the newest of {}\nroot hash {}\nnode {}, which runs alone: `scribe cluster init` \
+         lets others join it",
         restored.size, restored.origin, newest, restored.root, restored.node_id
     );
     if !restored.principals.is_empty() {

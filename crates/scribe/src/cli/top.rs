@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{HumanBytes, HumanCount};
 use scribe_client::Client;
+use scribe_client::token::without_tokens;
 use scribe_client::wire::Cluster;
 use serde::Serialize;
 
@@ -46,12 +47,14 @@ pub struct Arguments {
 /// The node refuses, or cannot be reached at first. Without `--count`, a node that goes away is shown and asked again.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (client, output) = (arguments.client.connect()?, arguments.client.output());
+    // As the user named it: the client of a socket has a made-up URL.
+    let server = without_tokens(&arguments.client.server);
     let redraws = !output.is_json() && std::io::stdout().is_terminal();
-    let (mut before, _) = ask(&client).await?;
+    let (mut before, _) = ask(&client, &server).await?;
     let mut chart = VecDeque::new();
     for _ in 0..arguments.count.unwrap_or(u64::MAX) {
         tokio::time::sleep(arguments.interval.max(INTERVAL_MIN)).await;
-        let answer = ask(&client).await;
+        let answer = ask(&client, &server).await;
         if redraws {
             print_raw(CLEAR.as_bytes())?;
         }
@@ -72,12 +75,12 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn ask(client: &Client) -> Result<(Sample, Cluster), Failure> {
+async fn ask(client: &Client, server: &str) -> Result<(Sample, Cluster), Failure> {
     let asked = async {
         let cluster = client.cluster().await?;
         Ok((Sample::parse(&client.metrics().await?, Instant::now()), cluster))
     };
-    let silent = |_| Failure::unexpected(format!("{} does not answer", client.url()));
+    let silent = |_| Failure::unexpected(format!("{server} does not answer"));
     tokio::time::timeout(ANSWER_TIMEOUT, asked).await.map_err(silent)?
 }
 

@@ -145,13 +145,18 @@ impl Preview {
     /// Shows the first refused lines, and fails if there are any.
     pub(super) fn report_refused(&self) -> Result<(), Failure> {
         self.refusals.iter().for_each(say);
-        match self.refused {
-            0 => Ok(()),
-            refused => Err(Failure::user(format!(
-                "{refused} of {} lines would be refused; nothing was written",
-                self.entries + refused
-            ))),
+        if self.refused == 0 {
+            return Ok(());
         }
+        let failure = Failure::user(format!(
+            "{} of {} lines would be refused; nothing was written",
+            self.refused,
+            self.entries + self.refused
+        ));
+        Err(match self.entries {
+            0 => failure.hint("for CSV and files of other systems, run `scribe convert` first"),
+            _ => failure,
+        })
     }
 
     /// Scans the ledger's keys, so that no value is fetched. Each page starts at the file's next key.
