@@ -22,8 +22,6 @@ use crate::store::view::index::{KeyIndex as _, version_key_index};
 use crate::store::view::open_segment::identity;
 use crate::store::view::tree::HASH_LENGTH;
 
-/// Memory for blocks of the index, which is read only once.
-const INDEX_CACHE_BYTES: u64 = 2 << 20;
 /// Hashes compared at once: few enough for the processor's cache.
 const RUN_MAX: usize = 2_048;
 
@@ -175,8 +173,8 @@ impl IndexCopy {
         let mut copy = IndexCopy { index: None, directory: temporary_directory().map_err(failed)? };
         let original = fs::canonicalize(&original).map_err(failed)?;
         copy_database(&original, &copy.directory).map_err(failed)?;
-        let options = IndexOptions { cache_bytes: INDEX_CACHE_BYTES, ..IndexOptions::default() };
-        match FjallIndex::open(&copy.directory, options) {
+        // With a node's cache: in a smaller one, the lookup of each idempotency key reads a table's whole filter again.
+        match FjallIndex::open(&copy.directory, IndexOptions::default()) {
             Ok(index) => copy.index = Some(index),
             Err(error) => return Err(Self::finding(error.to_string()).into()),
         }
