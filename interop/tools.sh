@@ -20,18 +20,18 @@ skip() {
 # packages NAME...: installs Debian packages; fails if that cannot be.
 updated=
 packages() {
-  local root=()
+  local sudo=()
   if [[ $(id -u) -ne 0 ]]; then
     sudo -n true 2>/dev/null || return 1
-    root=(sudo -n)
+    sudo=(sudo -n)
   fi
   command -v apt-get >/dev/null || return 1
   say "installing $*"
   if [[ -z $updated ]]; then
-    "${root[@]}" apt-get update -qq || return 1
+    "${sudo[@]}" apt-get update -qq || return 1
     updated=yes
   fi
-  "${root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >"$work/apt.log" 2>&1 ||
+  "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >"$work/apt.log" 2>&1 ||
     { tail -n 5 "$work/apt.log" >&2; return 1; }
 }
 
