@@ -100,5 +100,5 @@ def build_etcdload(cache):
 def build_scribe(target):
     say("building scribe")
     cargo = ["cargo", "build", "--release", "--locked", "--manifest-path", f"{ROOT}/Cargo.toml"]
-    run([*cargo, "--target-dir", target, "-p", "scribe"])
+    run([*cargo, "--target-dir", target, "-p", "scribe-ledger"])
     return f"{target}/release/scribe"
