@@ -11,7 +11,7 @@ run *arguments:
 # Everything a change must pass; changes nothing
 check: ci
 
-# What CI runs: fmt, clippy, doc, wasm, deny, walk, interop, clients, packaging, sim, test
+# Some steps of CI, or all; `.ci/run --help` names them
 ci *steps:
     .ci/run {{steps}}
 
@@ -104,9 +104,17 @@ alerts *binary:
 pods *binary:
     packaging/check pods {{binary}}
 
+# Build the container image, and run it up to a first write (Docker)
+image:
+    packaging/check image
+
+# Lint new Python, JavaScript, Go and shell files, and check their types
+lint *checks:
+    scripts/lint {{checks}}
+
 # Licences, advisories, bans and sources of all dependencies
 deny:
-    .ci/run deny
+    scripts/deny licenses advisories bans sources
 
 # Type the README's commands and check what they do (release binary)
 walk:

@@ -2,6 +2,8 @@
 #
 # Caches are outside the tree (INTEROP_CACHE, default ~/.cache/scribe-interop).
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# shellcheck source=scripts/usage.sh
+. "$root/scripts/usage.sh"
 cache=${INTEROP_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/scribe-interop}
 export no_proxy=127.0.0.1 NO_PROXY=127.0.0.1
 
@@ -15,6 +17,14 @@ skip() {
   if [[ -n ${CI:-}${INTEROP_STRICT:-} ]]; then fail "$*: this may not be skipped here"; fi
   printf '\n!!! SKIPPED: %s\n\n' "$*" >&2
   skips+=("$*")
+}
+
+# unskipped COMMAND...: runs `pytest`, `node --test --test-reporter=tap` or `go test -v`, and tells `skip` what that skipped.
+unskipped() {
+  local found
+  "$@" | tee "$work/tests.log" || return
+  found=$(grep -E '^ *--- SKIP: |^ *ok .* # SKIP|(^|[ =])[0-9]+ skipped.* in [0-9.]+s' "$work/tests.log") || return 0
+  skip "$found"
 }
 
 # packages NAME...: installs Debian packages; fails if that cannot be.
@@ -90,6 +100,19 @@ conda_create() {
   if [[ -n $conda ]]; then
     "$conda" create -y -q -p "$1" -c conda-forge "${@:2}" >"$work/conda.log" 2>&1 || tail -n 5 "$work/conda.log" >&2
   fi
+}
+
+# find_crate NAME VERSION: puts this version of a Rust program on the PATH. conda-forge's build saves minutes of compiling.
+find_crate() {
+  local place=$cache/$1-$2
+  export PATH=$place/bin:$PATH
+  crate_fits() { [[ $("$1" --version 2>/dev/null) == *" $2" ]]; }
+  if crate_fits "$@"; then return; fi
+  say "installing $1 $2"
+  rm -rf -- "$place"
+  conda_create "$place" "$1=$2"
+  hash -r
+  crate_fits "$@" || cargo install --locked --root "$place" "$1@$2" || fail "$1 $2 cannot be installed"
 }
 
 # find_stores: sets $weed (SeaweedFS, an S3 server) and $rclone (one that cannot hold an archive), or skips.

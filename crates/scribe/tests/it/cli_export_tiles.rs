@@ -16,6 +16,7 @@ use scribe_proof::{
 
 use crate::cli_node::Served;
 use crate::files::copy_dir;
+use crate::namespaces::skipped;
 use crate::processes::{command, get, outcome};
 
 /// Appends `count` entries. The last one deletes a key.
@@ -396,7 +397,7 @@ fn plain_web_server_serves_the_same_tiles_as_the_node() {
     let mut python = match python {
         Ok(child) => Python(child),
         Err(error) => {
-            eprintln!("SKIPPED: python3 cannot be started: {error}");
+            skipped("python3 cannot be started", &error.to_string());
             return;
         }
     };
@@ -441,6 +442,6 @@ fn plain_web_server_serves_the_same_tiles_as_the_node() {
                 assert!(head.contains(line), "{line} in {head}");
             }
         }
-        Err(error) => eprintln!("SKIPPED: curl cannot be started: {error}"),
+        Err(error) => skipped("curl cannot be started", &error.to_string()),
     }
 }

@@ -5,7 +5,7 @@
 //! `--nocapture` shows the figures.
 //!
 //! Needs root, iproute2 and nftables. Without them the tests print that they were skipped;
-//! `SCRIBE_NAMESPACES=required` makes them fail.
+//! `SCRIBE_NAMESPACES=required` or `CI=true` makes them fail.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -51,8 +51,10 @@ fn ip(text: &str) {
     run(&words, "").unwrap();
 }
 
-/// Prints to the terminal that a test was skipped, past the capture of test output.
+/// Prints to the terminal that a test was skipped, past the capture of test output. In CI it fails the test.
 pub fn skipped(what: &str, why: &str) {
+    let in_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
+    assert!(!in_ci, "a test may not be skipped while CI is set: {what}: {why}");
     let text = format!("\n!!! SKIPPED: {what}: {why}\n");
     std::io::stderr().write_all(text.as_bytes()).unwrap();
 }
