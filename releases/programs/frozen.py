@@ -1,0 +1,67 @@
+"""Runs the frozen programs of a release with some clients against a node."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+from nodes import Binary, Failed, Node, workplace
+
+PROGRAMS = {"python": "test_client.py", "javascript": "client.test.mjs", "go": "go/main.go"}
+GO_MODULE = "github.com/scribe-ledger/scribe-ledger/clients/go"
+
+
+def output(*command: str | Path, cwd: Path | None = None, **variables: str) -> str:
+    done = subprocess.run(command, cwd=cwd, env=os.environ | variables, capture_output=True, text=True, timeout=600)
+    if done.returncode != 0:
+        raise Failed(f"`{' '.join(map(str, command))}` exits with {done.returncode}:\n{(done.stdout + done.stderr)[-2000:]}")
+    return done.stdout
+
+
+def uncalled(release: Path) -> Iterator[str]:
+    """Functions of the release's lists whose name its programs do not use."""
+    for language, program in PROGRAMS.items():
+        words = set(re.findall(r"\w+", (release / program).read_text())) if (release / program).exists() else set()
+        for name in re.findall(r"^func(?:tion)? ([\w.]+)(?:$|\()", (release / f"{language}.txt").read_text(), re.M):
+            if name.split(".")[-1] not in words and not re.search("__|constructor", name):
+                yield f"{release.name}/{program} does not call {name}"
+
+
+def run(language: str, program: Path, clients: Path, directory: Path, variables: dict[str, str]) -> None:
+    if language == "python":
+        output(sys.executable, "-B", program, cwd=directory, PYTHONPATH=str(clients / "python/src"), **variables)
+    elif language == "javascript":
+        (directory / "node_modules").mkdir()
+        (directory / "node_modules/scribe-ledger").symlink_to(clients / "js")
+        output("node", shutil.copy(program, directory), cwd=directory, **variables)
+    else:
+        shutil.copytree(program.parent, directory, dirs_exist_ok=True)
+        output("go", "mod", "edit", f"-replace={GO_MODULE}={clients / 'go'}", cwd=directory)
+        # Without paths in the build, the cache serves each copy of the same sources.
+        output("go", "run", "-trimpath", ".", cwd=directory, **variables)
+
+
+def failures(release: Path, whose: str, clients: Path, binary: Binary) -> Iterator[str]:
+    """Each program gets a new closed ledger with an archive."""
+    for language, program in PROGRAMS.items():
+        what = f"the {language} program of {release.name}, with {whose} client"
+        try:
+            with workplace() as work:
+                (work / "archive").mkdir()
+                (work / "program").mkdir()
+                node = Node(work / "node", "--archive", f"file://{work}/archive").start(binary)
+                node.publish()
+                variables = {
+                    "LEDGER_URL": node.url,
+                    "LEDGER_VKEY": node.ask(binary, "checkpoint", "--print", "vkey").strip(),
+                    "LEDGER_POLICY": node.ask(binary, "policy", "show"),
+                    "LEDGER_TOKEN": node.ask(binary, "access", "add", "program", "--read-all", "--write-all").strip(),
+                }
+                run(language, release / program, clients, work / "program", variables)
+        except Failed as error:
+            yield f"{what}: {error}"
+        else:
+            print(f"{what}: passed", flush=True)
