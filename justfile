@@ -104,6 +104,10 @@ alerts *binary:
 pods *binary:
     packaging/check pods {{binary}}
 
+# Compare with the last release: responses, a rolling upgrade, the way back, the Rust API (builds it once)
+releases:
+    .ci/run releases
+
 # Build the container image, and run it up to a first write (Docker)
 image:
     packaging/check image

@@ -41,6 +41,7 @@ jobs:
       - run: .ci/run deny
       - run: .ci/run walk
       - run: .ci/run commands
+      - run: .ci/run programs
       - run: .ci/run interop
       - run: .ci/run clients
       - run: .ci/run packaging
@@ -51,6 +52,23 @@ jobs:
       - run: sudo -E env "PATH=$PATH" packaging/check pods target/debug/scribe
       - name: Let the cache read those files
         run: sudo chown -R "$USER" . ~/.cargo ~/.cache
+
+  releases:
+    runs-on: ubuntu-latest
+    timeout-minutes: 75
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/scribe-releases
+            ~/.cache/scribe-interop
+          key: releases-${{ runner.os }}-${{ hashFiles('releases/check') }}
+      - run: rustup toolchain install stable --profile minimal && rustup default stable
+      # What `just releases` runs.
+      - run: .ci/run releases
 
   image:
     runs-on: ubuntu-latest

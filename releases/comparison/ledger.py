@@ -1,0 +1,80 @@
+"""Entries of every kind, and copies of one ledger for the two binaries."""
+
+import json
+import shutil
+import signal
+from pathlib import Path
+from urllib.parse import quote
+
+from nodes import Binary, Node, wait_for
+
+ODD_KEYS = (b"\xff\x00", b"two words", b"line\nbreak", b'"quotes"', b"base64:eA==", "schlüssel".encode(), b"x" * 1024)
+
+
+def path_of(key: str | bytes) -> str:
+    return f"/v1/keys/{quote(key, safe='')}"
+
+
+def fill(node: Node, prefix: str) -> None:
+    """Each write has an idempotency key, so a repetition after "try again" appends nothing."""
+
+    def write(name: str, method: str, path: str, body: object = None, headers: dict[str, str] | None = None) -> bytes:
+        return node.require(method, path, body, {"Idempotency-Key": f"{prefix}-{name}", **(headers or {})}).body
+
+    write("first", "PUT", path_of(f"{prefix}/text"), "first", {"Content-Type": "text/plain", "Scribe-Meta-By": "ann"})
+    write("second", "PUT", path_of(f"{prefix}/text"), "second")
+    write("bytes", "PUT", path_of(f"{prefix}/bytes"), bytes(range(255, -1, -1)), {"If-None-Match": "*"})
+    write("empty", "PUT", path_of(f"{prefix}/empty"), b"")
+    write("doomed", "PUT", path_of(f"{prefix}/deleted"), "doomed")
+    write("delete", "DELETE", path_of(f"{prefix}/deleted"))
+    operations = [
+        {"check": {"key": f"{prefix}/absent", "if_absent": True}},
+        {"put": {"key": f"{prefix}/together", "value": "1", "metadata": {"part": "one"}}},
+        {"delete": {"key": f"{prefix}/other"}},
+    ]
+    write("transaction", "POST", "/v1/transactions", {"operations": operations})
+    # More than one tile.
+    lines = [{"key": f"{prefix}/bulk/{n % 100:02}", "value": f"{n}", "idempotency_key": f"{prefix}-{n}"} for n in range(270)]
+    upload = "".join(f"{json.dumps(line)}\n" for line in lines)
+
+    def is_uploaded() -> bool:
+        response = node.require("POST", "/v1/entries", upload, {"Content-Type": "application/x-ndjson"})
+        return bool(json.loads(response.body.splitlines()[-1]).get("failed") == 0)
+
+    wait_for(f"{node.directory.name} takes an upload", is_uploaded)
+
+
+def seal(node: Node, prefix: str) -> None:
+    """Writes until the node seals a segment, which its manifest then lists."""
+    manifest = node.directory / "scribe-data/MANIFEST"
+    before = manifest.stat().st_size
+    for number in range(17):
+        node.require("PUT", path_of(f"zz/{prefix}/{number}"), bytes([number]) * (4 << 20))
+    node.publish()
+    # A manifest also has a header, which may grow by a few bytes.
+    wait_for("the node seals a segment", lambda: manifest.stat().st_size > before + 16)
+
+
+def written_by(binary: Binary, work: Path) -> Node:
+    """A killed node with a rotated key. Its directory also has the files that users keep."""
+    node = Node(work / "original", "--origin", "example.com/compared").start(binary)
+    fill(node, "a")
+    for key in ODD_KEYS:
+        node.require("PUT", path_of(key), "odd")
+    (node.directory / "early.checkpoint").write_bytes(node.publish())
+    (node.directory / "vkey").write_text(node.ask(binary, "cluster", "rotate-key"))
+    fill(node, "b")
+    (node.directory / "late.checkpoint").write_bytes(node.publish())
+    (node.directory / "policy").write_text(node.ask(binary, "policy", "show"))
+    node.ask(binary, "prove", "b/text", "--out", "receipt")
+    node.ask(binary, "get", "b/text", "--out", "value")
+    node.stop(signal.SIGKILL)
+    return node
+
+
+def copy_of(original: Node, name: str, binary: Binary) -> Node:
+    directory = original.directory.with_name(name)
+    shutil.copytree(original.directory, directory, ignore=shutil.ignore_patterns("*.sock"))
+    node = Node(directory).start(binary)
+    wait_for(f"{name} has a checkpoint", lambda: node.request("GET", "/checkpoint").status == 200)
+    return node
