@@ -34,9 +34,12 @@ type Latest struct {
 type Keys struct {
 	AsOf uint64
 	Keys []string
+	// Answers prove the same to anyone, offline: `scribe verify` checks each. A long list has several.
+	Answers []string
 }
 
 // Latest returns the latest version of a key, or that it has no value, with proof. Of the options, it takes [At].
+// Without it the node chooses the number of entries, but not below what this client has verified or written.
 func (l *Ledger) Latest(ctx context.Context, key string, options ...ReadOption) (*Latest, error) {
 	at, err := sizeOf(options)
 	if err != nil {
@@ -50,7 +53,7 @@ func (l *Ledger) Latest(ctx context.Context, key string, options ...ReadOption) 
 	switch {
 	case found.latest == nil:
 	case found.latest.Kind == KindPut:
-		value, err := l.client.get(ctx, key, &reading{index: strconv.FormatUint(found.latest.Index, 10)})
+		value, err := l.client.get(ctx, key, &reading{index: strconv.FormatUint(found.latest.Index, 10), proved: true})
 		if err != nil {
 			return nil, err
 		}
@@ -71,16 +74,20 @@ func (l *Ledger) Keys(ctx context.Context, prefix string, options ...ReadOption)
 		return nil, err
 	}
 	// The first key behind all that begin so.
-	end := []byte(strings.TrimRight(prefix, "\xff"))
+	end := []byte(prefix)
+	for len(end) > 0 && end[len(end)-1] == 0xff {
+		end = end[:len(end)-1]
+	}
 	if len(end) > 0 {
 		end[len(end)-1]++
 	}
 	result, next := &Keys{}, question{claim: claimList, key: prefix, end: string(end)}
 	for {
-		found, _, err := l.answer(ctx, next, at)
+		found, text, err := l.answer(ctx, next, at)
 		if err != nil {
 			return nil, err
 		}
+		result.Answers = append(result.Answers, text)
 		for _, version := range found.versions {
 			if version.kind == KindPut {
 				result.Keys = append(result.Keys, version.key)
@@ -169,15 +176,47 @@ func (l *Ledger) answer(ctx context.Context, asked question, at *uint64) (*answe
 	if at != nil {
 		call.query.Set("at", strconv.FormatUint(*at, 10))
 	}
-	text, _, err := l.client.send(ctx, call, "", provedLengthMax)
+	known := l.client.known.Load()
+	body, header, err := l.client.send(ctx, call, "", provedLengthMax)
 	if err != nil {
 		return nil, "", err
 	}
-	found, err := verifyAnswer(string(text), l.trust.check, asked, at, true)
+	// A size inside a transaction sees none of it: the node then answers as of the transaction's beginning.
+	text, size := string(body), at
+	if told, err := strconv.ParseUint(header.Get("Scribe-Tree-Size"), 10, 64); err == nil && at != nil && told < *at {
+		size = &told
+	}
+	found, err := verifyAnswer(text, l.trust.check, asked, size, true)
+	if err == nil {
+		err = l.accept(ctx, found.checkpoint)
+	}
+	if err == nil && at != nil && found.at < *at {
+		err = l.checkInside(ctx, found.at, *at, text)
+	}
 	if err != nil {
 		return nil, "", err
 	}
-	return found, string(text), l.accept(ctx, found.checkpoint)
+	// The state entry itself may follow what it covers.
+	isFresh := found.at >= known || found.at+1 == known && found.checkpoint.Size == known
+	if at == nil && !isFresh {
+		return nil, "", failed("stale", fmt.Errorf("the answer is as of %d entries, and the ledger has %d or more", found.at, known), text)
+	}
+	return found, text, nil
+}
+
+// checkInside proves that a transaction begins at index `first`, and that the size `at` cuts it.
+func (l *Ledger) checkInside(ctx context.Context, first, at uint64, text string) error {
+	if _, err := l.Checkpoint(ctx); err != nil {
+		return err
+	}
+	leaf, err := l.leaf(ctx, first)
+	if err != nil {
+		return err
+	}
+	if version, later, err := parseLeaf(leaf); err != nil || later != nil || version.position != 0 || first+version.length <= at {
+		return failed("question", fmt.Errorf("the answer is as of %d entries, asked for were %d", first, at), text)
+	}
+	return nil
 }
 
 const claimLatest, claimHistory, claimList = uint64(ClaimLatest), uint64(ClaimHistory), uint64(ClaimList)
@@ -216,6 +255,9 @@ type answer struct {
 // covers. A list may end earlier than asked if `early`.
 func verifyAnswer(text string, check func(*Checkpoint) error, asked question, at *uint64, early bool) (*answer, error) {
 	malformed := func(reason string) error { return failed("receipt", errors.New(reason), text) }
+	if err := checkVersion(text); err != nil {
+		return nil, err
+	}
 	lines := strings.SplitN(text, "\n", 3)
 	if len(text) > provedLengthMax || len(lines) < 3 || !strings.HasPrefix(lines[1], "extra ") {
 		return nil, malformed("this is no answer")
@@ -223,7 +265,7 @@ func verifyAnswer(text string, check func(*Checkpoint) error, asked question, at
 	extra, err := decodeBase64(lines[1][len("extra "):])
 	input := &reader{rest: extra}
 	if err != nil || input.number(1) != 2 {
-		return nil, malformed("this is no answer, or of a later format")
+		return nil, malformed("this is no answer: it may be a receipt")
 	}
 	leaf := input.sized(2)
 	found := question{claim: input.number(1), since: input.number(8)}
@@ -257,6 +299,9 @@ func verifyAnswer(text string, check func(*Checkpoint) error, asked question, at
 	fields.sized(1)
 	body := &reader{rest: fields.sized(2)}
 	version, covered := body.number(1), body.number(8)
+	if version > 1 {
+		return nil, newer("state", "the state is in the ledger, but of a later format", nil, text)
+	}
 	if version != 1 || covered == 0 || covered > state.Index || len(body.rest) != sha256.Size*(len(cutsOf(covered))-1) {
 		return nil, failed("state", errors.New("the state is malformed"), text)
 	}

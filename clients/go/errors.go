@@ -9,7 +9,7 @@ import (
 )
 
 // ErrNotFound is what [errors.Is] finds if a node says that a key has no version, or was deleted. That is the node's
-// word: no proof shows that something is absent.
+// word: only [Ledger.Get] and [Unverified] report it. [Ledger.Latest] proves that a key is absent.
 var ErrNotFound = errors.New("not found")
 
 // Unreachable means that no node answered. Nothing was done.
@@ -41,6 +41,8 @@ type Refused struct {
 	CurrentIndex *uint64
 	// RequestID names the request in the node's log.
 	RequestID string
+	// Operation says which operation of a transaction was refused, from 0. It is nil for other refusals.
+	Operation *int
 }
 
 func (e *Refused) Error() string {
@@ -57,7 +59,8 @@ func (e *Refused) Is(target error) bool {
 
 // VerificationFailed means that an answer is not what the ledger signed. Do not use it, and keep the evidence.
 type VerificationFailed struct {
-	// Step is what failed: trust, receipt, inclusion, origin, signature, later, key, value, consistency or sent.
+	// Step is what failed: trust, receipt, inclusion, origin, signature, later, key, value, consistency, sent,
+	// question, state, complete, version or stale.
 	Step   string
 	Detail string
 	// Evidence is the receipt. With the step "consistency" it is two signed checkpoints, the remembered one first: if no
@@ -73,6 +76,31 @@ func failed(step string, err error, evidence ...string) error {
 	return &VerificationFailed{step, shown(err.Error()), evidence}
 }
 
+// NeedsNewerVersion means that this package does not know the format. That is no sign of a forgery, and nothing was
+// verified: update the package. [errors.As] also finds a [VerificationFailed] in it, so ask for this type first.
+type NeedsNewerVersion struct {
+	failure *VerificationFailed
+	// The entry that is proved to be in the ledger, if it is one.
+	index *uint64
+}
+
+func (e *NeedsNewerVersion) Error() string { return e.failure.Detail }
+
+// Unwrap returns the step and the evidence.
+func (e *NeedsNewerVersion) Unwrap() error { return e.failure }
+
+func newer(step, what string, index *uint64, evidence ...string) error {
+	return &NeedsNewerVersion{&VerificationFailed{step, what + ": it needs a newer version of this package", evidence}, index}
+}
+
+// notMissing keeps [ErrNotFound], which is the node's word, out of a call that asked for a proof.
+func notMissing(err error) error {
+	if errors.Is(err, ErrNotFound) {
+		return unexpected("the node does not have what it must have: %v", err)
+	}
+	return err
+}
+
 // OutcomeUnknown means that a write may be in the ledger, or is there but could not be verified. Send the same write
 // again with [IdempotencyKey]: the ledger appends it once.
 type OutcomeUnknown struct {
@@ -83,8 +111,13 @@ type OutcomeUnknown struct {
 }
 
 func (e *OutcomeUnknown) Error() string {
+	if errors.Is(e.Last, errNoReceipt) {
+		return e.Last.Error()
+	}
 	return fmt.Sprintf("outcome unknown: %v; hint: send the same write again with idempotency key %s", e.Last, e.IdempotencyKey)
 }
+
+var errNoReceipt = errors.New("do not send it again: ask for the right to read the key, or write with Unverified().Put")
 
 // Is finds [context.Canceled] and [context.DeadlineExceeded] if the caller's context ended the write.
 func (e *OutcomeUnknown) Is(target error) bool {

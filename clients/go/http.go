@@ -34,7 +34,26 @@ type client struct {
 	// The node that is asked: the first one until it cannot be reached or has no leader, then the next.
 	current  atomic.Uint32
 	deadline time.Duration
+	// How many entries the ledger has at least. Nothing older is "latest", "now" or a new write.
+	known atomic.Uint64
 }
+
+// learn notes that the ledger has so many entries.
+func (c *client) learn(size uint64) {
+	for known := c.known.Load(); known < size && !c.known.CompareAndSwap(known, size); {
+		known = c.known.Load()
+	}
+}
+
+// What the code not_found means for a read.
+type missing int
+
+const (
+	missingUnexpected missing = iota
+	missingPossible
+	// This node will have it in a moment.
+	missingSoon
+)
 
 type node struct {
 	url  string
@@ -53,10 +72,14 @@ type call struct {
 	body   []byte
 	// How long the body of the answer may be silent.
 	patience time.Duration
+	missing  missing
+	// Refusals that a node also gives because it is behind. The other nodes are asked, too.
+	doubted []string
 }
 
 func newCall(method, path string) *call {
-	return &call{method: method, path: path, query: url.Values{}, header: http.Header{}, patience: bodyTimeout}
+	return &call{method: method, path: path, query: url.Values{}, header: http.Header{}, patience: bodyTimeout,
+		doubted: []string{"unauthorized", "forbidden"}}
 }
 
 func keyCall(method, key, suffix string) (*call, error) {
@@ -87,19 +110,34 @@ func jsonCall(path string, body any) (*call, error) {
 // may do better.
 func (c *client) attempt(ctx context.Context, call *call, read func(*http.Response) *failure) *failure {
 	current := c.current.Load()
-	response, failed := c.nodes[int(current)%len(c.nodes)].open(ctx, call)
+	at := int(current) % len(c.nodes)
+	response, failed := c.nodes[at].open(ctx, call)
 	if failed == nil {
 		failed = read(response)
 	}
-	var certificate *tls.CertificateVerificationError
-	if failed != nil && len(c.nodes) == 1 {
+	if failed == nil {
+		return nil
+	}
+	if isRead := call.header.Get("Idempotency-Key") == ""; isRead && call.missing != missingPossible && errors.Is(failed.err, ErrNotFound) {
+		soon := call.missing == missingSoon
+		failed = &failure{err: notMissing(failed.err), effect: effectNone, retryable: soon, elsewhere: soon}
+	}
+	failed.node, failed.doubted = at, hasCode(failed.err, call.doubted...)
+	if len(c.nodes) == 1 {
 		// The same node would show the same certificate.
-		failed.retryable = failed.retryable && !errors.As(failed.err, &certificate)
-	} else if failed != nil && failed.elsewhere {
-		// Of several requests that failed here, only the first moves on.
-		c.current.CompareAndSwap(current, current+1)
+		failed.retryable = failed.retryable && !errors.As(failed.err, new(*tls.CertificateVerificationError))
+	}
+	if (failed.elsewhere || failed.doubted) && ctx.Err() == nil {
+		c.leave(current)
 	}
 	return failed
+}
+
+// leave moves on to the next node. Of several requests that failed here, only the first does. Later requests open new
+// connections: behind a balancer, the same address then leads to another node.
+func (c *client) leave(current uint32) {
+	c.nodes[int(current)%len(c.nodes)].http.CloseIdleConnections()
+	c.current.CompareAndSwap(current, current+1)
 }
 
 // open sends a call and returns the answer when it begins.
@@ -244,6 +282,8 @@ func (c *client) read(ctx context.Context, call *call, answer any) error {
 
 // newNodes makes the client's side of each address.
 func newNodes(texts []string, token string) ([]node, error) {
+	// A line from a file has an end.
+	token = strings.TrimSpace(token)
 	var addresses []*address
 	var cas [][]byte
 	for _, text := range texts {

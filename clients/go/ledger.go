@@ -1,17 +1,17 @@
 // Package scribe is a client of a Scribe ledger. It returns only what it verified: each value is proved to be in the
-// ledger, under a checkpoint that the ledger signed and that extends all earlier ones. The proofs do not show that a
-// version is the newest, or that a key is absent.
+// ledger, under a checkpoint that the ledger signed and that extends all earlier ones. Only [Ledger.Latest] and
+// [Ledger.Keys] show that a version is the newest, or that a key is absent.
 //
 // A program says whom it trusts when it connects: with [VKey], [Policy] or [FirstUse]. What is only a node's word is
 // reached through [Ledger.Unverified].
 //
 // Errors are of six types, by what one does next: [Unreachable], [Refused], [VerificationFailed], [OutcomeUnknown],
-// [InvalidArgument] and [UnexpectedAnswer]. [ErrNotFound] is for [errors.Is].
+// [InvalidArgument] and [UnexpectedAnswer]. [NeedsNewerVersion] is a format that this package does not know. [ErrNotFound]
+// is for [errors.Is].
 package scribe
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,8 +19,8 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -34,9 +34,18 @@ type Ledger struct {
 
 	// Where the largest verified checkpoint is kept; empty for in memory alone.
 	pinFile string
-	// Guards the largest verified checkpoint, also while another one is compared with it.
-	mutex  sync.Mutex
-	pinned *Checkpoint
+	// Held while a checkpoint is compared with the largest verified one. A channel, so that a context can end the wait.
+	turn   chan struct{}
+	pinned atomic.Pointer[Checkpoint]
+	// The leaves that were verified last.
+	bundle atomic.Pointer[bundle]
+}
+
+// Close closes the connections that are not in use. To end a call or a watch, cancel its context.
+func (l *Ledger) Close() {
+	for _, node := range l.client.nodes {
+		node.http.CloseIdleConnections()
+	}
 }
 
 type settings struct {
@@ -90,7 +99,7 @@ func Connect(address string, options ...Option) (*Ledger, error) {
 	if err != nil {
 		return nil, err
 	}
-	ledger := &Ledger{client: &client{nodes: nodes, deadline: chosen.deadline}, pinFile: chosen.pinFile}
+	ledger := &Ledger{client: &client{nodes: nodes, deadline: chosen.deadline}, pinFile: chosen.pinFile, turn: make(chan struct{}, 1)}
 	if chosen.firstUse != "" {
 		if chosen.trust, err = ledger.client.firstUse(chosen.firstUse); err != nil {
 			return nil, err
@@ -126,7 +135,6 @@ func (c *client) firstUse(file string) (string, error) {
 
 type ledgerInfo struct {
 	VerifierKeys []string `json:"verifier_keys"`
-	TreeSize     uint64   `json:"tree_size"`
 }
 
 func (c *client) ledger(ctx context.Context) (*ledgerInfo, error) {
@@ -145,15 +153,18 @@ func (l *Ledger) loadPin() error {
 		return err
 	}
 	// The program's own memory: its signatures are not verified again, as the policy may name newer keys by now.
-	if l.pinned, err = parseCheckpoint(string(text)); err != nil {
+	pinned, err := parseCheckpoint(string(text))
+	if err != nil {
 		return invalid("%s holds no checkpoint: %v", l.pinFile, err)
 	}
 	for _, key := range l.trust.logs {
-		if key.name == l.pinned.Origin {
+		if key.name == pinned.Origin {
+			l.pinned.Store(pinned)
+			l.client.learn(pinned.Size)
 			return nil
 		}
 	}
-	return invalid("%s holds a checkpoint of %q, which is not trusted", l.pinFile, l.pinned.Origin)
+	return invalid("%s holds a checkpoint of %q, which is not trusted", l.pinFile, pinned.Origin)
 }
 
 // replaceFile replaces a file as a whole. Crash here: the old file is in place, or the new one.
@@ -186,6 +197,8 @@ type reading struct {
 	index, at string
 	// What the version that is found must satisfy.
 	holds func(*Version) bool
+	// A proof names this version, so the node must have it.
+	proved bool
 }
 
 // Index asks for the version at this index.
@@ -222,8 +235,8 @@ func (l *Ledger) Get(ctx context.Context, key string, options ...ReadOption) (*E
 	if err != nil {
 		return nil, err
 	}
-	if versions[0].Kind != KindPut || !wanted.holds(versions[0]) {
-		return nil, versions[0].failed("value", errors.New("the node sent another version than the one asked for"))
+	if !wanted.holds(versions[0]) {
+		return nil, versions[0].failed("question", fmt.Errorf("the node sent entry %d, which a read at %s does not see", found.Index, wanted.at))
 	}
 	return versions[0].Open(found.Value)
 }
@@ -244,7 +257,7 @@ func (l *Ledger) History(ctx context.Context, key string) iter.Seq2[*Version, er
 			}
 			for _, version := range versions {
 				if version.Index >= before {
-					yield(nil, unexpected("a history is newest first, found index %d after %d", version.Index, before))
+					yield(nil, version.failed("question", fmt.Errorf("a history is newest first, found %d after %d", version.Index, before)))
 					return
 				}
 				before = version.Index
@@ -256,7 +269,7 @@ func (l *Ledger) History(ctx context.Context, key string) iter.Seq2[*Version, er
 	}
 }
 
-// Checkpoint returns the newest checkpoint that the node has published, verified.
+// Checkpoint returns the newest checkpoint that the node has published, verified. If the node lags, it is the remembered one.
 func (l *Ledger) Checkpoint(ctx context.Context) (*Checkpoint, error) {
 	text, _, err := l.client.send(ctx, newCall(http.MethodGet, "/checkpoint"), "", noteLengthMax)
 	if err != nil {
@@ -271,6 +284,10 @@ func (l *Ledger) Checkpoint(ctx context.Context) (*Checkpoint, error) {
 	}
 	if err := l.accept(ctx, checkpoint); err != nil {
 		return nil, err
+	}
+	// One from a file may be signed by keys that are no longer trusted.
+	if pinned := *l.pinned.Load(); pinned.Size > checkpoint.Size && l.trust.check(&pinned) == nil {
+		return &pinned, nil
 	}
 	return checkpoint, nil
 }
@@ -301,9 +318,19 @@ func (l *Ledger) verify(ctx context.Context, key, receipt string) (*Version, err
 	return version, err
 }
 
-// prove fetches and verifies the receipts of versions that a node named, at most 1,000. If a version fails, prove returns
-// the versions before it, and the error.
-func (l *Ledger) prove(ctx context.Context, named []*Listed) ([]*Version, error) {
+// prove fetches and verifies the receipts of versions that a node named. If a version fails, prove returns the versions
+// before it, and the error.
+func (l *Ledger) prove(ctx context.Context, named []*Listed) (versions []*Version, err error) {
+	for part := range slices.Chunk(named, partLinesMax) {
+		proved, err := l.provePart(ctx, part)
+		if versions = append(versions, proved...); err != nil {
+			return versions, err
+		}
+	}
+	return versions, nil
+}
+
+func (l *Ledger) provePart(ctx context.Context, named []*Listed) ([]*Version, error) {
 	type wanted struct {
 		keyMembers
 		Index uint64 `json:"index"`
@@ -333,9 +360,13 @@ func (l *Ledger) prove(ctx context.Context, named []*Listed) ([]*Version, error)
 	var versions []*Version
 	for at, found := range answer.Receipts {
 		if found.Error != nil {
-			return versions, found.Error.refused()
+			return versions, notMissing(found.Error.refused())
 		}
 		version, err := l.verify(ctx, named[at].Key, found.Receipt)
+		var later *NeedsNewerVersion
+		if errors.As(err, &later) && later.index != nil && *later.index != named[at].Index {
+			err = failed("key", fmt.Errorf("the receipt is for index %d, asked for was %d", *later.index, named[at].Index), found.Receipt)
+		}
 		if err != nil {
 			return versions, err
 		}
@@ -349,34 +380,42 @@ func (l *Ledger) prove(ctx context.Context, named []*Listed) ([]*Version, error)
 
 // accept checks that a verified checkpoint is consistent with the remembered one, and remembers the larger.
 func (l *Ledger) accept(ctx context.Context, found *Checkpoint) error {
-	l.mutex.Lock()
-	defer l.mutex.Unlock()
+	select {
+	case l.turn <- struct{}{}:
+		defer func() { <-l.turn }()
+	case <-ctx.Done():
+		return &Unreachable{ctx.Err()}
+	}
 	if accepted := l.accepted.Load(); accepted != nil && *accepted == found.Note {
 		return nil
 	}
-	if l.pinned != nil {
-		if err := l.checkExtends(ctx, found); err != nil {
+	pinned := l.pinned.Load()
+	if pinned != nil {
+		if err := l.checkExtends(ctx, pinned, found); err != nil {
 			return err
 		}
 	}
-	if l.pinned == nil || l.pinned.Size < found.Size {
+	// A copy: the caller of Checkpoint may change what it gets.
+	kept := *found
+	if pinned == nil || pinned.Size < found.Size {
 		if l.pinFile != "" {
 			if err := replaceFile(l.pinFile, found.Note); err != nil {
 				return fmt.Errorf("cannot store the last checkpoint: %w", err)
 			}
 		}
-		l.pinned = found
+		l.pinned.Store(&kept)
+		l.client.learn(found.Size)
 	}
-	l.accepted.Store(&found.Note)
+	l.accepted.Store(&kept.Note)
 	return nil
 }
 
-func (l *Ledger) checkExtends(ctx context.Context, found *Checkpoint) error {
-	inconsistent := func(err error) error { return failed("consistency", err, l.pinned.Note, found.Note) }
-	if found.Origin != l.pinned.Origin {
-		return inconsistent(fmt.Errorf("the checkpoint is of %q, the remembered one of %q", found.Origin, l.pinned.Origin))
+func (l *Ledger) checkExtends(ctx context.Context, pinned, found *Checkpoint) error {
+	inconsistent := func(err error) error { return failed("consistency", err, pinned.Note, found.Note) }
+	if found.Origin != pinned.Origin {
+		return inconsistent(fmt.Errorf("the checkpoint is of %q, the remembered one of %q", found.Origin, pinned.Origin))
 	}
-	older, newer := l.pinned, found
+	older, newer := pinned, found
 	if older.Size > newer.Size {
 		older, newer = newer, older
 	}
@@ -385,21 +424,17 @@ func (l *Ledger) checkExtends(ctx context.Context, found *Checkpoint) error {
 		call := newCall(http.MethodGet, "/v1/proofs/consistency")
 		call.query.Set("old", strconv.FormatUint(older.Size, 10))
 		call.query.Set("new", strconv.FormatUint(newer.Size, 10))
+		call.doubted = append(call.doubted, "future")
 		var answer struct{ Hashes []string }
 		err := l.client.read(ctx, call, &answer)
-		var refused *Refused
-		if errors.As(err, &refused) && refused.Code == "future" {
+		if hasCode(err, "future") {
 			// The ledger is shorter than the checkpoint that it signed.
 			return inconsistent(err)
 		} else if err != nil {
 			return err
 		}
-		for _, text := range answer.Hashes {
-			raw, err := hex.DecodeString(text)
-			if err != nil || len(raw) != len(hash{}) {
-				return inconsistent(errors.New("the proof has a hash that is not 64 hexadecimal digits"))
-			}
-			proof = append(proof, hash(raw))
+		if proof, err = decodeHashes(answer.Hashes); err != nil {
+			return inconsistent(err)
 		}
 	}
 	if err := checkConsistency(older.Size, older.Root, newer.Size, newer.Root, proof); err != nil {

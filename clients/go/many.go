@@ -9,7 +9,6 @@ import (
 	"iter"
 	"net/http"
 	"slices"
-	"unicode/utf8"
 )
 
 const (
@@ -61,6 +60,9 @@ func (l *Ledger) PutMany(ctx context.Context, writes iter.Seq[Write], options ..
 			if len(part) == 0 {
 				return
 			}
+			for _, line := range part {
+				line.write.known = l.client.known.Load()
+			}
 			uploaded := l.upload(ctx, part)
 			goOn := l.proveLines(ctx, part) && uploaded
 			for _, line := range part {
@@ -99,25 +101,15 @@ func newLine(write Write) *line {
 	if made.err = write.check(); made.err != nil {
 		return made
 	}
+	if write.hasCondition() || write.archived {
+		made.err = invalid("a write of PutMany has no condition, and does not wait for the archive; hint: use Put or a Transaction")
+		return made
+	}
 	members := struct {
-		keyMembers
-		Value          *string           `json:"value,omitempty"`
-		ValueBase64    []byte            `json:"value_base64,omitempty"`
-		ContentType    string            `json:"content_type,omitempty"`
-		Metadata       map[string]string `json:"metadata,omitempty"`
-		IdempotencyKey string            `json:"idempotency_key"`
-		Delete         bool              `json:"delete,omitempty"`
-	}{
-		keyMembers: toMembers(write.Key), ContentType: write.ContentType, Metadata: write.Metadata,
-		IdempotencyKey: write.IdempotencyKey, Delete: write.Delete,
-	}
-	if len(write.Value) > partLengthMax || !utf8.Valid(write.Value) {
-		// Escaped text can be six times as long as the value, and then too long for a line.
-		members.ValueBase64 = write.Value
-	} else if !write.Delete {
-		text := string(write.Value)
-		members.Value = &text
-	}
+		writeMembers
+		IdempotencyKey string `json:"idempotency_key"`
+		Delete         bool   `json:"delete,omitempty"`
+	}{write.members(), write.IdempotencyKey, write.Delete}
 	text, err := json.Marshal(members)
 	made.text, made.err = append(text, '\n'), err
 	return made
@@ -155,7 +147,7 @@ func (l *Ledger) upload(ctx context.Context, part []*line) bool {
 				line.giveUp(failed.err)
 			}
 		}
-		if failed.retryable && pauses.next(ctx, failed) {
+		if pauses.next(ctx, failed) {
 			continue
 		}
 		// Results have no gap: only lines at the end may have none, and the first of them says why.
@@ -213,10 +205,11 @@ func readResults(answers *bufio.Reader, open []*line) *failure {
 	var refused *failure
 	for at := 0; ; at++ {
 		var answer struct {
-			Line  int
-			Index uint64
-			Error *problem
-			Done  bool
+			Line     int
+			Index    uint64
+			Error    *problem
+			Done     bool
+			Replayed bool
 		}
 		text, err := readLine(answers)
 		if err == nil {
@@ -236,7 +229,7 @@ func readResults(answers *bufio.Reader, open []*line) *failure {
 		}
 		line := open[at]
 		if answer.Error == nil {
-			line.appended = &Listed{Key: line.write.Key, Index: answer.Index}
+			line.appended, line.write.replayed = &Listed{Key: line.write.Key, Index: answer.Index}, answer.Replayed
 			continue
 		}
 		failed := answer.Error.failure()
@@ -262,9 +255,15 @@ func (l *Ledger) proveLines(ctx context.Context, part []*line) bool {
 		return true
 	}
 	versions, err := l.prove(ctx, appended)
+	// For each key, the size up to its newest write so far.
+	after := map[string]uint64{}
 	for at, line := range lines {
 		switch {
 		case at < len(versions):
+			if line.write.isNew {
+				line.write.known = max(line.write.known, after[line.write.Key])
+			}
+			after[line.write.Key] = max(after[line.write.Key], versions[at].Index+1)
 			line.entry, line.err = line.write.compare(versions[at])
 		case at == len(versions):
 			line.err = unproved(asSent(err), line.write)

@@ -344,8 +344,8 @@ func TestNode(t *testing.T) {
 		}
 		put := must(first.Put(ctx, "pinned", nil))(t)
 		second := must(Connect(node.urls[0], FirstUse(trust), Pin(pin)))(t)
-		if second.pinned == nil || second.pinned.Size <= put.Index {
-			t.Errorf("found %+v", second.pinned)
+		if second.pinned.Load() == nil || second.pinned.Load().Size <= put.Index {
+			t.Errorf("found %+v", second.pinned.Load())
 		}
 		must(second.Put(ctx, "pinned", nil))(t)
 		// Another ledger, which this program knows nothing of: refused by its key, and by what is remembered.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 	"unicode"
@@ -48,6 +49,9 @@ type Version struct {
 	// Receipt proves the same to anyone, offline.
 	Receipt string
 
+	// The entry's place in its transaction, and that transaction's number of entries.
+	position, length uint64
+
 	leaf       hash
 	prev       uint64
 	commitment hash
@@ -67,6 +71,8 @@ type Entry struct {
 	Value       []byte
 	ContentType string
 	Metadata    map[string]string
+	// Replayed is for a write with your idempotency key: an earlier call appended it, so newer versions may exist.
+	Replayed bool
 }
 
 // Save writes the value to a file, and the receipt beside it as <name>.tlog-proof. `scribe verify` checks both.
@@ -114,7 +120,7 @@ func (v *Version) open(value []byte) (*Entry, error) {
 	if computed := hash(hasher.Sum(nil)); computed != v.commitment {
 		return nil, v.failed("value", fmt.Errorf("the value hashes to commitment %x, the entry has %x", computed, v.commitment))
 	}
-	return &Entry{*v, value, v.opening.contentType, v.opening.pairs}, nil
+	return &Entry{*v, value, v.opening.contentType, v.opening.pairs, false}, nil
 }
 
 func (v *Version) failed(step string, err error) error {
@@ -128,8 +134,26 @@ func (t *Trust) Verify(receipt string) (*Version, error) {
 	return version, err
 }
 
+var versionLines = regexp.MustCompile(`^c2sp\.org/tlog-proof@v([1-9][0-9]{0,8})\n(?:extra ([A-Za-z0-9+/]{4}))?`)
+
+// checkVersion refuses a receipt or an answer that names a later format: in its first line, or in the first byte of its
+// extra data.
+func checkVersion(text string) error {
+	found := versionLines.FindStringSubmatch(text[:min(len(text), 64)])
+	if found == nil {
+		return nil
+	}
+	if extra, _ := decodeBase64(found[2]); found[1] != "1" || len(extra) > 0 && extra[0] > 2 {
+		return newer("receipt", "the proof says that it is of a later format, and is not verified", nil, text)
+	}
+	return nil
+}
+
 // verifyReceipt verifies in the order of docs/format-proof.md. Each error is a VerificationFailed.
 func verifyReceipt(text string, check func(*Checkpoint) error) (*Version, *Checkpoint, error) {
+	if err := checkVersion(text); err != nil {
+		return nil, nil, err
+	}
 	receipt, err := parseReceipt(text)
 	if err != nil {
 		return nil, nil, failed("receipt", err, text)
@@ -146,7 +170,7 @@ func verifyReceipt(text string, check func(*Checkpoint) error) (*Version, *Check
 		return nil, nil, err
 	}
 	if receipt.later != nil {
-		return nil, nil, failed("later", receipt.later, text)
+		return nil, nil, newer("later", fmt.Sprintf("entry %d is in the ledger, but %v", version.Index, receipt.later), &version.Index, text)
 	}
 	return version, checkpoint, nil
 }
@@ -234,15 +258,16 @@ func parseLeaf(leaf []byte) (version *Version, later, err error) {
 	input, version := &reader{rest: leaf}, &Version{}
 	// After an unknown version or kind the rest may mean anything.
 	if format := input.number(1); format != 1 && !input.short {
-		return version, fmt.Errorf("leaf version %d is unknown; hint: newer software may read it", format), nil
+		return version, fmt.Errorf("leaf version %d is unknown", format), nil
 	}
 	kind := input.number(1)
 	if (kind < 1 || kind > 3) && !input.short {
-		return version, fmt.Errorf("leaf kind %d is unknown; hint: newer software may read it", kind), nil
+		return version, fmt.Errorf("leaf kind %d is unknown", kind), nil
 	}
 	subtype := input.number(2)
 	version.Time = time.UnixMilli(int64(input.number(8))).UTC()
 	position, length := input.number(2), input.number(2)
+	version.position, version.length = position, length
 	version.prev = input.number(8)
 	copy(version.commitment[:], input.take(sha256.Size))
 	version.Key, version.Author = string(input.sized(2)), string(input.sized(1))
@@ -252,7 +277,7 @@ func parseLeaf(leaf []byte) (version *Version, later, err error) {
 	}
 	isSystem := kind == 3
 	if isSystem && (subtype < 1 || subtype > 7) || !isSystem && subtype != 0 {
-		return version, fmt.Errorf("leaf subtype %d is unknown; hint: newer software may read it", subtype), nil
+		return version, fmt.Errorf("leaf subtype %d is unknown", subtype), nil
 	}
 	version.Kind = []Kind{KindPut, KindDelete, KindSystem}[kind-1]
 	switch {

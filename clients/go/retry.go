@@ -3,8 +3,10 @@ package scribe
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 )
@@ -31,6 +33,9 @@ type failure struct {
 	// This line ends a bulk upload.
 	endsUpload bool
 	silent     bool
+	// The node may have refused only because it is behind, and which node it was.
+	doubted bool
+	node    int
 	// The node asks for at least this pause.
 	after time.Duration
 }
@@ -45,10 +50,11 @@ type problem struct {
 	CurrentIndex *uint64 `json:"current_index"`
 	RequestID    string  `json:"request_id"`
 	RetryAfterMs uint64  `json:"retry_after_ms"`
+	Operation    *int
 }
 
 func (p *problem) refused() *Refused {
-	return &Refused{shown(p.Code), p.Status, shown(p.Detail), shown(p.Hint), p.CurrentIndex, shown(p.RequestID)}
+	return &Refused{shown(p.Code), p.Status, shown(p.Detail), shown(p.Hint), p.CurrentIndex, shown(p.RequestID), p.Operation}
 }
 
 // failure judges a refusal. Codes that are not named here, also a newer node's, are judged by their status.
@@ -103,10 +109,14 @@ func (c *client) retry(ctx context.Context, idempotencyKey string, attempt func(
 		if failure.effect == effectAppended {
 			appended = failure.err
 		}
-		if failure.retryable && pauses.next(ctx, failure) {
+		if pauses.next(ctx, failure) {
 			continue
 		}
 		switch {
+		case failure.doubted && len(pauses.doubters) < pauses.nodes && hasCode(failure.err, "future"):
+			return &Unreachable{fmt.Errorf("one node is behind what this client has verified, and no other answers: %v", failure.err)}
+		case idempotencyKey == "" && failure.retryable && ctx.Err() != nil:
+			return &Unreachable{ctx.Err()}
 		case idempotencyKey == "":
 			return failure.err
 		case appended != nil:
@@ -118,6 +128,11 @@ func (c *client) retry(ctx context.Context, idempotencyKey string, attempt func(
 	}
 }
 
+func hasCode(err error, codes ...string) bool {
+	var refused *Refused
+	return errors.As(err, &refused) && slices.Contains(codes, refused.Code)
+}
+
 // Pauses come between rounds over all nodes.
 type pauses struct {
 	end time.Time
@@ -126,15 +141,25 @@ type pauses struct {
 	// Nodes, and how many of them were asked since the last pause, without the current one.
 	nodes, asked int
 	rounds       int
+	// Nodes whose refusal may only say that they are behind.
+	doubters map[int]bool
+	// Whether there is more than one attempt.
+	repeats bool
 }
 
 func (c *client) newPauses() *pauses {
-	return &pauses{end: time.Now().Add(c.deadline), late: c.deadline > 0, nodes: len(c.nodes)}
+	return &pauses{end: time.Now().Add(c.deadline), late: c.deadline > 0, nodes: len(c.nodes),
+		doubters: map[int]bool{}, repeats: c.deadline > 0}
 }
 
-// next waits before the next attempt. It returns false if that would begin too late.
+// next waits before the next attempt. It returns false if there is none, or if it would begin too late.
 func (p *pauses) next(ctx context.Context, failure *failure) bool {
-	if ctx.Err() != nil {
+	if failure.doubted {
+		isFirst := !p.doubters[failure.node]
+		p.doubters[failure.node] = true
+		return isFirst && len(p.doubters) < p.nodes && p.repeats && ctx.Err() == nil
+	}
+	if !failure.retryable || ctx.Err() != nil {
 		return false
 	}
 	if failure.elsewhere && p.asked+1 < p.nodes {

@@ -44,7 +44,7 @@ func (u Unverified) Get(ctx context.Context, key string, options ...ReadOption) 
 }
 
 // Put appends a value and returns when it is durable on a majority of nodes, before a checkpoint covers it.
-// [Appended.Verify] verifies it later.
+// [Appended.Verify] verifies it later. With [Archived] it returns when the archive holds the entry.
 func (u Unverified) Put(ctx context.Context, key string, value []byte, options ...WriteOption) (*Appended, error) {
 	return u.ledger.append(ctx, newWrite(&Write{Key: key, Value: value}, options), "appended")
 }
@@ -79,10 +79,14 @@ func (u Unverified) Entries(ctx context.Context, from uint64) iter.Seq2[*Listed,
 func (u Unverified) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[*Listed, error] {
 	return func(yield func(*Listed, error) bool) {
 		stopped := false
-		err := u.ledger.client.follow(ctx, newWatch(options), func(entry *Listed) bool {
-			stopped = !yield(entry, nil)
-			return !stopped
-		})
+		watch := newWatch(options)
+		stream, err := u.ledger.client.span(ctx, watch)
+		if err == nil {
+			err = u.ledger.client.follow(ctx, watch.prefix, stream, func(entry *Listed) bool {
+				stopped = !yield(entry, nil)
+				return !stopped
+			})
+		}
 		if !stopped && err != nil {
 			yield(nil, err)
 		}
@@ -136,6 +140,9 @@ func (c *client) get(ctx context.Context, key string, wanted *reading) (*Listed,
 	if err != nil {
 		return nil, err
 	}
+	if !wanted.proved {
+		call.missing = missingPossible
+	}
 	if wanted.index != "" {
 		call.query.Set("index", wanted.index)
 	}
@@ -171,6 +178,7 @@ func (c *client) history(ctx context.Context, key string) iter.Seq2[[]*Listed, e
 			yield(nil, err)
 			return
 		}
+		call.missing = missingPossible
 		for page, err := range c.pages(ctx, call, "cursor") {
 			if errors.Is(err, ErrNotFound) {
 				return

@@ -6,16 +6,19 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"io"
 	"iter"
 	"math"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 )
 
 const (
 	// A node breaks its silence every 15 seconds.
-	watchTimeout = 60 * time.Second
+	watchTimeout = 35 * time.Second
 	// Most entries of a watch that are verified together.
 	watchBatch = 100
 )
@@ -50,16 +53,25 @@ func newWatch(options []WatchOption) *watching {
 // Watch yields entries in the order of the ledger, each verified, tombstones included: past ones with [From], then new
 // ones as they come. After a lost connection it goes on at the next node, without a gap or a repetition. Without [UntilNow]
 // it ends with an error: when the context ends, when the ledger refuses, or when no node can be reached until the deadline.
+//
+// Without [Prefix] it is proved that no entry is missing. With a prefix, that is the node's word.
 func (l *Ledger) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[*Entry, error] {
 	return func(yield func(*Entry, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
+		watch, known := newWatch(options), l.client.known.Load()
+		stream, err := l.client.span(ctx, watch)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		accounted, end := stream.next, stream.end
 		// Entries that came while others were verified are verified together.
 		events := make(chan *Listed, watchBatch)
 		var ended error
 		go func() {
 			defer close(events)
-			ended = l.client.follow(ctx, newWatch(options), func(entry *Listed) bool {
+			ended = l.client.follow(ctx, watch.prefix, stream, func(entry *Listed) bool {
 				select {
 				case events <- entry:
 					return true
@@ -79,6 +91,15 @@ func (l *Ledger) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[*E
 			versions, failed := l.prove(ctx, batch)
 			for at, version := range versions {
 				entry, err := l.openListed(ctx, version, batch[at])
+				if err == nil && !strings.HasPrefix(version.Key, watch.prefix) {
+					err = version.failed("question", fmt.Errorf("the key of entry %d has another prefix", version.Index))
+				}
+				if err == nil && watch.prefix == "" {
+					err = l.account(ctx, accounted, version.Index)
+				}
+				if accounted = version.Index + 1; err != nil {
+					entry = nil
+				}
 				if !yield(entry, err) || err != nil {
 					return
 				}
@@ -86,6 +107,13 @@ func (l *Ledger) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[*E
 			if failed != nil {
 				yield(nil, failed)
 				return
+			}
+		}
+		if ended == nil && watch.prefix == "" && accounted < end {
+			// Beyond all that is signed or known, even the size was the node's word.
+			var signed *Checkpoint
+			if signed, ended = l.Checkpoint(ctx); ended == nil {
+				ended = l.account(ctx, accounted, min(end, max(signed.Size, known)))
 			}
 		}
 		if ended != nil {
@@ -98,7 +126,7 @@ func (l *Ledger) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[*E
 func (l *Ledger) openListed(ctx context.Context, version *Version, listed *Listed) (*Entry, error) {
 	value := listed.Value
 	if value == nil && version.Kind == KindPut {
-		found, err := l.client.get(ctx, version.Key, &reading{index: strconv.FormatUint(version.Index, 10)})
+		found, err := l.client.get(ctx, version.Key, &reading{index: strconv.FormatUint(version.Index, 10), proved: true})
 		if err != nil {
 			return nil, err
 		}
@@ -107,25 +135,52 @@ func (l *Ledger) openListed(ctx context.Context, version *Version, listed *Liste
 	return version.open(value)
 }
 
-// follow calls emit for each entry of a watch but the ledger's own. The error is nil if emit returned false, or the watch
-// is at its end.
-func (c *client) follow(ctx context.Context, watch *watching, emit func(*Listed) bool) error {
+// span says where a watch begins and ends. That is known from the start, so that nothing is left out if the first
+// connection breaks.
+func (c *client) span(ctx context.Context, watch *watching) (*eventStream, error) {
 	stream := &eventStream{end: math.MaxUint64}
-	if watch.from == nil || watch.untilNow {
-		// Known from the start, so that nothing is left out if the first connection breaks.
-		info, err := c.ledger(ctx)
-		if err != nil {
-			return err
-		}
-		if watch.untilNow {
-			stream.end = info.TreeSize
-		} else {
-			stream.next = info.TreeSize
-		}
+	var err error
+	if watch.untilNow {
+		stream.end, err = c.now(ctx, watch.prefix)
+	} else if watch.from == nil {
+		stream.next, err = c.now(ctx, watch.prefix)
 	}
 	if watch.from != nil {
 		stream.next = *watch.from
 	}
+	return stream, err
+}
+
+// now returns the ledger's size. A list is linearizable, and needs the same right as a watch. The size in /v1/ledger may lag.
+func (c *client) now(ctx context.Context, prefix string) (uint64, error) {
+	call, known := newCall(http.MethodGet, "/v1/keys"), c.known.Load()
+	call.query.Set("prefix", prefix)
+	call.query.Set("limit", "1")
+	var size uint64
+	read := func(response *http.Response) *failure {
+		defer response.Body.Close()
+		text, err := io.ReadAll(io.LimitReader(response.Body, problemLengthMax))
+		if err != nil {
+			return lostConnection(err)
+		}
+		var page struct {
+			TreeSize *uint64 `json:"tree_size"`
+		}
+		if json.Unmarshal(text, &page) != nil || page.TreeSize == nil {
+			return &failure{err: unexpected("a list of keys has no tree_size")}
+		}
+		if size = *page.TreeSize; size < known {
+			return lostConnection(fmt.Errorf("the node is behind: it has %d entries, and the ledger has %d or more", size, known))
+		}
+		return nil
+	}
+	err := c.retry(ctx, "", func() *failure { return c.attempt(ctx, call, read) })
+	return size, err
+}
+
+// follow calls emit for each entry of a watch but the ledger's own. The error is nil if emit returned false, or the watch
+// is at its end.
+func (c *client) follow(ctx context.Context, prefix string, stream *eventStream, emit func(*Listed) bool) error {
 	if stream.next >= stream.end {
 		return nil
 	}
@@ -134,8 +189,8 @@ func (c *client) follow(ctx context.Context, watch *watching, emit func(*Listed)
 		call.patience = watchTimeout
 		call.header.Set("Accept", "text/event-stream")
 		call.query.Set("from", strconv.FormatUint(stream.next, 10))
-		if watch.prefix != "" {
-			call.query.Set("prefix", watch.prefix)
+		if prefix != "" {
+			call.query.Set("prefix", prefix)
 		}
 		if stream.lastID != "" {
 			// The node checks that its ledger still has this entry.
@@ -147,7 +202,7 @@ func (c *client) follow(ctx context.Context, watch *watching, emit func(*Listed)
 		if err != nil {
 			return err
 		}
-		before := stream.next
+		before, current := stream.next, c.current.Load()
 		err = stream.read(response, emit)
 		response.Body.Close()
 		if err != errLost {
@@ -160,7 +215,7 @@ func (c *client) follow(ctx context.Context, watch *watching, emit func(*Listed)
 		if !sleep(ctx, backoff(failures)) {
 			return &Unreachable{ctx.Err()}
 		}
-		c.current.Add(1)
+		c.leave(current)
 	}
 }
 
@@ -219,7 +274,7 @@ func (s *eventStream) event(name, id string, data []byte, emit func(*Listed) boo
 			return true, nil
 		}
 		s.next, s.lastID = entry.Index+1, id
-		if name == "entry" && entry.Kind != KindSystem && entry.Index < s.end && !emit(entry) {
+		if name == "entry" && entry.Kind != KindSystem && entry.Key != "" && entry.Index < s.end && !emit(entry) {
 			return false, nil
 		}
 		return s.next < s.end, nil
@@ -230,7 +285,7 @@ func (s *eventStream) event(name, id string, data []byte, emit func(*Listed) boo
 		}
 		// A node that stops says so. Another one may go on.
 		if failed := refusal.failure(); !failed.retryable {
-			return false, failed.err
+			return false, notMissing(failed.err)
 		}
 		return false, errLost
 	}

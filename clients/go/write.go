@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // The largest value that a node can be configured to take.
@@ -32,6 +33,43 @@ type Write struct {
 	ifAbsent bool
 	ifIndex  *uint64
 	archived bool
+
+	// The client made the idempotency key, so no earlier call can have appended the write.
+	isNew bool
+	// How many entries the client knew of before the first attempt.
+	known    uint64
+	replayed bool
+}
+
+func (w *Write) hasCondition() bool { return w.ifAbsent || w.ifIndex != nil }
+
+// wait is the moment that the node waits for.
+func (w *Write) wait(usual string) string {
+	if w.archived {
+		return "archived"
+	}
+	return usual
+}
+
+// Key, value and metadata, as uploads and transactions take them.
+type writeMembers struct {
+	keyMembers
+	Value       *string           `json:"value,omitempty"`
+	ValueBase64 []byte            `json:"value_base64,omitempty"`
+	ContentType string            `json:"content_type,omitempty"`
+	Metadata    map[string]string `json:"metadata,omitempty"`
+}
+
+func (w *Write) members() writeMembers {
+	members := writeMembers{keyMembers: toMembers(w.Key), ContentType: w.ContentType, Metadata: w.Metadata}
+	if len(w.Value) > partLengthMax || !utf8.Valid(w.Value) {
+		// Escaped text can be six times as long as the value, and then too long for a line.
+		members.ValueBase64 = w.Value
+	} else if !w.Delete {
+		text := string(w.Value)
+		members.Value = &text
+	}
+	return members
 }
 
 // A WriteOption refines a write.
@@ -85,11 +123,7 @@ func newWrite(write *Write, options []WriteOption) *Write {
 }
 
 func (l *Ledger) write(ctx context.Context, write *Write) (*Entry, error) {
-	wait := "published"
-	if write.archived {
-		wait = "archived"
-	}
-	appended, err := l.append(ctx, write, wait)
+	appended, err := l.append(ctx, write, "published")
 	if err != nil {
 		return nil, err
 	}
@@ -121,6 +155,9 @@ func unproved(err error, write *Write) error {
 	var failure *VerificationFailed
 	if err == nil || errors.As(err, &failure) {
 		return err
+	}
+	if hasCode(err, "forbidden") {
+		err = fmt.Errorf("%w; %w", err, errNoReceipt)
 	}
 	return &OutcomeUnknown{write.IdempotencyKey, fmt.Errorf("the write is appended, but cannot be verified: %w", err)}
 }
@@ -176,7 +213,10 @@ func (w *Write) compare(version *Version) (*Entry, error) {
 		differs = "metadata"
 	case w.ifAbsent && version.prev == prevNotAsserted, w.ifIndex != nil && version.prev != *w.ifIndex+1:
 		differs = "previous version"
+	case w.isNew && version.Index < w.known:
+		return nil, version.failed("sent", fmt.Errorf("the node names entry %d as the write, and the ledger had %d entries before it", version.Index, w.known))
 	default:
+		entry.Replayed = !w.isNew && (w.replayed || version.Index < w.known)
 		return entry, nil
 	}
 	return nil, version.failed("sent", fmt.Errorf("the entry has another %s than what was sent", differs))
@@ -209,7 +249,7 @@ func (w *Write) check() error {
 	if w.ifAbsent && w.ifIndex != nil {
 		return invalid("a write has one condition, found IfAbsent and IfIndex")
 	}
-	if w.IdempotencyKey == "" {
+	if w.isNew = w.IdempotencyKey == ""; w.isNew {
 		w.IdempotencyKey = fmt.Sprintf("%016x%016x", rand.Uint64(), rand.Uint64())
 	}
 	isVisible := func(r rune) bool { return r > ' ' && r < 0x7f }
@@ -238,7 +278,7 @@ func (l *Ledger) append(ctx context.Context, write *Write, wait string) (*Append
 		return nil, err
 	}
 	call.body = write.Value
-	call.query.Set("wait", wait)
+	call.query.Set("wait", write.wait(wait))
 	if write.ContentType != "" {
 		call.header.Set("Content-Type", write.ContentType)
 	}
@@ -251,6 +291,7 @@ func (l *Ledger) append(ctx context.Context, write *Write, wait string) (*Append
 	if write.ifIndex != nil {
 		call.header.Set("If-Match", strconv.Quote(strconv.FormatUint(*write.ifIndex, 10)))
 	}
+	write.known = l.client.known.Load()
 	text, _, err := l.client.send(ctx, call, write.IdempotencyKey, problemLengthMax)
 	if err != nil {
 		return nil, err
@@ -258,9 +299,13 @@ func (l *Ledger) append(ctx context.Context, write *Write, wait string) (*Append
 	var answer struct {
 		Index       uint64
 		TimestampMs int64 `json:"timestamp_ms"`
+		Replayed    bool
 	}
 	if err := json.Unmarshal(text, &answer); err != nil {
 		return nil, &OutcomeUnknown{write.IdempotencyKey, unexpected("the answer to a write cannot be read: %v", err)}
+	}
+	if write.replayed = answer.Replayed; wait == "appended" {
+		l.client.learn(answer.Index + 1)
 	}
 	return &Appended{answer.Index, time.UnixMilli(answer.TimestampMs).UTC(), l, write}, nil
 }

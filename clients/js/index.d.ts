@@ -7,8 +7,13 @@ export interface Store {
   store(text: string): void | Promise<void>;
 }
 
+/** An aborted signal ends the call with `Unreachable`, or with `OutcomeUnknown` if a write was sent. */
+export interface CallOptions {
+  signal?: AbortSignal;
+}
+
 /** Exactly one of `vkey`, `policy` and `firstUse` is needed. */
-export interface ConnectOptions {
+export interface ConnectOptions extends CallOptions {
   /** The ledger's verifier key. */
   vkey?: string;
   /** A policy (https://c2sp.org/tlog-policy): it may also ask for cosignatures. */
@@ -24,14 +29,14 @@ export interface ConnectOptions {
 }
 
 /** An older version: by its index, or the one that was current at a tree size or time. */
-export interface AtOptions {
+export interface AtOptions extends CallOptions {
   at?: number | Date | string;
 }
 export interface GetOptions extends AtOptions {
   index?: number;
 }
 
-export interface WriteOptions {
+export interface WriteOptions extends CallOptions {
   /** Only if the key's newest version has this index. */
   ifIndex?: number;
   /** The same write under the same key is appended once. Random unless set. */
@@ -59,6 +64,8 @@ export interface Version {
   valueLength: number;
   contentType: string | null;
   metadata: Record<string, string>;
+  /** Where the node says it. */
+  author?: string | null;
   /** The value as text, empty for a delete. Throws where the call did not fetch the value. */
   text(): string;
 }
@@ -85,6 +92,8 @@ export class Included {
   readonly cosigners: Cosigner[];
   /** With the value it proves the same to anyone, offline. */
   readonly receipt: string;
+  /** Of a write with your idempotency key: an earlier call appended it, so newer versions may exist. */
+  readonly replayed: boolean;
   /** Only results of `putMany` that were refused have one. */
   readonly error?: undefined;
   /** The value as text, empty for a delete. Throws in a history, which has no values. */
@@ -106,7 +115,7 @@ export class Appended {
   readonly index: number;
   readonly time: Date;
   /** Waits until a signed checkpoint covers the entry, and verifies that it is the one that was sent. */
-  verify(): Promise<Included>;
+  verify(options?: CallOptions): Promise<Included>;
 }
 
 export interface Checkpoint {
@@ -134,6 +143,17 @@ export interface Keys {
   keys: (string | Uint8Array)[];
 }
 
+/** Collects operations, and sends nothing before `commit`. Each key may appear once. */
+export class Transaction {
+  private constructor();
+  put(key: Data, value: Data, options?: Pick<PutOptions, 'contentType' | 'metadata' | 'ifAbsent' | 'ifIndex'>): this;
+  delete(key: Data, options?: { ifIndex?: number }): this;
+  /** A condition on a key that is not written. It leaves no entry, so that it held is the node's word. */
+  check(key: Data, condition: { ifAbsent: true } | { ifIndex: number }): this;
+  /** A verified entry for each put and delete, in their order. */
+  commit(options?: CallOptions & { idempotencyKey?: string; wait?: 'published' | 'archived' }): Promise<Included[]>;
+}
+
 export type Write =
   | { key: Data; value: Data; contentType?: string; metadata?: Record<string, string>; idempotencyKey?: string; delete?: false }
   | { key: Data; delete: true; idempotencyKey?: string };
@@ -143,7 +163,7 @@ export interface RefusedWrite {
   error: Refused;
 }
 
-export interface WatchOptions {
+export interface WatchOptions extends CallOptions {
   prefix?: Data;
   /** The first index. Unless set, the watch begins with the next new entry, or with the first one if it is `untilNow`. */
   from?: number;
@@ -158,25 +178,29 @@ export class Ledger {
   /** Null is the node's word, and so is "current": `latest` proves both. */
   get(key: Data, options?: GetOptions): Promise<Included | null>;
   /** The latest version of a key, or that it has no value, proved. */
-  latest(key: Data, options?: { at?: number }): Promise<Latest>;
-  /** All keys with a value that begin so, in byte order, proved complete. */
-  keys(prefix?: Data, options?: { at?: number }): Promise<Keys>;
+  latest(key: Data, options?: CallOptions & { at?: number }): Promise<Latest>;
+  /** All keys with a value that begin so, in byte order, proved complete. `scribe verify` checks each of the `answers` offline. */
+  keys(prefix?: Data, options?: CallOptions & { at?: number }): Promise<Keys & { readonly answers: string[] }>;
+  /** Writes that take effect together or not at all. */
+  transaction(): Transaction;
   put(key: Data, value: Data, options: PutOptions & { wait: 'appended' }): Promise<Appended>;
   put(key: Data, value: Data, options?: PutOptions & { wait?: 'published' | 'archived' }): Promise<Included>;
   delete(key: Data, options: WriteOptions & { wait: 'appended' }): Promise<Appended>;
   delete(key: Data, options?: WriteOptions & { wait?: 'published' | 'archived' }): Promise<Included>;
   /** Newest first, without values: `get(key, { index })` fetches one. That the list is complete is not proved. */
   history(key: Data, options?: AtOptions): AsyncGenerator<Included, void, void>;
-  /** Has no end unless it is `untilNow`: leave the loop with `break`. */
+  /** Has no end unless it is `untilNow`: use `break`, `return()`, `signal` or `close()`. With a prefix, that no entry is missing is the node's word. */
   watch(options?: WatchOptions): AsyncGenerator<Included, void, void>;
   /** Yields a result for each write, in order. `done` counts those that were refused, too. */
   putMany(
     writes: Iterable<Write> | AsyncIterable<Write>,
-    options?: { progress?: (done: number, total: number | null) => void },
+    options?: CallOptions & { progress?: (done: number, total: number | null) => void },
   ): AsyncGenerator<Included | RefusedWrite, void, void>;
-  checkpoint(): Promise<Checkpoint>;
+  checkpoint(options?: CallOptions): Promise<Checkpoint>;
   /** Verifies a receipt from anywhere, for this key and value if they are given. */
-  verify(receipt: string | Uint8Array, options?: { key?: Data; value?: Data }): Promise<Included>;
+  verify(receipt: string | Uint8Array, options?: CallOptions & { key?: Data; value?: Data }): Promise<Included>;
+  /** Ends all calls and watches, as an aborted `signal` does. Later calls fail, too. */
+  close(): void;
 }
 
 /** What is only the node's word. */
@@ -184,7 +208,7 @@ export interface Unverified {
   get(key: Data, options?: GetOptions): Promise<Version | null>;
   keys(options?: AtOptions & { prefix?: Data; start?: Data; end?: Data }): AsyncGenerator<{ key: string | Uint8Array; index: number }, void, void>;
   history(key: Data, options?: AtOptions): AsyncGenerator<Version, void, void>;
-  entries(options?: { from?: number }): AsyncGenerator<Version, void, void>;
+  entries(options?: CallOptions & { from?: number }): AsyncGenerator<Version, void, void>;
   watch(options?: WatchOptions): AsyncGenerator<Version, void, void>;
 }
 
@@ -203,14 +227,19 @@ export class Refused extends Error {
   readonly currentIndex?: number;
   /** Names the request in the node's log. */
   readonly requestId?: string;
+  /** Which operation of a transaction was refused, from 0. */
+  readonly operation?: number;
 }
 /** Something does not match. Do not use the answer. */
 export { VerificationError as VerificationFailed } from './verify.js';
+export { NeedsNewerVersion } from './verify.js';
 /** A key as `scribe` shows it to people. */
 export function showKey(key: Data): string;
 /** The write may be in the ledger. Sent again with the same `idempotencyKey`, it is appended at most once. */
 export class OutcomeUnknown extends Error {
   readonly idempotencyKey: string;
+  /** Where the node says that it appended the write, if only the proof is missing. */
+  readonly index?: number;
   readonly cause: Error;
 }
 /** An argument cannot be used. Nothing was sent. */

@@ -1,6 +1,6 @@
 export type Step =
   | 'trust' | 'receipt' | 'inclusion' | 'origin' | 'signature' | 'later' | 'key' | 'value' | 'consistency' | 'sent'
-  | 'question' | 'state' | 'complete' | 'version';
+  | 'question' | 'state' | 'complete' | 'version' | 'stale';
 
 export class VerificationError extends Error {
   constructor(step: Step, message: string, evidence?: string);
@@ -76,3 +76,6 @@ export function toBase64(bytes: Uint8Array): string;
 export function fromBase64(text: string): Uint8Array;
 /** A key as `scribe` shows it to people. */
 export function showKey(bytes: Uint8Array): string;
+
+/** This software does not know the format. That is no sign of a forgery, and nothing was verified. */
+export class NeedsNewerVersion extends VerificationError {}

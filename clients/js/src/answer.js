@@ -1,6 +1,8 @@
 // Verifies answers: what is the latest version of a key, and which keys there are, as of a number of entries.
 // Written from docs/format-proof.md, on top of verify.js, which imports nothing.
-import { concat, fromBase64, hashLeaf, node, parseReceipt, toBase64, VerificationError, verifyReceipt } from './verify.js';
+import {
+  checkVersion, concat, fromBase64, hashLeaf, NeedsNewerVersion, node, parseReceipt, toBase64, VerificationError, verifyReceipt,
+} from './verify.js';
 
 export const LATEST = 1, HISTORY = 2, LIST = 3;
 const KINDS = [, 'put', 'delete', 'system'];
@@ -63,11 +65,28 @@ function runsOf(covered) {
 /** The extra data of a receipt. */
 const receiptExtra = (leaf, opening = NOTHING) => toBase64(concat([1, leaf.length >> 8, leaf.length & 255], leaf, opening));
 
+/** Reads the question of an answer, behind the state's leaf. `at` is the number of entries that it speaks of. */
+function readQuestion(reader) {
+  const found = { claim: reader.number(1), since: reader.number(8), at: reader.number(8), subtype: reader.number(2), key: reader.sized(2) };
+  return { ...found, end: found.claim === LIST ? reader.sized(2) : NOTHING };
+}
+
+/** The question that an answer claims to be to, or null if the text is no answer. Nothing is verified. */
+export function questionOf(text) {
+  try {
+    const reader = new Reader(fromBase64(text.split('\n', 2)[1].slice(6)));
+    return reader.number(1) === 2 && reader.sized(2) ? readQuestion(reader) : null;
+  } catch {
+    return null;
+  }
+}
+
 /**
  * Verifies that `text` answers a question: `claim`, `key`, of a list also `end` (empty for all), of a history `since`. It
  * speaks of the first `at` entries, or else of all that its state covers. With `mayEndEarly`, a list may end before `end`.
  */
 export async function verifyAnswer(text, trust, { claim, key, end = NOTHING, since = 0, subtype = 0 }, { at, mayEndEarly } = {}) {
+  checkVersion(text);
   const [header, extra = '', ...rest] = text.split('\n');
   need(text.length <= 2097152 && extra.startsWith('extra '), 'receipt', 'this is no answer of a ledger');
   let bytes;
@@ -77,10 +96,8 @@ export async function verifyAnswer(text, trust, { claim, key, end = NOTHING, sin
     need(false, 'receipt', error.message);
   }
   const reader = new Reader(bytes);
-  need(reader.number(1) === 2, 'receipt', 'this is no answer, or of a later format');
-  const leaf = reader.sized(2), found = { claim: reader.number(1), since: reader.number(8) }, size = reader.number(8);
-  Object.assign(found, { subtype: reader.number(2), key: reader.sized(2) });
-  found.end = found.claim === LIST ? reader.sized(2) : NOTHING;
+  need(reader.number(1) === 2, 'receipt', 'this is no answer: it may be a receipt');
+  const leaf = reader.sized(2), found = readQuestion(reader), size = found.at;
   need(found.claim >= 1 && found.claim <= 3 && found.since <= size && (found.claim === HISTORY || !found.since)
     && (!found.end.length || compareBytes(found.end, found.key) > 0), 'receipt', 'the answer has no possible question');
   const shorter = mayEndEarly && found.end.length && (!end.length || compareBytes(found.end, end) < 0);
@@ -90,6 +107,7 @@ export async function verifyAnswer(text, trust, { claim, key, end = NOTHING, sin
   const receipt = [header, `extra ${receiptExtra(leaf)}`, ...rest].join('\n');
   const state = await verifyReceipt(receipt, trust), { leaf: { subtype: stateKind, body } } = parseReceipt(receipt);
   need(state.kind === 'system' && stateKind === 4 && state.index === state.treeSize - 1, 'state', 'the checkpoint does not end with a state');
+  if (body[0] > 1) throw new NeedsNewerVersion('state', 'the state is in the ledger, but of a later format');
   const version = body[0], covered = new Reader(body.subarray(1)).number(Math.min(8, body.length - 1));
   need(version === 1 && covered > 0 && covered <= state.index && Number.isSafeInteger(covered), 'state', 'the state is malformed');
   const runs = runsOf(covered);

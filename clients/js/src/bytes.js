@@ -33,6 +33,14 @@ export function toMember(name, bytes) {
   return typeof text === 'string' ? { [name]: text } : { [`${name}_base64`]: toBase64(bytes) };
 }
 
+/** Key, value and metadata, as uploads and transactions take them. Without a value it is the key alone. */
+export function toFields(key, value, contentType, metadata) {
+  if (!value) return toMember('key', key);
+  // Escaped text can be six times as long as the value, and then too long for a line.
+  const content = value.length > 1024 * 1024 ? { value_base64: toBase64(value) } : toMember('value', value);
+  return { ...toMember('key', key), ...content, content_type: contentType, metadata };
+}
+
 /** Bytes from a member of an answer's JSON; null if it has none. */
 export function fromMember(json, name) {
   const text = json[name], base64 = json[`${name}_base64`];

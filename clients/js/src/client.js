@@ -1,12 +1,16 @@
 // A client that returns only what it verified.
 import { compareBytes, endOf, LATEST, LIST, verifyAnswer } from './answer.js';
-import { fromMember, keyTarget, readable, target, toBytes, toHeader, toKey, toMember } from './bytes.js';
+import { fromMember, keyTarget, readable, target, toBytes, toFields, toHeader, toKey, toMember } from './bytes.js';
+import { stoppable } from './ending.js';
 import { exact, InvalidArgument, listOf, OutcomeUnknown, parse, show, UnexpectedAnswer, Unreachable, VerificationFailed } from './errors.js';
 import { builtin } from './files.js';
-import { Failure, refusal } from './requests.js';
-import { follow, lines } from './stream.js';
+import { BUNDLE_LENGTH_MAX, bundlePath, verifyBundle, WIDTH } from './leaves.js';
+import { checkCondition, checkOptions, checkWait } from './options.js';
+import { DOUBTED, Failure, notMissing, refusal } from './requests.js';
+import { follow, lines, span, WATCH_OPTIONS } from './stream.js';
+import { Transaction } from './transaction.js';
 import { Unverified, Version, WITHOUT_VALUE } from './unverified.js';
-import { concat, showKey, toBase64, toHex, verifyCheckpoint, verifyConsistency, verifyReceipt } from './verify.js';
+import { concat, NeedsNewerVersion, parseLeaf, showKey, toHex, verifyCheckpoint, verifyConsistency, verifyReceipt } from './verify.js';
 
 const PART_LENGTH_MAX = 1024 * 1024;
 const BATCH_MAX = 1000;
@@ -34,9 +38,23 @@ export class Appended {
   }
 
   /** Waits until a signed checkpoint covers the entry, and verifies that it is the one that was sent. */
-  verify() {
-    return this.#verify();
+  async verify(options) {
+    return this.#verify(checkOptions(options, 'write', 'verify', ['signal']).signal);
   }
+}
+
+function check(holds, step, message, evidence) {
+  if (!holds) throw new VerificationFailed(step, message, evidence);
+}
+
+const hashesOf = (proof) => listOf(proof, 'hashes').map((hash) => Uint8Array.from(String(hash).match(/../g) ?? [], (byte) => parseInt(byte, 16)));
+
+/** Refuses an entry that a read at this tree size or time does not see. */
+function checkAt({ index, time, receipt }, at) {
+  if (at === undefined || at === null) return;
+  const text = at instanceof Date || typeof at === 'number' ? at : readable(toBytes(at, 'at'));
+  const isBefore = /^\d+$/.test(text) ? index < Number(text) : time <= new Date(text);
+  check(isBefore, 'question', `the node sent entry ${index}, which a read at ${show(text)} does not see`, receipt);
 }
 
 /** The part in which the ledger's entry differs from what was sent; undefined if there is none. Key and value are the same. */
@@ -54,32 +72,37 @@ function difference(found, { isDelete, contentType, metadata, ifAbsent, ifIndex 
 }
 
 /** What a write returns if its entry is appended, but cannot be verified now. */
-async function settle(verified, idempotencyKey) {
+async function settle(verified, idempotencyKey, index) {
   try {
     return await verified;
   } catch (error) {
     if (error instanceof VerificationFailed) throw error;
     const message = `the entry was appended, but could not be verified: ${error.message}`;
-    throw new OutcomeUnknown(message, { idempotencyKey, cause: error });
+    const advice = error.code === 'forbidden' ? ". Do not send it again: ask for the right to read the key, or write with wait: 'appended'" : '';
+    throw new OutcomeUnknown(message + advice, { idempotencyKey, index, cause: error });
   }
 }
 
 /** A line of an upload. */
-function toLine({ key, value, contentType, metadata = {}, idempotencyKey = crypto.randomUUID(), delete: isDelete = false }) {
-  key = toKey(key);
-  value = isDelete ? undefined : toBytes(value, 'a value');
+function toLine(write) {
+  checkOptions(write, 'write', 'a write of putMany', ['key', 'value', 'contentType', 'metadata', 'idempotencyKey', 'delete']);
+  const { contentType, metadata = {}, delete: isDelete = false } = write, idempotencyKey = write.idempotencyKey ?? crypto.randomUUID();
+  // A copy: the caller may use its buffer again before the write is verified.
+  const key = toKey(write.key).slice(), value = isDelete ? undefined : toBytes(write.value, 'a value').slice();
   if (value?.length > VALUE_LENGTH_MAX) {
     throw new InvalidArgument(`the value of ${showKey(key)} has ${value.length} bytes, a ledger takes ${VALUE_LENGTH_MAX} at most`);
   }
-  // Escaped text can be six times as long as the value, and then too long for a line.
-  const member = () => value.length > PART_LENGTH_MAX ? { value_base64: toBase64(value) } : toMember('value', value);
-  const rest = isDelete ? { delete: true } : { ...member(), content_type: contentType, metadata };
-  const text = JSON.stringify({ ...toMember('key', key), ...rest, idempotency_key: idempotencyKey });
-  return { key, value, idempotencyKey, sent: { isDelete, contentType, metadata }, bytes: new TextEncoder().encode(`${text}\n`) };
+  const text = JSON.stringify({ ...toFields(key, value, contentType, metadata), ...isDelete && { delete: true }, idempotency_key: idempotencyKey });
+  const sent = { isDelete, contentType, metadata, isNew: idempotencyKey !== write.idempotencyKey };
+  return { key, value, idempotencyKey, sent, bytes: new TextEncoder().encode(`${text}\n`) };
 }
 
 export class Ledger {
   #requests; #trust; #store; #pinned; #turn = Promise.resolve(); #met = false;
+  /** The size up to the newest write that returned without a proof. */
+  #acknowledged = 0;
+  /** The leaves that were verified last. */
+  #bundle = { first: 0, leaves: [] };
 
   constructor(requests, trust, store, pinned) {
     this.#requests = requests;
@@ -87,73 +110,132 @@ export class Ledger {
     this.#store = store;
     this.#pinned = pinned;
     /** What is only the node's word. */
-    this.unverified = new Unverified(requests);
+    this.unverified = new Unverified(requests, () => this.#known());
+  }
+
+  /** How many entries the ledger has at least. Nothing older is "latest", "now" or a new write. */
+  #known() {
+    return Math.max(this.#pinned?.size ?? 0, this.#acknowledged);
+  }
+
+  /** Ends all calls and watches with `Unreachable`, and writes that were sent with `OutcomeUnknown`. Later calls fail, too. */
+  close() {
+    this.#requests.close();
   }
 
   /** The value that the node calls the key's current one, verified; null if the node says that there is none. */
-  async get(key, { index, at } = {}) {
+  async get(key, options) {
+    const { index, at, signal } = checkOptions(options, 'read', 'get', ['index', 'at', 'signal']);
     key = toKey(key);
-    const told = await this.unverified.get(key, { index, at });
-    return told && (await this.#prove([{ key, index: index ?? told.index, value: told.value, kind: 'put' }]))[0];
+    const told = await this.unverified.get(key, { index, at, signal });
+    if (!told) return null;
+    const [found] = await this.#prove(this.#requests.until(signal), [{ key, index: index ?? told.index, value: told.value, kind: 'put' }]);
+    checkAt(found, at);
+    return found;
   }
 
-  /** The latest version of a key, or that it has no value, proved as of a number of entries: the newest, or `at`. */
-  async latest(key, { at } = {}) {
+  /**
+   * The latest version of a key, or that it has no value, proved as of a number of entries. That number is `at`. Or the node
+   * chooses it, but not below what this client has verified or written.
+   */
+  async latest(key, options) {
+    const { at, signal } = checkOptions(options, 'read', 'latest', ['at', 'signal']);
     key = toKey(key);
-    const { found, text } = await this.#answer({ claim: LATEST, key }, { proves: 'latest', key }, { at });
+    const { found, text } = await this.#answer(this.#requests.until(signal), { claim: LATEST, key }, { proves: 'latest', key }, at);
     const result = { asOf: found.at, version: null, deleted: null, answer: text };
     if (!found.latest) return result;
     const { receipt, kind, index } = found.latest;
-    const told = kind === 'put' ? await this.unverified.get(key, { index }) : undefined;
+    const told = kind === 'put' ? await this.unverified.get(key, { index, signal }) : undefined;
     if (told === null) throw new UnexpectedAnswer(`the node does not have the value of entry ${index}`);
-    result[told ? 'version' : 'deleted'] = await this.verify(receipt, { key, value: told?.value });
+    result[told ? 'version' : 'deleted'] = await this.verify(receipt, { key, value: told?.value, signal });
     return result;
   }
 
-  /** All keys with a value that begin so, proved complete as of a number of entries: the newest, or `at`. */
-  async keys(prefix = '', { at } = {}) {
-    let start = toBytes(prefix, 'a prefix');
-    const end = endOf(start), keys = [];
+  /** All keys with a value that begin so, proved complete as of a number of entries, as in `latest`. */
+  async keys(prefix = '', options = undefined) {
+    const { at: asked, signal } = checkOptions(options, 'read', 'keys', ['at', 'signal']);
+    let start = toBytes(prefix, 'a prefix'), at = asked;
+    const end = endOf(start), keys = [], answers = [];
     for (;;) {
       const query = { proves: 'list', start, end: end.length ? end : null };
-      const { found } = await this.#answer({ claim: LIST, key: start, end }, query, { at });
+      const { found, text } = await this.#answer(this.#requests.until(signal), { claim: LIST, key: start, end }, query, at);
+      answers.push(text);
       for (const { key, kind } of found.versions) if (kind === 'put') keys.push(readable(key));
-      if (!compareBytes(found.end, end)) return { asOf: found.at, keys };
+      // Not enumerable: the answers would flood a log.
+      if (!compareBytes(found.end, end)) return Object.defineProperty({ asOf: found.at, keys }, 'answers', { value: answers });
       // All pages speak of the same entries.
       [start, at] = [found.end, found.at];
     }
   }
 
-  async #answer(question, query, { at }) {
-    const text = await this.#requests.call(target('/v1/answer', { ...query, at }), { read: (answer) => answer.text() });
-    const found = await verifyAnswer(text, this.#trust, question, { at, mayEndEarly: true });
-    await this.#accept({ size: exact(found.treeSize), rootHash: found.rootHash, origin: found.origin, note: found.checkpoint });
+  async #answer(requests, question, query, at) {
+    const known = this.#known(), isNow = at === undefined || at === null;
+    const read = async (answer) => [await answer.text(), Number(answer.headers.get('scribe-tree-size') ?? NaN)];
+    const [text, told] = await requests.call(target('/v1/answer', { ...query, at }), { read });
+    // A size inside a transaction sees none of it: the node then answers as of the transaction's beginning.
+    const isEarlier = !isNow && told < at;
+    const found = await verifyAnswer(text, this.#trust, question, { at: isEarlier ? told : at, mayEndEarly: true });
+    await this.#accept(requests, { size: exact(found.treeSize), rootHash: found.rootHash, origin: found.origin, note: found.checkpoint });
+    if (isEarlier) {
+      await this.#checkpoint(requests);
+      const leaf = parseLeaf(await this.#leaf(requests, found.at));
+      check(leaf?.position === 0 && found.at + leaf.length > at, 'question', `the answer is as of ${found.at} entries, asked for were ${at}`, text);
+    }
+    // The state entry itself may follow what it covers.
+    const isFresh = found.at >= known || (found.at + 1 === known && found.treeSize === known);
+    check(!isNow || isFresh, 'stale', `the answer is as of ${found.at} entries, and the ledger has ${known} or more`, text);
     return { found, text };
   }
 
   /** Appends a version. Returns when a signed checkpoint covers it, and it is verified. */
   async put(key, value, options) {
-    return this.#write('PUT', key, toBytes(value, 'a value'), options);
+    const taken = ['contentType', 'metadata', 'ifAbsent', 'ifIndex', 'idempotencyKey', 'wait', 'signal'];
+    return this.#write('PUT', key, toBytes(value, 'a value'), checkOptions(options, 'write', 'put', taken));
   }
 
   /** Appends a tombstone. Earlier versions stay. */
   async delete(key, options) {
-    return this.#write('DELETE', key, undefined, options);
+    return this.#write('DELETE', key, undefined, checkOptions(options, 'write', 'delete', ['ifAbsent', 'ifIndex', 'idempotencyKey', 'wait', 'signal']));
+  }
+
+  /** Writes that take effect together or not at all: `await ledger.transaction().put(…).delete(…).check(…).commit()`. */
+  transaction() {
+    return new Transaction((operations, writes, options) => this.#commit(operations, writes, options));
+  }
+
+  async #commit(operations, writes, { idempotencyKey: given, wait, signal }) {
+    const requests = this.#requests.until(signal), idempotencyKey = given ?? crypto.randomUUID();
+    await this.#meet(requests);
+    const known = this.#known(), headers = { 'content-type': 'application/json', 'idempotency-key': idempotencyKey };
+    const read = async (answer) => {
+      const entries = listOf(await answer.json(), 'entries'), replayed = answer.headers.get('scribe-replayed') === 'true';
+      if (entries.length !== writes.length) throw new UnexpectedAnswer(`a transaction of ${writes.length} writes has ${entries.length} results`);
+      return writes.map(({ sent, ...write }, position) => ({
+        ...write, sent: { ...sent, isNew: given !== idempotencyKey, known }, told: { ...entries[position], replayed },
+        index: exact(entries[position]?.index), place: { position, length: writes.length, first: entries[0].index },
+      }));
+    };
+    const body = new TextEncoder().encode(JSON.stringify({ operations }));
+    const wanted = await requests.call(target('/v1/transactions', { wait: wait ?? 'published' }), { method: 'POST', headers, body, idempotencyKey, read });
+    return settle(this.#prove(requests, wanted), idempotencyKey, wanted[0].index);
   }
 
   /**
    * Finds a wrong address or key before the first write: another ledger would keep the write for ever. The node's word is
    * enough, as a node that lies has read the write anyway.
    */
-  async #meet() {
+  async #meet(requests) {
     if (this.#met) return;
-    const keys = listOf(await this.#requests.call('/v1/ledger'), 'verifier_keys');
+    const keys = listOf(await requests.call('/v1/ledger'), 'verifier_keys');
     if (this.#trust.logs.some(({ key }) => keys.includes(key))) return;
     throw new VerificationFailed('origin', `the node's ledger has the keys ${show(keys)}, and none is trusted; it was sent no write`);
   }
 
-  async #write(method, key, value, { idempotencyKey = crypto.randomUUID(), wait, ...options } = {}) {
-    const { contentType, metadata = {}, ifAbsent, ifIndex } = options;
+  async #write(method, key, value, options) {
+    const { contentType, metadata = {}, ifAbsent, ifIndex, wait, signal } = options, requests = this.#requests.until(signal);
+    checkCondition(options);
+    checkWait(wait, ['appended', 'published', 'archived']);
+    const idempotencyKey = options.idempotencyKey ?? crypto.randomUUID();
     const headers = { 'idempotency-key': idempotencyKey };
     if (contentType) headers['content-type'] = toHeader(contentType);
     if (ifAbsent) headers['if-none-match'] = '*';
@@ -166,46 +248,92 @@ export class Ledger {
       headers[`scribe-meta-${name}`] = toHeader(text);
     }
     key = toKey(key);
-    if (wait !== 'appended') await this.#meet();
-    const told = await this.#requests.call(keyTarget(key, '', { wait: wait === 'archived' ? wait : null }), { method, headers, body: value, idempotencyKey });
-    const sent = { isDelete: !value, contentType, metadata, ifAbsent, ifIndex };
-    const verify = async () => (await this.#prove([{ key, value, told, index: exact(told.index), sent }]))[0];
-    if (wait !== 'appended') return settle(verify(), idempotencyKey);
-    return new Appended({ key: readable(key), index: exact(told.index), time: new Date(told.timestamp_ms) }, verify);
+    if (wait !== 'appended') await this.#meet(requests);
+    const sent = { isDelete: !value, contentType, metadata, ifAbsent, ifIndex, isNew: idempotencyKey !== options.idempotencyKey, known: this.#known() };
+    const told = await requests.call(keyTarget(key, '', { wait: wait === 'archived' ? wait : null }), { method, headers, body: value, idempotencyKey });
+    const verify = async (signal) => (await this.#prove(this.#requests.until(signal), [{ key, value, told, index: exact(told.index), sent }]))[0];
+    if (wait !== 'appended') return settle(verify(signal), idempotencyKey, told.index);
+    this.#acknowledged = Math.max(this.#acknowledged, exact(told.index) + 1);
+    return new Appended({ key: readable(key), index: told.index, time: new Date(told.timestamp_ms) }, verify);
   }
 
   /** The versions of a key, newest first, each proved included, without values. That the list is complete is not proved. */
-  async *history(key, { at } = {}) {
-    let batch = [];
-    const bytes = toKey(key);
-    for await (const { index, kind } of this.unverified.history(bytes, { at })) {
-      if (batch.length === BATCH_MAX) {
-        yield* await this.#prove(batch);
-        batch = [];
+  async *history(key, options) {
+    const { at, signal } = checkOptions(options, 'read', 'history', ['at', 'signal']), bytes = toKey(key);
+    let batch = [], before = Infinity;
+    const proveBatch = async () => {
+      const versions = await this.#prove(this.#requests.until(signal), batch);
+      batch = [];
+      for (const version of versions) {
+        check(version.index < before, 'question', `a history is newest first, found ${version.index} after ${before}`, version.receipt);
+        checkAt(version, at);
+        before = version.index;
       }
-      batch.push({ key: bytes, index, kind });
+      return versions;
+    };
+    for await (const { index, kind } of this.unverified.history(bytes, { at, signal })) {
+      if (batch.push({ key: bytes, index, kind }) === BATCH_MAX) yield* await proveBatch();
     }
-    if (batch.length) yield* await this.#prove(batch);
+    yield* await proveBatch();
   }
 
   /**
-   * Entries in order, verified, from an index on or from now on. It has no end: leave the loop with `break`. Or it ends with
-   * the newest entry of now, if `untilNow` says so. After a lost connection it goes on at the next node, without a gap or a
-   * repetition.
+   * Entries in order, verified, from an index on or from now on. It ends with `break`, `return()`, `signal` or `close()`. Or it
+   * ends with the newest entry of now, if `untilNow` says so. After a lost connection it continues at the next node. Without a
+   * prefix it is proved that no entry is missing. With a prefix, that is the node's word.
    */
-  async *watch(options) {
-    for await (const batch of follow(this.#requests, options)) {
+  watch(options) {
+    return stoppable((stop) => this.#watch(checkOptions(options, 'read', 'watch', WATCH_OPTIONS), stop));
+  }
+
+  async *#watch(options, stop) {
+    const requests = this.#requests.until(options.signal, stop), unverified = new Unverified(requests);
+    const prefix = toBytes(options.prefix ?? '', 'a prefix'), known = this.#known(), { next, end } = await span(requests, options, known);
+    let accounted = next;
+    for await (const batch of follow(requests, options.prefix, { next, end })) {
       const wanted = [];
-      for (const entry of batch.filter(({ kind }) => kind !== 'system')) {
+      for (const entry of batch) {
         const key = fromMember(entry, 'key'), { index, kind } = entry;
+        if (kind === 'system' || !key?.length) continue;
         // Events leave long values out.
         let value = fromMember(entry, 'value') ?? undefined;
-        if (kind === 'put') value ??= (await this.unverified.get(key, { index }))?.value;
+        if (kind === 'put') value ??= (await unverified.get(key, { index }))?.value;
         if (kind === 'put' && !value) throw new UnexpectedAnswer(`the node does not have the value of entry ${index}`);
         wanted.push({ key, index, kind, value });
       }
-      for (let at = 0; at < wanted.length; at += BATCH_MAX) yield* await this.#prove(wanted.slice(at, at + BATCH_MAX));
+      for (const found of await this.#prove(requests, wanted)) {
+        const hasPrefix = !compareBytes(toKey(found.key).subarray(0, prefix.length), prefix);
+        check(hasPrefix, 'question', `the key of entry ${found.index} has another prefix`, found.receipt);
+        if (!prefix.length) await this.#account(requests, accounted, found.index);
+        accounted = found.index + 1;
+        if (requests.ended) throw requests.ended;
+        yield found;
+      }
     }
+    if (prefix.length || accounted >= end) return;
+    // Beyond all that is signed or known, even the size was the node's word.
+    await this.#account(requests, accounted, Math.min(end, Math.max((await this.#checkpoint(requests)).size, known)));
+  }
+
+  /** Proves that a watch without a prefix left out only the ledger's own entries. */
+  async #account(requests, first, end) {
+    for (let index = first; index < end; index++) {
+      const [version, kind] = await this.#leaf(requests, index);
+      if (version !== 1 || !(kind >= 1 && kind <= 3)) throw new NeedsNewerVersion('later', `entry ${index} is in the ledger, but of a later format`, index);
+      check(kind === 3, 'complete', `the node left entry ${index} out of the watch`);
+    }
+  }
+
+  /** The leaf at an index, proved under the remembered checkpoint. */
+  async #leaf(requests, index) {
+    const kept = this.#bundle.leaves[index - this.#bundle.first], pinned = this.#pinned, first = index - index % WIDTH;
+    if (kept) return kept;
+    check(index < pinned?.size, 'complete', `the node shows no checkpoint that covers entry ${index}`);
+    const bytes = await requests.call(bundlePath(first, pinned.size), { read: (answer) => answer.bytes(BUNDLE_LENGTH_MAX), missing: 'soon' });
+    const proof = await requests.call(target('/v1/proofs/inclusion', { index: first, tree_size: pinned.size }));
+    const leaves = verifyBundle(bytes, first, hashesOf(proof), pinned);
+    this.#bundle = { first, leaves };
+    return leaves[index - first];
   }
 
   /**
@@ -213,14 +341,13 @@ export class Ledger {
    * Yields their results in order, verified; for one that was refused, `{key, error}`. `progress` is told how many are
    * done, and of how many, or null if the iterable does not say.
    */
-  async *putMany(writes, { progress } = {}) {
+  async *putMany(writes, options) {
+    const { progress, signal } = checkOptions(options, 'write', 'putMany', ['progress', 'signal']), requests = this.#requests.until(signal);
     const total = writes.length ?? writes.size ?? null;
     let done = 0, part = [], length = 0;
-    const keys = new Set();
     const finish = async function* () {
-      const { results, error } = await this.#upload(part);
+      const { results, error } = await this.#upload(requests, part);
       [part, length] = [[], 0];
-      keys.clear();
       for (const result of results) {
         progress?.(++done, total);
         yield result;
@@ -240,12 +367,9 @@ export class Ledger {
           yield { key: write?.key, error };
           continue;
         }
-        const name = toHex(line.key);
         const isFull = part.length === BATCH_MAX || length + line.bytes.length >= PART_LENGTH_MAX;
-        // A line that is refused for the moment is sent again, after those behind it: so a part has each key once.
-        if (part.length && (isFull || keys.has(name))) yield* finish();
+        if (part.length && isFull) yield* finish();
         part.push(line);
-        keys.add(name);
         length += line.bytes.length;
       }
     } catch (error) {
@@ -257,97 +381,134 @@ export class Ledger {
   }
 
   /** Sends lines until each has a result, and verifies what was appended. After an error come the results before it. */
-  async #upload(part) {
-    const replies = [];
-    let error;
-    const body = () => concat(...part.slice(replies.length).map(({ bytes }) => bytes));
-    const read = async (answer) => {
+  async #upload(requests, part) {
+    let open = part, error;
+    const body = () => concat(...(open = open.filter(({ told }) => !told)).map(({ bytes }) => bytes));
+    const readLines = async (answer) => {
+      let at = 0, failure;
       for await (const found of lines(answer.pieces())) {
         for (const reply of found.map(parse)) {
-          if (reply.done && replies.length === part.length) return;
-          if (reply.done) throw new UnexpectedAnswer('an upload ended before its last line');
-          const refused = reply.error && refusal(reply.error);
-          if (refused && (refused.retryable || refused.endsUpload)) throw refused;
-          replies.push(refused ? { error: refused.error } : reply);
+          if (reply.done && failure) throw failure;
+          if (reply.done && at === open.length) return;
+          if (reply.done || at === open.length) throw new UnexpectedAnswer(`an upload of ${open.length} lines has another number of results`);
+          const refused = reply.error && refusal(reply.error), line = open[at++];
+          if (!refused?.retryable && !refused?.endsUpload) line.told = refused ? { error: refused.error } : reply;
+          else if (refused.endsUpload) throw refused;
+          else [line.refused, failure] = [refused.error, refused];
         }
       }
       throw new Failure(new Unreachable('the answer to an upload was cut off'), { retryable: true, elsewhere: true });
     };
+    const read = async (answer) => {
+      try {
+        await readLines(answer);
+      } catch (failure) {
+        // Sent again, a refused line would replace a later version of its key. So the refusal stands.
+        const later = new Set();
+        for (const line of open.toReversed()) {
+          if (line.told && !line.told.error) later.add(toHex(line.key));
+          else if (line.refused && later.has(toHex(line.key))) line.told ??= { error: line.refused };
+        }
+        if (open.some(({ told }) => !told)) throw failure;
+      }
+    };
     const headers = { 'content-type': 'application/x-ndjson' };
-    const { idempotencyKey } = part[0];
+    const { idempotencyKey } = part[0], known = this.#known();
     try {
-      await this.#meet();
-      await this.#requests.call('/v1/entries', { method: 'POST', headers, body, idempotencyKey, read });
+      await this.#meet(requests);
+      await requests.call('/v1/entries', { method: 'POST', headers, body, idempotencyKey, read });
     } catch (failure) {
       error = failure;
-      if (error instanceof OutcomeUnknown) error.idempotencyKey = part[replies.length].idempotencyKey;
+      if (error instanceof OutcomeUnknown) error.idempotencyKey = part.find(({ told }) => !told).idempotencyKey;
     }
-    const appended = replies.flatMap((told, at) => told.error ? [] : [{ ...part[at], told, index: told.index }]);
-    const proved = appended.length ? await settle(this.#prove(appended), idempotencyKey) : [];
-    const results = replies.map((told, at) => told.error ? { key: readable(part[at].key), error: told.error } : proved.shift());
-    return { results, error };
+    // A line that was refused for the moment may stand before lines that were appended: each of them has a result.
+    const done = part.slice(0, part.findLastIndex(({ told }) => told) + 1), newest = new Map();
+    for (const line of done) {
+      line.told ??= { error: error instanceof OutcomeUnknown ? new OutcomeUnknown(error.message, { ...error, idempotencyKey: line.idempotencyKey }) : error };
+    }
+    const appended = done.filter(({ told }) => !told.error).map((line) => {
+      const name = toHex(line.key), after = newest.get(name) ?? known;
+      newest.set(name, Math.max(after, line.told.index + 1));
+      return { ...line, index: line.told.index, sent: { ...line.sent, known: line.sent.isNew ? after : known } };
+    });
+    const proved = await settle(this.#prove(requests, appended), idempotencyKey);
+    return { results: done.map(({ key, told }) => told.error ? { key: readable(key), error: told.error } : proved.shift()), error };
   }
 
   /** The newest checkpoint, verified. */
-  async checkpoint() {
-    const note = await this.#requests.call('/checkpoint', { read: (answer) => answer.text() });
+  async checkpoint(options) {
+    return this.#checkpoint(this.#requests.until(checkOptions(options, 'read', 'checkpoint', ['signal']).signal));
+  }
+
+  async #checkpoint(requests) {
+    const note = await requests.call('/checkpoint', { read: (answer) => answer.text() });
     const found = await verifyCheckpoint(note, this.#trust);
     exact(found.size);
-    await this.#accept(found);
+    await this.#accept(requests, found);
+    // A node that lags shows an older checkpoint than the remembered one. One from a file may be signed by keys that are no longer trusted.
+    if (this.#pinned.size > found.size) return verifyCheckpoint(this.#pinned.note, this.#trust).catch(() => found);
     return found;
   }
 
   /** Verifies a receipt from anywhere, for this key and value if they are given. */
-  async verify(receipt, { key, value } = {}) {
-    if (key !== undefined) key = toKey(key);
-    if (value !== undefined) value = toBytes(value, 'a value');
+  async verify(receipt, options) {
+    const given = checkOptions(options, 'read', 'verify', ['key', 'value', 'signal']);
+    const key = given.key === undefined ? undefined : toKey(given.key), value = given.value === undefined ? undefined : toBytes(given.value, 'a value');
     const found = await verifyReceipt(receipt, this.#trust, { key, value });
-    return this.#include(found, typeof receipt === 'string' ? receipt : new TextDecoder().decode(receipt), value);
+    return this.#include(this.#requests.until(given.signal), found, typeof receipt === 'string' ? receipt : new TextDecoder().decode(receipt), value);
   }
 
-  async #include(found, receipt, value) {
+  async #include(requests, found, receipt, value, replayed = false) {
     const { treeSize: size, rootHash, origin, cosigners, checkpoint: note } = found;
-    await this.#accept({ size: exact(size), rootHash, origin, note });
+    await this.#accept(requests, { size: exact(size), rootHash, origin, note });
     return new Included({
       key: readable(found.key), index: exact(found.index), kind: found.kind, time: new Date(found.timeMs), value: value ?? null,
       contentType: found.contentType, metadata: found.metadata && Object.fromEntries(found.metadata), author: found.author,
-      previous: found.prev, treeSize: size, origin, cosigners, receipt,
+      previous: found.prev, treeSize: size, origin, cosigners, receipt, replayed,
     });
   }
 
-  /** Fetches and verifies the receipts of up to 1,000 versions. */
-  async #prove(wanted) {
+  /** Fetches and verifies the receipts of versions. */
+  async #prove(requests, wanted) {
+    if (!wanted.length) return [];
+    if (wanted.length > BATCH_MAX) {
+      return [...await this.#prove(requests, wanted.slice(0, BATCH_MAX)), ...await this.#prove(requests, wanted.slice(BATCH_MAX))];
+    }
     const entries = wanted.map(({ key, index }) => ({ ...toMember('key', key), index }));
     const headers = { 'content-type': 'application/json' }, body = new TextEncoder().encode(JSON.stringify({ entries }));
-    const receipts = listOf(await this.#requests.call('/v1/receipts', { method: 'POST', headers, body }), 'receipts');
+    const receipts = listOf(await requests.call('/v1/receipts', { method: 'POST', headers, body }), 'receipts');
     if (receipts.length !== wanted.length) throw new UnexpectedAnswer(`asked for were ${wanted.length} receipts, found ${receipts.length}`);
     const results = [];
-    for (const [at, { key, index, value, kind, sent, told }] of wanted.entries()) {
+    for (const [at, { key, index, value, kind, sent, told, place }] of wanted.entries()) {
       const { receipt, error } = receipts[at] ?? {};
-      if (error) throw refusal(error).error;
-      const found = await verifyReceipt(String(receipt), this.#trust, { key, value });
-      const check = (holds, step, message) => {
-        if (!holds) throw new VerificationFailed(step, message);
-      };
-      check(found.index === index, 'key', `the receipt is for the entry at index ${found.index}, asked for was ${index}`);
-      check(!kind || found.kind === kind, 'key', `the entry at index ${index} is a ${found.kind}, not a ${kind}`);
-      const differs = sent && difference(found, sent, told);
-      check(!differs, 'sent', `the entry at index ${index} has another ${differs} than the one that was sent`);
-      results.push(await this.#include(found, receipt, value));
+      if (error) throw notMissing(refusal(error).error);
+      const checkIndex = (found) => check(found === index, 'key', `the receipt is for the entry at index ${found}, asked for was ${index}`, receipt);
+      const found = await verifyReceipt(String(receipt), this.#trust, { key, value }).catch((error) => {
+        if (error instanceof NeedsNewerVersion) checkIndex(error.index ?? index);
+        throw error;
+      });
+      checkIndex(found.index);
+      check(!kind || found.kind === kind, 'key', `the entry at index ${index} is a ${found.kind}, not a ${show(kind)}`, receipt);
+      const differs = sent && difference(found, sent, told), isOld = index < sent?.known;
+      check(!differs, 'sent', `the entry at index ${index} has another ${differs} than the one that was sent`, receipt);
+      check(!(isOld && sent.isNew), 'sent', `the node names entry ${index} as the write, and the ledger had ${sent?.known} entries before it`, receipt);
+      const isInPlace = !place || (found.position === place.position && found.length === place.length && index === place.first + place.position);
+      check(isInPlace, 'sent', `entry ${index} is not write ${place?.position} of one transaction`, receipt);
+      results.push(await this.#include(requests, found, receipt, value, sent?.isNew === false && (isOld || told.replayed === true)));
     }
     return results;
   }
 
   /** Compares a verified checkpoint with the remembered one, and remembers the larger. One at a time. */
-  #accept(found) {
-    const accepted = this.#turn.then(() => this.#compare(found)).then(() => {
+  #accept(requests, found) {
+    const accepted = this.#turn.then(() => this.#compare(requests, found)).then(() => {
       this.#met = true;
     });
     this.#turn = accepted.catch(() => {});
-    return accepted;
+    return requests.wait(accepted);
   }
 
-  async #compare(found) {
+  async #compare(requests, found) {
     const pinned = this.#pinned;
     if (found.note === pinned?.note) return;
     if (pinned) {
@@ -359,7 +520,7 @@ export class Ledger {
       const [old, newer] = pinned.size < found.size ? [pinned, found] : [found, pinned];
       let hashes = [];
       if (old.size && old.size !== newer.size) {
-        hashes = await this.#consistency(old.size, newer.size);
+        hashes = await this.#consistency(requests, old.size, newer.size);
       }
       try {
         verifyConsistency(old.size, old.rootHash, newer.size, newer.rootHash, hashes);
@@ -371,10 +532,10 @@ export class Ledger {
     await this.#store?.store(found.note);
     this.#pinned = found;
   }
-  async #consistency(old, size) {
+
+  async #consistency(requests, old, size) {
     try {
-      const proof = await this.#requests.call(`/v1/proofs/consistency?old=${old}&new=${size}`);
-      return listOf(proof, 'hashes').map((hash) => Uint8Array.from(String(hash).match(/../g) ?? [], (byte) => parseInt(byte, 16)));
+      return hashesOf(await requests.call(`/v1/proofs/consistency?old=${old}&new=${size}`, { doubted: [...DOUBTED, 'future'] }));
     } catch (error) {
       // The ledger is smaller than it was: there is no proof.
       if (error.code === 'future') return [];

@@ -1,7 +1,7 @@
 // Errors, by what a program does next. `VerificationFailed` is in verify.js, which imports nothing.
 import { visible } from './verify.js';
 
-export { VerificationError as VerificationFailed } from './verify.js';
+export { NeedsNewerVersion, VerificationError as VerificationFailed } from './verify.js';
 
 /** Text from a server, safe to show: without control characters, without a token, and not endless. */
 export const show = (text) => visible(String(text).replace(/scribe_\w{38}/g, 'scribe_…')).slice(0, 1000);

@@ -3,12 +3,14 @@ import { toBytes } from './bytes.js';
 import { Ledger } from './client.js';
 import { exact, InvalidArgument, listOf, VerificationFailed } from './errors.js';
 import { fileStore } from './files.js';
-import { parseAddress, Requests } from './requests.js';
+import { checkOptions } from './options.js';
+import { keepsSecrets, parseAddress, Requests } from './requests.js';
 import { pinnedFetch } from './tls.js';
 import { parseCheckpoint, parseTrust, showKey as showBytes } from './verify.js';
 
 export { Appended, Included, Ledger } from './client.js';
-export { InvalidArgument, OutcomeUnknown, Refused, UnexpectedAnswer, Unreachable, VerificationFailed } from './errors.js';
+export { InvalidArgument, NeedsNewerVersion, OutcomeUnknown, Refused, UnexpectedAnswer, Unreachable, VerificationFailed } from './errors.js';
+export { Transaction } from './transaction.js';
 
 /** A key as `scribe` shows it to people. */
 export const showKey = (key) => showBytes(toBytes(key, 'a key'));
@@ -42,7 +44,9 @@ async function loadPin(store, trust) {
 }
 
 /** Connects to a ledger by one address, or those of several nodes. See README.md for the options. */
-export async function connect(addresses, { vkey, policy, firstUse, pin, deadlineMs = 10_000, token } = {}) {
+export async function connect(addresses, options) {
+  const { vkey, policy, firstUse, pin, deadlineMs = 10_000, token, signal }
+    = checkOptions(options, 'connect', 'connect', ['vkey', 'policy', 'firstUse', 'pin', 'deadlineMs', 'token', 'signal']);
   if ([vkey, policy, firstUse].filter((given) => given !== undefined).length !== 1) {
     throw new InvalidArgument('say whom to trust: exactly one of `vkey`, `policy` and `firstUse`. '
       + 'The ledger\'s operator has the key: `scribe checkpoint --print vkey` prints it, and so does a node when it starts');
@@ -52,9 +56,13 @@ export async function connect(addresses, { vkey, policy, firstUse, pin, deadline
   }
   const nodes = [addresses].flat().map((address) => parseAddress(address, token));
   if (!nodes.length) throw new InvalidArgument('an address is needed');
-  for (const node of nodes) if (node.ca) node.fetch = pinnedFetch(node.ca);
+  const shared = nodes.find((node) => node.token)?.token;
+  for (const node of nodes) {
+    if (keepsSecrets(node.url)) node.token ||= shared;
+    if (node.ca) node.fetch = pinnedFetch(node.ca);
+  }
   const requests = new Requests(nodes, deadlineMs);
-  const trust = parseTrust(vkey ?? policy ?? await keyOfFirstUse(requests, toStore(firstUse)));
+  const trust = parseTrust(vkey ?? policy ?? await keyOfFirstUse(requests.until(signal), toStore(firstUse)));
   const store = toStore(pin);
   return new Ledger(requests, trust, store, await loadPin(store, trust));
 }

@@ -1,4 +1,5 @@
 // Requests to a ledger's nodes: what an answer means, and when a request is sent again (RETRY-1 to RETRY-4).
+import { onAbort } from './ending.js';
 import { InvalidArgument, OutcomeUnknown, parse, Refused, show, UnexpectedAnswer, Unreachable } from './errors.js';
 import { concat } from './verify.js';
 
@@ -39,10 +40,19 @@ export function refusal(problem, status = problem.status, retryAfter = null) {
   const hint = fromNode ? problem.hint && show(problem.hint) : 'no ledger node says this: check the address, and any proxy';
   const fields = { code, status, detail, hint, currentIndex: fromNode ? problem.current_index : undefined };
   if (fromNode && typeof problem.request_id === "string") fields.requestId = problem.request_id;
+  if (fromNode && Number.isSafeInteger(problem.operation)) fields.operation = problem.operation;
   const afterMs = problem?.retry_after_ms ?? (Number(retryAfter) * 1000 || 0);
   const error = new Refused(`${code}: ${detail}${hint ? `; hint: ${hint}` : ''}`, fields);
   return new Failure(error, { ...judge({ status, code, fromNode }), afterMs });
 }
+
+export const isMissing = (error) => error instanceof Refused && ['not_found', 'deleted'].includes(error.code);
+
+/** A program takes `not_found` for "no such key". Where a proof was asked for, the node's word must not say that. */
+export const notMissing = (error) => isMissing(error) ? new UnexpectedAnswer(`the node does not have what it must have: ${error.message}`) : error;
+
+/** Refusals that a node also gives because it is behind. The other nodes are asked, too. */
+export const DOUBTED = ['unauthorized', 'forbidden'];
 
 const NOTHING_SENT = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT)$/;
 const CERTIFICATE = /CERT|SELF_SIGNED|SIGNATURE/;
@@ -61,6 +71,9 @@ function broken(error, timedOut) {
   return new Failure(new Unreachable(text), { retryable: true, elsewhere: true, effect, timedOut, certificate });
 }
 
+/** Whether a token may go there: encrypted, or to this machine. */
+export const keepsSecrets = (url) => url.startsWith('https:') || /^(localhost|127\.\d+\.\d+\.\d+|\[::1\])$/.test(new URL(url).hostname);
+
 /** A node's address, which may hold a token and the fingerprint of its CA. No error repeats the text. */
 export function parseAddress(text, token) {
   const form = 'an address is https://[TOKEN@]host[:port][/#ca=FINGERPRINT] or http://host[:port]';
@@ -70,22 +83,20 @@ export function parseAddress(text, token) {
   if (!/^https?:$/.test(url.protocol) || url.search || url.password) throw refuse('it has another protocol, a query or a password');
   if (url.hash && !/^#ca=[0-9a-f]{64}$/.test(url.hash)) throw refuse('behind # stands ca= and 64 hexadecimal digits');
   if (ca && url.protocol === 'http:') throw refuse('a CA is for https only');
-  token = url.username || token;
-  if (token && !/^scribe_[0-9A-Za-z]{38}$/.test(token)) throw refuse('a token is scribe_ and 38 letters and digits');
-  const isLocal = /^(localhost|127\.\d+\.\d+\.\d+|\[::1\])$/.test(url.hostname);
-  if (token && url.protocol === 'http:' && !isLocal) throw refuse('a token is sent over https only');
+  // A line from a file has an end.
+  token = url.username || token && String(token).trim();
+  if (token && !/^scribe_[0-9A-Za-z]{38}$/.test(token)) throw new InvalidArgument('a token is scribe_ and 38 letters and digits; the text given is not');
+  if (token && !keepsSecrets(url.origin)) throw refuse('a token is sent over https only');
   return { url: url.origin + url.pathname.replace(/\/+$/, ''), token, ca };
 }
-
-const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 
 /** How long to wait after this many failures in a row. Clients that were refused together do not return together. */
 export const backoffMs = (failures) => 100 * 2 ** Math.min(failures - 1, 2) * (1 + Math.random() / 4);
 
 /** An open answer: its head, and the pieces of its body. */
 class Answer {
-  constructor(response, abort) {
-    Object.assign(this, { status: response.status, headers: response.headers, response, abort });
+  constructor(response, abort, release) {
+    Object.assign(this, { status: response.status, headers: response.headers, response, abort, release });
   }
 
   /** Fails if no piece comes for `idleMs`. Closes the connection if the reader stops early. */
@@ -104,6 +115,7 @@ class Answer {
       throw broken(error, this.abort.signal.aborted);
     } finally {
       clearTimeout(timer);
+      this.release();
       if (!ended) this.abort.abort();
     }
   }
@@ -129,29 +141,94 @@ class Answer {
 }
 
 export class Requests {
-  #current = 0;
+  #shared; #signals;
 
-  constructor(nodes, deadlineMs) {
+  constructor(nodes, deadlineMs, shared = { current: 0, closing: new AbortController() }, signals = [shared.closing.signal]) {
     Object.assign(this, { nodes, deadlineMs });
+    this.#shared = shared;
+    this.#signals = signals;
+  }
+
+  /** The same nodes, for a call that also ends when one of these signals is aborted. */
+  until(...signals) {
+    const given = signals.filter((signal) => signal !== undefined && signal !== null);
+    if (given.some((signal) => typeof signal.addEventListener !== 'function')) throw new InvalidArgument('signal must be an AbortSignal');
+    return new Requests(this.nodes, this.deadlineMs, this.#shared, [...this.#signals, ...given]);
+  }
+
+  /** Ends all calls, now and later. */
+  close() {
+    this.#shared.closing.abort(new Error('the client was closed'));
+  }
+
+  /** The error for a call that its caller has ended; undefined while it runs. */
+  get ended() {
+    const signal = this.#signals.find(({ aborted }) => aborted);
+    return signal && new Unreachable(`ended by the caller: ${show(signal.reason?.message ?? signal.reason)}`, { cause: signal.reason });
+  }
+
+  /** Waits for a promise, unless the caller ends the call first. */
+  wait(promise) {
+    let release;
+    return new Promise((done, fail) => {
+      release = onAbort(this.#signals, () => fail(this.ended));
+      promise.then(done, fail);
+    }).finally(release);
+  }
+
+  /** Returns early if the caller ends the call. */
+  async pause(ms) {
+    let timer;
+    await this.wait(new Promise((done) => timer = setTimeout(done, ms))).catch(() => clearTimeout(timer));
+  }
+
+  get current() {
+    return this.#shared.current;
+  }
+
+  /**
+   * Moves on to the next node. Of several requests that failed here, only the first does. Until this address answers well
+   * again, each request closes its connection: behind a balancer, a new one leads to another node.
+   */
+  leave(at) {
+    this.nodes[at].failed = true;
+    if (this.#shared.current === at) this.#shared.current = (at + 1) % this.nodes.length;
   }
 
   /**
    * Sends a request until it succeeds or must not be repeated, and returns what `read` makes of the answer. `body` may be
    * a function, which is called for each attempt. A write has an idempotency key, so it can be repeated at any node.
+   * `missing` says what `not_found` means: a wrong answer, unless it is `possible`, or the node will have it `soon`.
    */
-  async call(path, { idempotencyKey, read = (answer) => answer.json(), ...request } = {}) {
-    const end = Date.now() + this.deadlineMs;
+  async call(path, { idempotencyKey, read = (answer) => answer.json(), missing, doubted = DOUBTED, ...request } = {}) {
+    const end = Date.now() + this.deadlineMs, doubters = new Set();
     let rounds = 0, asked = 0, late = this.deadlineMs > 0, unknown = false, appended;
     for (;;) {
+      const at = this.current;
       let failure;
       try {
-        return await this.#attempt(path, request, read);
+        if (this.ended) throw new Failure(this.ended, { effect: 'none' });
+        return await this.#attempt(at, path, request, read);
       } catch (error) {
         if (!(error instanceof Failure)) throw error;
-        failure = error;
+        failure = this.ended && error.error instanceof Unreachable ? new Failure(this.ended, { effect: error.effect }) : error;
       }
+      if (!idempotencyKey && missing !== 'possible' && isMissing(failure.error)) {
+        failure = new Failure(notMissing(failure.error), { retryable: missing === 'soon', elsewhere: missing === 'soon' });
+      }
+      if (failure.elsewhere) this.leave(at);
       unknown ||= failure.effect === 'unknown';
       if (failure.effect === 'appended') appended = failure.error;
+      if (doubted.includes(failure.error.code)) {
+        const isFirst = !doubters.has(at), areOthers = doubters.add(at).size < this.nodes.length;
+        if (isFirst && areOthers && this.deadlineMs > 0) {
+          this.leave(at);
+          continue;
+        }
+        if (failure.error.code === 'future' && areOthers) {
+          throw new Unreachable(`one node is behind what this client has verified, and no other answers: ${failure.message}`);
+        }
+      }
       if (failure.retryable && !(failure.certificate && this.nodes.length === 1)) {
         if (failure.elsewhere && ++asked < this.nodes.length) {
           if (Date.now() < end) continue;
@@ -164,7 +241,7 @@ export class Requests {
           asked = 0;
           const pause = Math.max(backoffMs(++rounds), failure.afterMs);
           if (Date.now() + pause <= end) {
-            await sleep(pause);
+            await this.pause(pause);
             continue;
           }
         }
@@ -177,11 +254,12 @@ export class Requests {
     }
   }
 
-  async #attempt(path, { method = 'GET', headers, body }, read) {
-    const at = this.#current, { url, token, fetch = globalThis.fetch } = this.nodes[at];
+  async #attempt(at, path, { method = 'GET', headers, body }, read) {
+    const { url, token, failed, fetch = globalThis.fetch } = this.nodes[at];
     const bytes = typeof body === 'function' ? body() : body, abort = new AbortController();
     const timer = setTimeout(() => abort.abort(), 12_000 + 1000 * (bytes?.length ?? 0) / MIB);
-    headers = { ...headers, ...token && { authorization: `Bearer ${token}` } };
+    headers = { ...headers, ...token && { authorization: `Bearer ${token}` }, ...failed && { connection: 'close' } };
+    const release = onAbort(this.#signals, () => abort.abort());
     try {
       let response;
       try {
@@ -192,8 +270,11 @@ export class Requests {
       } finally {
         clearTimeout(timer);
       }
-      const answer = new Answer(response, abort);
-      if (response.ok) return await read(answer);
+      const answer = new Answer(response, abort, release);
+      if (response.ok) {
+        this.nodes[at].failed = false;
+        return await read(answer);
+      }
       if (response.status < 400) throw new UnexpectedAnswer(`the server answers with status ${response.status}`);
       let problem = '';
       try {
@@ -204,10 +285,8 @@ export class Requests {
       }
       throw refusal(problem, response.status, response.headers.get('retry-after'));
     } catch (error) {
-      const failure = error instanceof UnexpectedAnswer ? new Failure(error) : error;
-      // Of several requests that failed here, only the first moves on to the next node.
-      if (failure.elsewhere && this.#current === at) this.#current = (at + 1) % this.nodes.length;
-      throw failure;
+      release();
+      throw error instanceof UnexpectedAnswer ? new Failure(error) : error;
     }
   }
 }

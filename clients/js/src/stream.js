@@ -1,6 +1,6 @@
 // Answers that arrive piece by piece: lines, server-sent events, and a watch that outlives its connections.
 import { target } from './bytes.js';
-import { exact, parse, UnexpectedAnswer } from './errors.js';
+import { exact, parse, UnexpectedAnswer, Unreachable } from './errors.js';
 import { backoffMs, Failure, refusal } from './requests.js';
 
 /** Cuts pieces into lines. Yields the whole lines of each piece together; an unfinished last line is left out. */
@@ -23,7 +23,24 @@ export async function* lines(pieces, lengthMax = 48 * 1024 * 1024) {
   }
 }
 
-const treeSize = async (requests) => exact((await requests.call('/v1/ledger')).tree_size);
+export const WATCH_OPTIONS = ['prefix', 'from', 'untilNow', 'signal'];
+
+/** Where a watch begins, and the index before which it ends. The ledger has `known` entries or more. */
+export async function span(requests, { prefix, from, untilNow }, known) {
+  // Refuses a wrong index before anything is sent.
+  target('', { from });
+  if (!untilNow && from !== undefined && from !== null) return { next: Number(from), end: Infinity };
+  // A list is linearizable, and needs the same right as the watch. The size in `/v1/ledger` may lag.
+  const size = await requests.call(target('/v1/keys', { prefix, limit: 1 }), {
+    async read(answer) {
+      const size = exact((await answer.json()).tree_size);
+      if (size >= known) return size;
+      const behind = new Unreachable(`the node is behind: it has ${size} entries, and the ledger has ${known} or more`);
+      throw new Failure(behind, { retryable: true, elsewhere: true });
+    },
+  });
+  return untilNow ? { next: Number(from ?? 0), end: size } : { next: size, end: Infinity };
+}
 
 /** Server-sent events, as far as a watch needs them. Yields the events of each piece together. */
 export async function* events(pieces) {
@@ -44,18 +61,18 @@ export async function* events(pieces) {
 }
 
 /**
- * Entries as the node tells them, in order: from an index on or from now on without end, or with `untilNow` up to now. Yields
- * those that came together. After a lost connection it goes on behind the last entry, at any node.
+ * The entries of a span as the node tells them, in order. Yields those that came together. After a lost connection it
+ * continues after the last entry, at the next node.
  */
-export async function* follow(requests, { prefix, from, untilNow } = {}) {
-  let next = from ?? 0, end = Infinity, lastId, failures = 0;
-  if (untilNow) end = await treeSize(requests);
-  else next = from ?? await treeSize(requests);
+export async function* follow(requests, prefix, { next, end }) {
+  let lastId, failures = 0;
   while (next < end) {
     const headers = { accept: 'text/event-stream', ...lastId && { 'last-event-id': lastId } };
     const answer = await requests.call(target('/v1/watch', { from: next, prefix }), { headers, read: (answer) => answer });
+    const at = requests.current;
     try {
-      for await (const batch of events(answer.pieces(60_000))) {
+      // A node breaks its silence every 15 s.
+      for await (const batch of events(answer.pieces(35_000))) {
         const entries = [];
         let ended;
         for (const { event, data, id } of batch) {
@@ -79,6 +96,8 @@ export async function* follow(requests, { prefix, from, untilNow } = {}) {
       if (!(failure instanceof Failure)) throw failure;
       if (!failure.retryable) throw failure.error;
     }
-    await new Promise((done) => setTimeout(done, backoffMs(++failures)));
+    if (requests.ended) throw requests.ended;
+    requests.leave(at);
+    await requests.pause(backoffMs(++failures));
   }
 }

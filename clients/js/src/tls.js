@@ -3,11 +3,12 @@ import { builtin } from './files.js';
 import { sha256, toHex } from './verify.js';
 
 /** The certificate with this SHA-256 in the chain that the server shows. Nothing is sent to it. */
-async function findCa(url, fingerprint) {
+async function findCa(url, fingerprint, signal) {
   const { connect } = builtin('node:tls'), { hostname, port } = new URL(url), host = hostname.replace(/^\[|\]$/g, '');
   const socket = connect({ host, port: port || 443, rejectUnauthorized: false, servername: /^[\d.]+$|:/.test(host) ? '' : host });
   try {
     await new Promise((done, fail) => {
+      signal.addEventListener('abort', () => fail(signal.reason), { once: true });
       socket.once('secureConnect', done).once('error', fail).setTimeout(12_000, () => fail(new Error('no answer to the TLS handshake')));
     });
     let certificate = socket.getPeerCertificate(true);
@@ -30,7 +31,7 @@ export function pinnedFetch(fingerprint) {
   let agent;
   return async (url, { method, headers, body, signal }) => {
     // From here on Node checks names, dates and signatures as always, with this CA as the only one.
-    agent ??= new Agent({ ca: await findCa(url, fingerprint), keepAlive: true });
+    agent ??= new Agent({ ca: await findCa(url, fingerprint, signal), keepAlive: true });
     const length = body && { 'content-length': body.length };
     const message = await new Promise((done, fail) => {
       request(url, { method, headers: { ...headers, ...length }, agent, signal }, done).once('error', fail).end(body);

@@ -1,7 +1,10 @@
 // What is only the node's word.
 import { fromHeader, fromMember, keyTarget, readable, target, toKey } from './bytes.js';
-import { exact, InvalidArgument, listOf, Refused, UnexpectedAnswer } from './errors.js';
-import { follow } from './stream.js';
+import { stoppable } from './ending.js';
+import { exact, InvalidArgument, listOf, UnexpectedAnswer } from './errors.js';
+import { checkOptions } from './options.js';
+import { isMissing } from './requests.js';
+import { follow, span, WATCH_OPTIONS } from './stream.js';
 
 export const WITHOUT_VALUE = 'this version came without its value: `get` it by its index';
 
@@ -22,7 +25,7 @@ function fromEntry(entry, key) {
   return new Version({
     key: readable(fromMember(entry, 'key') ?? key ?? new Uint8Array()), index: exact(entry.index), kind: entry.kind,
     time: new Date(entry.timestamp_ms), value: fromMember(entry, 'value'), valueLength: entry.value_length,
-    contentType: entry.content_type ?? null, metadata: entry.metadata ?? {},
+    contentType: entry.content_type ?? null, metadata: entry.metadata ?? {}, author: entry.author ?? null,
   });
 }
 
@@ -31,22 +34,25 @@ export async function orNull(promise) {
   try {
     return await promise;
   } catch (error) {
-    if (error instanceof Refused && ['not_found', 'deleted'].includes(error.code)) return null;
+    if (isMissing(error)) return null;
     throw error;
   }
 }
 
 export class Unverified {
-  #requests;
+  #requests; #known;
 
-  constructor(requests) {
+  constructor(requests, known = () => 0) {
     this.#requests = requests;
+    this.#known = known;
   }
 
   /** The value of a key, or null. `index` and `at` (a tree size or a Date) ask for older versions. */
-  async get(key, { index, at } = {}) {
+  async get(key, options) {
+    const { index, at, signal } = checkOptions(options, 'read', 'get', ['index', 'at', 'signal']);
     key = toKey(key);
-    return orNull(this.#requests.call(keyTarget(key, '', { index, at }), {
+    return orNull(this.#requests.until(signal).call(keyTarget(key, '', { index, at }), {
+      missing: 'possible',
       async read(answer) {
         const value = await answer.bytes(), header = (name) => fromHeader(answer.headers.get(name) ?? '');
         if (!header('scribe-index')) throw new UnexpectedAnswer('the answer has no header Scribe-Index: is this a ledger node?');
@@ -61,35 +67,45 @@ export class Unverified {
   }
 
   /** Keys and the index of their newest version, in byte order. */
-  async *keys({ prefix, start, end, at } = {}) {
+  async *keys(options) {
+    const { prefix, start, end, at, signal } = checkOptions(options, 'read', 'keys', ['prefix', 'start', 'end', 'at', 'signal']);
     for (let cursor = null; ;) {
-      const page = await this.#requests.call(target('/v1/keys', { prefix, start, end, at, cursor, limit: 1000 }));
+      const page = await this.#requests.until(signal).call(target('/v1/keys', { prefix, start, end, at, cursor, limit: 1000 }));
       for (const entry of listOf(page, 'keys')) yield { key: readable(fromMember(entry, 'key')), index: exact(entry.index) };
       if (!(cursor = page.next)) return;
     }
   }
 
   /** The versions of a key, newest first, without their values. */
-  async *history(key, { at } = {}) {
+  async *history(key, options) {
+    const { at, signal } = checkOptions(options, 'read', 'history', ['at', 'signal']), requests = this.#requests.until(signal);
     key = toKey(key);
     for (let cursor = null; ;) {
-      const page = await orNull(this.#requests.call(keyTarget(key, '/history', { at, cursor, limit: 1000 })));
+      const page = await orNull(requests.call(keyTarget(key, '/history', { at, cursor, limit: 1000 }), { missing: 'possible' }));
       for (const version of page ? listOf(page, 'versions') : []) yield fromEntry(version, key);
       if (!(cursor = page?.next)) return;
     }
   }
 
   /** All entries in order, the ledger's own (`kind` is `system`) included, up to now. */
-  async *entries({ from = 0 } = {}) {
-    while (from !== null) {
-      const page = await this.#requests.call(target('/v1/entries', { from, limit: 1000 }));
+  async *entries(options) {
+    const { from: first = 0, signal } = checkOptions(options, 'read', 'entries', ['from', 'signal']);
+    for (let from = first; from !== null;) {
+      const page = await this.#requests.until(signal).call(target('/v1/entries', { from, limit: 1000 }));
       for (const entry of listOf(page, 'entries')) yield fromEntry(entry);
       from = page.next;
     }
   }
 
   /** Entries as they come. Values over 64 KiB are left out. */
-  async *watch(options) {
-    for await (const batch of follow(this.#requests, options)) yield* batch.map((entry) => fromEntry(entry));
+  watch(options) {
+    return stoppable((stop) => this.#watch(checkOptions(options, 'read', 'watch', WATCH_OPTIONS), stop));
+  }
+
+  async *#watch(options, stop) {
+    const requests = this.#requests.until(options.signal, stop);
+    for await (const batch of follow(requests, options.prefix, await span(requests, options, this.#known()))) {
+      yield* batch.map((entry) => fromEntry(entry));
+    }
   }
 }

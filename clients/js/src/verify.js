@@ -13,6 +13,22 @@ export class VerificationError extends Error {
   }
 }
 
+/** This software does not know the format. That is no sign of a forgery, and nothing was verified. */
+export class NeedsNewerVersion extends VerificationError {
+  constructor(step, what, index) {
+    super(step, `${what}: it needs a newer version of this software`);
+    Object.assign(this, { name: 'NeedsNewerVersion', index });
+  }
+}
+
+/** Refuses a receipt or an answer that names a later format: in its first line, or in the first byte of its extra data. */
+export function checkVersion(text) {
+  const [, version, extra] = /^c2sp\.org\/tlog-proof@v([1-9]\d{0,8})\n(?:extra ([A-Za-z0-9+/]{4}))?/.exec(text) ?? [];
+  if (version > 1 || extra && atob(extra).charCodeAt(0) > 2) {
+    throw new NeedsNewerVersion('receipt', 'the proof says that it is of a later format, and is not verified');
+  }
+}
+
 function check(holds, message, step) {
   if (!holds) throw step ? new VerificationError(step, message) : new Error(message);
 }
@@ -22,7 +38,7 @@ function during(step, read) {
   try {
     return read();
   } catch (error) {
-    throw new VerificationError(step, error.message);
+    throw error instanceof NeedsNewerVersion ? error : new VerificationError(step, error.message);
   }
 }
 
@@ -424,11 +440,12 @@ export function parseMetadata(bytes) {
 export function parseReceipt(text) {
   return during('receipt', () => {
     text = readText(text);
+    checkVersion(text);
     const end = text.indexOf('\n\n'), [header, extra, index, ...hashes] = text.slice(0, Math.max(end, 0)).split('\n');
     check(encode(text).length <= 196608 && header === 'c2sp.org/tlog-proof@v1' && extra?.startsWith('extra ')
       && extra.length <= 32802 && index?.startsWith('index ') && hashes.length <= 64, 'this is no receipt of a ledger entry');
     const reader = new Reader(fromBase64(extra.slice(6)));
-    check(reader.number(1) === 1, 'the receipt is of a later format');
+    check(reader.number(1) === 1, 'this is no receipt: it may be an answer');
     const leafBytes = reader.sized(2), leaf = parseLeaf(leafBytes);
     let opening = null;
     if (reader.rest.length) {
@@ -456,7 +473,7 @@ export async function verifyReceipt(text, trust, { key, value } = {}) {
   const steps = ['receipt', 'inclusion', 'origin', 'signature', 'later'], leafHash = hashLeaf(leafBytes);
   verifyInclusion(leafHash, index, size, rootHash, hashes);
   const cosigners = await trust.cosigners(checkpoint);
-  check(leaf, 'the entry is in the ledger, but of a later format: newer software may read it', 'later');
+  if (!leaf) throw new NeedsNewerVersion('later', `entry ${index} is in the ledger, but of a later format`, Number(index));
   if (key) {
     check(leaf.kind !== 'system' && same(key, leaf.key), `the receipt is for another key: ${showKey(leaf.key)}`, 'key');
     steps.push('key');
@@ -472,6 +489,6 @@ export async function verifyReceipt(text, trust, { key, value } = {}) {
     index: Number(index), key: leaf.key, kind: leaf.kind, timeMs: Number(leaf.timeMs), author: showKey(leaf.author),
     prev: leaf.prev === 2n ** 64n - 1n ? undefined : leaf.prev ? Number(leaf.prev - 1n) : null,
     leafHash, treeSize: Number(size), rootHash, origin, cosigners, contentType: value ? opening.contentType : null,
-    metadata: value ? opening.metadata : null, checkpoint: checkpoint.note, steps,
+    metadata: value ? opening.metadata : null, checkpoint: checkpoint.note, steps, position: leaf.position, length: leaf.length,
   };
 }

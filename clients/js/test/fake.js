@@ -92,12 +92,16 @@ export class FakeLedger {
   }
 
   async #answer({ method, path, query, headers, body }) {
-    if (path === '/v1/ledger') return { body: { verifier_keys: [this.vkey], tree_size: this.entries.length } };
+    if (path === '/v1/ledger' || path === '/v1/keys') return { body: { verifier_keys: [this.vkey], tree_size: this.entries.length } };
     if (path === '/checkpoint') return { body: await this.checkpoint() };
     if (path === '/v1/watch') return { body: this.entries.map((_, index) => this.event(index)).slice(Number(query.get('from'))).join('') };
     if (path === '/v1/proofs/consistency') {
       const [old, size] = [Number(query.get('old')), Number(query.get('new'))];
       return { body: { hashes: consistency(old, this.hashes(size)).map(toHex) } };
+    }
+    if (path === '/v1/entries' && this.upload) {
+      const results = this.upload(String(body).trim().split('\n').map((line) => JSON.parse(line)));
+      return { body: [...results, { done: true }].map((result) => `${JSON.stringify(result)}\n`).join('') };
     }
     if (path === '/v1/receipts') {
       const { entries } = JSON.parse(body);

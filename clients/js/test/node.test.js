@@ -53,6 +53,17 @@ describe('with a real node', { skip: !SCRIBE && 'SCRIBE does not name the binary
     rmSync(directory, { recursive: true, force: true });
   });
 
+  test('[WRITE-6] [FRESH-2] a transaction is verified, names the operation that failed, and is appended once', async () => {
+    const old = await ledger.put('t/old', '1');
+    const transaction = ledger.transaction().put('t/new', new Uint8Array([255]), { metadata: { m: '1' } }).check('t/none', { ifAbsent: true })
+      .delete('t/old', { ifIndex: old.index });
+    const [added, deleted] = await transaction.commit({ idempotencyKey: 't' }), [again] = await transaction.commit({ idempotencyKey: 't' });
+    assert.deepEqual([added.metadata, deleted.kind, added.replayed, again.replayed, again.index], [{ m: '1' }, 'delete', false, true, added.index]);
+    await assert.rejects(transaction.commit(), { code: 'condition_failed', operation: 2 });
+    const inside = await ledger.keys('t/', { at: deleted.index });
+    assert.deepEqual([inside.asOf, inside.keys, inside.answers.length], [added.index, ['t/old'], 1]);
+  });
+
   test('[WRITE-5] a write waits for the archive, and is refused without one', async () => {
     await assert.rejects(ledger.put('nowhere', '1', { wait: 'archived' }), (error) => error instanceof Refused && error.code === 'not_supported');
     const archive = join(directory, 'archive');

@@ -31,6 +31,8 @@ try {
 const latest: Included | null = (await ledger.latest('a', { at: 7 })).version;
 const listed: (string | Uint8Array)[] = (await ledger.keys('a/')).keys;
 `${latest?.index} ${listed.length}`;
+const together: Included[] = await ledger.transaction().put('a', 'b').check('c', { ifAbsent: true }).commit({ signal: AbortSignal.timeout(1) });
+`${together[0].replayed} ${(await ledger.keys()).answers.length}`;
 // @ts-expect-error: it is not made by hand
 new Included();
 // @ts-expect-error: a key is no number

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import math
 from collections.abc import Callable
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -319,13 +320,13 @@ def test_lines_of_an_upload(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_order_of_versions(monkeypatch: pytest.MonkeyPatch) -> None:
-    """[WRITE-4] a line that is sent again does not come behind a later write of the same key"""
+    """[WRITE-4] versions of a key travel together, and a refused line is not sent again after a later one of its key"""
     ledger: list[str] = []
 
     def answer(send: Send) -> Answer:
         results: list[Any] = []
         for number, line in enumerate((send.call.body or b"").splitlines(), 1):
-            if len(network.asked) == 1 and number == 1:
+            if len(network.asked) == 1 and number <= 2:
                 results.append({"line": number, "error": json.loads(problem(503, "overloaded").body)})
                 continue
             ledger.append(json.loads(line)["value"])
@@ -339,9 +340,29 @@ def test_order_of_versions(monkeypatch: pytest.MonkeyPatch) -> None:
     core, network = new(), Network(monkeypatch, answer)
     monkeypatch.setattr(core, "meet", lambda: ())
     monkeypatch.setattr(core, "confirm", confirm)
-    _, results = network.run(core.put_many(None, None), [("a", "old"), ("b", "other"), ("a", "new")])
-    assert results == ["old", "other", "new"]
-    assert ledger.index("old") < ledger.index("new")
+    _, (refused, *results) = network.run(core.put_many(None, None), [("a", "old"), ("b", "other"), ("a", "new")])
+    assert (refused.code, results, ledger) == ("overloaded", ["other", "new"], ["new", "other"])
+
+
+def test_second_opinion(monkeypatch: pytest.MonkeyPatch) -> None:
+    """[RETRY-6] a node that does not know a token does not decide alone"""
+    network = Network(monkeypatch, lambda send: APPENDED if send.server else problem(401, "unauthorized"))
+    network.run(put(new(3)))
+    assert network.asked == [0, 1]
+    network = Network(monkeypatch, lambda send: Lost("connect", "") if send.server == 2 else problem(401, "unauthorized"))
+    with pytest.raises(scribe.Refused, match="unauthorized"):
+        network.run(put(new(3)))
+    assert network.asked == [0, 1, 2, 0]
+
+
+def test_node_behind(monkeypatch: pytest.MonkeyPatch) -> None:
+    """[PROOF-4] one node with fewer entries is behind; if all have fewer, the ledger lost entries"""
+    old, newer = (SimpleNamespace(origin="o", size=size, root=b"", text="") for size in (3, 5))
+    network = Network(monkeypatch, lambda send: problem(400, "future") if send.server else Lost("connect", ""))
+    with pytest.raises(scribe.Unreachable, match="behind"):
+        network.run(new(2)._compare(newer, old))
+    with pytest.raises(scribe.VerificationFailed, match="forked"):
+        Network(monkeypatch, lambda _: problem(400, "future")).run(new(2)._compare(newer, old))
 
 
 def test_hostile_answers(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -12,6 +12,7 @@ from .blocking import Ledger, connect
 from .entries import Appended, Checkpoint, Included, IncludedValue, Keys, Latest, Unverified, Write, verify_receipt
 from .errors import (
     InvalidArgument,
+    NeedsNewerVersion,
     OutcomeUnknown,
     Refused,
     ScribeError,
@@ -19,6 +20,7 @@ from .errors import (
     Unreachable,
     VerificationFailed,
 )
+from .transaction import Transaction
 
 __all__ = [
     "Appended",
@@ -30,9 +32,11 @@ __all__ = [
     "Keys",
     "Latest",
     "Ledger",
+    "NeedsNewerVersion",
     "OutcomeUnknown",
     "Refused",
     "ScribeError",
+    "Transaction",
     "UnexpectedAnswer",
     "Unreachable",
     "Unverified",

@@ -32,7 +32,7 @@ class Address:
             return InvalidArgument(f"a node's address is http://host:port or https://host:port, found {shown!r}: {why}")
 
         try:
-            parts = urlsplit(text)
+            parts = urlsplit(text.strip())  # a line from a file has an end
             host, port = parts.hostname, parts.port
         except (ValueError, TypeError, AttributeError):
             raise refuse("it is no URL") from None

@@ -10,8 +10,8 @@ from bisect import bisect_left
 from itertools import pairwise
 from typing import NamedTuple
 
-from .errors import VerificationFailed, visible
-from .verify import KINDS, Note, Proof, Trust, check, hashed, unbase64, verify
+from .errors import NeedsNewerVersion, VerificationFailed, visible
+from .verify import KINDS, Note, Proof, Trust, check, check_version, hashed, unbase64, verify
 
 ANSWER_MAX = 2_097_152
 LATEST, HISTORY, LIST = 1, 2, 3
@@ -77,6 +77,7 @@ def verify_answer(text: str, trust: Trust, asked: Question, at: int | None = Non
         if not holds:
             raise VerificationFailed(step, message, text)
 
+    check_version(text)
     try:
         check(len(text) <= ANSWER_MAX, "it is longer than 2097152 bytes")
         header, _, rest = text.partition("\n")
@@ -99,9 +100,11 @@ def verify_answer(text: str, trust: Trust, asked: Question, at: int | None = Non
     state = verify(f"{header}\nextra {_extra(leaf)}\n{rest}", trust)
     is_last = state.leaf_index == state.note.size - 1
     need("state", is_last and state.leaf.subtype == 4, "the checkpoint does not end with a state")
+    if state.leaf.body[:1] > b"\1":
+        raise NeedsNewerVersion("state", "the state is in the ledger, but of a later format", text)
     try:
         body = _Reader(state.leaf.body)
-        check(body.number(1) == 1, "it is of a later format")
+        check(body.number(1) == 1, "it has no version")
         covered = body.number(8)
         check(0 < covered <= state.leaf_index, "it covers nothing, or itself")
         roots = [body.take(32) for _ in runs(covered)]

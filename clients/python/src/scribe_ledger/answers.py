@@ -73,7 +73,7 @@ def problem(status: int, body: object) -> Refused:
     """A refusal, from its JSON. Proxies and other servers send none: then from the status."""
     texts = ("type", "title", "code", "detail")
     if isinstance(body, dict) and all(isinstance(body.get(name), str) for name in texts):
-        index, hint = body.get("current_index"), body.get("hint")
+        index, hint, operation = body.get("current_index"), body.get("hint"), body.get("operation")
         return Refused(
             body["code"],
             status,
@@ -82,6 +82,7 @@ def problem(status: int, body: object) -> Refused:
             index if type(index) is int else None,
             body["type"].startswith("urn:scribe-ledger:problem:"),
             body.get("request_id"),
+            operation if type(operation) is int else None,
         )
     hint = "a ledger's node did not send this answer: check the address, and any proxy before the node"
     return Refused(f"status_{status}", status, "no reason was given", hint, from_node=False)
@@ -96,6 +97,8 @@ def load(body: bytes | str) -> Any:
 
 def accepted(reply: Answer | Lost, call: Call, alone: bool) -> Answer:
     if isinstance(reply, Lost):
+        if reply.kind in ("closed", "closed_unsent"):
+            raise Failure(Unreachable(reply.text), Verdict(False, False, "unknown" if reply.kind == "closed" else "none"))
         unsent = reply.kind in ("connect", "certificate")
         # A retry gets the same certificate, unless another node is asked.
         verdict = Verdict(reply.kind != "certificate" or not alone, True, "none" if unsent else "unknown")
@@ -107,7 +110,19 @@ def accepted(reply: Answer | Lost, call: Call, alone: bool) -> Answer:
     if reply.status < 400:
         raise UnexpectedAnswer(f"status {reply.status}")
     wait = reply.headers.get("retry-after", "")
-    raise refusal(reply.status, load(reply.body), float(wait) if wait.isascii() and wait.isdigit() else 0.0)
+    failure = refusal(reply.status, load(reply.body), float(wait) if wait.isascii() and wait.isdigit() else 0.0)
+    if call.method in ("GET", "POST") and call.missing != "possible" and is_missing(failure.error):
+        raise Failure(not_missing(failure.error), Verdict(call.missing == "soon", call.missing == "soon", "none"))
+    raise failure
+
+
+def is_missing(error: ScribeError) -> bool:
+    return isinstance(error, Refused) and error.code in ("not_found", "deleted")
+
+
+def not_missing(error: ScribeError) -> ScribeError:
+    """A program takes `not_found` for "no such key". Where a proof was asked for, the node's word must not say that."""
+    return UnexpectedAnswer(f"the node does not have what it must have: {error}") if is_missing(error) else error
 
 
 def refusal(status: int, body: object, after: float = 0.0) -> Failure:
@@ -159,6 +174,7 @@ def unverified(view: Json, key: bytes | None = None) -> Unverified:
         value=b"" if view.get("value_length") == 0 else json_bytes(view, "value"),
         content_type=str(view.get("content_type") or ""),
         metadata=metadata if isinstance(metadata, dict) else {},
+        author=(json_bytes(view, "author") or b"").decode("utf-8", "backslashreplace"),
     )
 
 

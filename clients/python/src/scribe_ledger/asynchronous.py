@@ -24,11 +24,14 @@ from .entries import (
     Write,
 )
 from .errors import ScribeError
+from .pools import Pool, Pools
 from .sent import Sent
 from .steps import END, Answer, Emit, Lost, Next, Pause, Read, Run, Send, Steps
-from .transport import FAILURES, be_patient, fields, limit, lost, request, settings
+from .transaction import Transaction
+from .transport import CLOSED, CLOSED_UNSENT, FAILURES, be_patient, fields, limit, lost, new_client, request
 
 T = TypeVar("T")
+Stream = tuple[httpx2.Response, Pool[httpx2.AsyncClient]]
 
 
 def connect_async(
@@ -38,17 +41,18 @@ def connect_async(
     first_use: File | None = None,
     pin: File | None = None,
     deadline: float = 10.0,
+    token: str | None = None,
 ) -> AsyncLedger:
     """As `connect`, for asyncio: `async with connect_async(…) as ledger`."""
-    return AsyncLedger(Core(addresses, vkey, policy, first_use, pin, deadline))
+    return AsyncLedger(Core(addresses, vkey, policy, first_use, pin, deadline, token))
 
 
 class AsyncLedger:
-    """As `Ledger`, for asyncio. Tasks of one event loop may share it."""
+    """As `Ledger`, for asyncio. Tasks may share it. Each event loop gets its own connections."""
 
     def __init__(self, core: Core) -> None:
         self._core = core
-        self._clients: dict[int, httpx2.AsyncClient] = {}
+        self._pools: Pools[httpx2.AsyncClient] = Pools()
         self.unverified = AsyncNodesWord(self)
 
     def __repr__(self) -> str:
@@ -62,9 +66,9 @@ class AsyncLedger:
         await self.aclose()
 
     async def aclose(self) -> None:
-        """Closes the connections."""
-        while self._clients:
-            await self._clients.popitem()[1].aclose()
+        """See `Ledger.close`. To end one call, cancel its task."""
+        for pool in self._pools.close(asyncio.get_running_loop()):
+            await pool.client.aclose()
 
     async def get(self, key: Key, *, index: int | None = None, at: At | None = None) -> IncludedValue | None:
         """See `Ledger.get`."""
@@ -140,6 +144,10 @@ class AsyncLedger:
         source = aiter(writes) if isinstance(writes, AsyncIterable) else iter(writes)
         return self._drive(self._core.put_many(total, progress), source)
 
+    def transaction(self) -> Transaction[Awaitable[list[IncludedValue]]]:
+        """See `Ledger.transaction`. Await its `commit()`."""
+        return Transaction(lambda body, writes, wait: self._run(self._core.transact(body, writes, wait)))
+
     async def _write(self, sent: Sent, wait: str) -> IncludedValue | Appended[Awaitable[IncludedValue]]:
         if is_verified(wait):
             return await self._run(self._core.write(sent, wait))
@@ -158,7 +166,8 @@ class AsyncLedger:
         hand_over_result: bool = False,
     ) -> AsyncGenerator[Any, None]:
         """Carries out steps, and yields what they hand over."""
-        stream: httpx2.Response | None = None
+        stream: Stream | None = None
+        closed = self._pools.closed
         pieces: AsyncIterator[bytes] | None = None
         reply: Any = None
         try:
@@ -178,34 +187,52 @@ class AsyncLedger:
                             reply = next(writes, END) if writes else END
                     case Read():
                         try:
-                            reply = await anext(pieces, b"") if pieces else b""
+                            reply = await anext(pieces, b"") if pieces and stream and self._pools.has(stream[1]) else b""
                         except FAILURES:
                             reply = b""
+                    case Send() if closed.is_set():
+                        reply = CLOSED_UNSENT
                     case Send() as send:
                         if stream and send.call.stream:
-                            await stream.aclose()
+                            stream = await self._end(stream)
                         reply, opened = await self._send(send)
                         if opened:
-                            stream, pieces = opened, opened.aiter_raw()
+                            stream, pieces = opened, opened[0].aiter_raw()
+                        elif isinstance(reply, Lost) and closed.is_set():
+                            reply = CLOSED
         except StopIteration as end:
             if hand_over_result:
                 yield end.value
         finally:
             if stream:
-                await stream.aclose()
+                await self._end(stream)
 
-    async def _send(self, send: Send) -> tuple[Answer | Lost, httpx2.Response | None]:
+    async def _end(self, stream: Stream) -> Stream | None:
+        await stream[0].aclose()
+        await self._release(stream[1])
+        return None
+
+    async def _release(self, pool: Pool[httpx2.AsyncClient]) -> None:
+        if self._pools.release(pool):
+            await pool.client.aclose()
+
+    async def _send(self, send: Send) -> tuple[Answer | Lost, Stream | None]:
         """The answer, and its response if that stays open."""
+        loop = asyncio.get_running_loop()
+        pool, stream = self._pools.take(send, loop), None
         try:
-            client = self._clients.get(send.server)
-            if client is None:
+            if pool is None:
                 verify = await asyncio.to_thread(self._core.addresses[send.server].ssl_context)
-                options = settings(self._core, send.server, verify)
-                client = self._clients.setdefault(send.server, httpx2.AsyncClient(**options))
-            response = await client.send(client.build_request(**request(self._core, send)), stream=True)
+                pool = self._pools.take(send, loop)  # another task may have made one meanwhile
+                if pool is None:
+                    pool, unused = self._pools.add(send, new_client(httpx2.AsyncClient, self._core, send.server, verify), loop)
+                    if unused:
+                        await unused.client.aclose()
+            response = await pool.client.send(pool.client.build_request(**request(self._core, send)), stream=True)
             if send.call.stream and response.is_success:
                 be_patient(response)
-                return Answer(response.status_code, fields(response), b""), response
+                stream = response, pool
+                return Answer(response.status_code, fields(response), b""), stream
             body = bytearray()
             try:
                 async for piece in response.aiter_raw():
@@ -217,6 +244,13 @@ class AsyncLedger:
             return Answer(response.status_code, fields(response), bytes(body)), None
         except FAILURES as error:
             return lost(self._core.addresses[send.server].url, error), None
+        except RuntimeError:  # httpx refuses a client that another task has just closed
+            if pool is None or not pool.client.is_closed:
+                raise
+            return CLOSED, None
+        finally:
+            if pool and not stream:
+                await self._release(pool)
 
 
 class AsyncNodesWord:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Callable, Generator, Iterable, Iterator, Sized
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, Unpack, overload
 
@@ -25,14 +24,17 @@ from .entries import (
 )
 from .errors import ScribeError
 from .files import Store
+from .pools import Pool, Pools
 from .sent import Sent
 from .steps import END, Answer, Emit, Lost, Next, Pause, Read, Run, Send, Steps
-from .transport import FAILURES, be_patient, fields, limit, lost, request, settings
+from .transaction import Transaction
+from .transport import CLOSED, CLOSED_UNSENT, FAILURES, be_patient, fields, limit, lost, new_client, request
 
 if TYPE_CHECKING:
     import pyarrow
 
 T = TypeVar("T")
+Stream = tuple[httpx2.Response, Pool[httpx2.Client]]
 Progress = Callable[[int, int | None], object]
 File = str | os.PathLike[str] | Store
 
@@ -44,6 +46,7 @@ def connect(
     first_use: File | None = None,
     pin: File | None = None,
     deadline: float = 10.0,
+    token: str | None = None,
 ) -> Ledger:
     """A client of the ledger at these addresses: one node, or several of a cluster.
 
@@ -52,19 +55,19 @@ def connect(
     `first_use`: a file. The client writes the key that the node shows into it, and insists on that key from then on.
 
     `pin`: a file that keeps the largest checkpoint that was verified, so that the ledger cannot show another history
-    after a restart. `deadline`: for how many seconds a call is tried again.
+    after a restart. `deadline`: for how many seconds a call is tried again. `token`: instead of one in an address.
     """
-    ledger = Ledger(Core(addresses, vkey, policy, first_use, pin, deadline))
+    ledger = Ledger(Core(addresses, vkey, policy, first_use, pin, deadline, token))
     ledger._run(ledger._core.trust())
     return ledger
 
 
 class Ledger:
-    """Returns only what it verified; what is the node's word alone is in `unverified`. Threads may share it."""
+    """Returns only what it verified; what is the node's word alone is in `unverified`. Threads and forks may share it."""
 
     def __init__(self, core: Core) -> None:
         self._core = core
-        self._clients: dict[int, httpx2.Client] = {}
+        self._pools: Pools[httpx2.Client] = Pools()
         self.unverified = NodesWord(self)
 
     def __repr__(self) -> str:
@@ -77,9 +80,10 @@ class Ledger:
         self.close()
 
     def close(self) -> None:
-        """Closes the connections."""
-        while self._clients:
-            self._clients.popitem()[1].close()
+        """Closes the connections. Calls and watches that run end with `Unreachable`, writes with `OutcomeUnknown`."""
+        for pool in self._pools.close():
+            pool.interrupt()
+            pool.client.close()
 
     def get(self, key: Key, *, index: int | None = None, at: At | None = None) -> IncludedValue | None:
         """The value of a key: the newest, the version at an index, or what was newest at a tree size or time.
@@ -89,7 +93,10 @@ class Ledger:
         return self._run(self._core.get(key, index, at))
 
     def latest(self, key: Key, *, at: int | None = None) -> Latest:
-        """The latest version of a key, or that it has none, proved as of a number of entries: the newest, or `at`."""
+        """The latest version of a key, or that it has none, proved as of a number of entries.
+
+        That number is `at`. Or the node chooses it, but not below what this client has verified or written.
+        """
         return self._run(self._core.latest(key, at))
 
     def keys(self, prefix: Key = "", *, at: int | None = None) -> Keys:
@@ -107,8 +114,9 @@ class Ledger:
         """Entries in order, as they are written: from now on, or from an index on. Goes on after lost connections.
 
         `until_now` ends it with the newest entry of now. Then it begins with the first entry, unless told otherwise.
+        Without a prefix it is proved that no entry is missing. With a prefix, that is the node's word.
         """
-        span = self._run(self._core.span(from_index, until_now))
+        span = self._run(self._core.span(from_index, until_now, prefix))
         return self._drive(self._core.watch(prefix, span, True))
 
     def checkpoint(self) -> Checkpoint:
@@ -163,6 +171,10 @@ class Ledger:
         total = len(writes) if isinstance(writes, Sized) else None
         return self._drive(self._core.put_many(total, progress), iter(writes))
 
+    def transaction(self) -> Transaction[list[IncludedValue]]:
+        """Writes that take effect together or not at all: `ledger.transaction().put(…).delete(…).check(…).commit()`."""
+        return Transaction(lambda body, writes, wait: self._run(self._core.transact(body, writes, wait)))
+
     def to_arrow(self, *, prefix: Key = "", progress: Progress | None = None) -> pyarrow.Table:
         """All versions of all keys as one table in memory, proved complete. See `scribe_ledger.export_parquet`."""
         from .arrow import to_arrow
@@ -187,7 +199,8 @@ class Ledger:
 
     def _drive(self, steps: Steps[T], writes: Iterator[Any] | None = None) -> Generator[Any, None, T]:
         """Carries out steps, and yields what they hand over."""
-        stream: httpx2.Response | None = None
+        stream: Stream | None = None
+        closed = self._pools.closed
         pieces: Iterator[bytes] = iter(())
         reply: Any = None
         try:
@@ -197,40 +210,57 @@ class Ledger:
                         reply = yield value
                     case Pause(seconds):
                         reply = None
-                        time.sleep(seconds)
+                        closed.wait(seconds)
                     case Run(function):
                         reply = function()
                     case Next():
                         reply = next(writes, END) if writes else END
                     case Read():
                         try:
-                            reply = next(pieces, b"")
+                            reply = next(pieces, b"") if stream and self._pools.has(stream[1]) else b""
                         except FAILURES:
                             reply = b""
+                    case Send() if closed.is_set():
+                        reply = CLOSED_UNSENT
                     case Send() as send:
                         if stream and send.call.stream:
-                            stream.close()
+                            stream = self._end(stream)
                         reply, opened = self._send(send)
                         if opened:
-                            stream, pieces = opened, opened.iter_raw()
+                            stream, pieces = opened, opened[0].iter_raw()
+                        elif isinstance(reply, Lost) and closed.is_set():
+                            reply = CLOSED
         except StopIteration as end:
             result: T = end.value
             return result
         finally:
             if stream:
-                stream.close()
+                self._end(stream)
 
-    def _send(self, send: Send) -> tuple[Answer | Lost, httpx2.Response | None]:
+    def _end(self, stream: Stream) -> Stream | None:
+        stream[0].close()
+        self._release(stream[1])
+        return None
+
+    def _release(self, pool: Pool[httpx2.Client]) -> None:
+        if self._pools.release(pool):
+            pool.client.close()
+
+    def _send(self, send: Send) -> tuple[Answer | Lost, Stream | None]:
         """The answer, and its response if that stays open."""
+        pool, stream = self._pools.take(send), None
         try:
-            client = self._clients.get(send.server)
-            if client is None:
+            if pool is None:
                 verify = self._core.addresses[send.server].ssl_context()
-                client = self._clients.setdefault(send.server, httpx2.Client(**settings(self._core, send.server, verify)))
-            response = client.send(client.build_request(**request(self._core, send)), stream=True)
+                pool, unused = self._pools.add(send, new_client(httpx2.Client, self._core, send.server, verify))
+                if unused:
+                    unused.client.close()
+            built = pool.client.build_request(**request(self._core, send), extensions={"trace": pool.trace})
+            response = pool.client.send(built, stream=True)
             if send.call.stream and response.is_success:
                 be_patient(response)
-                return Answer(response.status_code, fields(response), b""), response
+                stream = response, pool
+                return Answer(response.status_code, fields(response), b""), stream
             body = bytearray()
             try:
                 for piece in response.iter_raw():
@@ -242,6 +272,13 @@ class Ledger:
             return Answer(response.status_code, fields(response), bytes(body)), None
         except FAILURES as error:
             return lost(self._core.addresses[send.server].url, error), None
+        except RuntimeError:  # httpx refuses a client that another thread has just closed
+            if pool is None or not pool.client.is_closed:
+                raise
+            return CLOSED, None
+        finally:
+            if pool and not stream:
+                self._release(pool)
 
 
 class NodesWord:
@@ -267,5 +304,5 @@ class NodesWord:
 
     def watch(self, prefix: Key = "", *, from_index: int | None = None, until_now: bool = False) -> Iterator[Unverified]:
         """As `Ledger.watch`. Large values are left out."""
-        span = self._ledger._run(self._ledger._core.span(from_index, until_now))
+        span = self._ledger._run(self._ledger._core.span(from_index, until_now, prefix))
         return self._ledger._drive(self._ledger._core.watch(prefix, span, False))

@@ -9,10 +9,11 @@ from __future__ import annotations
 import json
 import math
 import random
+import re
 import time
 from base64 import urlsafe_b64encode
 from collections.abc import Callable, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
@@ -25,11 +26,13 @@ from .answers import (
     Json,
     Verdict,
     accepted,
+    is_missing,
     json_bytes,
     json_object,
     judge,
     load,
     member,
+    not_missing,
     problem,
     refusal,
     to_json,
@@ -50,6 +53,7 @@ from .entries import (
 )
 from .errors import (
     InvalidArgument,
+    NeedsNewerVersion,
     OutcomeUnknown,
     Refused,
     ScribeError,
@@ -59,9 +63,10 @@ from .errors import (
     visible,
 )
 from .files import FileStore, Pin, Store
+from .leaves import BUNDLE_MAX, WIDTH, bundle_path, verify_bundle
 from .sent import Sent
 from .steps import END, Answer, Call, Emit, Next, Pause, Read, Run, Send, Steps
-from .verify import RECEIPT_MAX, Note, Proof, Trust, check, check_consistency, verify
+from .verify import RECEIPT_MAX, Note, Proof, Trust, check, check_consistency, parse_leaf, verify
 
 T = TypeVar("T")
 At = int | datetime
@@ -87,6 +92,7 @@ class Core:
         first_use: Any,
         pin: Any,
         deadline: float,
+        token: str | None = None,
     ) -> None:
         given = [trust for trust in (vkey, policy, first_use) if trust is not None]
         if len(given) != 1:
@@ -99,17 +105,29 @@ class Core:
             raise InvalidArgument("pass the address of at least one node, such as http://127.0.0.1:8001")
         self.addresses = [Address.parse(text) for text in addresses]
         self.token = next((address.token for address in self.addresses if address.token), None)
+        if token is not None:
+            self.token = token.strip()  # a line from a file has an end
+            if not re.fullmatch("scribe_[0-9A-Za-z]{38}", self.token):
+                raise InvalidArgument("a token is scribe_ and 38 letters and digits; the text given is not")
         for address in self.addresses:
             if self.token and not address.keeps_secrets():
                 raise InvalidArgument(f"a token goes to another machine over https only, found {visible(address.url)}")
         self.deadline = deadline
         self._current = 0
+        self._generations = [0] * len(self.addresses)
         self._first_use = _store(first_use)
         self._trust = None if first_use is not None else Trust(vkey if policy is None else policy)  # type: ignore[arg-type]
         if vkey is not None and self._trust and not self._trust.is_key:
             raise InvalidArgument("vkey is one verifier key; pass a policy as policy=")
         self._pin = Pin(_store(pin))
         self._consistent: Note | None = None  # the checkpoint that was compared last
+        self._acknowledged = 0  # the size up to the newest write that returned without a proof
+        self._bundle: tuple[int, list[bytes]] = (0, [])  # the leaves that were verified last, and where they begin
+
+    def known(self) -> int:
+        """How many entries the ledger has at least. Nothing older is "latest", "now" or a new write."""
+        pinned = self._pin.note
+        return max(pinned.size if pinned else 0, self._acknowledged)
 
     # Sending
 
@@ -118,11 +136,12 @@ class Core:
         end, late = time.monotonic() + self.deadline, self.deadline > 0
         asked = rounds = 0
         unknown, appended, nodes = False, None, len(self.addresses)
+        doubters: set[int] = set()
         while True:
             server = self._current
             request = call if isinstance(call, Call) else call()
             timeout = ATTEMPT_TIMEOUT + len(request.body or b"") / 2**20
-            reply = yield Send(server, request, timeout)
+            reply = yield Send(server, request, timeout, self._generations[server])
             try:
                 return read(accepted(reply, request, nodes == 1))
             except Failure as found:
@@ -135,6 +154,16 @@ class Core:
             unknown |= verdict.effect == "unknown"
             if verdict.effect == "appended":
                 appended = failure.error
+            if isinstance(failure.error, Refused) and failure.error.code in request.doubted:
+                is_first = server not in doubters
+                doubters.add(server)
+                if is_first and len(doubters) < nodes and self.deadline > 0:
+                    self._leave(server)
+                    continue
+                if failure.error.code == "future" and len(doubters) < nodes:
+                    raise Unreachable(
+                        f"one node is behind what this client has verified, and no other answers: {failure.error}"
+                    )
             if verdict.retryable and verdict.elsewhere and asked + 1 < nodes:
                 asked += 1
                 if time.monotonic() < end:
@@ -156,7 +185,11 @@ class Core:
             raise failure.error
 
     def _leave(self, server: int) -> None:
-        """Moves on to the next node. Of several requests that failed here, the first does."""
+        """Moves on to the next node. Of several requests that failed here, the first does.
+
+        Later requests open new connections: behind a balancer, the same address then leads to another node.
+        """
+        self._generations[server] += 1
         if self._current == server:
             self._current = (server + 1) % len(self.addresses)
 
@@ -198,7 +231,7 @@ class Core:
         try:
             check(old.origin == new.origin, "the checkpoints are of different ledgers")
             if 0 < old.size < new.size:
-                call = get("/v1/proofs/consistency", {"old": old.size, "new": new.size})
+                call = get("/v1/proofs/consistency", {"old": old.size, "new": new.size}, doubted=(*Call.doubted, "future"))
                 hashes = yield from self.send(call, lambda answer: member(json_object(answer), "hashes", list))
             proof = [bytes.fromhex(str(found)) for found in hashes]
             check_consistency(old.size, old.root, new.size, new.root, proof)
@@ -225,7 +258,30 @@ class Core:
         note = yield from self.send(get("/checkpoint"), read)
         trust.evaluate(note)
         yield from self.accept(note)
+        # A node that lags shows an older checkpoint than the remembered one.
+        pinned = self._pin.note
+        if pinned and pinned.size > note.size:
+            try:
+                trust.evaluate(pinned)
+            except VerificationFailed:  # from a file, and signed by keys that are no longer trusted
+                return note
+            return pinned
         return note
+
+    def leaf(self, index: int) -> Steps[bytes]:
+        """The leaf at an index, proved under the remembered checkpoint."""
+        first, leaves = self._bundle
+        if not first <= index < first + len(leaves):
+            note, first = self._pin.note, index - index % WIDTH
+            if note is None or index >= note.size:
+                raise VerificationFailed("complete", f"the node shows no checkpoint that covers entry {index}")
+            call = get(bundle_path(first, note.size), limit=BUNDLE_MAX, missing="soon")
+            data = yield from self.send(call, lambda answer: answer.body)
+            call = get("/v1/proofs/inclusion", {"index": first, "tree_size": note.size})
+            hashes = yield from self.send(call, lambda answer: member(json_object(answer), "hashes", list))
+            leaves = verify_bundle(data, first, hashes, note)
+            self._bundle = first, leaves
+        return leaves[index - first]
 
     def verify(self, receipt: str | bytes, key: Key | None, value: str | bytes | None) -> Steps[Included]:
         proof, found = check_receipt(receipt, (yield from self.trust()), key, value)
@@ -246,7 +302,9 @@ class Core:
             raise VerificationFailed("origin", text)
 
     def prove(self, wanted: Sequence[tuple[bytes, int]]) -> Steps[list[Proof]]:
-        """Fetches and verifies receipts for these versions, 1,000 at most."""
+        """Fetches and verifies receipts for these versions."""
+        if len(wanted) > PAGE:
+            return (yield from self.prove(wanted[:PAGE])) + (yield from self.prove(wanted[PAGE:]))
         trust = yield from self.trust()
         asked = [{**to_json("key", key), "index": index} for key, index in wanted]
         call = post("/v1/receipts", json.dumps({"entries": asked}).encode(), "application/json")
@@ -257,11 +315,16 @@ class Core:
         for (key, index), item in zip(wanted, found, strict=True):
             error = item.get("error") if isinstance(item, dict) else None
             if isinstance(error, dict):
-                raise problem(error["status"] if type(error.get("status")) is int else 500, error)
+                raise not_missing(problem(error["status"] if type(error.get("status")) is int else 500, error))
             text = member(item, "receipt", str)
             if len(text) > RECEIPT_MAX:
                 raise UnexpectedAnswer("a receipt is too long")
-            proof = verify(text, trust)
+            try:
+                proof = verify(text, trust)
+            except NeedsNewerVersion as later:
+                if later.index in (None, index):
+                    raise
+                raise VerificationFailed("key", f"the receipt is for index {later.index}, not for {index}", text) from None
             if proof.leaf_index != index:
                 raise VerificationFailed("key", f"the receipt is for index {proof.leaf_index}, not for {index}", text)
             proof.check_key(key)
@@ -274,11 +337,11 @@ class Core:
     def fetch(self, key: Key, index: int | None, at: At | None) -> Steps[Unverified | None]:
         """A value, by the node's word. `None` if the node says that there is none."""
         name = key_bytes(key)
-        call = self._for_key("GET", name, query={"index": index, "at": _at(at)})
+        call = self._for_key("GET", name, query={"index": index, "at": _at(at)}, missing="possible")
         try:
             answer = yield from self.send(call, lambda answer: answer)
         except Refused as error:
-            if error.code in ("not_found", "deleted"):
+            if is_missing(error):
                 return None
             raise
         found, at_ms = answer.headers.get("scribe-index", ""), answer.headers.get("scribe-timestamp", "")
@@ -301,6 +364,7 @@ class Core:
         if found is None:
             return None
         [proof] = yield from self.prove([(found.key_bytes, found.index)])
+        _asked(_is_before(proof, at), f"a read at {_at(at)} does not see entry {found.index}", proof)
         value = found.value or b""
         proof.check_value(value)
         return included_value(proof, value)
@@ -325,27 +389,44 @@ class Core:
         end = start.rstrip(b"\xff")
         end = end and end[:-1] + bytes([end[-1] + 1])
         keys: list[str] = []
+        texts: list[str] = []
         while True:
             query = {"proves": "list", "start": start, "end": end or None}
-            found, _ = yield from self._answer(Question(LIST, start, end), query, at)
+            found, text = yield from self._answer(Question(LIST, start, end), query, at)
+            texts.append(text)
             keys += [key.decode("utf-8", "surrogateescape") for key, _, kind in found.versions if kind == "put"]
             if found.question.end == end:
-                return Keys(as_of=found.at, keys=tuple(keys))
+                return Keys(as_of=found.at, keys=tuple(keys), answers=tuple(texts))
             # All pages speak of the same entries.
             start, at = found.question.end, found.at
 
     def _answer(self, question: Question, query: Json, at: int | None) -> Steps[tuple[Found, str]]:
         trust = yield from self.trust()
         call = get("/v1/answer", {**query, "at": at}, limit=ANSWER_MAX)
-        text = yield from self.send(call, lambda answer: answer.body.decode("utf-8", "replace"))
-        found = verify_answer(text, trust, question, at, may_end_early=True)
+        known = self.known()
+        answer = yield from self.send(call, lambda answer: answer)
+        text, told = answer.body.decode("utf-8", "replace"), answer.headers.get("scribe-tree-size", "")
+        # A size inside a transaction sees none of it: the node then answers as of the transaction's beginning.
+        size = int(told) if at is not None and re.fullmatch("[0-9]{1,20}", told) and int(told) < at else at
+        found = verify_answer(text, trust, question, size, may_end_early=True)
         yield from self.accept(found.note)
+        if at is not None and found.at < at:
+            yield from self.read_checkpoint()
+            leaf = parse_leaf((yield from self.leaf(found.at)))
+            if leaf is None or leaf.position or found.at + leaf.length <= at:
+                raise VerificationFailed("question", f"the answer is as of {found.at} entries, asked for were {at}", text)
+        # The state entry itself may follow what it covers.
+        is_fresh = found.at >= known or found.at + 1 == known == found.note.size
+        if at is None and not is_fresh:
+            raise VerificationFailed(
+                "stale", f"the answer is as of {found.at} entries, and the ledger has {known} or more", text
+            )
         return found, text
 
     def history(self, key: Key, verified: bool) -> Steps[None]:
-        name, cursor = key_bytes(key), None
+        name, cursor, before = key_bytes(key), None, math.inf
         while True:
-            call = self._for_key("GET", name, "/history", {"limit": PAGE, "cursor": cursor})
+            call = self._for_key("GET", name, "/history", {"limit": PAGE, "cursor": cursor}, missing="possible")
             try:
                 page = yield from self.send(call, json_object)
             except Refused as error:
@@ -355,6 +436,10 @@ class Core:
             versions = [unverified(version, name) for version in member(page, "versions", list)]
             if verified and versions:
                 for proof in (yield from self.prove([(name, version.index) for version in versions])):
+                    _asked(
+                        proof.leaf_index < before, f"a history is newest first, found {proof.leaf_index} after {before}", proof
+                    )
+                    before = proof.leaf_index
                     yield Emit(included(proof))
             elif versions:
                 for version in versions:
@@ -381,20 +466,31 @@ class Core:
                 yield Emit(unverified(view))
             at = page.get("next")
 
-    def span(self, from_index: int | None, until_now: bool) -> Steps[tuple[int, float]]:
+    def span(self, from_index: int | None, until_now: bool, prefix: Key = "") -> Steps[tuple[int, float]]:
         """Where a watch begins, and the index before which it ends."""
         if from_index is not None and not until_now:
             return from_index, math.inf
-        size = yield from self.send(get("/v1/ledger"), lambda answer: member(json_object(answer), "tree_size", int))
+        known = self.known()
+
+        def read(answer: Answer) -> int:
+            size = member(json_object(answer), "tree_size", int)
+            if size < known:
+                behind = Unreachable(f"the node is behind: it has {size} entries, and the ledger has {known} or more")
+                raise Failure(behind, Verdict(True, True, "none"))
+            return size
+
+        # A list is linearizable, and needs the same right as the watch. The size in `/v1/ledger` may lag.
+        size = yield from self.send(get("/v1/keys", {"prefix": prefix_bytes(prefix), "limit": 1}), read)
         return (from_index or 0, size) if until_now else (size, math.inf)
 
     def watch_later(self, prefix: Key, from_index: int | None, until_now: bool, verified: bool) -> Steps[None]:
         """As `watch`. "Now" is when the first entry is asked for."""
-        yield from self.watch(prefix, (yield from self.span(from_index, until_now)), verified)
+        yield from self.watch(prefix, (yield from self.span(from_index, until_now, prefix)), verified)
 
     def watch(self, prefix: Key, span: tuple[int, float], verified: bool) -> Steps[None]:
         at, end = span
         last_id, failures = "", 0
+        accounted, start, known = at, prefix_bytes(prefix) or b"", self.known()
         while at < end:
             headers = {"accept": "text/event-stream"} | ({"last-event-id": last_id} if last_id else {})
             call = get("/v1/watch", {"from": at, "prefix": prefix_bytes(prefix)}, headers=headers, stream=True)
@@ -416,11 +512,15 @@ class Core:
                     if index < at:  # after a reconnect a node may repeat events
                         continue
                     at, last_id, failures = index + 1, event_id, 0
-                    if index < end and name == "entry" and view.get("kind") in ("put", "delete"):
+                    if index < end and name == "entry" and view.get("kind") != "system" and json_bytes(view, "key"):
                         found.append(unverified(view))
                 for first in range(0, len(found), PAGE):
-                    yield from self._hand_over(found[first : first + PAGE], verified)
+                    accounted = yield from self._hand_over(found[first : first + PAGE], verified, start, accounted)
                 if at >= end:
+                    if verified and not start and accounted < end:
+                        # Beyond all that is signed or known, even the size was the node's word.
+                        signed = yield from self.read_checkpoint()
+                        yield from self._account(accounted, int(min(end, max(signed.size, known))))
                     return
                 # A node that stops, or has lost the majority, says so: another one goes on.
                 if isinstance(error, Refused) and not judge(error.status, error.code, error.from_node).retryable:
@@ -429,19 +529,34 @@ class Core:
             failures += 1
             yield Pause(backoff(failures))
 
-    def _hand_over(self, found: list[Unverified], verified: bool) -> Steps[None]:
+    def _account(self, first: int, end: int) -> Steps[None]:
+        """Proves that a watch without a prefix left out only the ledger's own entries."""
+        for index in range(first, end):
+            leaf = yield from self.leaf(index)
+            if leaf[:2] in (b"\1\1", b"\1\2"):
+                raise VerificationFailed("complete", f"the node left entry {index} out of the watch")
+            if leaf[:2] != b"\1\3":
+                raise NeedsNewerVersion("later", f"entry {index} is in the ledger, but of a later format", index=index)
+
+    def _hand_over(self, found: list[Unverified], verified: bool, prefix: bytes, accounted: int) -> Steps[int]:
+        """Returns the index after the last entry."""
         if not verified:
             for entry in found:
                 yield Emit(entry)
-            return
+            return accounted
         proofs = yield from self.prove([(entry.key_bytes, entry.index) for entry in found])
         for entry, proof in zip(found, proofs, strict=True):
+            _asked(proof.leaf.key.startswith(prefix), f"the key of entry {entry.index} has another prefix", proof)
+            if not prefix:
+                yield from self._account(accounted, entry.index)
+            accounted = entry.index + 1
             value = entry.value
             if value is None:  # the event leaves large values out
                 whole = yield from self.fetch(entry.key_bytes, entry.index, None)
                 value = (whole.value if whole else None) or b""
             proof.check_content(value)
             yield Emit(included_value(proof, value))
+        return accounted
 
     # Writing
 
@@ -461,7 +576,10 @@ class Core:
         method, query = "DELETE" if sent.delete else "PUT", {} if wait == "appended" else {"wait": wait}
         body = None if sent.delete else sent.value
         call = self._for_key(method, sent.key, query=query, headers=headers, body=body)
+        sent.known = self.known()
         yield from self.send(call, lambda answer: sent.acknowledged(json_object(answer)), sent.idempotency_key)
+        if wait == "appended":
+            self._acknowledged = max(self._acknowledged, sent.index + 1)
         return sent
 
     def write(self, sent: Sent, wait: str = "published") -> Steps[IncludedValue]:
@@ -474,10 +592,37 @@ class Core:
         [found] = yield from self.confirm([sent])
         return found
 
-    def confirm(self, sent: Sequence[Sent]) -> Steps[list[IncludedValue]]:
-        """Verifies writes that were acknowledged."""
+    def transact(self, body: bytes, writes: list[Sent], wait: str) -> Steps[list[IncludedValue]]:
+        """Sends a transaction and verifies its entries."""
+        yield from self.meet()
+        known, key = self.known(), writes[0].idempotency_key
+
+        def read(answer: Answer) -> None:
+            entries = member(json_object(answer), "entries", list)
+            if len(entries) != len(writes):
+                raise UnexpectedAnswer(f"a transaction of {len(writes)} writes has {len(entries)} results")
+            for sent, entry in zip(writes, entries, strict=True):
+                sent.acknowledged(entry)
+                sent.known, sent.replayed = known, answer.headers.get("scribe-replayed") == "true"
+
+        headers = {"content-type": "application/json", "idempotency-key": key}
+        yield from self.send(get("/v1/transactions", {"wait": wait}, "POST", headers=headers, body=body), read, key)
+        return (yield from self.confirm(writes, together=True))
+
+    def confirm(self, sent: Sequence[Sent], together: bool = False) -> Steps[list[IncludedValue]]:
+        """Verifies writes that were acknowledged: in order for each key, or `together` as one transaction."""
         try:
             proofs = yield from self.prove([(write.key, write.index) for write in sent])
+            newest: dict[bytes, int] = {}
+            for position, (write, proof) in enumerate(zip(sent, proofs, strict=True)):
+                place = (proof.leaf.position, proof.leaf.length, write.index - sent[0].index)
+                if together and place != (position, len(sent), position):
+                    raise VerificationFailed(
+                        "sent", f"entry {write.index} is not write {position} of one transaction", proof.text
+                    )
+                if write.is_new and write.index <= newest.get(write.key, -1):
+                    raise VerificationFailed("sent", f"entry {write.index} is not after the key's earlier write", proof.text)
+                newest[write.key] = max(write.index, newest.get(write.key, -1))
             return [write.check(proof) for write, proof in zip(sent, proofs, strict=True)]
         except VerificationFailed as error:
             if error.step not in ("key", "value"):
@@ -491,23 +636,22 @@ class Core:
         done, waiting = 0, None
         while True:
             part: list[tuple[Sent, bytes]] = []
-            length, keys = 0, set[bytes]()
+            length = 0
             while len(part) < PAGE:
                 if waiting is None:
                     write = yield Next()
                     if write is END:
                         break
                     waiting = Sent.line_of(write)
-                # A line that is refused for the moment is sent again, after those behind it: so a part has each key once.
-                if part and (length + len(waiting[1]) >= PART_MAX or waiting[0].key in keys):
+                if part and length + len(waiting[1]) >= PART_MAX:
                     break
-                if waiting[0].error is None:
-                    keys.add(waiting[0].key)
                 part.append(waiting)
                 length, waiting = length + len(waiting[1]), None
             if not part:
                 return
             yield from self.meet()
+            for sent, _ in part:
+                sent.known = self.known()
             failed = yield from self._upload(part)
             known = [sent for sent, _ in part if sent.index >= 0]
             proved = iter((yield from self.confirm(known)) if known else ())
@@ -535,6 +679,8 @@ class Core:
             nonlocal pending
             results = [load(line) for line in answer.body.split(b"\n") if line]
             again: Failure | None = None
+            refused: dict[int, Failure] = {}
+            ending: Failure | None = None
             for result in results:
                 number = result.get("line") if isinstance(result, dict) else None
                 if type(number) is not int or not 1 <= number <= len(pending):
@@ -546,11 +692,21 @@ class Core:
                 status = problem.get("status") if isinstance(problem, dict) else None
                 failure = refusal(status if type(status) is int else 500, problem)
                 if failure.verdict.retryable:
-                    again = failure
+                    again = refused[number] = failure
                     continue
                 sent.error = failure.error
                 if failure.verdict.ends_upload:
-                    raise failure
+                    ending = failure
+                    break
+            # Sent again, a refused line would replace a later version of its key. So the refusal stands.
+            later: set[bytes] = set()
+            for at, (sent, _) in reversed(list(enumerate(pending))):
+                if sent.index >= 0:
+                    later.add(sent.key)
+                elif at + 1 in refused and sent.key in later:
+                    sent.error = refused[at + 1].error
+            if ending:
+                raise ending
             pending = [(sent, line) for sent, line in pending if sent.index < 0 and sent.error is None]
             if pending:  # lines without a result: the answer was cut off, or a line ended the upload
                 cut = Unreachable("the answer ended before the results of all lines")
@@ -562,6 +718,23 @@ class Core:
         except ScribeError as error:
             return error
         return None
+
+
+def _asked(holds: bool, why: str, proof: Proof) -> None:
+    if not holds:
+        raise VerificationFailed("question", f"the node sent a true entry that was not asked for: {why}", proof.text)
+
+
+def _is_before(proof: Proof, at: At | str | None) -> bool:
+    """Whether a read at this tree size or time sees the entry."""
+    if isinstance(at, str):
+        try:
+            at = int(at) if at.isdigit() else datetime.fromisoformat(at.upper())
+        except ValueError:
+            raise InvalidArgument(f"at is a tree size or a datetime, found {at!r}") from None
+    if isinstance(at, datetime):
+        return proof.leaf.timestamp_ms <= (at - datetime.fromtimestamp(0, UTC)) // timedelta(milliseconds=1)
+    return at is None or proof.leaf_index < at
 
 
 def _first_key(answer: Answer) -> str:

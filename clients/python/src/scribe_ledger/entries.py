@@ -73,6 +73,8 @@ class Unverified(Entry):
     """`None` where the node left it out: in a history, and for large values of a watch."""
     content_type: str
     metadata: Mapping[str, str] = field(hash=False)
+    author: str = field(default="", compare=False)
+    """Empty where the node does not say it."""
 
     @property
     def text(self) -> str | None:
@@ -102,6 +104,8 @@ class IncludedValue(Included):
     value: bytes
     content_type: str
     metadata: Mapping[str, str] = field(hash=False)
+    replayed: bool = field(default=False, compare=False)
+    """Of a write with your idempotency key: an earlier call appended it, so newer versions may exist."""
 
     @property
     def text(self) -> str:
@@ -177,6 +181,8 @@ class Keys:
 
     as_of: int
     keys: tuple[str, ...]
+    answers: tuple[str, ...] = field(default=(), repr=False, compare=False)
+    """Keep them: `scribe verify` checks each offline. A long list has several."""
 
 
 @dataclass(frozen=True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from typing import Any
 
 TEXT_MAX = 1_000
 
@@ -22,6 +23,16 @@ def visible(text: object) -> str:
 class ScribeError(Exception):
     """The base class of all errors of this package."""
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        # `multiprocessing` pickles errors. The default would call the constructor with the message alone.
+        return _restore, (type(self), self.args), self.__dict__
+
+
+def _restore(kind: type[ScribeError], args: tuple[Any, ...]) -> ScribeError:
+    error = kind.__new__(kind)
+    error.args = args
+    return error
+
 
 class Unreachable(ScribeError):
     """No node answered. Nothing was written: try again later."""
@@ -39,7 +50,10 @@ class Refused(ScribeError):
         current_index: int | None = None,
         from_node: bool = True,
         request_id: str | None = None,
+        operation: int | None = None,
     ) -> None:
+        self.operation = operation
+        """Which operation of a transaction was refused, from 0."""
         self.request_id = None if request_id is None else visible(request_id)
         self.code, self.status, self.current_index, self.from_node = visible(code), status, current_index, from_node
         self.detail, self.hint = visible(detail), None if hint is None else visible(hint)
@@ -54,15 +68,25 @@ class VerificationFailed(ScribeError):
         super().__init__(f"{step}: {message}")
 
 
+class NeedsNewerVersion(VerificationFailed):
+    """This package does not know the format. That is no sign of a forgery, and nothing was verified: update the package."""
+
+    def __init__(self, step: str, what: str, *evidence: str, index: int | None = None) -> None:
+        self.step, self.evidence, self.index = step, evidence, index
+        ScribeError.__init__(self, f"{what}: it needs a newer version of this package; hint: update scribe-ledger")
+
+
 class OutcomeUnknown(ScribeError):
     """The write may be in the ledger. Send the same write with this `idempotency_key`: it is appended once."""
 
     def __init__(self, idempotency_key: str, last: ScribeError, index: int | None = None) -> None:
-        self.idempotency_key, self.last = idempotency_key, last
+        self.idempotency_key, self.last, self.index = idempotency_key, last, index
         if index is None:
             text = f"the write may be in the ledger; send it again with idempotency_key={idempotency_key!r}"
         else:
             text = f"the node has appended the write at index {index}, but it could not be verified"
+            if isinstance(last, Refused) and last.code == "forbidden":
+                text += '. Do not send it again: ask for the right to read the key, or write with wait="appended"'
         super().__init__(f"{text}: {last}")
 
 

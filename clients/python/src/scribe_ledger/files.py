@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import secrets
 import threading
+import weakref
 from typing import Protocol
 
 from .errors import InvalidArgument, visible
@@ -58,17 +59,40 @@ class FileStore:
                 os.close(directory)
 
 
+class Renewable(Protocol):
+    def renew(self) -> None:
+        """Replaces what a child process must not share with its parent."""
+
+
+_RENEWED: weakref.WeakSet[Renewable] = weakref.WeakSet()
+renew_after_fork = _RENEWED.add
+
+
+def _renew_all() -> None:
+    for each in list(_RENEWED):
+        each.renew()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_renew_all)
+
+
 class Pin:
     """The largest checkpoint verified so far."""
 
     def __init__(self, store: Store | None) -> None:
         self._store, self._lock = store, threading.Lock()
+        renew_after_fork(self)
         text = store.load() if store else None
         try:
             # The user's own memory: signatures are not verified again, as the policy may name newer keys by now.
             self.note = None if text is None else Note(text)
         except ValueError as error:
             raise InvalidArgument(f"the remembered checkpoint cannot be read: {visible(error)}") from None
+
+    def renew(self) -> None:
+        """The thread that held the lock at a fork does not exist in the child."""
+        self._lock = threading.Lock()
 
     def replace(self, expected: Note | None, note: Note) -> bool:
         """Remembers a note, unless another one than `expected` is remembered by now."""

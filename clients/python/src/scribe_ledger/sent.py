@@ -6,7 +6,7 @@ import json
 import secrets
 from base64 import b64encode
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from .answers import member, to_json
@@ -18,6 +18,15 @@ from .verify import Proof, encode_metadata
 VALUE_MAX = 32 * 1024 * 1024
 # Escaped text can be six times as long as the value, and then too long for a line.
 AS_TEXT_MAX = 1024 * 1024
+
+
+def check_idempotency_key(key: str | None) -> str:
+    """The caller's key, or a random one."""
+    if key is None:
+        return secrets.token_hex(16)
+    if not (1 <= len(key) <= 255 and all("!" <= c <= "~" for c in key)):
+        raise InvalidArgument("an idempotency key has 1 to 255 visible ASCII characters")
+    return key
 
 
 @dataclass
@@ -36,6 +45,11 @@ class Sent:
     timestamp_ms: int = 0
     leaf_hash: str = ""
     error: ScribeError | None = None
+    is_new: bool = True
+    """The client made the idempotency key, so no earlier call can have appended the write."""
+    known: int = 0
+    """How many entries the client knew of before the first attempt."""
+    replayed: bool = False
 
     @staticmethod
     def put(key: Key, value: str | bytes | None, if_absent: bool = False, if_index: int | None = None, **more: Any) -> Sent:
@@ -53,14 +67,12 @@ class Sent:
             encode_metadata(write.content_type, metadata)
         except ValueError as error:
             raise InvalidArgument(str(error)) from None
-        key = write.idempotency_key
-        if key is None:
-            key = secrets.token_hex(16)
-        elif not (1 <= len(key) <= 255 and all("!" <= c <= "~" for c in key)):
-            raise InvalidArgument("an idempotency key has 1 to 255 visible ASCII characters")
+        key = check_idempotency_key(write.idempotency_key)
         if if_absent and if_index is not None:
             raise InvalidArgument("a write has one condition: if_absent or if_index")
-        return Sent(key_bytes(write.key), value, write.delete, write.content_type, metadata, key, if_absent, if_index)
+        sent = Sent(key_bytes(write.key), value, write.delete, write.content_type, metadata, key, if_absent, if_index)
+        sent.is_new = write.idempotency_key is None
+        return sent
 
     @staticmethod
     def line_of(write: object) -> tuple[Sent, bytes]:
@@ -78,6 +90,7 @@ class Sent:
     def acknowledged(self, result: object) -> None:
         self.index, self.timestamp_ms = member(result, "index", int), member(result, "timestamp_ms", int)
         self.leaf_hash = member(result, "leaf_hash", str)
+        self.replayed = isinstance(result, dict) and result.get("replayed") is True
 
     def check(self, proof: Proof) -> IncludedValue:
         """Compares the entry in the ledger with what was sent."""
@@ -95,19 +108,26 @@ class Sent:
             if not holds:
                 raise VerificationFailed("sent", f"the entry in the ledger has another {what} than the write", proof.text)
         proof.check_content(self.value)
+        is_old = self.index < self.known
+        if self.is_new and is_old:
+            text = f"the node names entry {self.index} as the write, and the ledger had {self.known} entries before it"
+            raise VerificationFailed("sent", text, proof.text)
+        return replace(found, replayed=True) if not self.is_new and (is_old or self.replayed) else found
+
+    def fields(self) -> dict[str, Any]:
+        """Key, value and metadata, as uploads and transactions take them."""
+        found = to_json("key", self.key)
+        if len(self.value) > AS_TEXT_MAX:
+            found["value_base64"] = b64encode(self.value).decode()
+        elif not self.delete:
+            found |= to_json("value", self.value)
+        if self.content_type:
+            found["content_type"] = self.content_type
+        if self.metadata:
+            found["metadata"] = self.metadata
         return found
 
     def line(self) -> bytes:
         """The write as a line of a bulk upload."""
-        line = {**to_json("key", self.key), "idempotency_key": self.idempotency_key}
-        if self.delete:
-            line["delete"] = True
-        elif len(self.value) > AS_TEXT_MAX:
-            line["value_base64"] = b64encode(self.value).decode()
-        else:
-            line |= to_json("value", self.value)
-        if self.content_type:
-            line["content_type"] = self.content_type
-        if self.metadata:
-            line["metadata"] = self.metadata
+        line = self.fields() | {"idempotency_key": self.idempotency_key} | ({"delete": True} if self.delete else {})
         return json.dumps(line, ensure_ascii=False, separators=(",", ":")).encode() + b"\n"

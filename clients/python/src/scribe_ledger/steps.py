@@ -21,6 +21,10 @@ class Call:
     limit: int = ANSWER_MAX
     stream: bool = False
     """The answer's body is read with `Read`."""
+    missing: Literal["unexpected", "possible", "soon"] = "unexpected"
+    """What `not_found` means: a wrong answer, no such key, or that this node will have it in a moment."""
+    doubted: tuple[str, ...] = ("unauthorized", "forbidden")
+    """Refusals that a node also gives because it is behind. The other nodes are asked, too."""
 
 
 class Send(NamedTuple):
@@ -29,6 +33,8 @@ class Send(NamedTuple):
     server: int
     call: Call
     timeout: float
+    generation: int = 0
+    """Connections of an earlier generation led to a node that failed, and are not used again."""
 
 
 class Read(NamedTuple):
@@ -68,7 +74,7 @@ class Answer(NamedTuple):
 class Lost(NamedTuple):
     """No answer came."""
 
-    kind: Literal["connect", "certificate", "timeout", "broken"]
+    kind: Literal["connect", "certificate", "timeout", "broken", "closed", "closed_unsent"]
     text: str
 
 

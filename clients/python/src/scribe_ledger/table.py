@@ -9,7 +9,7 @@ from typing import NamedTuple
 from .answers import json_bytes, json_object, member
 from .core import PAGE, Core, get, prefix_bytes
 from .entries import Key
-from .errors import UnexpectedAnswer, VerificationFailed, visible
+from .errors import NeedsNewerVersion, UnexpectedAnswer, VerificationFailed, visible
 from .steps import Emit, Steps
 from .verify import Tree, commitment, encode_metadata, hashed, parse_leaf
 
@@ -39,7 +39,7 @@ def check_row(view: object, tree: Tree) -> Row | None:
     leaf_hash = hashed(b"\0", leaf_bytes)
     tree.add(leaf_hash)
     if leaf is None:
-        raise VerificationFailed("later", f"entry {index} is of a later format; update this package")
+        raise NeedsNewerVersion("later", f"entry {index} is in the ledger, but of a later format", index=index)
     if leaf.kind == 3:
         return None
     assert isinstance(view, dict)
@@ -62,7 +62,7 @@ def read_table(core: Core, prefix: Key, progress: Callable[[int, int | None], ob
     """Emits the note of a verified checkpoint, then lists of rows, and ends if all leaves give its root hash."""
     note, begin = (yield from core.read_checkpoint()), prefix_bytes(prefix) or b""
     yield Emit(note)
-    tree = Tree()
+    tree, later = Tree(), None
     while tree.size < note.size:
         limit = min(PAGE, note.size - tree.size)
         call = get("/v1/entries", {"from": tree.size, "limit": limit, "raw": "true"})
@@ -71,7 +71,10 @@ def read_table(core: Core, prefix: Key, progress: Callable[[int, int | None], ob
             raise UnexpectedAnswer(f"{limit} entries were asked for, found {len(page)}")
         rows = []
         for view in page:
-            row = check_row(view, tree)
+            try:
+                row = check_row(view, tree)
+            except NeedsNewerVersion as error:  # true only if the root hash proves the leaf
+                row, later = None, later or error
             if row and row.key.startswith(begin):
                 rows.append(row)
         yield Emit(rows)
@@ -80,3 +83,5 @@ def read_table(core: Core, prefix: Key, progress: Callable[[int, int | None], ob
     if tree.root() != note.root:
         text = "the entries do not give the signed root hash: some are wrong, missing or in another order"
         raise VerificationFailed("inclusion", text, note.text)
+    if later:
+        raise later

@@ -3,21 +3,28 @@
 from __future__ import annotations
 
 import ssl
-from typing import Any
+from collections.abc import Callable
+from typing import Any, TypeVar
 
 import httpx2
 
 from .address import CONNECT_TIMEOUT
 from .core import Core
+from .errors import InvalidArgument, visible
 from .steps import PROBLEM_MAX, Lost, Send
+
+C = TypeVar("C")
 
 WATCH_TIMEOUT = 40.0  # a node breaks the silence every 15 s
 
 FAILURES = (httpx2.HTTPError, httpx2.StreamError, OSError)
 
+CLOSED = Lost("closed", "the client was closed during the call")
+CLOSED_UNSENT = CLOSED._replace(kind="closed_unsent")
 
-def settings(core: Core, server: int, verify: ssl.SSLContext | bool) -> dict[str, Any]:
-    """Arguments of an httpx client for this server."""
+
+def new_client(kind: Callable[..., C], core: Core, server: int, verify: ssl.SSLContext | bool) -> C:
+    """An httpx client for this server."""
     address = core.addresses[server]
     headers = {"accept-encoding": "identity", "user-agent": "scribe-ledger-python"}
     if core.token:
@@ -25,7 +32,13 @@ def settings(core: Core, server: int, verify: ssl.SSLContext | bool) -> dict[str
     # No proxy reaches this machine, or has a certificate of the CA with the fingerprint.
     direct = address.ca is not None or address.is_loopback()
     limits = httpx2.Limits(max_connections=None, max_keepalive_connections=20)
-    return {"verify": httpx2.create_ssl_context(verify), "headers": headers, "trust_env": not direct, "limits": limits}
+    try:
+        return kind(verify=httpx2.create_ssl_context(verify), headers=headers, trust_env=not direct, limits=limits)
+    except (ImportError, ValueError, httpx2.InvalidURL) as error:
+        # The text of another error may show the proxy's password.
+        why = visible(error) if isinstance(error, ImportError) else "its URL is not understood"
+        hint = "correct ALL_PROXY, HTTPS_PROXY or HTTP_PROXY, or set NO_PROXY=*"
+        raise InvalidArgument(f"the proxy in the environment cannot be used: {why}; hint: {hint}") from None
 
 
 def request(core: Core, send: Send) -> dict[str, Any]:

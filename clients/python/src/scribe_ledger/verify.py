@@ -16,7 +16,7 @@ from typing import NamedTuple
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
-from .errors import InvalidArgument, VerificationFailed, visible
+from .errors import InvalidArgument, NeedsNewerVersion, VerificationFailed, visible
 
 RECEIPT_MAX = 196_608
 NOTE_MAX = 131_072
@@ -422,9 +422,17 @@ class Proof(NamedTuple):
             raise VerificationFailed("value", "value, metadata or salt are not what the entry commits to", self.text)
 
 
+def check_version(text: str) -> None:
+    """Refuses a receipt or an answer that names a later format: in its first line, or in the first byte of its extra data."""
+    found = re.match(r"c2sp\.org/tlog-proof@v([1-9][0-9]{0,8})\n(?:extra ([A-Za-z0-9+/]{4}))?", text)
+    if found and (found[1] != "1" or (found[2] and a2b_base64(found[2])[0] > 2)):
+        raise NeedsNewerVersion("receipt", "the proof says that it is of a later format, and is not verified", text)
+
+
 def verify(receipt: bytes | str, trust: Trust) -> Proof:
     """Verifies a receipt, but for key and value. Raises `VerificationFailed` with the first step that fails."""
     text = receipt if isinstance(receipt, str) else receipt.decode("utf-8", "replace")
+    check_version(text)
     try:
         if isinstance(receipt, bytes):
             receipt.decode()
@@ -439,7 +447,7 @@ def verify(receipt: bytes | str, trust: Trust) -> Proof:
         raise VerificationFailed("inclusion", str(error), text) from None
     trust.evaluate(note)
     if leaf is None:
-        raise VerificationFailed("later", "the entry is in the ledger, but of a later format; update this package", text)
+        raise NeedsNewerVersion("later", f"entry {index} is in the ledger, but of a later format", text, index=index)
     return Proof(text, index, leaf, leaf_hash, salt, metadata, note)
 
 

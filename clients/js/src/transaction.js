@@ -1,0 +1,89 @@
+// A transaction on its way: writes that take effect together, and conditions on other keys.
+import { toBytes, toFields, toKey } from './bytes.js';
+import { InvalidArgument } from './errors.js';
+import { checkCondition, checkOptions, checkWait } from './options.js';
+
+const OPERATIONS_MAX = 1024;
+
+/**
+ * @typedef {string | Uint8Array | ArrayBuffer} Data
+ * @typedef {{ ifAbsent?: boolean, ifIndex?: number, contentType?: string, metadata?: Record<string, string> }} Options
+ * @typedef {{ key: Uint8Array, value?: Uint8Array, sent: Options & { isDelete: boolean } }} Write
+ * @typedef {{ idempotencyKey?: string, wait?: string, signal?: AbortSignal }} CommitOptions
+ * @typedef {(operations: object[], writes: Write[], options: CommitOptions) => Promise<unknown[]>} Send
+ */
+
+/** Collects operations, and sends nothing before `commit`. Each key may appear once. */
+export class Transaction {
+  #send;
+  /** @type {object[]} */
+  #operations = [];
+  /** @type {Write[]} */
+  #writes = [];
+
+  /** @param {Send} send */
+  constructor(send) {
+    this.#send = send;
+  }
+
+  /**
+   * Appends a version.
+   * @param {Data} key
+   * @param {Data} value
+   * @param {Options} [options]
+   */
+  put(key, value, options) {
+    const checked = checkOptions(options, 'write', 'put in a transaction', ['contentType', 'metadata', 'ifAbsent', 'ifIndex']);
+    // A copy: the caller may change its buffer before the commit.
+    return this.#add('put', key, toBytes(value, 'a value').slice(), checked);
+  }
+
+  /**
+   * Appends a tombstone.
+   * @param {Data} key
+   * @param {Options} [options]
+   */
+  delete(key, options) {
+    return this.#add('delete', key, undefined, checkOptions(options, 'write', 'delete in a transaction', ['ifIndex']));
+  }
+
+  /**
+   * A condition on a key that is not written. It leaves no entry, so that it held is the node's word.
+   * @param {Data} key
+   * @param {Options} options
+   */
+  check(key, options) {
+    const checked = checkOptions(options, 'write', 'check', ['ifAbsent', 'ifIndex']);
+    if (!checked.ifAbsent && checked.ifIndex === undefined) throw new InvalidArgument('a check has one condition: ifAbsent or ifIndex');
+    return this.#add('check', key, undefined, checked);
+  }
+
+  /**
+   * @param {'put' | 'delete' | 'check'} kind
+   * @param {Data} name
+   * @param {Uint8Array | undefined} value
+   * @param {Options} options
+   */
+  #add(kind, name, value, options) {
+    checkCondition(options);
+    const key = toKey(name).slice(), { contentType, ifAbsent, ifIndex } = options, metadata = { ...options.metadata };
+    const condition = ifAbsent ? { if_absent: true } : { if_index: ifIndex };
+    this.#operations.push({ [kind]: { ...toFields(key, value, contentType, metadata), ...condition } });
+    if (kind !== 'check') this.#writes.push({ key, value, sent: { isDelete: !value, contentType, metadata, ifAbsent, ifIndex } });
+    return this;
+  }
+
+  /**
+   * Sends all operations. Returns a verified entry for each put and delete, in their order.
+   * @param {CommitOptions} [options]
+   */
+  async commit(options) {
+    const checked = checkOptions(options, 'write', 'commit', ['idempotencyKey', 'wait', 'signal']);
+    checkWait(checked.wait, ['published', 'archived']);
+    if (!this.#writes.length || this.#operations.length > OPERATIONS_MAX) {
+      throw new InvalidArgument(`a transaction has 1 to ${OPERATIONS_MAX} operations, with a put or delete; `
+        + `found ${this.#operations.length} operations and ${this.#writes.length} writes`);
+    }
+    return this.#send([...this.#operations], [...this.#writes], checked);
+  }
+}
