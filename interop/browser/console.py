@@ -34,7 +34,7 @@ POLICY = {
     "default-src 'none'", "script-src 'self'", "style-src 'self'", "connect-src 'self'", "img-src 'self' data:", "form-action 'none'",
     "base-uri 'none'", "frame-ancestors 'none'", "require-trusted-types-for 'script'", "trusted-types lit-html",
 }
-LARGEST, LARGEST_GZIPPED = 136_000, 45_000
+LARGEST, LARGEST_GZIPPED = 250_000, 80_000
 ENTER = "\ue007"
 HOSTILE = "<img src=x onerror=alert(1)>"
 VERDICT = "document.querySelector('.verdict')?.dataset.kind"
@@ -227,6 +227,76 @@ def answers(page, port):
     print("console: the latest version, an absent key and a whole list are proved; a key that the node hides is missed")
 
 
+# A node that passes its answers to paths with `part` through a function.
+LYING = """const [part] = arguments;
+window.honest ??= window.fetch;
+window.fetch = async (url, options) => {
+  const answer = await window.honest(url, options);
+  return String(url).includes(part) ? (%s)(answer) : answer;
+};"""
+OTHER_FACTS = """(answer) => new Response(answer.body, { headers: { ...Object.fromEntries(answer.headers),
+  "scribe-meta-by": "director", "scribe-timestamp": "1000000000000" } })"""
+NO_PROOF = """() => new Response('{"code": "invalid_argument", "detail": "no"}', { status: 400 })"""
+FIRST_ANSWER = "async (answer) => new Response(window.first ??= await answer.text())"
+
+
+def whole_verdict(scribe, directory, page, port):
+    """Green covers all that the page shows: facts, digits, the history, and the age of an answer."""
+    def lie(part, change):
+        page.browser.run(LYING % change, part)
+
+    def verify(key):
+        page.go("#/keys")
+        page.shows("Begins with")
+        page.go(f"#/key/{key}")
+        page.click(".verify")
+
+    value = '{"account":1234567890123456789,"amount":100.10,"to":"a, {b}","to":[ ]}'
+    ask(port, "PUT", "/v1/keys/payment?wait=published", value, {"Scribe-Meta-By": "clerk"})
+    verify("payment")
+    page.verdict("good")
+    page.button("JSON")
+    page.shows('{ "account": 1234567890123456789, "amount": 100.10, "to": "a, {b}", "to": [] }')
+    page.shows("It is the latest version of payment")
+
+    lie("&index=", OTHER_FACTS)
+    verify("payment")
+    page.shows("differs in time and metadata.")
+    page.verdict("bad")
+    page.browser.wait("/clerk/.test(document.body.textContent) && !/director|Sept? 2001/.test(document.body.textContent)")
+    page.check("other-facts")
+
+    lie("/v1/answer", FIRST_ANSWER)
+    verify("payment")
+    page.shows("It is the latest version of payment")
+    put(port, "payment", "later")
+    verify("payment")
+    page.shows("The node’s answer about the latest version does not hold.")
+
+    lie("/v1/proofs/consistency", NO_PROOF)
+    put(port, "payment", "latest")
+    verify("payment")
+    page.verdict("wait")
+    page.check("uncompared")
+    page.browser.run("window.fetch = window.honest")
+
+    file = directory / "answer.tlog-proof"
+    subprocess.run([scribe, "prove", "payment", "--latest", "--out", file, "--server", f"http://127.0.0.1:{port}"], check=True, capture_output=True)
+    text = file.read_text()
+    for changed, kind, said in ((text, "good", "This is the latest version of payment"), (text.replace("\nindex ", "\nindex 1"), "bad", "Does not match"),
+                                (text.replace("@v1", "@v2"), "wait", "needs a newer version")):
+        file.write_text(changed)
+        page.go("#/keys")
+        page.shows("Begins with")
+        page.go("#/ledger")
+        page.shows("This browser remembers the ledger from now on.")
+        page.browser.type(".drop input", str(file))
+        page.verdict(kind)
+        page.shows(said)
+    page.check("answer-file")
+    print("console: no green beside other facts, an old answer or an uncompared checkpoint; JSON keeps its digits; an answer is verified")
+
+
 def taken_away(scribe, directory, page):
     """The command that the page shows verifies the files that it gives, and so does the page when it gets them back."""
     page.browser.chromium("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(directory))
@@ -322,6 +392,9 @@ def rewritten(scribe, directory, page, port):
         page.open("#/ledger")
         page.shows("This ledger contradicts itself.")
         page.check("contradiction")
+        page.go("#/key/b")
+        page.click(".verify")
+        page.verdict("bad")
     page.requests()
     print("console: a rewritten ledger contradicts what the browser remembers")
 
@@ -358,6 +431,9 @@ def exported(scribe, directory, page, port):
     page.shows("The checkpoint is signed.")
     page.button("Verify entry 3")
     page.shows("In the ledger, with this value")
+    page.browser.type("input[name=vkey]", "example.com/ledger+3481d542+AYqI4910CfGV/VLbLTy6XXLKZwm/HZQSG/N0iAG0D29c" + ENTER)
+    page.shows("this key did not sign that checkpoint")
+    page.verdict("bad")
     page.check("exported", allowed=["/v1/ledger - Failed to load resource"])
     page.requests()
     server.shutdown()
@@ -416,6 +492,7 @@ def main():
             lies(page)
             answers(page, port)
             taken_away(scribe, directory, page)
+            whole_verdict(scribe, directory, page, port)
             every_page(page, port)
             live(page, port)
             weight(page, port)

@@ -31,8 +31,8 @@ const app = {
     try {
       app.ledger = await get("v1/ledger");
       app.error = null;
-      // The first answer, or another ledger took this one's place.
-      if (trust.origin !== app.ledger.origin) remember(app.ledger);
+      // The first answer, or another ledger took this one's place, or the last comparison got no answer.
+      if (trust.origin !== app.ledger.origin || trust.state === "uncompared") remember(app.ledger);
     } catch (error) {
       app.error = error;
     }
@@ -95,7 +95,9 @@ function warnings(page) {
       `What it shows now does not continue what this browser saw on
       ${date(trust.record.last)}.`, html` <a href="#/ledger">See both signatures</a>`)
       : trust.state === "unsigned" ? note("bad", "The ledger’s key is not the one that this browser trusts.", "",
-        html`<a href="#/ledger">See both keys</a>`) : nothing}`;
+        html`<a href="#/ledger">See both keys</a>`)
+        : ["behind", "uncompared"].includes(trust.state) ? note("wait", "This ledger was not compared with what this browser saw before.", "",
+          html`<a href="#/ledger">See why</a>`) : nothing}`;
 }
 function shell() {
   const { error, ledger, page, refused } = app;

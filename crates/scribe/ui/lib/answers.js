@@ -1,16 +1,23 @@
 // Asks the node which version is the latest, or which keys there are, and verifies its answer here.
 import { compareBytes, endOf, LATEST, LIST, verifyAnswer } from "../answer.js";
-import { concat } from "../verify.js";
+import { concat, VerificationError } from "../verify.js";
 import { send } from "./api.js";
 import { keyOf, shown, toBase64Url, toBytes } from "./keys.js";
-import { rememberProof, trusted } from "./trust.js";
+import { doubt, rememberProof, trust, trusted } from "./trust.js";
 
 const SLASH = 47;
 
 async function ask(app, question, query, signal, at) {
+  const known = trust.record?.size ?? 0;
   const text = await (await send("v1/answer", { signal, query: { ...query, at, key_encoding: "base64url" } })).text();
-  await rememberProof(app.ledger, text);
-  return verifyAnswer(text, trusted(), question, { at, mayEndEarly: true });
+  const found = await verifyAnswer(text, trusted(), question, { at, mayEndEarly: true });
+  const missing = doubt(await rememberProof(app.ledger, text));
+  if (missing) throw new Error(`the answer is not proved. ${missing}`);
+  // The state entry itself may follow what it covers.
+  if (at === undefined && found.at < known && !(found.at + 1 === known && found.treeSize === known)) {
+    throw new VerificationError("stale", `it is as of ${found.at} entries, and this browser has seen ${known}`);
+  }
+  return found;
 }
 
 /** The key's latest version, and the number of entries `at` that the proof covers. An absent key has no `index`. */

@@ -13,8 +13,9 @@ export function size(bytes) {
 const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const day = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short", year: "numeric" });
 export const date = (ms) => day.format(ms);
-export const moment = (ms) => `${day.format(ms)}, ${clock.format(ms)}`;
-export const brief = (ms) => (day.format(ms) === day.format(Date.now()) ? clock.format(ms) : moment(ms));
+const zoned = new Intl.DateTimeFormat("en-GB", { timeStyle: "long" });
+export const moment = (ms) => `${day.format(ms)}, ${zoned.format(ms)}`;
+export const brief = (ms) => (day.format(ms) === day.format(Date.now()) ? clock.format(ms) : `${day.format(ms)}, ${clock.format(ms)}`);
 
 export function age(ms) {
   const seconds = Math.max(0, Math.round((Date.now() - ms) / 1000));
@@ -27,3 +28,16 @@ export const field = (ms) => new Date(ms - new Date(ms).getTimezoneOffset() * 60
 
 /** Text from the node: control characters, and those that turn the direction of the text, are shown as escapes. */
 export const visible = (text) => text.replace(/[\p{Cc}\p{Cf}\u2028\u2029]/gu, (found) => `\\u{${found.codePointAt(0).toString(16)}}`);
+
+/** JSON with line breaks. Its tokens stay as they are: a parser would round numbers, and drop a name that comes twice. */
+export function indented(json) {
+  let depth = 0;
+  const line = () => `\n${"  ".repeat(Math.min(depth, 40))}`;
+  return json.replace(/"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|\s+/g, (token) => {
+    if (token === "{" || token === "[") depth += 1;
+    if (token === "}" || token === "]") depth -= 1;
+    if (/^[{[,]$/.test(token)) return token + line();
+    if (/^[}\]]$/.test(token)) return line() + token;
+    return token === ":" ? ": " : token.startsWith('"') ? token : token.replace(/\s/g, "");
+  });
+}

@@ -65,8 +65,9 @@ export const note = (kind, title, text = "", more = nothing) => html`
 // That the node does not answer stands above every page.
 export const problem = (error) => (error && error.code !== "away"
   ? note("bad", sentence(error.message), error.hint ? sentence(error.hint) : "") : nothing);
-export const verdict = (holds, title, more) => html`
-  <section class="verdict" data-kind=${holds ? "good" : "bad"} aria-live="polite"><h2>${title}</h2>${more}</section>`;
+/** `kind`: good only if inclusion, signature and consistency hold; wait if one of them was not checked; or bad. */
+export const verdict = (kind, title, more) => html`
+  <section class="verdict" data-kind=${kind} aria-live="polite"><h2>${title}</h2>${more}</section>`;
 
 export const button = (label, click, kind = "quiet", off = false) =>
   html`<button type="button" class=${kind} ?disabled=${off} @click=${click}>${label}</button>`;

@@ -1,12 +1,13 @@
 // Verifies one version here, again after each change, and says what holds up to where.
 import { html, nothing } from "../vendor/lit-html.js";
+import { HISTORY, LATEST, questionOf, verifyAnswer } from "../answer.js";
 import { latest } from "./answers.js";
 import { keyPath, send } from "./api.js";
-import { count, entries, many, moment, size } from "./format.js";
+import { count, entries, many, moment, size, visible } from "./format.js";
 import { keyLink, toBytes } from "./keys.js";
-import { button, note, problem, sentence, verdict } from "./parts.js";
-import { canVerify, NO_CRYPTOGRAPHY, rememberProof, trusted, whoseKey } from "./trust.js";
-import { fromBase64, parseReceipt, showKey, toBase64, toHex, verifyReceipt } from "../verify.js";
+import { button, facts, note, problem, sentence, verdict } from "./parts.js";
+import { canVerify, doubt, NO_CRYPTOGRAPHY, rememberProof, trust, trusted, whoseKey } from "./trust.js";
+import { fromBase64, NeedsNewerVersion, parseReceipt, showKey, toBase64, toHex, verifyReceipt } from "../verify.js";
 
 const STEPS = {
   receipt: "The receipt is whole",
@@ -33,13 +34,31 @@ function dayEarlier(receipt) {
   return [head, `extra ${toBase64(bytes)}`, ...rest].join("\n");
 }
 
+/** What the node said beside the receipt, where the entry has something else. */
+function differences(told, { kind, timeMs, contentType, metadata }, hasValue) {
+  const pairs = (rows) => JSON.stringify([...rows].map(([name, text]) => [name, text.trim()]).sort());
+  const same = {
+    kind: (kind === "put") === Boolean(told.bytes),
+    time: told.ms === timeMs,
+    // A value without a type comes as bytes.
+    "content type": !hasValue || told.type === (contentType.trim() || "application/octet-stream"),
+    metadata: !hasValue || pairs(told.metadata) === pairs(metadata),
+  };
+  return Object.keys(same).filter((fact) => !same[fact]);
+}
+
+const writer = (author) => (author ? html` by <b class="code">${author}</b>` : nothing);
+
 export class Proof {
   runs = 0;
   result = null;
 
-  /** `value` is null for a deletion. With a `receipt` from a file, key and index are whatever it says. */
-  constructor(app, { key, index, value, receipt }) {
-    Object.assign(this, { app, key, index, value, receipt, file: Boolean(receipt) });
+  /**
+   * `value` is null for a deletion. With a `receipt` from a file, key and index are whatever it says. `told` is what the
+   * page shows of the entry by the node's word.
+   */
+  constructor(app, { key, index, value, receipt, told }) {
+    Object.assign(this, { app, key, index, value, receipt, told, file: Boolean(receipt) });
   }
 
   /** Checks the stored value or another one, with a lie about "time" or "key" if one is named. */
@@ -48,24 +67,38 @@ export class Proof {
     const run = this.runs += 1;
     let [result, error] = [null, null];
     try {
-      if (!this.receipt) {
-        this.receipt = await (await send(keyPath(this.key, "/receipt"), { query: { index: this.index } })).text();
-        await rememberProof(this.app.ledger, this.receipt);
-      }
+      this.receipt ||= await (await send(keyPath(this.key, "/receipt"), { query: { index: this.index } })).text();
       const receipt = lie === "time" ? dayEarlier(this.receipt) : this.receipt;
       const key = this.file ? undefined : toBytes(lie === "key" ? "another/key" : this.key);
+      // The node's checkpoint may bring the ledger's next key. That of a file is compared once it is verified.
+      if (!this.file && this.state !== "consistent") this.state = await rememberProof(this.app.ledger, this.receipt);
       const begun = performance.now();
-      result = await verifyReceipt(receipt, trusted(), { key, value: value ?? undefined }).catch((failed) => ({ failed }));
+      result = await this.verify(receipt, key, value ?? undefined).catch((failed) => ({ failed }));
       if (result.failed && !result.failed.step) throw result.failed;
-      if (!this.file && !result.failed && result.index !== this.index) throw new Error("the receipt is for another version");
-      Object.assign(result, { ms: performance.now() - begun, value, hashes: parseReceipt(receipt).hashes.length });
+      const index = result.index ?? result.failed?.index ?? this.index;
+      if (!this.file && index !== this.index) throw new Error("the receipt is for another version");
+      Object.assign(result, { ms: performance.now() - begun, value });
+      if (!result.failed) {
+        if (this.file) this.state = await rememberProof(this.app.ledger, this.receipt);
+        result.differs = this.told ? differences(this.told, result, Boolean(value)) : [];
+        this.entry = result;
+      }
     } catch (failure) {
-      error = failure;
+      [result, error] = [null, failure];
     }
     if (run !== this.runs) return;
     Object.assign(this, { result, error, lie });
     this.app.refresh();
     if (result && !this.failed && !this.file) this.latest ??= this.findLatest();
+  }
+  /** A file may also be an answer. That speaks of its own question, and proves the value of a latest version. */
+  async verify(receipt, key, value) {
+    const question = this.file && questionOf(receipt);
+    if (!question) return { ...await verifyReceipt(receipt, trusted(), { key, value }), hashes: parseReceipt(receipt).hashes.length };
+    const answer = await verifyAnswer(receipt, trusted(), question, { at: question.at });
+    if (value && !answer.latest) throw new Error("this answer proves no value: drop it alone");
+    if (value) await verifyReceipt(answer.latest.receipt, trusted(), { value });
+    return { answer, question };
   }
   /** Proves which version is the latest, so that it need not be believed. */
   async findLatest() {
@@ -98,16 +131,42 @@ export class Proof {
       ${problem(this.error)}${this.result ? this.verdict() : nothing}`;
   }
   verdict() {
-    const { failed, ms, value, hashes, treeSize, rootHash, origin, cosigners, timeMs, index, kind, key } = this.result;
+    const { failed, differs, answer } = this.result;
+    if (failed instanceof NeedsNewerVersion) return verdict("wait", "Not verified", html`<p>${sentence(failed.message)}</p>`);
     if (failed) {
       const claim = { time: "Claimed: written a day earlier.", key: "Claimed: the value of “another/key”." }[this.lie];
-      return verdict(false, "Does not match", html`<p>${claim} ${FAILS[failed.step] || sentence(failed.message)}</p>${this.steps()}`);
+      return verdict("bad", "Does not match", html`<p>${claim} ${FAILS[failed.step] || sentence(failed.message)}</p>
+        ${failed.step in STEPS ? this.steps() : nothing}`);
     }
+    if (differs.length) {
+      return verdict("bad", "The node said something else than the entry", html`<p>The entry is in the ledger. But what the node sent beside it differs in
+        ${differs.join(" and ")}. The page now shows what the entry has.</p>`);
+    }
+    const [title, more] = answer ? this.answered() : this.included();
+    const state = trust.state === "fork" ? "fork" : this.state, missing = doubt(state);
+    if (!missing) return verdict("good", `Valid: ${title}`, more);
+    return verdict(state === "fork" ? "bad" : "wait", "Signed, but not shown to be of the history that this browser knows",
+      html`<p>${missing}</p>`);
+  }
+  answered() {
+    const { answer: { at, versions, origin }, question: { claim, key, end, since, subtype }, value } = this.result;
+    const name = (bytes) => html`<b class="code">${showKey(bytes)}</b>`;
+    const about = subtype ? "It is about the ledger’s own entries"
+      : claim === LATEST ? html`${versions.length ? "This is the latest version of" : "There is no version of"} ${name(key)}`
+        : claim === HISTORY ? html`These are all versions of ${name(key)} from entry ${count(since)} on`
+          : html`These are all keys from ${key.length ? name(key) : "the first"} up to ${end.length ? name(end) : "the last"}`;
+    const rows = versions.slice(0, 100).map((found) => [name(found.key), `entry ${count(found.index)}${found.kind === "delete" ? ", deleted" : ""}`]);
+    return [`a true answer${value ? ", with this value" : ""}`, html`<p>${about}, as of the first ${entries(at)}.</p>
+      ${facts(rows)}${versions.length > rows.length ? html`<p>And ${count(versions.length - rows.length)} more.</p>` : nothing}
+      <p>Signed by ${visible(origin)}. Checked here, by code that this node sent and with ${whoseKey()}.</p>`];
+  }
+  included() {
+    const { ms, value, hashes, treeSize, rootHash, origin, cosigners, timeMs, index, kind, key, author } = this.result;
     const title = kind === "delete" ? "the key was deleted by this entry" : value ? "in the ledger, with this value" : "in the ledger";
-    return verdict(true, `Valid: ${title}`, html`
+    return [title, html`
       <ol class="chain">
         ${value ? html`<li><b>value</b> ${size(value.length)}</li>` : nothing}
-        <li><b>entry ${count(index)}</b> ${moment(timeMs)}</li>
+        <li><b>entry ${count(index)}</b> ${moment(timeMs)}${writer(author)}</li>
         <li><b>${many(hashes, "hash", "hashes")}</b> recomputed</li>
         <li><b>root</b> <code title=${toHex(rootHash)}>${toHex(rootHash).slice(0, 12)}…</code> over ${entries(treeSize)}</li>
         <li><b>signed</b> by ${origin}${cosigners.length ? `, ${many(cosigners.length, "cosigner")}` : ""}</li>
@@ -115,13 +174,13 @@ export class Proof {
       <p>Checked here in ${Math.ceil(ms)} ms, by code that this node sent and with ${whoseKey()}.
         <a href="#/ledger">Use a key from elsewhere</a></p>
       ${this.newest(showKey(key))}
-      <details><summary>What was checked</summary>${this.steps()}</details>`);
+      <details><summary>What was checked</summary>${this.steps()}</details>`];
   }
   /** Whether this is the latest version, as far as that is proved. */
   newest(name) {
     const { error, at, index } = this.latest || {};
     const key = html`<b class="code">${name}</b>`;
-    if (error?.step) return note("bad", "The node’s answer about the latest version does not hold.", sentence(error.message));
+    if (error?.step && !(error instanceof NeedsNewerVersion)) return note("bad", "The node’s answer about the latest version does not hold.", sentence(error.message));
     if (!at) {
       return html`<p class="soft">It does not say that this is the latest version of ${key}.
         ${error ? `That could not be proved now: ${sentence(error.message)}` : ""}</p>`;

@@ -72,7 +72,7 @@ async function compare(ledger, note) {
       // The node has less than this browser saw: it lags, or it lost entries. Nothing can be compared yet.
       if (next === known && answer.status >= 400 && answer.status < 500) return "behind";
       if (answer instanceof Error) throw answer;
-      hashes = answer.hashes.map(fromHex);
+      hashes = Array.from(answer.hashes ?? [], (hash) => fromHex(String(hash)));
     }
     try {
       verifyConsistency(old.size, old.rootHash, next.size, next.rootHash, hashes);
@@ -91,19 +91,28 @@ async function compare(ledger, note) {
 /** As `remember`, with the checkpoint of a receipt or answer: it stands behind the first empty line. */
 export const rememberProof = (ledger, text) => remember(ledger, text.slice(text.indexOf("\n\n") + 2));
 
+const DOUBTS = {
+  fork: "Its checkpoint contradicts what this browser saw before.",
+  behind: "Its checkpoint is older than what this browser saw before, and the node does not prove that it is of the same history.",
+};
+/** Why a proof under a checkpoint in this state is not valid yet. Undefined if nothing is missing. */
+export const doubt = (state) => (state === "consistent" ? undefined
+  : DOUBTS[state] || "Its checkpoint was not compared with what this browser saw before: the node gave no proof for that.");
+
 let queue = Promise.resolve();
-/** `note`: a signed checkpoint, the ledger's newest one if none is given. */
+/** `note`: a signed checkpoint, the ledger's newest one if none is given. Returns the state of this checkpoint. */
 export function remember(ledger, note = ledger.checkpoint) {
   queue = queue.then(async () => {
     load(ledger);
     // A fork stays until this browser is told to forget: the node's next answer does not undo it.
-    if (trust.state === "fork" || !note) return;
+    if (trust.state === "fork" || !note) return trust.state;
     try {
       trust.state = canVerify() ? await compare(ledger, note) : "unable";
     } catch (error) {
-      // An answer that did not come says nothing about the ledger.
-      if (error.status === undefined) Object.assign(trust, { state: "unsigned", error });
+      // An answer that did not come says nothing about the ledger, and proves nothing.
+      Object.assign(trust, { state: error.status === undefined ? "unsigned" : "uncompared", error });
     }
+    return trust.state;
   }).finally(() => trust.changed());
   return queue;
 }

@@ -1,6 +1,6 @@
 // An exported ledger on a web server that is no node: checkpoint, entries and their proofs, from files alone.
 import { html, nothing } from "../vendor/lit-html.js";
-import { count, many, size } from "../lib/format.js";
+import { count, many, moment, size } from "../lib/format.js";
 import { keyOf, shown, textOf } from "../lib/keys.js";
 import { askKey, block, button, facts, note, Page, pager, problem, table, Task, verdict, when } from "../lib/parts.js";
 import { announcedKey, readCheckpoint, Tiles, WIDTH } from "../lib/tiles.js";
@@ -46,7 +46,7 @@ export class Export extends Page {
       const hashes = await tiles.proof(index);
       verifyInclusion(hashLeaf(bytes), BigInt(index), BigInt(tiles.size), root, hashes);
       const leaf = parseLeaf(bytes);
-      const opening = await tiles.opening(index).catch(() => null);
+      const opening = leaf?.kind === "put" ? await tiles.opening(index).catch(() => null) : null;
       const holds = !opening || toHex(commitment(opening.salt, opening.metadata, opening.value)) === toHex(leaf.commitment);
       return { index, leaf, value: opening?.value, holds, hashes: hashes.length };
     });
@@ -54,12 +54,23 @@ export class Export extends Page {
 
   found() {
     const { value, error } = this.entry;
-    if (error) return verdict(false, "Does not match", error.message);
+    if (error) return verdict("bad", "Does not match", error.message);
     if (!value) return nothing;
     const { index, leaf, value: bytes, holds, hashes } = value;
+    const { signed, reason } = this.head.value;
+    if (!signed) {
+      return verdict(reason ? "bad" : "wait", "Not verified", html`<p>Entry ${count(index)} leads to the root hash of the checkpoint. But
+        ${reason ? "this key did not sign that checkpoint" : "no signature was checked"}.</p>`);
+    }
+    if (!leaf) {
+      return verdict("wait", "Not verified", html`<p>Entry ${count(index)} is in the ledger, but of a later format: it needs a newer
+        version of this page.</p>`);
+    }
     const title = !holds ? "The value is not the one that was written" : bytes ? "In the ledger, with this value" : "In the ledger";
-    return verdict(holds, title, html`
-      <p>Entry ${count(index)}${leaf?.key.length ? html`, <b class="code">${shown(keyOf(leaf.key))}</b>` : nothing}:
+    const kind = { put: "written", delete: "deleted", system: "written by the ledger itself" }[leaf.kind];
+    return verdict(holds ? "good" : "bad", title, html`
+      <p>Entry ${count(index)}${leaf?.key.length ? html`, <b class="code">${shown(keyOf(leaf.key))}</b>` : nothing},
+        ${kind} ${moment(Number(leaf.timeMs))}${leaf.author.length ? ` by ${shown(keyOf(leaf.author))}` : ""}:
         ${many(hashes, "hash", "hashes")} lead from it to the root hash of the checkpoint.</p>
       ${bytes ? block("Value", textOf(bytes.length > SHOWN ? bytes.subarray(0, SHOWN) : bytes) ?? `${size(bytes.length)} that are not text`)
         : nothing}`);
@@ -69,12 +80,13 @@ export class Export extends Page {
     const rows = leaves.map((bytes, at) => {
       const leaf = parseLeaf(bytes);
       return html`<tr><td class="right">${count(first + at)}</td><td class="wide">${leaf ? when(Number(leaf.timeMs)) : "–"}</td>
-        <td class="code">${!leaf ? "of a later format" : leaf.kind === "system" ? "the ledger itself"
+        <td class="code">${!leaf ? "not understood" : leaf.kind === "system" ? "the ledger itself"
           : shown(keyOf(leaf.key))}${leaf?.kind === "delete" ? " (deleted)" : ""}</td>
         <td class="right">
           ${button(html`Verify<span class="unseen"> entry ${first + at}</span>`, () => this.verify(first + at, bytes))}</td></tr>`;
     });
-    return html`${table(["Entry|right", "Time|wide", "Key", "Proof|right"], rows.reverse())}
+    return html`<p class="soft">A row is this server’s word until you verify it.</p>
+      ${table(["Entry|right", "Time|wide", "Key", "Proof|right"], rows.reverse())}
       ${pager(`Entries ${count(first)} to ${count(first + leaves.length - 1)}`,
         first + WIDTH < this.head.value.tiles.size && (() => this.turn(number + 1)), number > 0 && (() => this.turn(number - 1)))}`;
   }

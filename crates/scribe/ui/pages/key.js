@@ -3,7 +3,7 @@ import { html, nothing } from "../vendor/lit-html.js";
 import { latest } from "../lib/answers.js";
 import { curl, json, keyPath, put, quoted, read, remove } from "../lib/api.js";
 import { diff } from "../lib/diff.js";
-import { brief, count, entries, moment, size } from "../lib/format.js";
+import { brief, count, entries, indented, moment, size, visible } from "../lib/format.js";
 import { folders, keyLink, routeKey, shown, textOf, toBase64Url, toBytes } from "../lib/keys.js";
 import { block, button, command, copy, download, facts, fileName, moments, note, Page, problem, Task, when } from "../lib/parts.js";
 import { Proof } from "../lib/proof.js";
@@ -23,7 +23,7 @@ function ways({ bytes, type }) {
   if (text !== null && !/[\0-\x08\x0b\x0c\x0e-\x1f]/.test(text)) {
     found.Text = text.slice(0, SHOWN.Text);
     try {
-      if (bytes.length <= SHOWN.Text && /^\s*[[{]/.test(text)) found.JSON = JSON.stringify(JSON.parse(text), null, 2);
+      if (bytes.length <= SHOWN.Text && /^\s*[[{]/.test(text) && JSON.parse(text)) found.JSON = indented(text);
     } catch { /* only text */ }
   }
   if (/^image\/[a-z+]+/.test(type) && bytes.length <= PICTURE) found.Image = `data:${/^[^;]*/.exec(type)};base64,${toBase64(bytes)}`;
@@ -77,7 +77,7 @@ export class Key extends Page {
     if (this.way === "JSON") this.way = "Text";
     // A field changes line ends of other systems, and then the value would not be the stored one.
     this.editable = "Text" in this.ways && value.bytes.length <= SHOWN.Text && !this.ways.Text.includes("\r");
-    this.set({ text: this.ways.Text, proof: new Proof(this.app, { key: this.key, index, value: value.bytes }) });
+    this.set({ text: this.ways.Text, proof: new Proof(this.app, { key: this.key, index, value: value.bytes, told: value }) });
   }
   more = () => this.history.run(async (signal) => {
     const { versions, next } = await json(keyPath(this.key, "/history"), { signal, query: { limit: 50, cursor: this.next } });
@@ -133,7 +133,8 @@ export class Key extends Page {
     const text = event.target.elements[0].value;
     // Values without a type come as bytes.
     const type = this.editable && !/octet/.test(this.entry.value.type) ? this.entry.value.type : "text/plain; charset=utf-8";
-    this.write(() => put(this.key, { "Content-Type": type, ...this.behind }, toBytes(text)));
+    const metadata = (this.entry.value.metadata || []).map(([name, value]) => [`Scribe-Meta-${name}`, String.fromCharCode(...toBytes(value))]);
+    this.write(() => put(this.key, { "Content-Type": type, ...Object.fromEntries(metadata), ...this.behind }, toBytes(text)));
   };
 
   value() {
@@ -167,24 +168,31 @@ export class Key extends Page {
     const { bytes } = this.entry.value;
     if (!others.length || !bytes) return nothing;
     const [a, b] = [old?.bytes, bytes].map((side) => (side?.length < 1e6 ? textOf(side) : null));
-    const lines = a !== null && b !== null && diff(a, b);
-    return html`<section><label>Compare with version <select
+    const [oldJson, json] = [a !== null && ways(old).JSON, this.ways.JSON];
+    const lines = a !== null && b !== null && (oldJson && json ? diff(oldJson, json) : diff(a, b));
+    return html`<section><label>Compare with entry <select
       @change=${({ target }) => this.other.run((signal) => target.value && this.fetch(Number(target.value), signal))}>
       <option value="" .selected=${!old}>–</option>
       ${others.map(({ index, timestamp_ms: ms }) => html`<option value=${index}>${count(index)}, ${brief(ms)}</option>`)}</select></label>
       ${problem(this.other.error)}
-      ${!old ? nothing : lines ? html`<div class="diff" tabindex="0" role="region" aria-label="Differences">
+      ${!old ? nothing : lines ? html`<p class="soft">The other value is the node’s word. Open its entry to verify it.</p>
+          <div class="diff" tabindex="0" role="region" aria-label="Differences">
           ${lines.slice(0, 1000).map(([kind, line]) => html`<div data-kind=${kind}>${line || " "}</div>`)}</div>`
         : html`<p class="soft">Only short texts can be compared.</p>`}</section>`;
   }
 
   timeline() {
     const { published_size: published } = this.app.ledger;
+    // What is verified takes the place of the node's word.
+    const { entry } = this.proof, { bytes } = this.entry.value;
+    const proved = entry && { kind: entry.kind, timestamp_ms: entry.timeMs, author: entry.author, value_length: bytes?.length ?? 0 };
+    const rows = this.versions.map((row) => (row.index === entry?.index ? { ...row, ...proved } : row));
     return html`<section><h2>Versions</h2><ol class="versions">
-      ${this.versions.map(({ index, kind, value_length: length, timestamp_ms: ms }) => html`
+      ${rows.map(({ index, kind, value_length: length, timestamp_ms: ms, author }) => html`
       <li><a href=${keyLink(this.key, { index })} aria-current=${index === this.proof.index}><b>${count(index)}</b>
-        <span>${kind === "put" ? size(length) : "deleted"}</span>
+        <span>${kind === "put" ? size(length) : "deleted"}${author ? ` by ${visible(String(author))}` : ""}</span>
         ${when(ms)} <span>${index < published ? "published" : "appended"}</span></a></li>`)}</ol>
+      <p class="soft">This list is the node’s word${entry ? `, but for entry ${count(entry.index)}` : ""}.</p>
       ${this.next ? button("Older versions", this.more) : nothing}</section>`;
   }
 
@@ -218,7 +226,8 @@ export class Key extends Page {
             ${button(`Delete ${shown(this.key)}`, () => this.write(() => remove(this.key, this.behind)), "danger", writing.busy)}</p>`
         : draft ? html`<form @submit=${this.append}><label>New value <textarea rows="4"
           .value=${this.editable ? this.ways.Text : ""}></textarea></label>
-          <p class="soft">It stays in the ledger for ever, and so does every version before.</p>
+          <p class="soft">It stays in the ledger for ever, and so does every version before.
+            ${this.entry.value.metadata?.length ? "It gets the metadata that is shown on this page." : ""}</p>
           <p class="row"><button class="main" ?disabled=${writing.busy}>Append</button> ${cancel}</p></form>`
           : html`<p class="row">${button("Append a version", () => this.set({ draft: "put" }), "")}
             ${this.versions[0].kind === "put" ? button("Delete", () => this.set({ draft: "delete" }), "") : nothing}</p>`}</section>`;
@@ -241,14 +250,17 @@ export class Key extends Page {
     if (error?.code === "not_found") return html`${heading}${this.absent()}`;
     if (error || entry.error || !proof) return html`${heading}${problem(error || entry.error)}`;
     const { index } = proof;
-    const { ms, bytes, type, metadata = [] } = entry.value;
+    // After a check, each fact is the verified entry's.
+    const { bytes } = entry.value, proved = proof.entry;
+    const { ms, type, metadata = [], author } = !proved ? entry.value
+      : { ms: proved.timeMs, type: proved.contentType, metadata: [...proved.metadata ?? []], author: proved.author };
     return html`${heading}
       <div class="columns"><div>
-        <p><b>Version ${count(index)}</b>
+        <p><b>Entry ${count(index)}</b>
           ${proof.latest?.index === index ? html`<span class="proved">latest as of ${count(proof.latest.at)} · proved</span>`
             : index === this.versions[0].index ? "(newest, says the node)" : ""} ·
-          ${moment(ms)}${bytes ? ` · ${size(bytes.length)}` : ""}${type ? ` · ${type}` : ""}</p>
-        ${moments(this.app.ledger, index)}${facts(metadata)}${this.value()}${this.proving()}${this.comparing()}
+          ${moment(ms)}${bytes ? ` · ${size(bytes.length)}` : ""}${type ? ` · ${visible(type)}` : ""}${author ? ` · by ${author}` : ""}</p>
+        ${moments(this.app.ledger, index)}${facts(metadata.map(([name, text]) => [name, visible(text)]))}${this.value()}${this.proving()}${this.comparing()}
       </div><aside>${this.timeline()}${this.takeAway()}${this.changing()}</aside></div>`;
   }
 }

@@ -46,7 +46,7 @@ export class Keys extends Page {
   prove = () => this.proof.run((signal) => compareList(this.app, this.found.value, signal));
 
   rows({ keys, prefixes, folder }) {
-    return table(["Key", "Size|wide", "Type|wide", "Version|right", "Written|right"], [
+    return table(["Key", "Size|wide", "Type|wide", "Entry|right", "Written|right"], [
       ...prefixes.map(({ bytes }) => keyOf(bytes)).map((prefix) =>
         html`<tr class="folder"><td colspan="5">
           <a href=${folderLink(prefix, { at: this.at })}>${shown(within(prefix, folder))}</a></td></tr>`),
@@ -66,7 +66,8 @@ export class Keys extends Page {
     }
     const { at, early, differs } = value;
     return differs.length ? note("bad", "This list is not what the ledger proves.", `It differs at ${differs.slice(0, 10).join(", ")}.`)
-      : note("good", "Nothing is missing here.", `Proved as of the first ${entries(at)}${early ? `, up to ${shown(early)}` : ""}.`);
+      : note("good", "Nothing is missing here.", `Proved as of the first ${entries(at)}${early ? `, up to ${shown(early)}` : ""}.
+        Sizes, types and times are the node’s word.`);
   }
 
   view() {

@@ -31,6 +31,7 @@ export class Ledger extends Page {
         html`<p>This node shows <code>${keys[0]}</code></p>`),
       behind: () => note("wait", "This node has less than this browser saw.",
         `${entries(now)} here, ${count(record.size)} then. It lags, or is an older copy.`),
+      uncompared: () => note("wait", "The ledger was not compared with what this browser saw.", sentence(error.message)),
       unable: () => note("wait", "This browser checks nothing here.", NO_CRYPTOGRAPHY),
       consistent: () => (seen?.size ? note("good", `Consistent with what this browser saw on ${moment(seen.last)}.`,
         `The ${entries(seen.size)} of then are unchanged.`)
@@ -65,7 +66,7 @@ export class Ledger extends Page {
       <label class="drop" @dragover=${(event) => event.preventDefault()} @drop=${(event) => {
         event.preventDefault();
         this.take(event.dataTransfer.files);
-      }}>${!receipt && !value ? "Drop a receipt here, and the value’s file with it. They stay on this computer."
+      }}>${!receipt && !value ? "Drop a receipt or an answer here, and the value’s file with it. They stay on this computer."
         : `${receipt?.name || "Now its receipt"} · ${value?.name || "and the value’s file"}`}
         <input type="file" multiple @change=${({ target }) => this.take(target.files)}></label>
       ${this.proof?.view()}</section>`;
