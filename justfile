@@ -47,6 +47,10 @@ forge cases="10000000" seed="random":
     SCRIBE_FORGE_CASES={{cases}} SCRIBE_FORGE_SEED={{seed}} \
       cargo test --release -p scribe-ledger-proof --test forge -- --nocapture
 
+# The clients against a node that lies, then each without each of its rules (clients/liar/README.md)
+liar calls="20000" *scribe:
+    CLIENTS_LIAR_CALLS={{calls}} clients/run {{scribe}}
+
 # Change the verifier in every small way: some test must notice (cargo install cargo-mutants; hours)
 mutants *arguments:
     SCRIBE_FORGE_CASES=20000 PROPTEST_CASES=32 cargo mutants --package scribe-ledger-proof --jobs 1 {{arguments}}

@@ -1,0 +1,204 @@
+// Command drive runs calls of the Go client for the lying node: one JSON object a line, as clients/liar/README.md says.
+package main
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"log"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	scribe "github.com/scribe-ledger/scribe-ledger/clients/go"
+)
+
+type call struct {
+	Call, URL, VKey, Key, Prefix, By string
+	Value                            *string
+	Index, At                        *uint64
+	From                             uint64
+	TimeMs                           *int64  `json:"time_ms"`
+	IfIndex                          *uint64 `json:"if_index"`
+	IfAbsent                         bool    `json:"if_absent"`
+	IdempotencyKey                   string  `json:"idempotency_key"`
+	Check                            bool
+	Writes                           []call
+}
+
+func (c call) value() []byte {
+	if c.Value == nil {
+		return nil
+	}
+	return []byte(*c.Value)
+}
+
+func (c call) reading() (options []scribe.ReadOption) {
+	if c.Index != nil {
+		options = append(options, scribe.Index(*c.Index))
+	}
+	if c.At != nil {
+		options = append(options, scribe.At(*c.At))
+	}
+	if c.TimeMs != nil {
+		options = append(options, scribe.AtTime(time.UnixMilli(*c.TimeMs)))
+	}
+	return options
+}
+
+func (c call) writing() (options []scribe.WriteOption) {
+	if c.IfIndex != nil {
+		options = append(options, scribe.IfIndex(*c.IfIndex))
+	}
+	if c.IfAbsent {
+		options = append(options, scribe.IfAbsent())
+	}
+	if c.By != "" {
+		options = append(options, scribe.Metadata("by", c.By))
+	}
+	return append(options, scribe.IdempotencyKey(c.IdempotencyKey))
+}
+
+type result map[string]any
+
+func (r result) addVersion(v *scribe.Version) result {
+	shown := result{"key": v.Key, "index": v.Index, "kind": v.Kind, "time_ms": v.Time.UnixMilli(), "author": v.Author,
+		"tree_size": v.TreeSize, "value": nil, "by": nil}
+	entries, _ := r["entries"].([]result)
+	r["entries"] = append(entries, shown)
+	return shown
+}
+
+func (r result) add(entry *scribe.Entry, err error) error {
+	if err == nil && entry != nil {
+		shown := r.addVersion(&entry.Version)
+		shown["value"], shown["replayed"] = string(entry.Value), entry.Replayed
+		if by, found := entry.Metadata["by"]; found {
+			shown["by"] = by
+		}
+	}
+	return err
+}
+
+func (r result) addAll(entries iter.Seq2[*scribe.Entry, error]) error {
+	for entry, err := range entries {
+		if r.add(entry, err) != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func read(ctx context.Context, ledger *scribe.Ledger, c call, r result) error {
+	switch c.Call {
+	case "get":
+		if err := r.add(ledger.Get(ctx, c.Key, c.reading()...)); !errors.Is(err, scribe.ErrNotFound) {
+			return err
+		}
+	case "latest":
+		found, err := ledger.Latest(ctx, c.Key, c.reading()...)
+		if err != nil {
+			return err
+		}
+		if r["as_of"] = found.AsOf; found.Deleted != nil {
+			r.addVersion(found.Deleted)
+		}
+		return r.add(found.Entry, nil)
+	case "keys":
+		found, err := ledger.Keys(ctx, c.Prefix, c.reading()...)
+		if err != nil {
+			return err
+		}
+		r["as_of"], r["keys"] = found.AsOf, append([]string{}, found.Keys...)
+	case "checkpoint":
+		found, err := ledger.Checkpoint(ctx)
+		if err != nil {
+			return err
+		}
+		r["as_of"], r["root"] = found.Size, hex.EncodeToString(found.Root[:])
+	case "history":
+		for version, err := range ledger.History(ctx, c.Key) {
+			if err != nil {
+				return err
+			}
+			r.addVersion(version)
+		}
+	case "watch":
+		return r.addAll(ledger.Watch(ctx, scribe.Prefix(c.Prefix), scribe.From(c.From), scribe.UntilNow()))
+	default:
+		return write(ctx, ledger, c, r)
+	}
+	return nil
+}
+
+func write(ctx context.Context, ledger *scribe.Ledger, c call, r result) error {
+	switch c.Call {
+	case "put":
+		return r.add(ledger.Put(ctx, c.Key, c.value(), c.writing()...))
+	case "delete":
+		return r.add(ledger.Delete(ctx, c.Key, c.writing()...))
+	case "append":
+		appended, err := ledger.Unverified().Put(ctx, c.Key, c.value())
+		if err != nil {
+			return err
+		}
+		r["appended"] = appended.Index
+	case "put_many":
+		var writes []scribe.Write
+		for _, one := range c.Writes {
+			writes = append(writes, scribe.Write{Key: one.Key, Value: one.value(), Delete: one.Value == nil})
+		}
+		return r.addAll(ledger.PutMany(ctx, slices.Values(writes)))
+	case "transaction":
+		transaction := ledger.Transaction()
+		for _, one := range c.Writes {
+			switch {
+			case one.Check:
+				transaction.Check(one.Key, one.writing()[0])
+			case one.Value == nil:
+				transaction.Delete(one.Key, one.writing()...)
+			default:
+				transaction.Put(one.Key, one.value(), one.writing()...)
+			}
+		}
+		entries, err := transaction.Commit(ctx)
+		for _, entry := range entries {
+			r.add(entry, nil)
+		}
+		return err
+	}
+	return nil
+}
+
+func main() {
+	input, output := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
+	var ledger *scribe.Ledger
+	for {
+		var c call
+		err := input.Decode(&c)
+		if err == io.EOF {
+			return
+		}
+		if err == nil && c.Call == "connect" {
+			ledger, err = scribe.Connect(c.URL, scribe.VKey(c.VKey), scribe.Deadline(0))
+		}
+		if err != nil {
+			log.Fatal(err)
+		}
+		r := result{}
+		if err := read(context.Background(), ledger, c, r); err != nil {
+			r["error"], r["text"] = strings.TrimPrefix(fmt.Sprintf("%T", err), "*scribe."), err.Error()
+			if refused := new(scribe.Refused); errors.As(err, &refused) {
+				r["code"] = refused.Code
+			}
+		}
+		if err := output.Encode(r); err != nil {
+			log.Fatal(err)
+		}
+	}
+}

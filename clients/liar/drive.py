@@ -1,0 +1,87 @@
+"""Runs calls of the Python client for the lying node: one JSON object a line, as README.md says."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+import scribe_ledger as scribe
+
+Json = dict[str, Any]
+
+
+def options(write: Json) -> Json:
+    found = {name: write[name] for name in ("if_index", "if_absent", "idempotency_key") if name in write}
+    return found | ({"metadata": {"by": write["by"]}} if "by" in write else {})
+
+
+def run(ledger: scribe.Ledger, call: Json, result: Json) -> Iterator[scribe.Included | scribe.ScribeError | None]:
+    key, at = call.get("key", ""), call.get("at")
+    match call["call"]:
+        case "get":
+            if "time_ms" in call:
+                at = datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=call["time_ms"])
+            yield ledger.get(key, index=call.get("index"), at=at)
+        case "latest":
+            latest = ledger.latest(key, at=at)
+            result["as_of"] = latest.as_of
+            yield latest.version or latest.deleted
+        case "keys":
+            keys = ledger.keys(call["prefix"], at=at)
+            result |= {"as_of": keys.as_of, "keys": keys.keys}
+        case "checkpoint":
+            checkpoint = ledger.checkpoint()
+            result |= {"as_of": checkpoint.size, "root": checkpoint.root}
+        case "history":
+            yield from ledger.history(key)
+        case "watch":
+            yield from ledger.watch(call["prefix"], from_index=call["from"], until_now=True)
+        case "put":
+            yield ledger.put(key, call["value"], **options(call))
+        case "delete":
+            yield ledger.delete(key, **options(call))
+        case "append":
+            result["appended"] = ledger.put(key, call["value"], wait="appended").index
+        case "put_many":
+            yield from ledger.put_many(
+                scribe.Write(write["key"], write.get("value"), delete="value" not in write) for write in call["writes"]
+            )
+        case "transaction":
+            transaction = ledger.transaction()
+            for write in call["writes"]:
+                if "value" in write:
+                    transaction.put(write["key"], write["value"], **options(write))
+                else:
+                    (transaction.check if "check" in write else transaction.delete)(write["key"], **options(write))
+            yield from transaction.commit()
+
+
+def shown(entry: scribe.Included) -> Json:
+    found = {"key": entry.key, "index": entry.index, "kind": entry.kind, "time_ms": entry.timestamp_ms, "author": entry.author}
+    if isinstance(entry, scribe.IncludedValue):
+        found |= {"value": entry.text, "by": entry.metadata.get("by"), "replayed": entry.replayed}
+    return {"tree_size": entry.tree_size, "value": None} | found
+
+
+def main() -> None:
+    for line in sys.stdin:
+        call = json.loads(line)
+        result: Json = {"entries": []}
+        if call["call"] == "connect":
+            ledger = scribe.connect(call["url"], vkey=call["vkey"], deadline=0)
+        try:
+            for entry in run(ledger, call, result):
+                if isinstance(entry, scribe.ScribeError):
+                    raise entry
+                if entry:
+                    result["entries"].append(shown(entry))
+        except scribe.ScribeError as error:
+            result |= {"error": type(error).__name__, "code": getattr(error, "code", None), "text": str(error)}
+        print(json.dumps(result), flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,178 @@
+"""Knows the true ledger, and says whether the result of a call is false. It shares no code with any client.
+
+Without a lie, a call must return the whole truth. After a lie it may fail, and it may be wrong in what clients/SPEC.md lists
+as the node's word. All else that it returns must be true, also what it yields before it fails.
+"""
+
+from __future__ import annotations
+
+import json
+from base64 import b64decode
+from itertools import pairwise
+from typing import Any
+
+from proxy import Request, ask
+
+Json = dict[str, Any]
+
+
+class FalseResult(Exception):
+    pass
+
+
+def need(holds: object, why: str) -> None:
+    if not holds:
+        raise FalseResult(why)
+
+
+class Judge:
+    def __init__(self, node_port: int) -> None:
+        self.port = node_port
+        self.entries: list[Json] = []
+        self.known = 0
+        """How many entries the client must know of, by its own results."""
+        self.before = 0
+        """The ledger's size before the call."""
+        self.honest = True
+
+    def catch_up(self) -> None:
+        more = True
+        while more:
+            query = {"from": str(len(self.entries)), "raw": "true", "limit": "1000"}
+            page = json.loads(ask(self.port, Request("GET", "/v1/entries", query)).body)
+            for entry in page["entries"]:
+                leaf = b64decode(entry["leaf_base64"])
+                self.entries.append(entry | {"position": int.from_bytes(leaf[12:14]), "length": int.from_bytes(leaf[14:16])})
+            more = page["next"] is not None
+
+    def written(self, first: int, end: int) -> list[Json]:
+        return [entry for entry in self.entries[first:end] if entry["kind"] != "system"]
+
+    def versions(self, key: str, size: int) -> list[int]:
+        return [entry["index"] for entry in self.written(0, size) if entry["key"] == key]
+
+    def whole(self, size: int) -> int:
+        """A size inside a transaction sees none of it."""
+        return size - self.entries[size]["position"] if size < len(self.entries) else size
+
+    def judge(self, call: Json, result: Json, honest: bool) -> None:
+        """Raises `FalseResult`."""
+        self.honest, self.before = honest, len(self.entries)
+        self.catch_up()
+        found, error = result.get("entries", []), result.get("error")
+        need(error != "NeedsNewerVersion", "the ledger has nothing of a later format")
+        need(
+            error in (None, "VerificationFailed", "UnexpectedAnswer", "Refused", "Unreachable", "OutcomeUnknown"), "it crashed"
+        )
+        need(result.get("code") not in ("not_found", "deleted"), "a proved call passes on the node's `not_found`")
+        for entry in found:
+            self.check_entry(entry)
+        if error and honest:
+            need(result.get("code") == "condition_failed" and not self.conditions_hold(call), "an honest reply was refused")
+        elif not error or call["call"] in ("history", "watch", "put_many"):
+            getattr(self, "check_" + call["call"])(call, result, found)
+        sizes = [entry["tree_size"] for entry in found] + [result.get("as_of", 0), result.get("appended", -1) + 1]
+        self.known = max(self.known, *sizes)
+
+    def check_entry(self, entry: Json) -> None:
+        need(entry["index"] < entry["tree_size"] <= len(self.entries), "the entry is outside the ledger")
+        true = self.entries[entry["index"]]
+        facts = (true.get("key"), true["kind"], true["timestamp_ms"], true.get("author", ""))
+        need((entry["key"], entry["kind"], entry["time_ms"], entry["author"]) == facts, "the entry has other facts")
+        if entry["value"] is not None:
+            need((entry["value"], entry["by"]) == (true.get("value", ""), true.get("metadata", {}).get("by")), "another value")
+
+    def check_get(self, call: Json, result: Json, found: list[Json]) -> None:
+        size = self.whole(call.get("at", self.before))
+        if "time_ms" in call:
+            size = sum(entry["timestamp_ms"] <= call["time_ms"] for entry in self.entries)
+        indexes = [index for index in self.versions(call["key"], size) if index == call.get("index", index)]
+        if self.honest:
+            true = [index for index in indexes[-1:] if self.entries[index]["kind"] == "put"]
+            need([entry["index"] for entry in found] == true, "it is not the newest version")
+        for entry in found:
+            need(entry["key"] == call["key"] and entry["kind"] == "put" and entry["value"] is not None, "no value of this key")
+            need(entry["index"] == call.get("index", entry["index"]) < call.get("at", size), "it was not asked for")
+
+    def check_as_of(self, call: Json, as_of: int) -> None:
+        if "at" in call:
+            need(as_of == self.whole(call["at"]), "the answer is as of another size")
+        else:
+            need(not self.written(as_of, self.before if self.honest else self.known), "the client knows newer entries")
+
+    def check_latest(self, call: Json, result: Json, found: list[Json]) -> None:
+        self.check_as_of(call, result["as_of"])
+        need([entry["index"] for entry in found] == self.versions(call["key"], result["as_of"])[-1:], "it is not the latest")
+
+    def check_keys(self, call: Json, result: Json, found: list[Json]) -> None:
+        self.check_as_of(call, result["as_of"])
+        kinds = {entry["key"]: entry["kind"] for entry in self.written(0, result["as_of"])}
+        true = sorted(key for key, kind in kinds.items() if kind == "put" and key.startswith(call["prefix"]))
+        need(result["keys"] == true, "these are not the keys")
+
+    def check_checkpoint(self, call: Json, result: Json, found: list[Json]) -> None:
+        query = {"old": str(result["as_of"]), "new": str(result["as_of"])}
+        true = json.loads(ask(self.port, Request("GET", "/v1/proofs/consistency", query)).body)
+        need(result["root"] == true.get("new_root_hash"), "it is not the root hash")
+        # What was only appended may not be signed yet.
+        need(result["as_of"] >= call["signed"], "the client knows a newer checkpoint")
+
+    def check_history(self, call: Json, result: Json, found: list[Json]) -> None:
+        indexes, true = [entry["index"] for entry in found], self.versions(call["key"], self.before)[::-1]
+        need(indexes == (true if self.honest else [index for index in true if index in indexes]), "it is not the history")
+
+    def check_watch(self, call: Json, result: Json, found: list[Json]) -> None:
+        indexes = [entry["index"] for entry in found]
+        true = [entry["index"] for entry in self.written(call["from"], self.before) if entry["key"].startswith(call["prefix"])]
+        need(indexes == [index for index in true if index in indexes], "an entry was not asked for, or is not in order")
+        if self.honest:
+            need(indexes == true, "an entry is missing")
+        elif not call["prefix"]:
+            need(indexes == true[: len(indexes)], "the watch has a gap")
+            need("error" in result or all(index >= self.known for index in true[len(indexes) :]), "the watch ends too early")
+
+    def conditions_hold(self, call: Json) -> bool:
+        return all(self.holds(write, self.before) for write in call.get("writes", [call]))
+
+    def holds(self, write: Json, size: int) -> bool:
+        newest = self.versions(write.get("key", ""), size)[-1:]
+        if write.get("if_absent"):
+            return not newest or self.entries[newest[0]]["kind"] == "delete"
+        return "if_index" not in write or newest == [write["if_index"]]
+
+    def check_writes(self, writes: list[Json], found: list[Json]) -> None:
+        for write, entry in zip(writes, found, strict=False):
+            true = self.entries[entry["index"]]
+            sent = (write["key"], "put" if "value" in write else "delete", write.get("value", ""), write.get("by"))
+            need(
+                sent == (true["key"], true["kind"], true.get("value", ""), true.get("metadata", {}).get("by")), "another write"
+            )
+            need(self.holds(write, entry["index"]), "the condition did not hold")
+            is_new = entry["index"] >= (self.before if self.honest else self.known)
+            need(is_new or ("idempotency_key" in write and entry["replayed"]), "an older entry is called my write")
+
+    def check_put(self, call: Json, result: Json, found: list[Json]) -> None:
+        need(len(found) == 1, "a write has one entry")
+        self.check_writes([call], found)
+
+    check_delete = check_put
+
+    def check_append(self, call: Json, result: Json, found: list[Json]) -> None:
+        need(self.versions(call["key"], len(self.entries))[-1] == result["appended"], "it is not the write")
+
+    def check_put_many(self, call: Json, result: Json, found: list[Json]) -> None:
+        need("error" in result or len(found) == len(call["writes"]), "a write has no result")
+        self.check_writes(call["writes"], found)
+        for key in {entry["key"] for entry in found}:
+            indexes = [entry["index"] for entry in found if entry["key"] == key]
+            need(all(one < two for one, two in pairwise(indexes)), "the versions of a key are not in order")
+
+    def check_transaction(self, call: Json, result: Json, found: list[Json]) -> None:
+        writes = [write for write in call["writes"] if not write.get("check")]
+        need(len(found) == len(writes), "a write has no result")
+        need(not self.honest or self.conditions_hold(call), "a check did not hold")
+        self.check_writes(writes, found)
+        for position, entry in enumerate(found):
+            true = self.entries[entry["index"]]
+            place = (true["position"], true["length"], entry["index"] - found[0]["index"])
+            need(place == (position, len(found), position), "the entries are not one transaction")

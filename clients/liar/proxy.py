@@ -1,0 +1,282 @@
+"""A node that lies: a proxy before a real node. It has no key, so all proofs that it sends are true proofs of something."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import random
+import re
+import threading
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from http.client import HTTPConnection
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any
+from urllib.parse import parse_qsl, quote, urlencode, urlsplit
+
+KEYS = ["a/1", "a/2", "a/3", "b/1", "b/2", "c"]
+KEPT_MAX = 200
+
+
+@dataclass(frozen=True)
+class Request:
+    method: str
+    path: str
+    query: dict[str, str] = field(default_factory=dict)
+    headers: dict[str, str] = field(default_factory=dict)
+    body: bytes = b""
+
+    def route(self) -> str:
+        return self.method + " " + re.sub(r"^(/v1/keys/|/tile/)[^/]+(/\d.*)?", r"\1*", self.path)
+
+    def question(self) -> str:
+        """The same for two requests that ask the same."""
+        return repr((self.path, self.query, re.sub(rb'"idempotency_key": ?"[^"]*"', b"", self.body)))
+
+
+@dataclass(frozen=True)
+class Reply:
+    status: int
+    headers: dict[str, str]
+    body: bytes
+
+
+def ask(port: int, request: Request, until: bytes | None = None) -> Reply:
+    """Asks the real node. A stream is read up to the event that begins with `until`."""
+    with contextlib.closing(HTTPConnection("127.0.0.1", port, timeout=60)) as node:
+        target = request.path + ("?" + urlencode(request.query, quote_via=quote) if request.query else "")
+        node.request(request.method, target, request.body or None, request.headers)
+        found, body = node.getresponse(), b""
+        if until is None or found.status != 200:
+            body = found.read()
+        else:
+            while not (until in body and body.endswith(b"\n\n")) and (piece := found.read1()):
+                body += piece
+        return Reply(found.status, {name.lower(): value for name, value in found.getheaders()}, body)
+
+
+Items = list[dict[str, Any]]
+
+
+def with_items(reply: Reply, change: Callable[[Items], Items]) -> Reply | None:
+    """Changes the list in a reply: events, results of an upload, versions, receipts or entries. None if it has none."""
+    kind = reply.headers.get("content-type", "")
+    if "event-stream" in kind:
+        events = re.findall(r"id: (.*)\nevent: (.*)\ndata: (.*)\n", reply.body.decode())
+        items = [json.loads(data) | {"event": name, "id": at} for at, name, data in events]
+        # The two fields that are added here also show that clients ignore fields that they do not know.
+        text = "".join(f"id: {i['id']}\nevent: {i['event']}\ndata: {json.dumps(i)}\n\n" for i in (items and change(items)))
+    elif "ndjson" in kind:
+        *lines, done = map(json.loads, reply.body.splitlines())
+        text = "".join(json.dumps(item) + "\n" for item in [*(i | {"line": n} for n, i in enumerate(change(lines), 1)), done])
+    else:
+        page = json.loads(reply.body) if "/json" in kind and reply.body.startswith(b"{") else {}
+        name = next((name for name in ("versions", "receipts", "entries") if page.get(name)), None)
+        if name is None:
+            return None
+        text = json.dumps(page | {name: change(page[name])})
+    return replace(reply, body=text.encode())
+
+
+class Liar(ThreadingHTTPServer):
+    """Tells the lies that `plan` names, each at a request that it fits. `told` has those that changed something."""
+
+    daemon_threads = True
+
+    def __init__(self, node_port: int, seed: int) -> None:
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.node_port, self.random, self.lock = node_port, random.Random(seed), threading.Lock()
+        self.kept: dict[str, list[tuple[str, Reply]]] = {}
+        self.plan([])
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def plan(self, lies: list[str]) -> None:
+        """Begins a call."""
+        with self.lock:
+            self.planned: list[str] = list(lies)
+            self.told: list[str] = []
+
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        """Clients close a connection when they have seen enough."""
+
+    def reply(self, request: Request) -> Reply:
+        with self.lock:
+            for name in self.planned:
+                # Not always the first request of a call, and seldom the proof that each call has.
+                chance = 0.1 if "/proofs/" in request.path or request.path in ("/v1/receipts", "/v1/ledger") else 0.7
+                if name in ("hide", "split") or self.random.random() < chance:
+                    lie: Callable[[Request], Reply | None] = getattr(self, name)
+                    if found := lie(request):
+                        self.planned.remove(name)
+                        self.told.append(name)
+                        return found
+            found = self.honest(request)
+            return self.as_own_entries(found) if "hide" in self.told and request.path.startswith("/tile/") else found
+
+    def honest(self, request: Request) -> Reply:
+        found = self.watch(request) if request.path == "/v1/watch" else ask(self.node_port, request)
+        if found.status < 300 and request.path != "/v1/watch":
+            kept = self.kept.setdefault(request.route(), [])
+            kept.append((request.question(), found))
+            if len(kept) > KEPT_MAX:
+                del kept[self.random.randrange(KEPT_MAX)]
+        return found
+
+    def watch(self, request: Request) -> Reply:
+        """The events up to now."""
+        last = json.loads(ask(self.node_port, Request("GET", "/v1/ledger")).body)["tree_size"] - 1
+        # The id that a lie made up is not the node's.
+        request = replace(request, headers={})
+        if int(request.query["from"]) > last:
+            return Reply(
+                200, {"content-type": "text/event-stream"}, b"event: error\ndata: " + problem(400, "future").body + b"\n\n"
+            )
+        prefix = request.query.get("prefix")
+        if not prefix or self.random.random() < 0.05:
+            return ask(self.node_port, request, b"id: %d-" % last)
+
+        # The node waits a second before it says how far a watch with a prefix has come. So mostly the proxy filters.
+        def matching(items: Items) -> Items:
+            found = [item for item in items if item["kind"] != "system" and item["key"].startswith(prefix)]
+            return [*found, {"event": "progress", "id": items[-1]["id"], "index": last}]
+
+        whole = ask(self.node_port, replace(request, query={"from": request.query["from"]}), b"id: %d-" % last)
+        return with_items(whole, matching) or whole
+
+    def listed(self, request: Request, change: Callable[[Items], Items]) -> Reply | None:
+        if not request.path.endswith(("/watch", "/history", "/receipts", "/v1/entries", "/transactions")):
+            return None
+        found = self.honest(request)
+        return with_items(found, change) or found
+
+    # The lies. Each returns None if it does not fit the request, and has then sent nothing to the node.
+
+    def repeat(self, request: Request) -> Reply | None:
+        """An earlier reply to the same question. A write never reaches the node."""
+        same = [reply for question, reply in self.kept.get(request.route(), []) if question == request.question()]
+        return self.random.choice(same) if same else None
+
+    def swap(self, request: Request) -> Reply | None:
+        """The reply to another question."""
+        others = [reply for question, reply in self.kept.get(request.route(), []) if question != request.question()]
+        return self.random.choice(others) if others else None
+
+    def reword(self, request: Request) -> Reply | None:
+        """Asks the node something else: without a parameter or a condition, with another number, key or order."""
+        # Another write under the caller's idempotency key would use that key up.
+        request = replace(request, headers={key: value for key, value in request.headers.items() if key != "idempotency-key"})
+        query, headers, choices = request.query, request.headers, list[Request]()
+        for name in set(query) & {"at", "index", "prefix", "start", "end"}:
+            choices.append(replace(request, query={key: value for key, value in query.items() if key != name}))
+        for name in set(query) & {"at", "index", "from", "old", "new", "tree_size"}:
+            if query[name].isdigit():
+                number = max(0, int(query[name]) + self.random.choice([-9, -2, -1, 1, 2, 9]))
+                choices.append(replace(request, query=query | {name: str(number)}))
+        for name in set(headers) & {"if-match", "if-none-match", "scribe-meta-by"}:
+            choices.append(replace(request, headers={key: value for key, value in headers.items() if key != name}))
+        other = self.random.choice(KEYS)
+        if "key" in query:
+            choices.append(replace(request, query=query | {"key": other}))
+        if request.path.startswith("/v1/keys/"):
+            choices.append(replace(request, path=re.sub("(?<=/v1/keys/)[^/]+", quote(other, safe=""), request.path)))
+        if request.path == "/v1/transactions":
+            choices.append(replace(request, body=re.sub(rb', ?"if_index": ?\d+', b"", request.body)))
+        if request.path == "/v1/entries":
+            backwards = replace(request, body=b"".join(reversed(request.body.splitlines(keepends=True))))
+            return with_items(self.honest(backwards), lambda items: items[::-1])
+        return self.honest(self.random.choice(sorted(choices, key=repr))) if choices else None
+
+    def omit(self, request: Request) -> Reply | None:
+        """Leaves out one item of a list."""
+
+        def change(items: Items) -> Items:
+            del items[self.random.randrange(len(items))]
+            return items
+
+        return self.listed(request, change)
+
+    def reorder(self, request: Request) -> Reply | None:
+        """Exchanges two items of a list, or has one twice."""
+
+        def change(items: Items) -> Items:
+            one, two = self.random.randrange(len(items)), self.random.randrange(len(items))
+            items[one], items[two] = items[two], items[self.random.choice([one, one, two])]
+            return items
+
+        return self.listed(request, change)
+
+    def relabel(self, request: Request) -> Reply | None:
+        """Changes what a reply says about an entry, or about the size."""
+
+        def change(items: Items) -> Items:
+            item = self.random.choice(items)
+            labels: Items = [{"kind": kind} for kind in ("put", "delete", "system", "unheard-of")]
+            labels += [{"key": self.random.choice(KEYS)}, {"value": "forged"}, {"timestamp_ms": 1}, {"event": "progress"}]
+            item.update(self.random.choice([*labels, {"index": max(0, item.get("index", 0) + self.random.choice([-1, 1]))}]))
+            return items
+
+        if request.path == "/v1/keys":
+            found = self.honest(request)
+            page = json.loads(found.body)
+            return replace(found, body=json.dumps(page | {"tree_size": page["tree_size"] - self.random.randint(1, 9)}).encode())
+        if request.route() not in ("GET /v1/keys/*", "GET /v1/answer"):
+            return self.listed(request, change)
+        found = self.honest(request)
+        name = self.random.choice(["scribe-index", "scribe-timestamp", "scribe-tree-size", "scribe-meta-by"])
+        return replace(found, headers=found.headers | {name: str(self.random.randrange(400))})
+
+    def deny(self, request: Request) -> Reply | None:
+        """Says that there is no such thing."""
+        return problem(404, "not_found") if request.method == "GET" or request.path == "/v1/receipts" else None
+
+    def hide(self, request: Request) -> Reply | None:
+        """Calls an entry of a watch one of the ledger's own, and says the same in the bundle of leaves."""
+
+        def change(items: Items) -> Items:
+            self.random.choice(items[-8:]).update(kind="system")
+            return items
+
+        return self.listed(request, change) if request.path == "/v1/watch" else None
+
+    @staticmethod
+    def as_own_entries(bundle: Reply) -> Reply:
+        body, at = bytearray(bundle.body), 0
+        while bundle.status == 200 and at < len(body):
+            body[at + 3] = 3
+            at += 2 + int.from_bytes(body[at : at + 2], "big")
+        return replace(bundle, body=bytes(body))
+
+    def split(self, request: Request) -> Reply | None:
+        """Writes each operation of a transaction alone."""
+        if request.path != "/v1/transactions":
+            return None
+        writes = [operation for operation in json.loads(request.body)["operations"] if "check" not in operation]
+        parts = [replace(request, headers={}, body=json.dumps({"operations": [write]}).encode()) for write in writes]
+        replies = [ask(self.node_port, part) for part in parts]
+        entries = [entry for reply in replies for entry in json.loads(reply.body).get("entries", [])]
+        return replace(replies[0], body=json.dumps({"entries": entries}).encode())
+
+
+LIES = ["repeat", "swap", "reword", "omit", "reorder", "relabel", "deny", "hide", "split"]
+
+
+def problem(status: int, code: str) -> Reply:
+    body = {"type": f"urn:scribe-ledger:problem:{code}", "title": code, "status": status, "code": code, "detail": code}
+    return Reply(status, {"content-type": "application/problem+json"}, json.dumps(body).encode())
+
+
+class Handler(BaseHTTPRequestHandler):
+    server: Liar
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def answer(self) -> None:
+        url, body = urlsplit(self.path), self.rfile.read(int(self.headers.get("content-length", 0)))
+        own = ("host", "content-length", "connection", "transfer-encoding")
+        headers = {name.lower(): value for name, value in self.headers.items() if name.lower() not in own}
+        reply = self.server.reply(Request(self.command, url.path, dict(parse_qsl(url.query)), headers, body))
+        lines = [f"{name}: {value}\r\n" for name, value in reply.headers.items() if name not in own]
+        head = f"HTTP/1.1 {reply.status} -\r\n{''.join(lines)}content-length: {len(reply.body)}\r\n\r\n"
+        self.wfile.write(head.encode("latin-1") + reply.body)
+
+    do_GET = do_PUT = do_POST = do_DELETE = answer

@@ -1,0 +1,69 @@
+"""Takes one rule out of a copy of a client. The lying node must then find a false result."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+PYTHON, JS = "python/src/scribe_ledger/", "js/src/"
+
+# For each client and rule: the file, a text that it has once, and what takes its place.
+RULES: dict[str, dict[str, tuple[str, str, str]]] = {
+    "python": {
+        "PROOF-7 size": (PYTHON + "core.py", "if at is not None and found.at < at:", "if False:"),
+        "PROOF-8 at": (PYTHON + "core.py", "_is_before(proof, at),", "True,"),
+        "PROOF-8 order": (PYTHON + "core.py", "proof.leaf_index < before,", "True,"),
+        "PROOF-8 prefix": (PYTHON + "core.py", "proof.leaf.key.startswith(prefix),", "True,"),
+        "PROOF-9": (PYTHON + "answers.py", 'call.missing != "possible"', "False"),
+        "FRESH-1": (PYTHON + "core.py", "if at is None and not is_fresh:", "if False:"),
+        "FRESH-2 index": (PYTHON + "sent.py", "if self.is_new and is_old:", "if False:"),
+        "FRESH-2 order": (PYTHON + "core.py", "write.index <= newest.get(write.key, -1):", "False:"),
+        "FRESH-3 now": (PYTHON + "core.py", "if size < known:", "if False:"),
+        "FRESH-3 checkpoint": (PYTHON + "core.py", "if pinned and pinned.size > note.size:", "if False:"),
+        "READ-11 gap": (PYTHON + "core.py", "for index in range(first, end):", "for index in ():"),
+        "READ-11 bundle": (PYTHON + "leaves.py", "check(root == note.root,", "check(True,"),
+        "WRITE-6": (PYTHON + "core.py", "if together and place", "if False and place"),
+    },
+    "js": {
+        "PROOF-7 size": (JS + "client.js", "if (isEarlier) {", "if (false) {"),
+        "PROOF-8 at": (JS + "client.js", "check(isBefore,", "check(true,"),
+        "PROOF-8 order": (JS + "client.js", "check(version.index < before,", "check(true,"),
+        "PROOF-8 prefix": (JS + "client.js", "check(hasPrefix,", "check(true,"),
+        "PROOF-9": (JS + "requests.js", "missing !== 'possible'", "false"),
+        "FRESH-1": (JS + "client.js", "check(!isNow || isFresh,", "check(true,"),
+        "FRESH-2 index": (JS + "client.js", "check(!(isOld && sent.isNew),", "check(true,"),
+        "FRESH-2 order": (JS + "client.js", "newest.get(name) ?? known", "known"),
+        "FRESH-3 now": (JS + "stream.js", "if (size >= known)", "if (true)"),
+        "FRESH-3 checkpoint": (JS + "client.js", "if (this.#pinned.size > found.size)", "if (false)"),
+        "READ-11 gap": (JS + "client.js", "index = first; index < end;", "index = first; false;"),
+        "READ-11 bundle": (JS + "leaves.js", "  verifyInclusion(level[0],", "  void (level[0],"),
+        "WRITE-6": (JS + "client.js", "check(isInPlace,", "check(true,"),
+    },
+    "go": {
+        "PROOF-7 size": ("go/answer.go", "at != nil && found.at < *at {", "false {"),
+        "PROOF-8 at": ("go/ledger.go", "if !wanted.holds(versions[0]) {", "if false {"),
+        "PROOF-8 order": ("go/ledger.go", "if version.Index >= before {", "if false {"),
+        "PROOF-8 prefix": ("go/watch.go", "err == nil && !strings.HasPrefix", "false && !strings.HasPrefix"),
+        "PROOF-9": ("go/http.go", "call.missing != missingPossible", "false"),
+        "FRESH-1": ("go/answer.go", "if at == nil && !isFresh {", "if false && !isFresh {"),
+        "FRESH-2 index": ("go/write.go", "case w.isNew && version.Index < w.known:", "case false:"),
+        "FRESH-2 order": ("go/many.go", "if line.write.isNew {", "if false {"),
+        "FRESH-3 now": ("go/watch.go", "size < known {", "false {"),
+        "FRESH-3 checkpoint": ("go/ledger.go", "pinned.Size > checkpoint.Size &&", "false &&"),
+        "READ-11 gap": ("go/leaves.go", "index := first; index < end;", "index := first; false;"),
+        "READ-11 bundle": (
+            "go/leaves.go",
+            "return leaves, checkInclusion(",
+            "if true {\nreturn leaves, nil\n}\nreturn nil, checkInclusion(",
+        ),
+        "WRITE-6": ("go/transaction.go", "if !isInPlace {", "if false && !isInPlace {"),
+    },
+}
+
+
+def without(clients: Path, client: str, rule: str) -> tuple[Path, str]:
+    """The file that has the rule, and its text without it."""
+    name, old, new = RULES[client][rule]
+    text = (clients / name).read_text()
+    if text.count(old) != 1:
+        raise SystemExit(f"error: {name} must have `{old}` once, found {text.count(old)}; hint: correct clients/liar/rules.py")
+    return clients / name, text.replace(old, new)

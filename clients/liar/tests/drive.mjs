@@ -1,0 +1,69 @@
+// Runs calls of the JavaScript client for the lying node: one JSON object a line, as ../README.md says.
+import { createInterface } from 'node:readline';
+import { connect } from '../../js/src/index.js';
+
+const options = ({ if_index: ifIndex, if_absent: ifAbsent, idempotency_key: idempotencyKey, by }) =>
+  ({ ifIndex, ifAbsent, idempotencyKey, metadata: by && { by } });
+let ledger;
+
+async function* run(call, result) {
+  const { key, value, prefix, index, at, writes } = call;
+  switch (call.call) {
+    case 'connect':
+      ledger?.close();
+      ledger = await connect(call.url, { vkey: call.vkey, deadlineMs: 0 });
+      return;
+    case 'get':
+      return yield ledger.get(key, { index, at: call.time_ms ? new Date(call.time_ms) : at });
+    case 'latest': {
+      const { asOf, version, deleted } = await ledger.latest(key, { at });
+      result.as_of = asOf;
+      return yield version ?? deleted;
+    }
+    case 'keys':
+      ({ asOf: result.as_of, keys: result.keys } = await ledger.keys(prefix, { at }));
+      return;
+    case 'checkpoint': {
+      const { size, rootHash } = await ledger.checkpoint();
+      return Object.assign(result, { as_of: size, root: Buffer.from(rootHash).toString('hex') });
+    }
+    case 'history':
+      return yield* ledger.history(key);
+    case 'watch':
+      return yield* ledger.watch({ prefix, from: call.from, untilNow: true });
+    case 'put':
+      return yield ledger.put(key, value, options(call));
+    case 'delete':
+      return yield ledger.delete(key, options(call));
+    case 'append':
+      result.appended = (await ledger.put(key, value, { wait: 'appended' })).index;
+      return;
+    case 'put_many':
+      return yield* ledger.putMany(writes.map((write) => ({ ...write, delete: write.value === undefined })));
+    case 'transaction': {
+      const transaction = ledger.transaction();
+      for (const write of writes) {
+        if (write.value) transaction.put(write.key, write.value, options(write));
+        else transaction[write.check ? 'check' : 'delete'](write.key, options(write));
+      }
+      yield* await transaction.commit();
+    }
+  }
+}
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const result = { entries: [] };
+  try {
+    for await (const entry of run(JSON.parse(line), result)) {
+      if (entry?.error) throw entry.error;
+      if (!entry) continue;
+      const { key, index, kind, time, author, treeSize, value, metadata, replayed } = entry;
+      result.entries.push({
+        key, index, kind, time_ms: time.getTime(), author, tree_size: treeSize, value: value && entry.text(), by: metadata?.by ?? null, replayed,
+      });
+    }
+  } catch (error) {
+    Object.assign(result, { error: error.name, code: error.code, text: error.message });
+  }
+  console.log(JSON.stringify(result));
+}
