@@ -41,6 +41,14 @@ groups:
           summary: Another copy of the ledger writes to the archive.
           description: "New entries of {{ $labels.instance }} reach no archive."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribearchivetaken
+      - alert: ScribeArchiveIncomplete
+        expr: max by (job) (scribe_archive_incomplete) == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The archive has lost an object.
+          description: "A restore of {{ $labels.job }} would end at the lost object."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribearchiveincomplete
       - alert: ScribeNothingScraped
         expr: absent(up{job=~".*scribe.*"})
         for: 5m

@@ -208,7 +208,15 @@ with fault("and the same byte is damaged on every disk", "DiskDamaged", "RepairS
 run("umount", "--lazy", "archive")
 poll("the nodes repair the segment from the archive", lambda: query("count(scribe_mended_segments_total > 0) == 3"), 180)
 
+first = Path("archive/log/0000000000/0000000000")
+with fault("an object of the archive is emptied", "ArchiveIncomplete"):
+    kill(*NODES)
+    whole = first.read_bytes()
+    first.write_bytes(b"")
+    start(*NODES)
+
 kill(*NODES)
+first.write_bytes(whole)
 directories = ["cluster", *(f"disk-{node}/data" for node in NODES)]
 for directory in directories:
     run("cp", "-a", directory, f"{directory}.old")

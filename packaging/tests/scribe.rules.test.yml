@@ -35,6 +35,13 @@ tests:
       - { series: 'scribe_archive_taken{job="scribe",instance="a"}', values: 0 1 }
     alert_rule_test: [{ alertname: ScribeArchiveTaken, eval_time: 0m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeArchiveTaken",alertstate="firing"})', eval_time: 1m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeArchiveIncomplete, not while a member fills the gap
+    interval: 1m
+    input_series:
+      - { series: 'scribe_archive_incomplete{job="scribe",instance="a"}', values: 1x9 }
+      - { series: 'scribe_archive_incomplete{job="scribe",instance="b"}', values: 1x9 }
+    alert_rule_test: [{ alertname: ScribeArchiveIncomplete, eval_time: 4m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeArchiveIncomplete",alertstate="firing"})', eval_time: 6m, exp_samples: [{ value: 1, labels: '{}' }] }]
   - name: ScribeNothingScraped, after the last target has gone
     interval: 1m
     input_series:

@@ -291,6 +291,15 @@ pub const ARCHIVE_PROGRESS_MS: u64 = 30_000;
 pub const ARCHIVE_REQUEST_MS: u64 = 30_000;
 /// … a connection of this speed needs.
 pub const ARCHIVE_BYTES_PER_SECOND_MIN: u64 = 64 * 1_024;
+/// A request is repeated this often after 5xx, 429 or a broken connection. If the store refuses one request in five, one
+/// request in 50 million fails for good. The pauses add up to about five seconds, …
+pub const ARCHIVE_RETRIES_MAX: usize = 10;
+/// … because this is the longest one.
+pub const ARCHIVE_RETRY_PAUSE_MAX_MS: u64 = 1_000;
+/// No attempt begins later than this after the first one. It allows for one silence, and the signature is still valid.
+pub const ARCHIVE_RETRY_MS: u64 = 40_000;
+/// How long a node that stops waits for the archive to take its last entries.
+pub const ARCHIVE_STOP_WAIT_MS: u64 = 5_000;
 /// How long `?wait=archived` waits: clients give up after 12 s.
 pub const ARCHIVE_WAIT_MS: u64 = 9_000;
 /// An evicted segment that is read this often …

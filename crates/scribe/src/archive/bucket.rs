@@ -4,6 +4,7 @@ use std::error::Error as _;
 use std::future::Future;
 use std::io::Read as _;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -15,13 +16,15 @@ use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
+use object_store::prefix::PrefixStore;
 use object_store::{
-    Attribute, Error, GetOptions, GetRange, GetResultPayload, ObjectStore, PutMode, PutOptions,
-    PutPayload, RetryConfig,
+    Attribute, BackoffConfig, Error, GetOptions, GetRange, GetResultPayload, ObjectStore, PutMode,
+    PutOptions, PutPayload, RetryConfig,
 };
+use scribe_proof::SignedCheckpoint;
 
 use super::cursor::{LOG_PREFIX, Place};
-use super::service::Connector;
+use super::service::{Connector, time_to_send};
 use crate::codec::{hex, parse_hex};
 use crate::limits;
 use crate::world::{World, blocking};
@@ -29,7 +32,7 @@ use crate::world::{World, blocking};
 pub use super::service::{BucketStats, Lock};
 
 /// Name of the object that says whose archive this is.
-const OWNER_NAME: &str = "ledger";
+pub(crate) const OWNER_NAME: &str = "ledger";
 /// Name of the object with which an empty place is tried.
 const PROBE_NAME: &str = "probe";
 const OWNER_VERSION: &str = "scribe-archive/v1";
@@ -39,6 +42,8 @@ const OWNER_VERSION: &str = "scribe-archive/v1";
 pub struct Bucket {
     pub(super) store: Arc<dyn ObjectStore>,
     prefix: Path,
+    /// With `file://`: the folder, which must exist.
+    folder: Option<PathBuf>,
     url: Arc<str>,
     stats: Arc<BucketStats>,
 }
@@ -107,8 +112,15 @@ impl Bucket {
         let (bucket, folder) = rest.split_once('/').unwrap_or((rest, ""));
         let stats = Arc::new(BucketStats::default());
         let connector = Connector { world: world.clone(), stats: Arc::clone(&stats) };
-        // A retry would send the same signature again, and hide whether an object was created by this node.
-        let once = RetryConfig { max_retries: 0, ..RetryConfig::default() };
+        // A repeated create may find its own object. Each caller then reads the object and compares it.
+        let retry = RetryConfig {
+            backoff: BackoffConfig {
+                max_backoff: Duration::from_millis(limits::ARCHIVE_RETRY_PAUSE_MAX_MS),
+                ..BackoffConfig::default()
+            },
+            max_retries: limits::ARCHIVE_RETRIES_MAX,
+            retry_timeout: Duration::from_millis(limits::ARCHIVE_RETRY_MS),
+        };
         if endpoint.is_some() && scheme != "s3" {
             return Err(wrong("only stores that speak S3 have an archive_endpoint"));
         }
@@ -126,19 +138,22 @@ impl Bucket {
                 let mut builder = AmazonS3Builder::from_env()
                     .with_bucket_name(bucket)
                     .with_checksum_algorithm(Checksum::SHA256)
-                    .with_retry(once)
+                    .with_retry(retry)
                     .with_http_connector(connector);
                 if let Some(endpoint) = endpoint {
-                    builder = builder.with_endpoint(endpoint);
+                    // This key comes first. So the setting also wins over AWS_ENDPOINT_URL_S3.
+                    builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, endpoint);
                 }
-                let endpoint = builder.get_config_value(&AmazonS3ConfigKey::Endpoint);
+                let endpoint = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint]
+                    .iter()
+                    .find_map(|key| builder.get_config_value(key));
                 let plain = endpoint.is_some_and(|endpoint| endpoint.starts_with("http://"));
                 Arc::new(builder.with_allow_http(plain).build().map_err(refused)?)
             }
             "gs" => Arc::new(
                 GoogleCloudStorageBuilder::from_env()
                     .with_bucket_name(bucket)
-                    .with_retry(once)
+                    .with_retry(retry)
                     .with_http_connector(connector)
                     .build()
                     .map_err(refused)?,
@@ -146,26 +161,43 @@ impl Bucket {
             "az" => Arc::new(
                 MicrosoftAzureBuilder::from_env()
                     .with_container_name(bucket)
-                    .with_retry(once)
+                    .with_retry(retry)
                     .with_http_connector(connector)
                     .build()
                     .map_err(refused)?,
             ),
             "file" if bucket.is_empty() && !folder.is_empty() => {
-                prefix = Path::default();
-                // The folder must exist: a share that is not mounted would be written to the local disk.
-                let folder = LocalFileSystem::new_with_prefix(format!("/{folder}"));
-                Arc::new(folder.map_err(refused)?.with_fsync(true))
+                let files = LocalFileSystem::new().with_fsync(true);
+                Arc::new(PrefixStore::new(files, std::mem::take(&mut prefix)))
             }
             "file" => return Err(wrong("a folder is absolute, with three slashes")),
             _ => return Err(wrong("its scheme is not known")),
         };
-        Ok(Self { store, prefix, url: url.trim_end_matches('/').into(), stats })
+        let folder = (scheme == "file").then(|| format!("/{folder}").into());
+        Ok(Self { store, prefix, folder, url: url.trim_end_matches('/').into(), stats })
     }
 
     /// The place in any store of the library, for tests and simulations.
     pub fn in_store(store: Arc<dyn ObjectStore>) -> Self {
-        Self { store, prefix: Path::default(), url: "memory:".into(), stats: Arc::default() }
+        let url = "memory:".into();
+        Self { store, prefix: Path::default(), folder: None, url, stats: Arc::default() }
+    }
+
+    /// Fails if the folder of a `file://` archive is missing. Each request asks this first: the library would take a
+    /// share that is not mounted for an empty archive, and create its folders on the local disk.
+    ///
+    /// # Errors
+    /// The folder is missing, or cannot be used.
+    pub async fn expect_folder(&self) -> Result<(), BucketError> {
+        let Some(folder) = self.folder.clone() else { return Ok(()) };
+        let found = blocking::io(move || std::fs::metadata(folder.join("."))).await;
+        found.map(drop).map_err(|error| {
+            self.stats.failures.fetch_add(1, Relaxed);
+            BucketError {
+                message: format!("the folder of the archive {} cannot be used: {error}", self.url),
+                hint: Some("mount the share, or create the folder"),
+            }
+        })
     }
 
     /// The URL it was opened with.
@@ -183,6 +215,7 @@ impl Bucket {
     /// # Errors
     /// The store refused, or did not answer: the object may exist.
     pub async fn create(&self, name: &str, bytes: Bytes) -> Result<bool, BucketError> {
+        self.expect_folder().await?;
         match self.put(name, bytes, PutMode::Create.into()).await {
             Err(Error::AlreadyExists { .. }) => Ok(false),
             Err(error) => Err(self.failed("create", name, &error)),
@@ -195,6 +228,7 @@ impl Bucket {
     /// # Errors
     /// The store refused, or did not answer: the object may be the old or the new one.
     pub async fn replace(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
+        self.expect_folder().await?;
         let put = self.put(name, bytes, PutMode::Overwrite.into()).await;
         put.map_err(|error| self.failed("replace", name, &error))
     }
@@ -219,13 +253,16 @@ impl Bucket {
         };
         let mut options = PutOptions { mode, ..PutOptions::default() };
         // A folder has no place for them; the web server in front of it says this.
-        if !self.url.starts_with("file:") {
+        if self.folder.is_none() {
             options.attributes.insert(Attribute::ContentType, media_type.into());
             options.attributes.insert(Attribute::CacheControl, cache.into());
         }
-        match self.put(name, bytes, options).await {
-            Ok(()) | Err(Error::AlreadyExists { .. }) => Ok(()),
-            Err(error) => Err(self.failed("create", name, &error)),
+        self.expect_folder().await?;
+        match (self.put(name, bytes, options).await, file) {
+            // The library calls each 409 `AlreadyExists`, also the refusal to replace an immutable object.
+            (Ok(()), _) | (Err(Error::AlreadyExists { .. }), PublicFile::Tile) => Ok(()),
+            (Err(error), PublicFile::Tile) => Err(self.failed("create", name, &error)),
+            (Err(error), PublicFile::Checkpoint) => Err(self.failed("replace", name, &error)),
         }
     }
 
@@ -264,6 +301,7 @@ impl Bucket {
         name: &str,
         range: Option<Range<u64>>,
     ) -> Result<Option<Bytes>, BucketError> {
+        self.expect_folder().await?;
         self.stats.gets.fetch_add(1, Relaxed);
         let path = self.path(name);
         let options = GetOptions { range: range.map(GetRange::Bounded), ..GetOptions::default() };
@@ -292,6 +330,7 @@ impl Bucket {
     /// # Errors
     /// The store refused or did not answer.
     pub async fn holds(&self, name: &str, mut bytes: Bytes) -> Result<bool, BucketError> {
+        self.expect_folder().await?;
         self.stats.gets.fetch_add(1, Relaxed);
         let (path, length) = (self.path(name), bytes.len() as u64);
         let compared = async {
@@ -326,6 +365,7 @@ impl Bucket {
     /// # Errors
     /// As [`Bucket::read`].
     pub async fn has(&self, name: &str) -> Result<bool, BucketError> {
+        self.expect_folder().await?;
         self.stats.gets.fetch_add(1, Relaxed);
         let path = self.path(name);
         let options = GetOptions { head: true, ..GetOptions::default() };
@@ -341,6 +381,7 @@ impl Bucket {
     /// # Errors
     /// As [`Bucket::read`].
     pub async fn lock_of(&self, name: &str) -> Result<Option<Lock>, BucketError> {
+        self.expect_folder().await?;
         self.stats.gets.fetch_add(1, Relaxed);
         let path = self.path(name);
         let options = GetOptions { head: true, ..GetOptions::default() };
@@ -367,11 +408,30 @@ impl Bucket {
         self.list(LOG_PREFIX, after).await
     }
 
+    /// As [`Bucket::pieces`]: those that begin after this place.
+    pub(crate) async fn pieces_after(
+        &self,
+        place: Place,
+    ) -> Result<Vec<(Place, u64)>, BucketError> {
+        self.list(LOG_PREFIX, Some(place)).await
+    }
+
+    /// The checkpoint that the archive shows; `Some(Err)` has the reason why it is damaged. Its signatures are not
+    /// verified. Read it before the list of pieces: a running ledger adds pieces first.
+    pub(crate) async fn checkpoint(
+        &self,
+    ) -> Result<Option<Result<SignedCheckpoint, String>>, BucketError> {
+        let note = self.read(CHECKPOINT).await?;
+        let parse = |note: Bytes| SignedCheckpoint::parse(&String::from_utf8_lossy(&note));
+        Ok(note.map(|note| parse(note).map_err(|error| error.to_string())))
+    }
+
     async fn list(
         &self,
         folder: &str,
         after: Option<Place>,
     ) -> Result<Vec<(Place, u64)>, BucketError> {
+        self.expect_folder().await?;
         self.stats.lists.fetch_add(1, Relaxed);
         let path = self.path(folder);
         let listed = match after {
@@ -486,7 +546,11 @@ fn begins_with(mut file: std::fs::File, bytes: &[u8]) -> std::io::Result<bool> {
 }
 
 /// What to do, by a word in the store's answer.
-const HINTS: [(&str, &str); 11] = [
+const HINTS: [(&str, &str); 12] = [
+    (
+        "InvalidObjectState",
+        "the object is in cold storage: have the store bring it back, and turn off the lifecycle rule",
+    ),
     ("RequestTimeTooSkewed", "set this machine's clock: the store allows 15 minutes of difference"),
     ("InvalidAccessKeyId", CREDENTIALS),
     ("SignatureDoesNotMatch", CREDENTIALS),
@@ -509,9 +573,9 @@ async fn within<T>(
     bytes: u64,
     request: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    let wait_ms = limits::ARCHIVE_REQUEST_MS + bytes * 1_000 / limits::ARCHIVE_BYTES_PER_SECOND_MIN;
-    tokio::time::timeout(Duration::from_millis(wait_ms), request).await.unwrap_or_else(|_| {
-        let source = format!("no answer within {} s", wait_ms / 1_000).into();
+    let wait = Duration::from_millis(limits::ARCHIVE_REQUEST_MS) + time_to_send(bytes);
+    tokio::time::timeout(wait, request).await.unwrap_or_else(|_| {
+        let source = format!("no answer within {} s", wait.as_secs()).into();
         Err(Error::Generic { store: "archive", source })
     })
 }
@@ -561,8 +625,7 @@ mod tests {
         {
             assert!(open(wrong).unwrap_err().hint.is_some(), "{wrong}");
         }
-        let error = open("file:///no/such/folder").unwrap_err();
-        assert!(error.message.contains("No such file"), "{error}");
+        open("file:///no/such/folder").unwrap();
         open("s3://bucket/a/folder/").unwrap();
         let world = World::real();
         Bucket::open("gs://bucket", Some("http://127.0.0.1:1"), &world).unwrap_err();

@@ -1,13 +1,15 @@
 //! Checks a whole archive: every byte, without a node and without a data directory.
 
+use std::collections::BTreeMap;
 use std::io;
 
+use scribe_proof::Checkpoint;
 use scribe_proof::hash::{Hash, leaf_hash};
 use scribe_proof::index::TreeSize;
 use scribe_proof::tree::TreeBuilder;
 use sha2::{Digest as _, Sha256};
 
-use super::bucket::{Bucket, Owner};
+use super::bucket::{Bucket, CHECKPOINT, Owner};
 use super::cursor::{Cursor, Unit};
 use super::fetch::{FetchError, Pieces};
 use crate::ledger::batch::Batch;
@@ -26,21 +28,45 @@ pub struct CheckedArchive {
 }
 
 /// Reads all pieces, and compares checksums, the chain of frames, each segment's hash, and the root hash behind each
-/// segment. `progress` gets the bytes done and the bytes in all.
+/// segment and of the archive's checkpoint. `progress` gets the bytes done and the bytes in all.
 ///
 /// # Errors
 /// The first object that is missing or damaged; the store does not answer.
 pub async fn check(
     bucket: &Bucket,
     owner: &Owner,
+    progress: impl FnMut(u64, u64) + Send + 'static,
+) -> Result<CheckedArchive, FetchError> {
+    check_against(bucket, owner, Vec::new(), progress).await
+}
+
+/// As [`check`], and compares the entries with further checkpoints, each with its name.
+pub(crate) async fn check_against(
+    bucket: &Bucket,
+    owner: &Owner,
+    mut heads: Vec<(String, Checkpoint)>,
     mut progress: impl FnMut(u64, u64) + Send + 'static,
 ) -> Result<CheckedArchive, FetchError> {
+    if let Some(shown) = bucket.checkpoint().await? {
+        let name = CHECKPOINT.to_owned();
+        let shown = shown.map_err(|reason| FetchError::Incomplete {
+            name: name.clone(),
+            reason: format!("is damaged: {reason}"),
+        })?;
+        heads.push((name, shown.checkpoint().clone()));
+    }
     let pieces = Pieces::list(bucket).await?;
     let total = pieces.bytes_from(0);
     let mut read = pieces.read(bucket, 0);
     let mut cursor = Cursor::behind(None, owner.cluster_id);
     let checked = blocking::run(move || {
         let (mut tree, mut body, mut done) = (TreeBuilder::new(), Sha256::new(), 0);
+        let mut roots = BTreeMap::from([(TreeSize::EMPTY, tree.root())]);
+        let mut note_root = |tree: &TreeBuilder| {
+            if heads.iter().any(|(_, head)| head.size == tree.size()) {
+                roots.insert(tree.size(), tree.root());
+            }
+        };
         while let Some(piece) = read.blocking_recv() {
             let (place, bytes) = piece?;
             if cursor.place != place {
@@ -48,7 +74,9 @@ pub async fn check(
             }
             cursor.advance(&bytes, false, |before, raw, unit| {
                 match unit {
-                    Unit::Frame(found) => append(&mut tree, before.tree_size, found)?,
+                    Unit::Frame(found) => {
+                        append(&mut tree, before.tree_size, found, &mut note_root)?
+                    }
                     Unit::Footer(footer) => {
                         let found = (Hash(body.finalize_reset().into()), tree.root());
                         let wanted = (footer.body_sha256, footer.footer.end_root);
@@ -66,6 +94,22 @@ pub async fn check(
             done += bytes.len() as u64;
             progress(done, total);
         }
+        for (name, head) in heads {
+            let reason = match roots.get(&head.size) {
+                Some(root) if *root == head.root => continue,
+                Some(root) => format!(
+                    "has root hash {} at tree size {}, the archive's entries have {root}",
+                    head.root, head.size
+                ),
+                None => format!(
+                    "covers {} entries, the archive holds {}: `{}` is missing",
+                    head.size,
+                    cursor.tree_size,
+                    cursor.place.name()
+                ),
+            };
+            return Err(FetchError::Incomplete { name, reason });
+        }
         Ok(CheckedArchive { size: cursor.tree_size, root: tree.root(), bytes: done })
     });
     checked.await.map_err(io::Error::other).unwrap_or_else(|error| {
@@ -74,8 +118,13 @@ pub async fn check(
     })
 }
 
-/// Adds the leaves that a tree of this size takes from a frame.
-fn append(tree: &mut TreeBuilder, size: TreeSize, found: &ParsedFrame) -> Result<(), String> {
+/// Adds the leaves that a tree of this size takes from a frame. `grown` gets the tree after each one.
+fn append(
+    tree: &mut TreeBuilder,
+    size: TreeSize,
+    found: &ParsedFrame,
+    mut grown: impl FnMut(&TreeBuilder),
+) -> Result<(), String> {
     let frame = &found.frame;
     if frame.count == 0 || !frame.takes_leaves(size) {
         return Ok(());
@@ -84,6 +133,7 @@ fn append(tree: &mut TreeBuilder, size: TreeSize, found: &ParsedFrame) -> Result
     let batch = batch.map_err(|error| error.to_string())?;
     for slot in 0..batch.count() {
         tree.append(leaf_hash(batch.leaf_bytes(slot).unwrap_or_default()), |_, _| {});
+        grown(tree);
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::bucket::{Bucket, BucketError};
-use super::cursor::{LOG_PREFIX, Misfit, Place};
+use super::cursor::{Misfit, Place};
 use crate::limits;
 
 /// Why an archive cannot be read.
@@ -47,18 +47,32 @@ impl Pieces {
     /// # Errors
     /// The store does not answer, or a piece before the last one is missing.
     pub async fn list(bucket: &Bucket) -> Result<Self, FetchError> {
-        let pieces = bucket.pieces(LOG_PREFIX).await?;
-        let mut next = Place { segment: 0, offset: 0 };
-        for (place, length) in &pieces {
+        match Self::list_to_gap(bucket, 0).await? {
+            (pieces, None) => Ok(pieces),
+            (_, Some(gap)) => Err(FetchError::missing(gap)),
+        }
+    }
+
+    /// Lists the pieces from a segment on, up to the first missing one. Also returns the place of that one.
+    pub(crate) async fn list_to_gap(
+        bucket: &Bucket,
+        segment: u32,
+    ) -> Result<(Self, Option<Place>), BucketError> {
+        let mut pieces = bucket.pieces_from(segment).await?;
+        let mut next = Place { segment, offset: 0 };
+        let mut gap = None;
+        for (count, (place, length)) in pieces.iter().enumerate() {
             // Only the footer of a segment says where it ends: the reader checks that.
             let new_segment = Place { segment: next.segment + 1, offset: 0 };
             if *place != next && (*place != new_segment || next.offset == 0) {
                 let within = place.segment == next.segment || next.offset == 0;
-                return Err(FetchError::missing(if within { next } else { new_segment }));
+                gap = Some(if within { next } else { new_segment });
+                pieces.truncate(count);
+                break;
             }
             next = Place { segment: place.segment, offset: place.offset + length };
         }
-        Ok(Self(Arc::new(pieces)))
+        Ok((Self(Arc::new(pieces)), gap))
     }
 
     /// Bytes from a segment on.

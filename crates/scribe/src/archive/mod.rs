@@ -28,6 +28,7 @@ pub mod fetch;
 pub mod progress;
 pub mod remote;
 mod service;
+pub(crate) mod settings;
 pub mod source;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,6 @@
 //! How far the archive is, for all who wait for it. [`crate::node`] keeps it up to date.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -58,8 +58,16 @@ pub struct Archive {
     pub(crate) asked: Notify,
     problem: Mutex<Option<String>>,
     taken: AtomicBool,
-    /// Why a gap before the archive's end stays; on the leader alone. New pieces are created all the same.
-    pub(crate) gap: Mutex<Option<String>>,
+    /// Why a gap before the archive's end stays. New pieces are created all the same, but do not count as archived.
+    gap: Mutex<Option<String>>,
+    /// Evicted segments that the leader needs from other members to fill a gap.
+    pub(crate) lacking: Mutex<BTreeSet<u32>>,
+    /// Rung when one of them is on the disk again.
+    pub(crate) fetched: Notify,
+    /// Why the leader cannot list the archive.
+    pub(crate) list_problem: Mutex<Option<String>>,
+    /// Why the leader cannot upload tiles or checkpoint.
+    pub(crate) public_problem: Mutex<Option<String>>,
     /// When this leader last listed the whole archive and left no gap.
     pub(crate) listed: Mutex<Option<Instant>>,
     /// Sizes of the ledger that the archive does not hold yet, and when this node saw them. Ascending.
@@ -77,6 +85,10 @@ impl Archive {
             problem: Mutex::default(),
             taken: AtomicBool::new(false),
             gap: Mutex::default(),
+            lacking: Mutex::default(),
+            fetched: Notify::new(),
+            list_problem: Mutex::default(),
+            public_problem: Mutex::default(),
             listed: Mutex::default(),
             waiting: Mutex::default(),
         }
@@ -87,7 +99,38 @@ impl Archive {
     }
 
     pub(crate) fn problem(&self) -> Option<String> {
-        self.problem.lock().clone().or_else(|| self.gap.lock().clone())
+        let worst_first = [&self.problem, &self.gap, &self.list_problem, &self.public_problem];
+        worst_first.into_iter().find_map(|problem| problem.lock().clone())
+    }
+
+    /// Whether the archive is known to lack objects. No node evicts then.
+    pub(crate) fn has_gap(&self) -> bool {
+        self.gap.lock().is_some()
+    }
+
+    /// Whether new entries are known not to reach the archive now.
+    pub(crate) fn is_stuck(&self) -> bool {
+        self.has_gap() || self.problem.lock().is_some()
+    }
+
+    pub(crate) fn set_gap(&self, gap: Option<String>) {
+        let closed = gap.is_none();
+        let before = std::mem::replace(&mut *self.gap.lock(), gap);
+        if closed && before.is_some() {
+            // The uploader may have pieces that count now.
+            self.asked.notify_one();
+        }
+    }
+
+    /// On a follower: the leader says that it does not keep this archive as this node's settings demand.
+    pub(crate) fn differs_from_leader(&self, problem: String) {
+        let before = self.problem.lock().replace(problem.clone());
+        if before.as_ref() != Some(&problem) {
+            tracing::error!(
+                hint = "give each member the same `archive` and `archive_first`",
+                "{problem}"
+            );
+        }
     }
 
     /// Notes that the ledger has `size` leaves now.
@@ -177,7 +220,7 @@ impl Archive {
         self.ask(size);
         match tokio::time::timeout(timeout, reached.wait_for(|held| *held >= size)).await {
             Ok(Ok(_)) => Ok(()),
-            _ => Err(ArchiveError::NotArchived { reason: self.problem.lock().clone() }),
+            _ => Err(ArchiveError::NotArchived { reason: self.problem() }),
         }
     }
 }

@@ -192,6 +192,10 @@ impl Remote {
     /// # Errors
     /// The store does not answer, a piece is missing, or has other bytes.
     pub async fn confirm(&self, segment: &SealedSegment) -> Result<(), FetchError> {
+        if self.bucket.owner().await?.is_none_or(|owner| owner.cluster_id != segment.cluster_id) {
+            let message = format!("{} is not this ledger's archive now", self.bucket.url());
+            return Err(BucketError { message, hint: None }.into());
+        }
         let parts = (Sha256::new(), Vec::new(), segment.body_length);
         let read = self.fetch(segment, parts, |(body, footer, body_length), offset, bytes| {
             let left = body_length.saturating_sub(offset) as usize;

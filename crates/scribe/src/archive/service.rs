@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::stream;
 use http::header::DATE;
-use http_body_util::BodyExt as _;
+use http_body_util::{BodyExt as _, StreamBody};
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
@@ -56,7 +57,6 @@ impl HttpConnector for Connector {
         let client = || {
             reqwest::Client::builder()
                 .connect_timeout(Duration::from_millis(limits::ARCHIVE_CONNECT_MS))
-                .read_timeout(Duration::from_millis(limits::ARCHIVE_PROGRESS_MS))
                 .user_agent(concat!("scribe/", env!("CARGO_PKG_VERSION")))
                 .build()
                 .map_err(|error| object_store::Error::Generic {
@@ -76,9 +76,12 @@ impl HttpConnector for Connector {
 #[async_trait]
 impl HttpService for Service {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        // The store answers only after the whole upload, so reqwest's `read_timeout` would end a slow one.
+        let wait = PROGRESS + time_to_send(request.body().content_length() as u64);
         let request = reqwest::Request::try_from(request.map(reqwest::Body::wrap));
         let http = if background::is_here() { &self.background } else { &self.http };
-        let response = http.execute(request.map_err(refused)?).await.map_err(refused)?;
+        let response = tokio::time::timeout(wait, http.execute(request.map_err(refused)?)).await;
+        let response = response.map_err(|_| silent(wait))?.map_err(refused)?;
         if let Some(date) = response.headers().get(DATE)
             && let Some(store_s) = date.to_str().ok().and_then(seconds)
         {
@@ -90,8 +93,30 @@ impl HttpService for Service {
         if let Some(lock) = lock {
             response.extensions_mut().insert(lock);
         }
-        Ok(response.map(|body| HttpResponseBody::new(body.map_err(refused))))
+        Ok(response.map(while_it_moves))
     }
+}
+
+const PROGRESS: Duration = Duration::from_millis(limits::ARCHIVE_PROGRESS_MS);
+
+/// The time that the slowest allowed link needs for this many bytes.
+pub(super) fn time_to_send(bytes: u64) -> Duration {
+    Duration::from_millis(bytes * 1_000 / limits::ARCHIVE_BYTES_PER_SECOND_MIN)
+}
+
+/// A body that fails when the store sends nothing for too long.
+fn while_it_moves(body: reqwest::Body) -> HttpResponseBody {
+    let frames = stream::try_unfold(body, |mut body| async move {
+        let frame = tokio::time::timeout(PROGRESS, body.frame()).await;
+        let frame = frame.map_err(|_| silent(PROGRESS))?.transpose().map_err(refused)?;
+        Ok::<_, HttpError>(frame.map(|frame| (frame, body)))
+    });
+    HttpResponseBody::new(StreamBody::new(frames))
+}
+
+fn silent(wait: Duration) -> HttpError {
+    let reason = format!("no answer within {} s", wait.as_secs());
+    HttpError::new(HttpErrorKind::Timeout, std::io::Error::other(reason))
 }
 
 /// An object that cannot be deleted for a while, as S3 says it.
@@ -118,7 +143,10 @@ fn seconds(date: &str) -> Option<i64> {
 }
 
 fn refused(error: reqwest::Error) -> HttpError {
-    let kind = if error.is_timeout() {
+    let kind = if error.is_timeout() && error.is_connect() {
+        // The library does not repeat this kind. The system has already repeated the attempt to connect.
+        HttpErrorKind::Unknown
+    } else if error.is_timeout() {
         HttpErrorKind::Timeout
     } else if error.is_connect() {
         HttpErrorKind::Connect

@@ -24,7 +24,7 @@ use rand::{Rng as _, SeedableRng as _};
 use scribe_proof::hash::{Hash, empty_root};
 use scribe_proof::index::{LeafIndex, TreeSize};
 
-use super::bucket::Bucket;
+use super::bucket::{Bucket, CHECKPOINT, PublicFile};
 use super::cursor::{Cursor, LOG_PREFIX, Place};
 use super::source::{Committed, Source};
 use super::upload::{UploadError, Uploader};
@@ -456,6 +456,19 @@ async fn lost_pieces_are_created_again_without_overlap() {
             assert!(matches!(error, UploadError::Bucket(_)), "seed {seed}: {error}");
         }
         assert!(contents(&store).await.0 == log.0.lock().bytes(), "seed {seed}");
+    }
+}
+
+/// The library calls each answer 409 `AlreadyExists`.
+#[tokio::test]
+async fn checkpoint_that_the_store_refuses_is_not_taken_for_sent() {
+    for seed in 0..100 {
+        let store = Arc::new(Faulty::new(seed));
+        let direct = Bucket::in_store(Arc::clone(&store.inner));
+        let note = Bytes::from_static(b"note");
+        if Bucket::in_store(store).publish(CHECKPOINT, note, PublicFile::Checkpoint).await.is_ok() {
+            assert!(direct.has(CHECKPOINT).await.unwrap(), "seed {seed}");
+        }
     }
 }
 

@@ -73,6 +73,8 @@ pub struct Uploader<S> {
     next: Cursor,
     /// End of the pieces that were read back.
     archived: Cursor,
+    /// Where the last of them begins.
+    last_archived: Option<Place>,
     /// Pieces that were not read back yet, oldest first.
     unchecked: VecDeque<Piece>,
     /// While a gap is filled: where the piece behind it begins. No new piece may overlap that one.
@@ -133,6 +135,7 @@ impl<S: Source> Uploader<S> {
             bucket,
             next: start,
             archived: start,
+            last_archived: last,
             unchecked,
             until: None,
             spare: BytesMut::new(),
@@ -184,7 +187,7 @@ impl<S: Source> Uploader<S> {
     /// full, when its segment is sealed, or `now`. Returns whether there was anything to do.
     ///
     /// # Errors
-    /// See [`UploadError`]. The next call goes on.
+    /// See [`UploadError`]. The next call goes on; [`Uploader::find`] also creates an earlier piece again.
     pub async fn step(&mut self, now: bool) -> Result<bool, UploadError> {
         let piece = match self.unchecked.len() < UNCHECKED_MAX {
             true => self.next_piece(now).await?,
@@ -197,7 +200,7 @@ impl<S: Source> Uploader<S> {
         };
         let read_back = async {
             let oldest = oldest.as_ref()?;
-            Some(self.bucket.holds(&oldest.from.place.name(), oldest.bytes.clone()).await)
+            Some(self.first_lost(oldest).await)
         };
         let (created, read_back) = join(create, read_back).await;
         let mut outcome = Ok(piece.is_some() || oldest.is_some());
@@ -223,23 +226,36 @@ impl<S: Source> Uploader<S> {
             _ => {}
         }
         match (oldest, read_back) {
-            (Some(piece), Some(Ok(true))) => {
+            (Some(piece), Some(Ok(None))) => {
                 self.archived = piece.to;
+                self.last_archived = Some(piece.from.place);
                 self.unchecked.pop_front();
                 let spare = piece.bytes.try_into_mut().unwrap_or_default();
                 if spare.capacity() as u64 <= limits::ARCHIVE_PIECE_LENGTH {
                     self.spare = spare;
                 }
             }
-            (Some(piece), Some(Ok(false))) => {
+            (Some(piece), Some(Ok(Some(lost)))) => {
                 self.next = piece.from;
                 self.unchecked.clear();
-                return Err(UploadError::Lost { name: piece.from.place.name() });
+                return Err(UploadError::Lost { name: lost.name() });
             }
             (_, Some(Err(error))) => return Err(error.into()),
             _ => {}
         }
         outcome
+    }
+
+    /// Reads a piece back, and looks for the one before: in a store that was emptied, a new piece restores nothing.
+    async fn first_lost(&self, piece: &Piece) -> Result<Option<Place>, BucketError> {
+        let place = piece.from.place;
+        if !self.bucket.holds(&place.name(), piece.bytes.clone()).await? {
+            return Ok(Some(place));
+        }
+        match self.last_archived {
+            Some(before) if !self.bucket.has(&before.name()).await? => Ok(Some(before)),
+            _ => Ok(None),
+        }
     }
 
     /// Compares the object at the next place with the log, and moves behind it. `false` if there is none.

@@ -1,12 +1,16 @@
 //! `scribe archive`: how far the archive is, and whether it is good.
 
+use std::path::{Path, PathBuf};
+
+use scribe_proof::{Checkpoint, SignedCheckpoint};
 use serde::Serialize;
 
 use super::args::{ClientArgs, OutputArgs, SettingArgs};
 use super::output::{Failure, Output, ProgressUnit, progress};
 use super::settings::Config;
-use crate::archive::bucket::Lock;
-use crate::archive::check::check;
+use super::verify::{SMALL_FILE_LENGTH_MAX, read_text};
+use crate::archive::bucket::{CHECKPOINT, OWNER_NAME};
+use crate::archive::check::check_against;
 use crate::archive::fetch::{FetchError, Pieces};
 use crate::archive::progress::ArchiveOptions;
 use crate::archive::{Bucket, BucketError};
@@ -34,7 +38,7 @@ enum Verb {
     },
     /// Read a whole archive and check every byte; without one, check that the store can hold one
     ///
-    /// Needs no node. Names the first object that is missing or damaged (exit 3).
+    /// Needs no node. Compares the entries with the archive's own checkpoint. Names the first object that is missing or damaged (exit 3).
     #[command(after_help = "Example: the first thing to run with a new bucket
   $ scribe archive check s3://my-bucket/ledger")]
     Check {
@@ -43,11 +47,25 @@ enum Verb {
         /// Also check that each object of the log is locked against deletion (S3 Object Lock), and say until when
         #[arg(long)]
         locks: bool,
+        /// Also check that the archive holds all entries of this checkpoint, a file as `scribe checkpoint` prints it
+        #[arg(long, value_name = "FILE")]
+        checkpoint: Option<PathBuf>,
+        /// Fail if the archive holds no entries (exit 3): for a job that checks the backup
+        #[arg(long)]
+        expect_entries: bool,
         #[command(flatten)]
         settings: Box<SettingArgs>,
         #[command(flatten)]
         output: OutputArgs,
     },
+}
+
+/// What a check demands, beyond good bytes.
+struct Demands {
+    locks: bool,
+    entries: bool,
+    /// Each with its name.
+    checkpoints: Vec<(String, Checkpoint)>,
 }
 
 #[derive(Serialize)]
@@ -101,17 +119,37 @@ pub(super) fn open(url: &str, config: &Config) -> Result<Bucket, Failure> {
     bucket.map_err(|error| Failure { exit: super::output::Exit::User, ..error.into() })
 }
 
+/// As [`open`], for a command that needs the place now: a folder must exist.
+pub(super) async fn open_existing(url: &str, config: &Config) -> Result<Bucket, Failure> {
+    let bucket = open(url, config)?;
+    let found = bucket.expect_folder().await;
+    found.map_err(|error| Failure { exit: super::output::Exit::User, ..error.into() })?;
+    Ok(bucket)
+}
+
+fn read_checkpoint(path: &Path) -> Result<(String, Checkpoint), Failure> {
+    let name = path.display().to_string();
+    let signed = SignedCheckpoint::parse(&read_text(path, SMALL_FILE_LENGTH_MAX)?)
+        .map_err(|error| Failure::user(format!("`{name}` is no checkpoint: {error}")))?;
+    Ok((name, signed.checkpoint().clone()))
+}
+
 /// # Errors
 /// The archive does not go on or is damaged (exit 3); the store or the node does not answer.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::Status { client } => status(&client).await,
-        Verb::Check { url, locks, settings, output } => {
+        Verb::Check { url, locks, checkpoint, expect_entries, settings, output } => {
             let config = settings.load()?;
             let url = url.or(config.archive.clone()).ok_or_else(|| {
                 Failure::user("no archive is named: neither URL nor the setting `archive`")
             })?;
-            check_whole(&open(&url, &config)?, locks, Output::new(output.output)).await
+            let checkpoints = checkpoint.as_deref().map(read_checkpoint).transpose()?;
+            let entries = expect_entries || checkpoints.is_some();
+            let demands =
+                Demands { locks, entries, checkpoints: checkpoints.into_iter().collect() };
+            let bucket = open_existing(&url, &config).await?;
+            check_whole(&bucket, demands, Output::new(output.output)).await
         }
     }
 }
@@ -132,9 +170,20 @@ async fn status(arguments: &ClientArgs) -> Result<(), Failure> {
     }
 }
 
-async fn check_whole(bucket: &Bucket, locks: bool, output: Output) -> Result<(), Failure> {
+async fn check_whole(bucket: &Bucket, demands: Demands, output: Output) -> Result<(), Failure> {
     let url = bucket.url().to_owned();
+    let empty = || {
+        Failure::verification(format!("{url} holds no entries"))
+            .hint("check the URL; in a bucket with versions, look for delete markers (docs/archive.md, Locks)")
+    };
     let Some(owner) = bucket.owner().await? else {
+        if bucket.has(CHECKPOINT).await? || !bucket.pieces_from(0).await?.is_empty() {
+            let (name, reason) = (OWNER_NAME.to_owned(), "is missing".to_owned());
+            return Err(FetchError::Incomplete { name, reason }.into());
+        }
+        if demands.entries {
+            return Err(empty());
+        }
         bucket.probe().await?;
         let text = format!("{url} is empty, and can hold an archive");
         return output.print(
@@ -144,14 +193,17 @@ async fn check_whole(bucket: &Bucket, locks: bool, output: Output) -> Result<(),
     };
     let bar = progress(Some(0), ProgressUnit::Bytes);
     let shown = bar.clone();
-    let checked = check(bucket, &owner, move |done, total| {
+    let checked = check_against(bucket, &owner, demands.checkpoints, move |done, total| {
         shown.set_length(total);
         shown.set_position(done);
     });
     let checked = checked.await;
     bar.finish_and_clear();
     let checked = checked?;
-    let locked_until = match locks {
+    if checked.size.get() == 0 && (demands.entries || demands.locks) {
+        return Err(empty());
+    }
+    let locked_until = match demands.locks {
         true => Some(first_unlocked(bucket).await?),
         false => None,
     };
@@ -174,18 +226,28 @@ async fn check_whole(bucket: &Bucket, locks: bool, output: Output) -> Result<(),
     )
 }
 
-/// When the first object of the log can be deleted.
+/// When the first object that a restore needs can be deleted. Fails if that is possible now.
 async fn first_unlocked(bucket: &Bucket) -> Result<String, Failure> {
-    let mut first: Option<Lock> = None;
-    for place in Pieces::list(bucket).await?.places() {
-        let name = place.name();
-        let lock = bucket.lock_of(&name).await?.ok_or_else(|| {
-            Failure::verification(format!("`{name}` is not locked: its owner can delete it"))
-                .hint("give the bucket a default retention: docs/archive.md, Locks")
-        })?;
-        first = Some(first.map_or(lock.clone(), |first| first.min(lock)));
+    let now_ms = i64::try_from(World::real().now_ms()).unwrap_or(i64::MAX);
+    let pieces = Pieces::list(bucket).await?;
+    let mut first = (i64::MAX, String::new());
+    for name in pieces.places().map(|place| place.name()).chain([OWNER_NAME.to_owned()]) {
+        let lock = bucket.lock_of(&name).await?;
+        let until = lock.as_ref().and_then(|lock| lock.until.parse::<jiff::Timestamp>().ok());
+        let Some((lock, until)) = lock.zip(until) else {
+            return Err(Failure::verification(format!(
+                "`{name}` is not locked, or the store does not tell"
+            ))
+            .hint("only S3 tells, to a user with the right s3:GetObjectRetention; give the bucket a default retention: docs/archive.md, Locks"));
+        };
+        if until.as_millisecond() <= now_ms {
+            return Err(Failure::verification(format!(
+                "the lock of `{name}` ended at {}",
+                lock.until
+            ))
+            .hint("extend the retention of the old objects: docs/archive.md, Locks"));
+        }
+        first = first.min((until.as_millisecond(), format!("{} ({})", lock.until, lock.mode)));
     }
-    Ok(first.map_or("any time: it is empty".to_owned(), |lock| {
-        format!("{} ({})", lock.until, lock.mode)
-    }))
+    Ok(first.1)
 }

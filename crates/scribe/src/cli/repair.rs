@@ -87,7 +87,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         return Err(Failure::user(format!("no data directory `{}`", config.data_dir.display()))
             .hint("--data-dir names it"));
     }
-    let options = node_options(&config);
+    let options = node_options(&config)?;
     let stopped = |error| Failure::unexpected(format!("the repair stopped: {error}"));
     if arguments.new_keys {
         let done = tokio::task::spawn_blocking(move || new_keys(&options));
@@ -108,8 +108,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         return match done {
             Ok(outcome) => show(&arguments, outcome),
             Err(TrustError::Refused(rule)) => Err(Failure::verification(rule).hint(
-                "a newer copy of the data must be somewhere, or this is another ledger; nothing was changed, and nothing \
-                 is signed: see docs/keys.md, Directories that were restored",
+                "nothing was changed, and nothing is signed. Use a newer copy of the data, or continue under new keys: \
+                 scribe repair --new-keys, with an empty --key-dir (docs/keys.md, Directories that were restored)",
             )),
             Err(TrustError::Start(error)) => Err(refused(&error)),
         };

@@ -9,7 +9,7 @@ use scribe_proof::index::TreeSize;
 use scribe_proof::witness::AddCheckpoint;
 use serde::Serialize;
 
-use super::archive::open;
+use super::archive::open_existing;
 use super::args::{DirectoryArgs, OutputArgs, parse_at};
 use super::logging::start_logging;
 use super::output::{Failure, Output, ProgressUnit, progress, say, show_time};
@@ -17,11 +17,11 @@ use super::serve::{node_options, start_failure};
 use super::settings::Config;
 use super::verify::{SMALL_FILE_LENGTH_MAX, read_text};
 use crate::archive::Bucket;
-use crate::archive::bucket::CHECKPOINT;
-use crate::cluster::files::set_member_files_aside;
 use crate::node::repair::{TrustError, Trusted, trust_checkpoint};
-use crate::node::restore::{RestoreError, Until, restore};
+use crate::node::restore::{RestoreError, Restored, Until, restore_at_least};
+use crate::store::lock::DirLock;
 use crate::world::World;
+use crate::world::disk::real::RealDisk;
 
 /// Make a ledger again from its archive, when all its disks are lost
 ///
@@ -29,7 +29,8 @@ use crate::world::World;
 /// nodes then join it. An interrupted restore goes on when the command is repeated. The archive is only read.
 ///
 /// The key directory comes from its own backup. Its node signs nothing before --trust-checkpoint has named the largest
-/// checkpoint that any client has: entries that are in no archive would contradict it.
+/// checkpoint that any client has: entries that are in no archive would contradict it. Without that flag, the command
+/// does not change the key directory.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: all three machines are gone; the keys were kept elsewhere
   $ scribe restore s3://my-bucket/ledger --data-dir ./scribe-data --key-dir ./scribe-keys \\
@@ -65,6 +66,8 @@ struct Shown {
     node_id: u64,
     principals: Vec<String>,
     signs: bool,
+    /// Whether the ledger had more entries: only new keys can sign then.
+    needs_new_keys: bool,
 }
 
 impl From<RestoreError> for Failure {
@@ -72,29 +75,43 @@ impl From<RestoreError> for Failure {
         match error {
             RestoreError::Fetch(error) => error.into(),
             RestoreError::Start(error) => start_failure(&error),
-            RestoreError::NoArchive { .. } => Failure::user(error.to_string())
-                .hint("the URL is the node's setting `archive`, with its folder"),
-            RestoreError::NotEmpty { .. } => Failure::user(error.to_string())
+            RestoreError::Partly { error, size } => Failure::from(*error).hint(format!(
+                "if no node has it, the first {size} entries are whole: repeat this command with --at {size}"
+            )),
+            RestoreError::NoArchive { .. } => Failure::user(error.to_string()).hint(
+                "the URL is the node's setting `archive`, with its folder; in a bucket with versions, look for delete markers",
+            ),
+            RestoreError::NotEmpty { .. } | RestoreError::OtherRestore { .. } => Failure::user(error.to_string())
                 .hint("a ledger is restored into a new directory: --data-dir names one"),
         }
     }
 }
 
-const NEW_KEYS: &str = "clients have checkpoints of entries that are lost: the ledger can go on under new keys, as another \
-                        one for those who verify: scribe repair --new-keys, with an empty --key-dir";
+const NEW_KEYS: &str = "clients may have checkpoints of entries that were not restored: the ledger can go on under new keys, \
+                        as another one for those who verify: scribe repair --new-keys, with an empty --key-dir";
 
 /// The largest checkpoint that the archive itself or a configured witness knows. A client may have a larger one.
 async fn known_outside(
     config: &Config,
     bucket: &Bucket,
-) -> Result<Option<(TreeSize, String)>, RestoreError> {
+    trusted: Option<&str>,
+) -> Result<(TreeSize, String), RestoreError> {
     // A store that does not answer is not a store without a checkpoint.
-    let Some(note) = bucket.read(CHECKPOINT).await? else { return Ok(None) };
-    let Ok(signed) = SignedCheckpoint::parse(&String::from_utf8_lossy(&note)) else {
+    let shown = bucket.checkpoint().await?.transpose().unwrap_or_else(|_| {
         say("warning: the archive's `checkpoint` is damaged: the entries are not compared with it");
-        return Ok(None);
+        None
+    });
+    let size = shown.as_ref().map_or(TreeSize::EMPTY, |shown| shown.checkpoint().size);
+    let mut largest = (size, "the archive's `checkpoint`".to_owned());
+    // A witness answers only to a signed checkpoint. The archive of a closed ledger may have none.
+    let Some(signed) = shown.or_else(|| SignedCheckpoint::parse(trusted?).ok()) else {
+        if !config.witnesses.is_empty() {
+            say(
+                "warning: no witness was asked, because the archive has no checkpoint: --trust-checkpoint FILE names one",
+            );
+        }
+        return Ok(largest);
     };
-    let mut largest = (signed.checkpoint().size, "the archive's `checkpoint`".to_owned());
     for address in &config.witnesses {
         let name = address.key.name().to_owned();
         let (Ok(checkpoint), Ok(witness)) = (for_witnesses(&signed), Witness::new(address.clone()))
@@ -112,7 +129,7 @@ async fn known_outside(
             Err(error) => say(format_args!("warning: {name}: {error}")),
         }
     }
-    Ok(Some(largest))
+    Ok(largest)
 }
 
 fn until(at: Option<&At>) -> Result<Until, Failure> {
@@ -132,10 +149,20 @@ fn until(at: Option<&At>) -> Result<Until, Failure> {
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let config = arguments.directory.load()?;
     start_logging(&config)?;
-    let bucket = open(&arguments.url, &config)?;
-    let options = node_options(&config);
+    let bucket = open_existing(&arguments.url, &config).await?;
+    let (options, until) = (node_options(&config)?, until(arguments.at.as_ref())?);
+    let has_keys = config.expect_keys().is_ok();
+    let trust = arguments.trust_checkpoint.as_deref();
+    let note = trust.filter(|path| *path != Path::new("archive"));
+    let note = note.map(|path| read_text(path, SMALL_FILE_LENGTH_MAX)).transpose()?;
+    let signs = has_keys && trust.is_some();
+    // Before the first change: the keys may be those of a node that runs.
+    let key_lock = signs.then(|| DirLock::take(&RealDisk, &config.key_dir)).transpose()?;
+    // Before the entries are listed: the ledger may be alive, and sign more meanwhile.
+    let (signed, by) = known_outside(&config, &bucket, note.as_deref()).await?;
+    let pieces_before = bucket.pieces_from(0).await?.len();
     let bar = progress(Some(0), ProgressUnit::Bytes);
-    let restored = restore(&options, &bucket, until(arguments.at.as_ref())?, |done, total| {
+    let restored = restore_at_least(&options, &bucket, until, signed, |done, total| {
         bar.set_length(total);
         bar.set_position(done);
     });
@@ -143,71 +170,53 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     bar.finish_and_clear();
     let restored = restored?;
 
-    let keys = config.key_dir.display();
-    let has_keys = config.expect_keys().is_ok();
-    if has_keys && let Some(aside) = set_member_files_aside(&config.key_dir)? {
-        say(format_args!(
-            "the files of a cluster member were moved to `{}`: the new node runs alone",
-            aside.display()
-        ));
-    }
-    let outside = known_outside(&config, &bucket).await?;
-    if let Some((size, by)) = outside.filter(|(size, _)| *size > restored.size)
-        && arguments.at.is_none()
-    {
-        return Err(Failure::verification(format!(
-            "entries are lost: {by} knows a checkpoint of {size} entries, the archive holds {}",
+    let needs_new_keys = restored.cut || signed > restored.size;
+    if needs_new_keys && !restored.cut {
+        let found = format!(
+            "{by} knows a checkpoint of {signed} entries, the archive held {}",
             restored.size
-        ))
-        .hint(NEW_KEYS));
+        );
+        if bucket.pieces_from(0).await?.len() <= pieces_before {
+            return Err(Failure::verification(format!("entries are lost: {found}"))
+                .hint("if the ledger runs, its archive is only late: repeat this command after archive_interval")
+                .hint(NEW_KEYS));
+        }
+        say(format_args!("{found}; the archive has grown since, so the ledger is alive"));
     }
-    let mut signs = false;
-    if let (true, Some(path)) = (has_keys, &arguments.trust_checkpoint) {
-        let note = match path == Path::new("archive") {
-            true => None,
-            false => Some(read_text(path, SMALL_FILE_LENGTH_MAX)?),
-        };
+    drop(key_lock);
+    if signs {
         let trusted = tokio::task::spawn_blocking(move || {
-            let trusted = note.as_deref().map_or(Trusted::Data, Trusted::Note);
-            trust_checkpoint(&options, trusted)
+            trust_checkpoint(&options, note.as_deref().map_or(Trusted::Data, Trusted::Note))
         });
         let trusted = trusted.await.map_err(|error| Failure::unexpected(error.to_string()))?;
-        trusted.map_err(|error| match error {
+        let outcome = trusted.map_err(|error| match error {
             TrustError::Refused(rule) => Failure::verification(rule).hint(NEW_KEYS),
             TrustError::Start(error) => start_failure(&error),
         })?;
-        signs = true;
+        // The first line is about the checkpoint. Others name files that were moved.
+        outcome.summary.lines().skip(1).for_each(say);
     }
-    let newest = match restored.newest_ms {
-        0 => "none".to_owned(),
-        time => show_time(time),
-    };
-    let mut text = format!(
-        "restored {} entries of {}, the newest of {}\nroot hash {}\nnode {}, which runs alone: `scribe cluster init` \
-         lets others join it",
-        restored.size, restored.origin, newest, restored.root, restored.node_id
+    let (data, keys, url) = (config.data_dir.display(), config.key_dir.display(), &arguments.url);
+    let new_keys = format!("scribe repair --new-keys --data-dir {data} --key-dir NEW_DIRECTORY");
+    let trust = format!(
+        "scribe repair --trust-checkpoint FILE --data-dir {data} --key-dir {keys}, with the largest checkpoint that any \
+         client has; it signs nothing before"
     );
-    if !restored.principals.is_empty() {
-        text += &format!(
-            "\naccess rules are those of the last entry: revoke again what was revoked since: {}",
-            restored.principals.join(", ")
-        );
-    }
-    let url = &arguments.url;
-    let data = config.data_dir.display();
-    text += &match (has_keys, signs) {
-        (true, true) => {
-            format!("\nnext: scribe serve --data-dir {data} --key-dir {keys} --archive {url}")
-        }
-        (true, false) => format!(
-            "\nnext: scribe repair --trust-checkpoint FILE --data-dir {data} --key-dir {keys}, with the largest checkpoint \
-             that any client has; it signs nothing before"
+    let next = match (needs_new_keys, has_keys, signs) {
+        (true, ..) => format!(
+            "{new_keys}, then serve with those keys and an empty archive: the ledger had more entries, so this is another \
+             history"
         ),
-        (false, _) => format!(
-            "\nnext: put the backup of the ledger's keys into `{keys}`; if they are lost, the ledger goes on under new \
-             ones: scribe repair --new-keys --data-dir {data} --key-dir {keys}"
+        (_, true, true) => {
+            format!("scribe serve --data-dir {data} --key-dir {keys} --archive {url}")
+        }
+        (_, true, false) => trust,
+        (_, false, _) => format!(
+            "put the backup of the ledger's keys into `{keys}`, then {trust}. If they are lost, the ledger goes on under \
+             new ones: {new_keys}"
         ),
     };
+    let text = format!("{}\nnext: {next}", describe(&restored));
     let shown = Shown {
         origin: restored.origin,
         size: restored.size.get(),
@@ -216,6 +225,27 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         node_id: restored.node_id,
         principals: restored.principals,
         signs,
+        needs_new_keys,
     };
     Output::new(arguments.output.output).print(text, &shown)
+}
+
+fn describe(restored: &Restored) -> String {
+    let newest = match restored.newest_ms {
+        0 => "none".to_owned(),
+        time => show_time(time),
+    };
+    let mut text = format!(
+        "restored {} entries of {}, the newest of {}\nroot hash {}\nnode {}, which runs alone: `scribe cluster init` \
+         lets others join it\na client whose policy names the old nodes refuses new receipts: give each one a new policy \
+         (`scribe policy show`)",
+        restored.size, restored.origin, newest, restored.root, restored.node_id
+    );
+    if !restored.principals.is_empty() {
+        text += &format!(
+            "\naccess rules are those of the last entry: revoke again what was revoked since: {}",
+            restored.principals.join(", ")
+        );
+    }
+    text
 }

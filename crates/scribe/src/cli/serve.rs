@@ -90,11 +90,10 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             .hint("another node may be running; --http-addr 127.0.0.1:0 takes any free port")
     })?;
     let address = listener.local_addr();
-    let mut options = node_options(&config);
+    let mut options = node_options(&config)?;
     options.http_addr = advertised(&config, address);
     http_options.http_addr.clone_from(&options.http_addr);
     options.clock_is_right = arguments.clock_is_right;
-    options.archive = archive_options(&config)?;
     if let Some(url) = &arguments.follow {
         follow(url, &config, &mut options).await?;
         http_options.key_dir = Some(options.key_dir.clone());
@@ -236,8 +235,9 @@ pub(super) fn start_failure(error: &StartError) -> Failure {
     }
 }
 
-pub(super) fn node_options(config: &Config) -> NodeOptions {
-    NodeOptions {
+pub(super) fn node_options(config: &Config) -> Result<NodeOptions, Failure> {
+    Ok(NodeOptions {
+        archive: archive_options(config)?,
         data_dir: config.data_dir.clone(),
         key_dir: config.key_dir.clone(),
         raft_addr: config.raft_addr.clone(),
@@ -269,7 +269,7 @@ pub(super) fn node_options(config: &Config) -> NodeOptions {
             snapshot_bytes_per_second: config.snapshot_bytes_per_second,
         },
         ..NodeOptions::default()
-    }
+    })
 }
 
 fn http_options(config: &Config) -> Result<HttpOptions, Failure> {

@@ -10,11 +10,12 @@ use bytes::Bytes;
 use scribe_client::wire::bytes::{from_base64, from_members, to_base64, to_members};
 use scribe_client::wire::{EntryView, HexHash, Kind};
 use scribe_proof::tree::Frontier;
-use scribe_proof::{Hash, Leaf, LeafIndex, LeafKind, Metadata, TreeSize, commitment, leaf_hash};
+use scribe_proof::{Hash, Leaf, LeafIndex, LeafKind, Metadata, TreeSize, leaf_hash};
 use serde::{Deserialize, Serialize};
 
 use super::output::{Failure, show_kind};
 use crate::ledger::batch::PrivateRecord;
+use crate::ledger::opening::Opened;
 use crate::limits;
 
 pub(super) const VERSION: u32 = 1;
@@ -40,7 +41,7 @@ pub(super) struct Line {
     /// Milliseconds since 1970. A copy from the leaf, for readers.
     pub(super) timestamp_ms: u64,
     pub(super) leaf_base64: String,
-    /// Opens the commitment, with metadata and value. System entries and erased entries have none of the three.
+    /// Opens the commitment, with metadata and value. System entries have none of the three.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) salt_base64: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -157,6 +158,43 @@ fn read_value(value: Option<&str>, value_base64: Option<&str>) -> Result<Bytes, 
 #[derive(Debug, Default)]
 pub(super) struct Checked {
     tree: Frontier,
+    pub(super) missing: MissingValues,
+}
+
+/// Counts the entries without a value. They are damaged, but a transfer goes on: it may be the only way to save the others.
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct MissingValues {
+    pub(super) count: u64,
+    first: Option<LeafIndex>,
+}
+
+impl MissingValues {
+    /// Checks the opening of an entry, or counts it as missing.
+    pub(super) fn check(
+        &mut self,
+        index: LeafIndex,
+        leaf: &Leaf<'_>,
+        entry: &Carried,
+    ) -> Result<(), String> {
+        match Opened::of(leaf, entry.private.as_ref()) {
+            Opened::Missing => {
+                self.count += 1;
+                self.first.get_or_insert(index);
+                Ok(())
+            }
+            opened => opened.expect_good(index),
+        }
+    }
+
+    /// Ends a transfer with exit 3 if a value is missing.
+    pub(super) fn expect_none(self, hint: &str) -> Result<(), Failure> {
+        let Some(first) = self.first else { return Ok(()) };
+        let rule = format!(
+            "each entry needs its salt and value, found {} without them; the first is entry {first}",
+            self.count
+        );
+        Err(Failure::verification(rule).hint(hint))
+    }
 }
 
 impl Checked {
@@ -180,20 +218,7 @@ impl Checked {
             ));
         }
         let leaf = Leaf::parse(&entry.leaf).map_err(|error| format!("entry {index}: {error}"))?;
-        if let Some(private) = &entry.private {
-            if leaf.kind == LeafKind::System {
-                return Err(format!(
-                    "entry {index} is a system entry and has no commitment to open"
-                ));
-            }
-            let computed = commitment(&private.salt, &private.metadata, &private.value);
-            if computed != leaf.commitment {
-                return Err(format!(
-                    "entry {index}: value, metadata and salt hash to commitment {computed}, the leaf has {}",
-                    leaf.commitment
-                ));
-            }
-        }
+        self.missing.check(LeafIndex::new(index), &leaf, entry)?;
         self.tree.append(leaf_hash(&entry.leaf));
         Ok(())
     }
@@ -253,6 +278,7 @@ pub(super) fn plain_text(text: &[u8]) -> Result<&[u8], Failure> {
 
 #[cfg(test)]
 mod tests {
+    use scribe_proof::commitment;
 
     use super::*;
 
@@ -350,12 +376,14 @@ mod tests {
     }
 
     #[test]
-    fn erased_entry_has_no_opening() {
+    fn entry_without_an_opening_is_counted() {
         let erased = Carried { private: None, ..entries()[1].clone() };
         let line = erased.to_line(LeafIndex::new(0)).unwrap();
         assert_eq!((&line.value, &line.salt_base64), (&None, &None));
         assert_eq!(Carried::from_line(&line).unwrap(), erased);
-        Checked::default().add(0, &erased).unwrap();
+        let mut checked = Checked::default();
+        checked.add(0, &erased).unwrap();
+        assert!(checked.missing.expect_none("").unwrap_err().message.contains("entry 0"));
     }
 
     #[test]

@@ -97,6 +97,15 @@ pub struct ArchiveMessage {
     /// In the leader's answer: another copy of the ledger writes to the archive, so no segment may be evicted.
     #[prost(bool, tag = "2")]
     pub taken: bool,
+    /// In the leader's answer: the archive lacks objects, so no segment may be evicted.
+    #[prost(bool, tag = "3")]
+    pub gap: bool,
+    /// The first 8 bytes of the SHA-256 of the sender's setting `archive`; 0 without one. Older versions do not send it.
+    #[prost(fixed64, optional, tag = "4")]
+    pub place: Option<u64>,
+    /// The sender's setting `archive_first`.
+    #[prost(bool, tag = "5")]
+    pub first: bool,
 }
 
 /// A node's status, as the node sees it.

@@ -8,6 +8,7 @@ use super::Node;
 use crate::archive::bucket::BucketStats;
 use crate::archive::progress::ArchiveError;
 use crate::archive::remote::RemoteStats;
+use crate::consensus::Leadership;
 use crate::limits;
 
 /// The state of the archive as this node sees it.
@@ -23,6 +24,8 @@ pub struct ArchiveStatus {
     pub problem: Option<String>,
     /// Whether another history has its next name: it does not go on before an operator has decided.
     pub taken: bool,
+    /// Whether it lacks objects that cannot be created again now. A restore would end at the first one.
+    pub incomplete: bool,
 }
 
 impl Node {
@@ -41,6 +44,7 @@ impl Node {
             behind_ms: waits.as_millis() as u64,
             problem: archive.problem(),
             taken: archive.is_taken(),
+            incomplete: archive.has_gap(),
         })
     }
 
@@ -53,6 +57,33 @@ impl Node {
     pub fn evicted(&self) -> Option<(usize, &RemoteStats)> {
         let remote = self.inner.remote.as_ref()?;
         Some((self.inner.store.log().evicted_segments(), &remote.stats))
+    }
+
+    /// Before a stop: has the archive take the last entries, because this machine may never start again.
+    pub(super) async fn archive_the_rest(&self) {
+        let Some(archive) = &self.inner.archive else { return };
+        let mut leadership = self.inner.leadership.clone();
+        if *leadership.borrow() == Leadership::Stopped {
+            return;
+        }
+        let size = self.applied_size();
+        let wait_ms = if archive.is_stuck() { 0 } else { limits::ARCHIVE_STOP_WAIT_MS };
+        let no_leader = |now: &Leadership| {
+            matches!(now, Leadership::Waiting { leader: None } | Leadership::Stopped)
+        };
+        tokio::select! {
+            _ = archive.wait(size, Duration::from_millis(wait_ms)) => {}
+            _ = leadership.wait_for(no_leader) => {}
+        }
+        let entries = size.get().saturating_sub(archive.size().get());
+        if entries > 0 {
+            let reason = archive.problem();
+            tracing::warn!(
+                entries,
+                reason,
+                "this node stops, and has not seen its last entries reach the archive"
+            );
+        }
     }
 
     /// Waits until the archive holds the first `size` leaves.

@@ -8,10 +8,11 @@ use scribe_proof::leaf::SystemKind;
 use tokio::sync::oneshot;
 
 use super::options::{NodeOptions, StartError};
+use super::restriction::Restriction;
 use super::{Node, outcome};
 use crate::cluster::files::ClusterFiles;
 use crate::codec::Hex;
-use crate::consensus::{ConsensusError, NodeId};
+use crate::consensus::NodeId;
 use crate::keys::names::LEDGER_KEY_FILE;
 use crate::keys::{self, KeyDir, Keys, KnownAs, LastSigned, Record, Verdict, may_sign};
 use crate::ledger::system::key_body;
@@ -20,6 +21,7 @@ use crate::publisher::announced::{ledger_keys, node_keys};
 use crate::sequencer::{Preparer, Reply, Sequencer, Unit};
 use crate::store::Store;
 use crate::store::damage::is_damage;
+use crate::store::error::{IoContext as _, StoreError};
 use crate::store::lock::DirLock;
 use crate::store::log::options::LogIdentity;
 use crate::world::disk::Disk;
@@ -47,7 +49,8 @@ pub(super) fn refuse_unfinished_import(options: &NodeOptions) -> Result<(), Star
 /// File with the ledger key that an operator chose. The next start writes the key into the ledger.
 pub const NEXT_KEY_FILE: &str = "NEXT-KEY";
 
-/// Opens and locks the keys: two processes could sign two histories. Withholds a member's keys without a record.
+/// Opens and locks the keys: two processes could sign two histories. Withholds keys that a restored directory does
+/// not allow, and a member's keys without a record.
 pub(super) fn open_keys(
     options: &NodeOptions,
     node_id: NodeId,
@@ -62,6 +65,9 @@ pub(super) fn open_keys(
     let lock = DirLock::take(&RealDisk, &options.key_dir)?;
     keys::remove_leftovers(&options.key_dir);
     let keys = KeyDir::open_or_create(&options.key_dir, options.origin.as_deref(), node_id)?;
+    if let Some(restriction) = Restriction::of(&options.data_dir, keys.ledger.first())? {
+        keys.withhold(format!("{}; {}", restriction.rule(&options.data_dir), restriction.hint()));
+    }
     if (member || options.importing) && LastSigned::load(&options.key_dir)?.is_none() {
         keys.withhold_without_record(&options.key_dir);
     }
@@ -129,7 +135,7 @@ fn judge(
             } else {
                 let found = store
                     .known_root(last.size, &last.root)
-                    .map_err(|error| ConsensusError::Stopped(error.to_string()))?;
+                    .context("read the tree in", &options.data_dir)?;
                 root = Some(found);
                 if found == last.root { Record::Fits } else { Record::Differs }
             }
@@ -184,7 +190,19 @@ fn known_as(options: &NodeOptions, store: &Store, keys: &Keys) -> Result<KnownAs
             Ok(if asked_for { KnownAs::Next } else { KnownAs::Stranger })
         }
         // The unreadable entry announced the key once, so it is not announced again.
-        Err(error) => unreadable(&error).map(|()| KnownAs::Own),
+        Err(error) => unreadable(store, error).map(|()| KnownAs::Own),
+    }
+}
+
+/// Refuses keys that belong to another ledger than the data.
+pub(super) fn expect_no_stranger(
+    options: &NodeOptions,
+    store: &Store,
+    keys: &Keys,
+) -> Result<(), StartError> {
+    match known_as(options, store, keys)? {
+        KnownAs::Stranger => Err(other_key(options)),
+        _ => Ok(()),
     }
 }
 
@@ -202,6 +220,15 @@ pub(crate) fn take_over(
         known_as => known_as,
     };
     let may_sign = judge(options, store, keys, known_as)?;
+    if let Some(restriction) = Restriction::of(&options.data_dir, keys.ledger.first())? {
+        // The record may be an old copy, so it counts only for a key that the ledger never had.
+        let unused =
+            LastSigned::load(&options.key_dir)?.is_some_and(|last| last.size == TreeSize::EMPTY);
+        if !unused || known_as == KnownAs::Own {
+            return Ok(false);
+        }
+        restriction.store(&options.data_dir, Some(keys.ledger.first()))?;
+    }
     if may_sign && known_as == KnownAs::Next {
         let key = keys.ledger.first().to_text();
         keys::put_private(&options.data_dir.join(NEXT_KEY_FILE), key.as_bytes())?;
@@ -230,6 +257,9 @@ pub(super) fn identity(
     let expected =
         files.map(|files| LogIdentity { cluster_id: files.cluster_id, node_id: files.node_id });
     match (found, expected) {
+        (Some(found), Some(expected)) if found != expected && Restriction::is_stored(&options.data_dir) => {
+            Err(Restriction::Untrusted.refusal(&options.data_dir))
+        }
         (Some(found), Some(expected)) if found != expected => Err(StartError::Identity {
             rule: format!(
                 "the data directory is of node {} of cluster {}, the key directory of node {} of cluster {}",
@@ -269,7 +299,7 @@ pub(super) fn identity(
 /// Checks that a member's log reaches the tree that this node signed for. An older copy of its data lacks
 /// acknowledged entries and votes. Counts every frame's leaves, so that a good log never fails.
 pub(super) fn check_not_older(store: &Store, last: &LastSigned) -> Result<(), StartError> {
-    let failed = |error: std::io::Error| ConsensusError::Stopped(error.to_string());
+    let failed = |error| StoreError::io("read the log in", store.directory(), error);
     if store.signed_before_loss().map_err(failed)? == Some(last.size) {
         // The check was made before the damaged end was cut. This node resyncs before it votes.
         return Ok(());
@@ -345,6 +375,8 @@ impl FirstEntries<'_> {
         if !self.node_key_named(node_id, keys)? {
             self.append(SystemKind::NodeKey, node_key).await?;
         }
+        // The entries name this key now, so they refuse the old ones.
+        Restriction::lift(&options.data_dir)?;
         if known_as == KnownAs::Next {
             // Crash here: the file is still on disk. It names a key that the entries name, too, so it has no effect.
             let _ = std::fs::remove_file(options.data_dir.join(NEXT_KEY_FILE));
@@ -355,7 +387,7 @@ impl FirstEntries<'_> {
     fn node_key_named(&self, node_id: NodeId, keys: &Keys) -> Result<bool, StartError> {
         match node_keys(self.store, &keys.origin) {
             Ok(known) => Ok(known.get(&node_id) == Some(keys.node.verifier_key())),
-            Err(error) => unreadable(&error).map(|()| true),
+            Err(error) => unreadable(self.store, error).map(|()| true),
         }
     }
 
@@ -372,9 +404,9 @@ impl FirstEntries<'_> {
 }
 
 /// Lets a start continue if a system entry is damaged: the other entries can still be served.
-fn unreadable(error: &std::io::Error) -> Result<(), StartError> {
-    if !is_damage(error) {
-        return Err(ConsensusError::Stopped(error.to_string()).into());
+fn unreadable(store: &Store, error: std::io::Error) -> Result<(), StartError> {
+    if !is_damage(&error) {
+        return Err(StoreError::io("read the system entries in", store.directory(), error).into());
     }
     tracing::error!(%error, "a system entry cannot be read");
     Ok(())

@@ -150,6 +150,10 @@ fn archive(out: &mut String, node: &Node) {
             u64::from(status.taken),
         ),
         (
+            "scribe_archive_incomplete 1 while the archive lacks objects that no member can create again",
+            u64::from(status.incomplete),
+        ),
+        (
             "scribe_evicted_segments Sealed segments whose entries are read from the archive",
             evicted as u64,
         ),

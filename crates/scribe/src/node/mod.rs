@@ -6,16 +6,20 @@
 mod access;
 mod answers;
 mod archive;
+mod archive_settings;
 mod beginning;
 pub mod duties;
 pub mod error;
+mod evicted_to;
 mod handing_over;
 mod members;
 pub mod metrics;
+mod opening;
 pub mod options;
 mod receipts;
 pub mod repair;
 pub mod restore;
+mod restriction;
 mod serving;
 mod starting;
 pub mod stats;
@@ -57,11 +61,9 @@ use crate::sequencer::forward::Forwarder;
 use crate::sequencer::{DiskRoom, Preparer, Sequencer, SequencerStats, UnitOutcome};
 use crate::store::check::scrub::Scrubber;
 use crate::store::lock::DirLock;
-use crate::store::log::options::{LogOptions, LogStats};
+use crate::store::log::options::LogStats;
 use crate::store::segment::format::SealedSegment;
-use crate::store::view::cache::CacheSizes;
-use crate::store::view::index::IndexKind;
-use crate::store::view::options::{OpenReport, StoreOptions};
+use crate::store::view::options::OpenReport;
 use crate::store::{CheckError, CheckReport, ScanRange, Store, Version};
 
 pub use self::access::AccessError;
@@ -136,6 +138,8 @@ pub(crate) struct Inner {
     options: NodeOptions,
     open_report: OpenReport,
     archive: Option<Arc<Archive>>,
+    /// The archive settings that other members have told this node while it led.
+    told_settings: archive_settings::Told,
     /// Reads evicted segments.
     remote: Option<Arc<Remote>>,
     /// Why the archive that this node follows does not go on, if so.
@@ -266,14 +270,14 @@ impl Node {
 
     /// As [`Self::entry`]. Waits for the disk on another thread.
     pub async fn read_entry(&self, index: LeafIndex) -> Result<Option<Entry>, ReadError> {
-        Ok(self.inner.store.read_entry(index).await?)
+        Ok(self.inner.store.read_entry(index).await?.map(Entry::with_value).transpose()?)
     }
 
     async fn read(&self, version: Option<Version>) -> Result<Option<Entry>, ReadError> {
         match version {
             Some(version) => {
                 let entry = self.inner.store.read_entry_of(version).await?;
-                Ok(Some(entry))
+                Ok(Some(entry.with_value()?))
             }
             None => Ok(None),
         }
@@ -340,7 +344,7 @@ impl Node {
     }
 
     fn load(&self, version: &Version) -> Result<Entry, ReadError> {
-        Ok(self.inner.store.entry_of(version)?)
+        Ok(self.inner.store.entry_of(version)?.with_value()?)
     }
 
     fn within(&self, at: TreeSize) -> Result<(), ReadError> {
@@ -611,26 +615,5 @@ fn proof_error(error: ProveError<std::io::Error>) -> ReadError {
     match error {
         ProveError::Read(error) => error.into(),
         other => ReadError::Invalid(other.to_string()),
-    }
-}
-
-pub(crate) fn store_options(options: &NodeOptions, index: IndexKind) -> StoreOptions {
-    StoreOptions {
-        restore: None,
-        elsewhere: None,
-        disk_reserve_bytes: options.disk_reserve_bytes,
-        log: LogOptions {
-            segment_bytes_max: options.segment_bytes_max,
-            segment_leaves_max: options.segment_leaves_max,
-            files_open_max: options.descriptors.segments,
-            ..LogOptions::default()
-        },
-        index,
-        caches: CacheSizes {
-            entry_bytes: options.entry_cache_bytes,
-            index_bytes: options.index_cache_bytes,
-            index_files: options.descriptors.index,
-            ..CacheSizes::default()
-        },
     }
 }

@@ -110,6 +110,19 @@ impl Default for NodeOptions {
     }
 }
 
+impl NodeOptions {
+    /// The archive that this node keeps or follows.
+    pub(super) fn bucket(&self) -> Option<&Bucket> {
+        let kept = self.archive.as_ref().map(|archive| &archive.bucket);
+        kept.or(self.follow.as_ref().map(|follow| &follow.bucket))
+    }
+
+    /// An error of the disk, with the data directory as its path. `action` says what failed, such as `read the log in`.
+    pub(super) fn disk_error(&self, action: &'static str, error: std::io::Error) -> StartError {
+        StoreError::io(action, &self.data_dir, error).into()
+    }
+}
+
 /// How a node follows an archive.
 #[derive(Debug, Clone)]
 pub struct FollowOptions {

@@ -2,6 +2,7 @@
 //!
 //! A node repairs by itself what a crash can cause. This module is for bytes that changed on the disk.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use scribe_proof::checkpoint::SignedCheckpoint;
@@ -9,15 +10,20 @@ use scribe_proof::hash::empty_root;
 use scribe_proof::index::TreeSize;
 use scribe_proof::rotation::LedgerKeys;
 
+use super::beginning::expect_no_stranger;
+use super::opening::{OpenStore, log_options, open_stopped};
 use super::options::{NodeOptions, StartError};
-use super::{check_keys, store_options, take_over};
+use super::restore::RESTORED_FILE;
+use super::restriction::Restriction;
+use super::{check_keys, evicted_to, take_over};
+use crate::cluster::files::{ClusterFiles, set_member_files_aside};
 use crate::consensus;
 use crate::keys::{KeyDir, KeyError, Keys, LastSigned, begin_record};
 use crate::publisher::announced;
+use crate::store::error::{IoContext as _, StoreError};
 use crate::store::lock::DirLock;
 use crate::store::log::files::vote::read_identity;
 use crate::store::log::recovery::repair_accept_loss;
-use crate::store::view::index::IndexKind;
 use crate::store::{CheckError, Store};
 use crate::world::disk::real::RealDisk;
 use crate::world::disk::{Disk, is_unreadable};
@@ -68,16 +74,13 @@ struct Opened {
 
 /// Opens both directories. Returns `None` without data. With `make_keys`, missing keys are made.
 fn open(options: &NodeOptions, make_keys: bool) -> Result<Option<Opened>, StartError> {
-    let disk: Arc<dyn Disk> = Arc::new(RealDisk);
-    let Some(identity) = read_identity(&*disk, &options.data_dir)? else {
+    let Some(identity) = read_identity(&RealDisk, &options.data_dir)? else {
         return Ok(None);
     };
-    let settings = store_options(options, IndexKind::Fjall);
-    let (store, _) = Store::open(disk, &options.data_dir, identity, settings)?;
+    let store = open_stopped(options, identity)?.store;
     let opened = || {
         // Everything in the log counts, also after the last sealed segment.
-        consensus::replay(&store)
-            .map_err(|error| consensus::ConsensusError::Stopped(error.to_string()))?;
+        consensus::replay(&store).context("apply the log in", &options.data_dir)?;
         if make_keys {
             crate::keys::create_dir(&options.key_dir)?;
         }
@@ -106,12 +109,16 @@ fn no_ledger(options: &NodeOptions) -> StartError {
 /// Checks that the keys of a stopped node belong to its data.
 ///
 /// # Errors
-/// The keys do not belong to the data, or cannot be used.
+/// The keys do not belong to the data, or cannot be used. The data were restored, and do not allow these keys yet.
 pub fn expect_own_keys(options: &NodeOptions) -> Result<(), StartError> {
     let opened = open(options, false)?.ok_or_else(|| no_ledger(options))?;
     let checked = check_keys(options, &opened.store, &opened.keys);
     opened.store.shutdown();
-    checked.map(|_| ())
+    checked?;
+    match Restriction::of(&options.data_dir, opened.keys.ledger.first())? {
+        Some(restriction) => Err(restriction.refusal(&options.data_dir)),
+        None => Ok(()),
+    }
 }
 
 /// Continues the ledger of a stopped node under the keys in its key directory. Makes keys if there are none.
@@ -125,7 +132,7 @@ pub fn new_keys(options: &NodeOptions) -> Result<RepairOutcome, StartError> {
     if !taken? {
         return Err(StartError::Identity {
             rule: format!(
-                "`{}` holds keys that are in use but no record of what they signed",
+                "`{}` holds keys that are in use but no record of all that they signed",
                 options.key_dir.display()
             ),
             hint: "--new-keys takes an empty --key-dir, or a key that `scribe keygen` made there"
@@ -158,7 +165,7 @@ pub enum Trusted<'a> {
 ///
 /// # Errors
 /// No key of this ledger signed the checkpoint, it has more entries than the data, or another root hash at its size.
-/// For [`Trusted::Nothing`]: the ledger has entries.
+/// The data were restored without entries that the ledger had. For [`Trusted::Nothing`]: the ledger has entries.
 pub fn trust_checkpoint(
     options: &NodeOptions,
     trusted: Trusted<'_>,
@@ -175,6 +182,7 @@ pub fn trust_checkpoint(
     };
     let size = store.applied().tree_size;
     let origin = keys.origin.clone();
+    let restored = expect_whole_restore(options, &store, &keys);
     let compared = match trusted {
         Trusted::Note(note) => SignedCheckpoint::parse(note)
             .map_err(|error| refused(format!("the file is no checkpoint: {error}")))
@@ -186,14 +194,14 @@ pub fn trust_checkpoint(
         Trusted::Nothing => Ok(LastSigned { origin, size: TreeSize::EMPTY, root: empty_root() }),
     };
     store.shutdown();
-    let head = compared?;
+    let (restored, head) = (restored?, compared?);
     if trusted == Trusted::Nothing && size > TreeSize::EMPTY {
         return Err(refused(format!(
             "the data directory holds {size} entries: `none` is for keys that never signed"
         )));
     }
     let recorded = LastSigned::load(&options.key_dir);
-    let summary = match recorded {
+    let mut summary = match recorded {
         Ok(Some(last)) if last.size > head.size => format!(
             "the checkpoint is this ledger's; a larger one, of {} entries, is recorded already, and stays",
             last.size
@@ -217,7 +225,55 @@ pub fn trust_checkpoint(
             )
         }
     };
+    if restored {
+        if let Some(aside) = leave_old_cluster(options)? {
+            summary += &format!(
+                "\nthe files of a cluster member were moved to `{}`: the restored node runs alone",
+                aside.display()
+            );
+        }
+        // Crash here: the record is stored, and the operator repeats the command.
+        Restriction::lift(&options.data_dir)?;
+    }
     Ok(RepairOutcome { summary, damage: Vec::new() })
+}
+
+/// Whether the data were restored and wait for a trusted checkpoint. Fails if they are known to lack signed entries.
+fn expect_whole_restore(
+    options: &NodeOptions,
+    store: &Store,
+    keys: &Keys,
+) -> Result<bool, TrustError> {
+    match Restriction::of(&options.data_dir, keys.ledger.first())? {
+        None => return Ok(false),
+        Some(Restriction::Cut) => {
+            return Err(TrustError::Refused(Restriction::Cut.rule(&options.data_dir)));
+        }
+        Some(Restriction::Untrusted) => expect_no_stranger(options, store, keys)?,
+    }
+    // A damaged record is replaced later.
+    let Ok(Some(last)) = LastSigned::load(&options.key_dir) else { return Ok(true) };
+    let size = store.applied_size();
+    if last.size > size {
+        return Err(TrustError::Refused(format!(
+            "entries are lost: these keys have signed a checkpoint of {} entries, the restored ledger has {size}",
+            last.size
+        )));
+    }
+    check_keys(options, store, keys)?;
+    Ok(true)
+}
+
+/// Moves the files of a member of the lost cluster aside. The caller has locked the key directory.
+fn leave_old_cluster(options: &NodeOptions) -> Result<Option<PathBuf>, StartError> {
+    let node_id = read_identity(&RealDisk, &options.data_dir)?.map(|identity| identity.node_id);
+    // A backup may have only some of the files.
+    let files = ClusterFiles::load(&options.key_dir).ok().flatten();
+    let own = files.is_some_and(|files| Some(files.node_id) == node_id);
+    if own || !options.data_dir.join(RESTORED_FILE).exists() {
+        return Ok(None);
+    }
+    Ok(set_member_files_aside(&options.key_dir)?)
 }
 
 fn never_signed(options: &NodeOptions) -> Result<RepairOutcome, StartError> {
@@ -235,9 +291,7 @@ fn compare_with(
     keys: &Keys,
     signed: &SignedCheckpoint,
 ) -> Result<LastSigned, TrustError> {
-    let failed = |error: std::io::Error| {
-        TrustError::Start(consensus::ConsensusError::Stopped(error.to_string()).into())
-    };
+    let failed = |error| TrustError::Start(StoreError::io("read", store.directory(), error).into());
     let named = announced::ledger_keys(store, &keys.origin).map_err(failed)?;
     // Older data may not name this directory's key yet; then the checkpoint has more entries.
     let mut known = named.iter().flat_map(LedgerKeys::all).chain([keys.ledger.first()]);
@@ -273,23 +327,19 @@ pub fn repair(
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<RepairOutcome, StartError> {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
-    let settings = store_options(options, IndexKind::Fjall);
     let Some(identity) = read_identity(&*disk, &options.data_dir)? else {
         return Err(no_ledger(options));
     };
     if action == Repair::AcceptLoss {
-        let report = repair_accept_loss(&disk, &options.data_dir, &settings.log)?;
+        let report = repair_accept_loss(&disk, &options.data_dir, &log_options(options))?;
         if report.damage.is_some() {
             // The index may know entries that were cut. The next start rebuilds it.
             let index = options.data_dir.join("index");
             if let Err(error) = std::fs::remove_dir_all(&index)
                 && error.kind() != std::io::ErrorKind::NotFound
             {
-                return Err(consensus::ConsensusError::Stopped(format!(
-                    "the log is cut, but `{}` cannot be removed: {error}; remove it by hand",
-                    index.display()
-                ))
-                .into());
+                let action = "the log is cut, but its old key index must be removed by hand:";
+                return Err(StoreError::io(action, &index, error).into());
             }
         }
         let summary = match report.damage {
@@ -302,7 +352,7 @@ pub fn repair(
         };
         return Ok(RepairOutcome { summary, damage: Vec::new() });
     }
-    let (store, opened) = Store::open(disk, &options.data_dir, identity, settings)?;
+    let OpenStore { store, report: opened, .. } = open_stopped(options, identity)?;
     if let Some(reason) = opened.index_incomplete {
         store.shutdown();
         return Ok(RepairOutcome {
@@ -327,9 +377,9 @@ fn inspect(
     action: Repair,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<RepairOutcome, StartError> {
-    let failed = |error: std::io::Error| consensus::ConsensusError::Stopped(error.to_string());
     if action == Repair::RebuildIndex {
-        let segments = store.rebuild_index(progress).map_err(failed)?;
+        let segments =
+            store.rebuild_index(progress).context("rebuild the key index in", store.directory())?;
         let summary = format!("the key index was rebuilt from {segments} sealed segments");
         return Ok(RepairOutcome { summary, damage: Vec::new() });
     }
@@ -345,13 +395,25 @@ fn inspect(
             summary: format!(
                 "no damage in {} leaves, {} frames and {} values, in {} sealed segments and after them; root hash {}",
                 report.leaves, report.frames, report.commitments, report.segments, report.root
-            ),
+            ) + &not_read(store, report.evicted),
             damage: Vec::new(),
         }),
         Err(CheckError::Damage(damage)) => Ok(RepairOutcome {
             summary: "the data directory is damaged".to_owned(),
             damage: vec![damage.to_string()],
         }),
-        Err(error) => Err(consensus::ConsensusError::Stopped(error.to_string()).into()),
+        Err(CheckError::Io(error)) => Err(StoreError::io("check", store.directory(), error).into()),
     }
+}
+
+/// A further line about the evicted segments, if there are any.
+fn not_read(store: &Store, evicted: u64) -> String {
+    if evicted == 0 {
+        return String::new();
+    }
+    let place = evicted_to::recorded(store).unwrap_or_else(|| "the archive".to_owned());
+    format!(
+        "\nnot read: {evicted} segments that were evicted to {place}. Without them this directory is no backup; \
+         `scribe archive check` checks them"
+    )
 }

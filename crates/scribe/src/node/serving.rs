@@ -114,7 +114,10 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
                 let root = Bytes::copy_from_slice(hash.as_bytes());
                 return Ok(reply(&CosignAnswer { root, signature: String::new() }));
             }
-            let cosigned = node.inner.publisher.cosign(size);
+            let cosigned = async {
+                node.expect_archived_first(sender, size).await?;
+                node.inner.publisher.cosign(size).await
+            };
             let (root, signature) = cosigned.await.map_err(|reason| {
                 tracing::warn!(
                     size = request.size,
@@ -149,14 +152,7 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
         }
         kind::ARCHIVE => {
             let request = ArchiveMessage::decode(body).map_err(|error| malformed(&error))?;
-            let leads = matches!(*node.inner.leadership.borrow(), Leadership::Leading { .. });
-            let archive = node.inner.archive.as_ref().filter(|_| leads);
-            let archive = archive
-                .ok_or_else(|| unavailable("this node does not keep the archive now".to_owned()))?;
-            // Late: the answer says how far it is.
-            let wait = Duration::from_millis(limits::ARCHIVE_WAIT_MS / 2);
-            let _ = archive.wait(TreeSize::new(request.size), wait).await;
-            Ok(reply(&ArchiveMessage { size: archive.size().get(), taken: archive.is_taken() }))
+            Ok(reply(&node.answer_archive(sender, request).await.map_err(unavailable)?))
         }
         kind::CHECKPOINT => {
             let message = CheckpointMessage::decode(body).map_err(|error| malformed(&error))?;

@@ -17,9 +17,10 @@ use super::beginning::{
 };
 use super::duties::background::{self, follow_seals, start_scrubber, watch_disk};
 use super::duties::{self, clock, repair, rotation, upkeep};
+use super::opening::{OpenStore, open_store};
 use super::options::{NodeOptions, StartError};
 use super::serving::Service;
-use super::{Inner, Node, RECOVERY_TIMEOUT, ScrubStats, restore, store_options, waiting};
+use super::{Inner, Node, RECOVERY_TIMEOUT, ScrubStats, evicted_to, restore, waiting};
 use crate::archive::bucket::Owner;
 use crate::archive::progress::Archive;
 use crate::archive::remote::Remote;
@@ -36,7 +37,6 @@ use crate::sequencer::current_rules::CurrentRules;
 use crate::sequencer::forward::Forwarder;
 use crate::sequencer::{DiskRoom, Preparer, Sequencer};
 use crate::store::lock::DirLock;
-use crate::store::log::evicted::Elsewhere;
 use crate::store::view::index::IndexKind;
 use crate::store::view::options::OpenReport;
 use crate::store::{RestoreRule, Store};
@@ -144,8 +144,8 @@ impl Node {
             if !options.importing && !check_keys(&options, &store, &keys)? {
                 keys.withhold_without_record(&options.key_dir);
             }
-            restore::take_over_archive(&options, &store, &owner).await?;
         }
+        restore::take_over_archive(&options, &store, &consensus, &keys, &owner).await?;
         let disk_room = Arc::new(DiskRoom::new(options.disk_reserve_bytes));
         let time = LedgerTime::new(options.world.clone());
         let rules = CurrentRules::new(store.clone());
@@ -159,7 +159,9 @@ impl Node {
         let preparer = Preparer::new(options.world.clone(), options.value_length_max);
         let background = Arc::new(Background::start().map_err(StartError::Thread)?);
         let new_archive = |options| Arc::new(Archive::new(options, Arc::clone(&background)));
-        let archive = options.archive.clone().map(new_archive);
+        // An offline command, and a restored node that may not write yet, only read the archive.
+        let keeps_archive = |_: &_| !options.importing && !restore::is_pending(&options);
+        let archive = options.archive.clone().filter(keeps_archive).map(new_archive);
         let (publisher, publisher_task) = Publisher::start(
             consensus.clone(),
             store.clone(),
@@ -179,7 +181,14 @@ impl Node {
             tokio::spawn(duties::archive::run(archive, store.clone(), consensus.clone(), owner))
         }));
         if let (Some(archive), Some(remote)) = (&archive, &remote) {
-            let evict = duties::evict::run(archive.clone(), remote.clone(), store.clone());
+            let reserve = options.disk_reserve_bytes;
+            let evict = duties::evict::run(
+                archive.clone(),
+                remote.clone(),
+                store.clone(),
+                consensus.clone(),
+                reserve,
+            );
             tasks.push(tokio::spawn(evict));
         }
         let scrub = Arc::new(ScrubStats::default());
@@ -204,6 +213,7 @@ impl Node {
                 options,
                 open_report,
                 archive: archive.clone(),
+                told_settings: Mutex::default(),
                 follow_problem: Mutex::default(),
                 remote,
                 disk_room,
@@ -290,6 +300,7 @@ impl Node {
     /// the store. A kill at any point loses no acknowledged entry.
     pub async fn shutdown(&self) {
         self.leave().await;
+        self.archive_the_rest().await;
         let tasks = std::mem::take(&mut *self.inner.tasks.lock());
         drop(self.inner.scrubber.lock().take());
         let server = self.inner.raft_server.lock().take();
@@ -360,30 +371,25 @@ async fn open(
     files: Option<ClusterFiles>,
 ) -> Result<Opened, StartError> {
     let identity = identity(options, &*disk, files.as_ref())?;
-    let mut store_options = store_options(options, index);
-    let archive = options.archive.as_ref().map(|archive| &archive.bucket);
-    let remote = match archive.or(options.follow.as_ref().map(|follow| &follow.bucket)) {
-        Some(bucket) => {
-            let remote = Remote::start(bucket.clone());
-            Some(remote.map_err(|error| ConsensusError::Stopped(error.to_string()))?)
-        }
-        None => None,
-    };
-    store_options.elsewhere = remote.clone().map(|remote| remote as Arc<dyn Elsewhere>);
     let signed = match &files {
         Some(files) => files.signed_here()?,
         None => None,
     };
-    if files.is_some() {
+    let resync = files.is_some().then(|| {
         let signed = signed.as_ref().map_or(TreeSize::EMPTY, |last| last.size);
-        store_options.restore = Some(RestoreRule { signed, others_can_lead });
-    }
-    let data_dir = options.data_dir.clone();
+        RestoreRule { signed, others_can_lead }
+    });
+    let stopped = |error| options.disk_error("open", std::io::Error::other(error));
+    let moved = options.clone();
     // Recovery reads files and may check a segment or two, so it may not run on an async task.
-    let (store, open_report) =
-        crate::world::blocking::run(move || Store::open(disk, &data_dir, identity, store_options))
+    let OpenStore { store, report: open_report, remote } =
+        crate::world::blocking::run(move || open_store(&moved, disk, index, identity, resync))
             .await
-            .map_err(|error| ConsensusError::Stopped(error.to_string()))??;
+            .map_err(stopped)??;
+    if let Err(error) = evicted_to::expect_same(options, &store).await {
+        store.shutdown();
+        return Err(error);
+    }
     let incomplete = open_report.index_incomplete.as_ref();
     if let (None, Some(reason)) = (&files, incomplete) {
         // A node that runs alone has no peer to fetch the missing segment from.
@@ -398,7 +404,7 @@ async fn open(
         let store = store.clone();
         crate::world::blocking::run(move || check_not_older(&store, &signed))
             .await
-            .map_err(|error| ConsensusError::Stopped(error.to_string()).into())
+            .map_err(stopped)
             .and_then(|checked| checked)
     } else {
         Ok(())

@@ -14,7 +14,7 @@ use scribe_proof::rotation::{LedgerKeys, Rotation};
 use crate::consensus::NodeId;
 use crate::ledger::system::{parse_ledger_key, parse_node_key};
 use crate::store::Store;
-use crate::store::system_entries::system_entries;
+use crate::store::system_entries::key_entries;
 
 /// The newest announced cosigning key of each node.
 pub fn node_keys(store: &Store, origin: &str) -> io::Result<BTreeMap<NodeId, VerifierKey>> {
@@ -28,7 +28,7 @@ pub fn announcements(
     origin: &str,
 ) -> io::Result<BTreeMap<NodeId, (VerifierKey, LeafIndex)>> {
     let mut keys = BTreeMap::new();
-    system_entries(store, LeafIndex::FIRST, |entry| {
+    key_entries(store, |entry| {
         if entry.subtype == SystemKind::NodeKey as u16
             && let Some((node_id, public_key)) = parse_node_key(entry.body)
         {
@@ -47,7 +47,7 @@ pub fn announcements(
 pub fn ledger_keys(store: &Store, origin: &str) -> io::Result<Option<LedgerKeys>> {
     let mut begin = None;
     let mut rotations = Vec::new();
-    system_entries(store, LeafIndex::FIRST, |entry| {
+    key_entries(store, |entry| {
         if entry.subtype != SystemKind::LedgerKey as u16 {
             return false;
         }

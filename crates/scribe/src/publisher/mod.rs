@@ -169,7 +169,10 @@ impl SignError {
     fn may_pass(&self) -> bool {
         match self {
             Self::Record(_) => true,
-            Self::Read(error) => is_damage(error),
+            // Unreachable: an earlier release has evicted system entries, and the archive is away.
+            Self::Read(error) => {
+                is_damage(error) || error.kind() == std::io::ErrorKind::HostUnreachable
+            }
             _ => false,
         }
     }

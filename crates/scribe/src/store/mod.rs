@@ -6,7 +6,7 @@
 //! |---|---|
 //! | [`incoming`] | segments fetched from other nodes: checked, then installed, or put in the place of damaged files |
 //! | [`check`] | compares every byte with what it was derived from, on request and in the background |
-//! | [`system_entries`] | reads the entries that the ledger writes about itself |
+//! | [`system_entries`] | reads the entries that the ledger writes about itself; `system_copies` keeps them on the disk |
 //! | [`view`] | what applied frames mean: tree, versions of keys, idempotency keys. Has [`Store`], the handle to all |
 //! | [`order`] | the same leaves sorted by key: what answers are proved with |
 //! | [`log`] | the Raft log: frames appended, synced, cut, sealed |
@@ -30,6 +30,7 @@ pub mod log;
 pub mod order;
 pub mod paths;
 pub mod segment;
+mod system_copies;
 pub mod system_entries;
 pub mod view;
 

@@ -34,6 +34,9 @@ pub fn evicted_path(log_dir: &Path, first: LogIndex) -> PathBuf {
     log_dir.join(format!("{:016x}{EVICTED_ENDING}", first.0))
 }
 
+/// Directory, within the data directory, with the system entries of evicted segments.
+pub const SYSTEM_DIR: &str = "system";
+
 /// Ends the names of these footers.
 pub const EVICTED_ENDING: &str = ".evicted";
 

@@ -22,7 +22,7 @@ use crate::files::copy_dir;
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, check_log, options, policy, put};
 
-fn archive(store: &Arc<dyn ObjectStore>) -> Option<ArchiveOptions> {
+pub fn archive(store: &Arc<dyn ObjectStore>) -> Option<ArchiveOptions> {
     let bucket = Bucket::in_store(Arc::clone(store));
     // Tests ask for what they need.
     Some(ArchiveOptions {
@@ -34,11 +34,11 @@ fn archive(store: &Arc<dyn ObjectStore>) -> Option<ArchiveOptions> {
     })
 }
 
-fn store() -> Arc<dyn ObjectStore> {
+pub fn store() -> Arc<dyn ObjectStore> {
     Arc::new(InMemory::new())
 }
 
-async fn fill(ledger: &TestLedger, keys: std::ops::Range<u32>) {
+pub async fn fill(ledger: &TestLedger, keys: std::ops::Range<u32>) {
     for key in keys {
         ledger.put(&format!("key/{key}"), &"v".repeat(1_000)).await;
     }
@@ -60,7 +60,7 @@ async fn check_static_log(ledger: &TestLedger, bucket: &Bucket) -> TreeSize {
 }
 
 /// Restores into `directory`, with a copy of the ledger's keys as they were when it was lost.
-async fn restored(ledger: &TestLedger, directory: &std::path::Path) -> NodeOptions {
+pub async fn restored(ledger: &TestLedger, directory: &std::path::Path) -> NodeOptions {
     let new = NodeOptions { archive: ledger.options.archive.clone(), ..options(directory) };
     copy_dir(&ledger.options.key_dir, &new.key_dir);
     let bucket = &new.archive.as_ref().unwrap().bucket;
@@ -127,6 +127,7 @@ async fn forgotten_node_and_restored_one_cannot_both_go_on() {
     ledger.node.shutdown().await;
     let bucket = Bucket::in_store(Arc::clone(&store));
     restore(&new, &bucket, Until::END, |_, _| {}).await.unwrap();
+    trust_checkpoint(&new, Trusted::Data).unwrap();
     let node = Node::start(new.clone()).await.unwrap();
     assert!(node.latest(b"still", node.applied_size()).unwrap().is_some());
 

@@ -132,7 +132,7 @@ fn first_member(arguments: &Arguments) -> Result<(), Failure> {
     if read_identity(&RealDisk, data_dir)?.is_some() {
         config.expect_keys()?;
         // Checked now: a member compares its keys with its entries only when it leads.
-        expect_own_keys(&node_options(&config)).map_err(|error| start_failure(&error))?;
+        expect_own_keys(&node_options(&config)?).map_err(|error| start_failure(&error))?;
     }
     // The locks keep a node from running alone beside the files of a member.
     let mut locks = Vec::new();

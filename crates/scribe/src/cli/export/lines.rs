@@ -9,8 +9,8 @@ use scribe_proof::{Checkpoint, LeafIndex, SignedCheckpoint, TreeSize};
 use serde::Serialize;
 
 use super::super::output::{Failure, ProgressUnit, progress, say};
-use super::super::transfer::{Carried, Checked, End, Header, VERSION};
-use super::{Arguments, offline};
+use super::super::transfer::{Carried, Checked, End, Header, MissingValues, VERSION};
+use super::{Arguments, MISSING_HINT, offline};
 use crate::limits;
 
 #[derive(Serialize)]
@@ -19,6 +19,8 @@ struct Exported {
     tree_size: u64,
     root_hash: String,
     checkpoint_size: Option<u64>,
+    #[serde(skip)]
+    missing: MissingValues,
 }
 
 /// # Errors
@@ -67,10 +69,10 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
         "{} entries of {}\nroot hash {}\n{shown}",
         exported.tree_size, exported.origin, exported.root_hash
     ));
-    match arguments.client.output().is_json() && path.as_os_str() != "-" {
-        true => arguments.client.output().print("", &exported),
-        false => Ok(()),
+    if arguments.client.output().is_json() && path.as_os_str() != "-" {
+        arguments.client.output().print("", &exported)?;
     }
+    exported.missing.expect_none(MISSING_HINT)
 }
 
 fn partial_name(path: &Path) -> PathBuf {
@@ -82,7 +84,11 @@ fn partial_name(path: &Path) -> PathBuf {
 async fn from_server(arguments: &Arguments, writer: &mut Writer) -> Result<Exported, Failure> {
     let client = arguments.client.connect()?;
     let ledger = client.ledger().await?;
-    let size = TreeSize::new(ledger.tree_size);
+    // That size is what one node has applied. The size of a page comes from behind a read barrier.
+    let size = TreeSize::new(match arguments.stale {
+        true => ledger.tree_size,
+        false => client.entries(ledger.tree_size).limit(1).send().await?.tree_size,
+    });
     writer.begin(&ledger.origin, size, ledger.checkpoint.as_deref())?;
     while writer.checked.size() < size {
         let from = writer.checked.size().get();
@@ -221,6 +227,7 @@ impl Writer {
             tree_size: size.get(),
             root_hash: root.to_hex(),
             checkpoint_size: self.reached.map(TreeSize::get),
+            missing: self.checked.missing,
         })
     }
 

@@ -73,6 +73,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
 }
 
+const MISSING_HINT: &str = "the export has all other entries; the ledger was imported from a file that lacked these values";
+
 /// Starts the stopped node of these directories, to read from it.
 async fn offline(directory: &DirectoryArgs) -> Result<Node, Failure> {
     let config = directory.load()?;
@@ -88,6 +90,6 @@ async fn offline(directory: &DirectoryArgs) -> Result<Node, Failure> {
         "start it and export with --server; with --stale if a majority of the cluster is lost",
     )?;
     // While `importing`, a node appends nothing by itself, not even the announcement of its key.
-    let options = NodeOptions { importing: true, ..node_options(&config) };
+    let options = NodeOptions { importing: true, ..node_options(&config)? };
     start_node(options).await
 }

@@ -12,17 +12,17 @@ use futures::StreamExt as _;
 use scribe_proof::tile::{Tile, TilePath, parse_bundle};
 use scribe_proof::tree::{HashReader, LEVEL_MAX, TILE_WIDTH, level_length, root_at, tile_root};
 use scribe_proof::{
-    Checkpoint, Hash, LEAF_LENGTH_MAX, Leaf, LeafKind, SALT_LENGTH, SignedCheckpoint, TreeSize,
+    Checkpoint, Hash, LEAF_LENGTH_MAX, Leaf, LeafIndex, SALT_LENGTH, SignedCheckpoint, TreeSize,
     Trust, leaf_hash,
 };
 use serde::Serialize;
 
 use super::super::output::{Failure, ProgressUnit, progress, say};
-use super::super::transfer::Carried;
+use super::super::transfer::{Carried, MissingValues};
 use super::super::verify::trust;
 use super::directory::Directory;
 use super::source::Source;
-use super::{Arguments, offline};
+use super::{Arguments, MISSING_HINT, offline};
 use crate::ledger::batch::PrivateRecord;
 use crate::limits;
 
@@ -41,8 +41,10 @@ struct Exported {
     /// Tree size of the directory's checkpoint before this run; 0 without one.
     old_tree_size: u64,
     files_written: u64,
-    /// Entries written now whose opening the ledger no longer has.
+    /// Entries written now whose value is missing.
     erased: u64,
+    #[serde(skip)]
+    missing: MissingValues,
     values: bool,
     verified: bool,
 }
@@ -61,23 +63,19 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
     let exported = update_directory(&source, directory, trusted.as_deref(), arguments.values).await;
     source.close().await;
     let exported = exported?;
-    let erased = match exported.erased {
-        0 => String::new(),
-        erased => format!("\n{erased} entries without an opening: erased"),
-    };
     let signatures = match exported.verified {
         true => "the signatures are valid",
         false => "the signatures were not checked: --vkey or --policy does",
     };
     say(format_args!(
-        "{} entries of {}, {} files written\nroot hash {}, as in the checkpoint; {signatures}{erased}",
+        "{} entries of {}, {} files written\nroot hash {}, as in the checkpoint; {signatures}",
         exported.tree_size, exported.origin, exported.files_written, exported.root_hash
     ));
     let output = arguments.client.output();
-    match output.is_json() {
-        true => output.print("", &exported),
-        false => Ok(()),
+    if output.is_json() {
+        output.print("", &exported)?;
     }
+    exported.missing.expect_none(MISSING_HINT)
 }
 
 async fn update_directory(
@@ -110,7 +108,8 @@ async fn update_directory(
         root_hash: export.checkpoint.root.to_hex(),
         old_tree_size: old.get(),
         files_written: export.written,
-        erased: export.erased,
+        erased: export.missing.count,
+        missing: export.missing,
         values,
         verified: trusted.is_some(),
     })
@@ -125,7 +124,7 @@ struct Export<'a> {
     /// The full tile of each level that was checked last.
     full: [Option<(u64, Vec<Hash>)>; LEVEL_MAX as usize + 1],
     written: u64,
-    erased: u64,
+    missing: MissingValues,
     bar: indicatif::ProgressBar,
 }
 
@@ -177,7 +176,7 @@ impl<'a> Export<'a> {
             edge,
             full: Default::default(),
             written: 0,
-            erased: 0,
+            missing: MissingValues::default(),
             bar: progress(Some(size.get()), ProgressUnit::Entries),
         })
     }
@@ -389,7 +388,7 @@ impl<'a> Export<'a> {
         )))
     }
 
-    /// Writes the openings of a bundle, unless they are there and correct.
+    /// Writes the openings of a bundle, unless all of them are there and correct.
     async fn write_openings(&mut self, tile: &Tile, bundle: &[u8]) -> Result<(), Failure> {
         let Some(path) = openings_path(tile) else {
             return Ok(());
@@ -399,9 +398,8 @@ impl<'a> Export<'a> {
         let there = self.directory.open_file(&path);
         let there = there.map_err(|error| Failure::file("read", Path::new(&path), &error))?;
         if let Some(file) = there
-            && let Ok(erased) = check_openings(file, tile, &leaves)
+            && let Ok(0) = check_openings(file, tile, &leaves)
         {
-            self.erased += erased;
             return Ok(());
         }
         let failed = |error: std::io::Error| Failure::file("write", Path::new(&path), &error);
@@ -419,8 +417,7 @@ impl<'a> Export<'a> {
                         "entries follow each other without gaps: found index {index}, expected {next}"
                     )));
                 };
-                check_opening(index, leaf, &entry)?;
-                self.erased += u64::from(is_erased(leaf, entry.private.is_some()));
+                check_opening(index, leaf, &entry, &mut self.missing)?;
                 write_opening(&mut out, entry.private.as_ref()).map_err(failed)?;
                 next += 1;
             }
@@ -457,30 +454,20 @@ fn openings_path(tile: &Tile) -> Option<String> {
     Some(format!("openings/{place}"))
 }
 
-/// Whether a leaf has a commitment but no opening.
-fn is_erased(leaf: &[u8], opened: bool) -> bool {
-    !opened && Leaf::parse(leaf).is_ok_and(|leaf| leaf.kind != LeafKind::System)
-}
-
-fn check_opening(index: u64, leaf: &[u8], entry: &Carried) -> Result<(), Failure> {
+fn check_opening(
+    index: u64,
+    leaf: &[u8],
+    entry: &Carried,
+    missing: &mut MissingValues,
+) -> Result<(), Failure> {
     if entry.leaf != leaf {
         return Err(Failure::verification(format!(
             "entry {index}: the leaf sent with its value is not the leaf of the tree"
         )));
     }
-    let Some(private) = &entry.private else {
-        return Ok(());
-    };
     let parsed = Leaf::parse(leaf)
         .map_err(|error| Failure::verification(format!("entry {index}: {error}")))?;
-    let found = scribe_proof::commitment(&private.salt, &private.metadata, &private.value);
-    if parsed.kind == LeafKind::System || found != parsed.commitment {
-        return Err(Failure::verification(format!(
-            "entry {index}: value, metadata and salt hash to commitment {found}, the leaf has {}",
-            parsed.commitment
-        )));
-    }
-    Ok(())
+    missing.check(LeafIndex::new(index), &parsed, entry).map_err(Failure::verification)
 }
 
 /// `u32 length ‖ record`; the record is empty, or salt, length of metadata, metadata, value.
@@ -502,7 +489,7 @@ pub(super) fn write_opening(
     out.write_all(&private.value)
 }
 
-/// Reads a file of openings and checks each against its leaf. Returns how many are erased.
+/// Reads a file of openings and checks each against its leaf. Returns how many are missing.
 pub(super) fn check_openings(
     file: impl Read,
     tile: &Tile,
@@ -510,7 +497,7 @@ pub(super) fn check_openings(
 ) -> Result<u64, Failure> {
     let broken = |error: std::io::Error| Failure::verification(error.to_string());
     let mut reader = BufReader::with_capacity(1 << 16, file);
-    let mut erased = 0;
+    let mut missing = MissingValues::default();
     for (place, leaf) in leaves.iter().enumerate() {
         let mut length = [0; 4];
         reader.read_exact(&mut length).map_err(broken)?;
@@ -530,12 +517,11 @@ pub(super) fn check_openings(
         if length > 0 && private.is_none() {
             return Err(Failure::verification("an opening is too short"));
         }
-        erased += u64::from(is_erased(leaf, private.is_some()));
         let entry = Carried { leaf: Bytes::copy_from_slice(leaf), private };
-        check_opening(tile.start() + place as u64, leaf, &entry)?;
+        check_opening(tile.start() + place as u64, leaf, &entry, &mut missing)?;
     }
     match reader.read(&mut [0]).map_err(broken)? {
-        0 => Ok(erased),
+        0 => Ok(missing.count),
         _ => Err(Failure::verification("bytes follow the last opening")),
     }
 }

@@ -12,7 +12,7 @@ use crate::cli::args::expect_no_member;
 use crate::cli::logging::start_logging;
 use crate::cli::output::{Failure, say};
 use crate::cli::serve::{node_options, start_failure, start_node};
-use crate::cli::transfer::{Carried, Checked, End, read_line};
+use crate::cli::transfer::{Carried, Checked, End, MissingValues, read_line};
 use crate::node::options::NodeOptions;
 use crate::node::{IMPORTING_FILE, Node};
 use crate::sequencer::ImportedEntry;
@@ -42,6 +42,7 @@ struct Summary {
     root: Hash,
     announced: Option<u64>,
     end: Option<End>,
+    missing: MissingValues,
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
@@ -58,7 +59,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     start_logging(&config)?;
     let (input, bar) = open(&arguments.file)?;
     // The file has the ledger's first entry: the node must not make one.
-    let options = NodeOptions { importing: true, ..node_options(&config) };
+    let options = NodeOptions { importing: true, ..node_options(&config)? };
     let marker = options.data_dir.join(IMPORTING_FILE);
     let node = start_node(options).await?;
     let (sender, batches) = mpsc::channel(BATCHES_AHEAD);
@@ -100,6 +101,10 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         ))
         .hint("what it has is in and checked; import the complete file to go on"));
     }
+    summary.missing.expect_none(&format!(
+        "import a complete export into a new directory; to serve the other entries from this one, remove `{}`",
+        marker.display()
+    ))?;
     match std::fs::remove_file(&marker) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             return Err(Failure::file("remove", &marker, &error));
@@ -166,7 +171,7 @@ fn read_all(mut input: Input, sender: &mpsc::Sender<Batch>) -> Result<Summary, F
             end.tree_size, end.root_hash
         )));
     }
-    Ok(Summary { size, root, announced, end })
+    Ok(Summary { size, root, announced, end, missing: checked.missing })
 }
 
 /// An entry's position in its transaction, and the transaction's length.
@@ -219,8 +224,14 @@ async fn append_all(
 /// Refuses a directory that has another entry at this index than the file.
 fn expect_same(node: &Node, index: LeafIndex, entry: &ImportedEntry) -> Result<(), Failure> {
     let found = node.entry(index).map_err(|error| Failure::unexpected(error.to_string()))?;
-    if found.is_some_and(|found| found.leaf == entry.leaf) {
-        return Ok(());
+    if let Some(found) = found.filter(|found| found.leaf == entry.leaf) {
+        if found.private.is_some() || entry.private.is_none() {
+            return Ok(());
+        }
+        return Err(Failure::verification(format!(
+            "the data directory has entry {index} without its value"
+        ))
+        .hint("import the file into a new --data-dir"));
     }
     Err(Failure::user(format!("the data directory holds another ledger: its entry {index} differs from the file's"))
         .hint("an offline import takes a new --data-dir, or one that holds the beginning of the same ledger"))

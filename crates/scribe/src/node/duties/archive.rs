@@ -9,11 +9,13 @@ use tokio::time::Instant;
 
 use crate::archive::bucket::Owner;
 use crate::archive::progress::Archive;
+use crate::archive::settings::Settings;
 use crate::archive::upload::{UploadError, Uploader};
 use crate::cluster::messages::{ArchiveMessage, kind, parts};
 use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::{ConsensusNode, Leadership, NodeId};
 use crate::limits;
+use crate::node::evicted_to;
 use crate::store::Store;
 
 /// First pause after a failure; each further one is twice as long, up to the longest.
@@ -60,7 +62,8 @@ async fn keep(archive: &Arc<Archive>, store: &Store, consensus: &ConsensusNode, 
         let now = *leadership.borrow_and_update();
         if before.replace(now) != Some(now) {
             pause = PAUSE;
-            *archive.gap.lock() = None;
+            // A known gap stays until the next leader has looked.
+            *archive.list_problem.lock() = None;
             *archive.listed.lock() = None;
         }
         let work = async {
@@ -83,6 +86,13 @@ async fn keep(archive: &Arc<Archive>, store: &Store, consensus: &ConsensusNode, 
             // The timeout ends a quiet day's work, which then begins anew with the claim.
             done = tokio::time::timeout(CLAIM_INTERVAL, work) => if let Ok(Err(error)) = done {
                 archive.fails(&error);
+                if !matches!(error, UploadError::Bucket(_)) {
+                    // The store may have lost more, so the next attempt lists it at once.
+                    *archive.listed.lock() = None;
+                }
+                if matches!(error, UploadError::Local(_)) {
+                    find_lacking(archive, store).await;
+                }
                 pause = if began.elapsed() > PAUSE_MAX { PAUSE } else { (pause * 2).min(PAUSE_MAX) };
                 tokio::time::sleep(pause).await;
             },
@@ -108,14 +118,33 @@ async fn lead(archive: Arc<Archive>, store: Store) -> Result<(), UploadError> {
         while let Err(error) = Uploader::fill_gaps(store.clone(), bucket.clone(), end).await {
             let problem = format!("older objects cannot be listed or created again: {error}");
             tracing::error!(hint = "`scribe archive check` names a missing object", "{problem}");
-            *archive.gap.lock() = Some(problem);
-            tokio::time::sleep(GAP_PAUSE).await;
+            if let UploadError::Bucket(_) = error {
+                *archive.list_problem.lock() = Some(problem);
+            } else {
+                archive.set_gap(Some(problem));
+                find_lacking(&archive, &store).await;
+            }
+            let _ = tokio::time::timeout(GAP_PAUSE, archive.fetched.notified()).await;
         }
-        *archive.gap.lock() = None;
+        archive.set_gap(None);
+        *archive.list_problem.lock() = None;
         *archive.listed.lock() = Some(Instant::now());
         Ok(())
     };
     tokio::try_join!(append(&archive, &store, uploader), fill_gaps).map(drop)
+}
+
+/// Notes the evicted segments that the store has lost, so that [`super::evict`] fetches them from other members.
+async fn find_lacking(archive: &Archive, store: &Store) {
+    // The next attempt reports a store that does not answer.
+    let lacking = evicted_to::lacking(store, &archive.options.bucket).await.unwrap_or_default();
+    if let Some(first) = lacking.first() {
+        let count = lacking.len();
+        archive.set_gap(Some(format!(
+            "the store has lost objects of {count} evicted segments, first of segment {first}"
+        )));
+    }
+    *archive.lacking.lock() = lacking;
 }
 
 async fn append(
@@ -129,7 +158,10 @@ async fn append(
     let mut applied = store.watch_applied();
     let mut hurried: Option<Instant> = None;
     loop {
-        archive.reached(uploader.archived().tree_size);
+        // A restore ends at a gap, so the pieces after it do not count.
+        if !archive.has_gap() {
+            archive.reached(uploader.archived().tree_size);
+        }
         let taken = *uploader.taken();
         // Frames without leaves wait for the next entry: an idle ledger sends no request.
         let waits = applied.borrow_and_update().tree_size > taken.tree_size;
@@ -163,17 +195,33 @@ async fn follow(
     consensus: &ConsensusNode,
     leader: NodeId,
 ) -> Result<(), UploadError> {
+    let own = Settings::of(&archive.options);
     loop {
         let wanted = archive.wanted();
         let unmet = wanted > archive.size();
-        let request = ArchiveMessage { size: if unmet { wanted.get() } else { 0 }, taken: false };
+        let request = ArchiveMessage {
+            size: if unmet { wanted.get() } else { 0 },
+            place: Some(own.place),
+            first: own.first,
+            ..ArchiveMessage::default()
+        };
         let wait = Wait::Deadline(Duration::from_millis(limits::ARCHIVE_WAIT_MS));
         let answer = consensus.call(leader, Lane::Control, kind::ARCHIVE, parts(&request), wait);
         match answer.await.map(ArchiveMessage::decode) {
             Ok(Ok(answer)) => {
                 archive.reached(TreeSize::new(answer.size));
+                // A leader that says 0 has just started, and has not listed the archive yet.
+                if answer.gap || answer.size > 0 {
+                    let gap = "the leader has found that objects are lost: its log names them";
+                    archive.set_gap(answer.gap.then(|| gap.to_owned()));
+                }
+                let theirs = answer.place.map(|place| Settings { place, first: answer.first });
                 if answer.taken {
                     archive.taken_from_leader();
+                } else if theirs.is_some_and(|theirs| theirs != own) {
+                    archive.differs_from_leader(format!(
+                        "node {leader} leads, and has other archive settings than this node"
+                    ));
                 } else if answer.size > 0 || !archive.is_taken() {
                     // A leader that says 0 has just started, and has not compared the archive yet.
                     archive.works();

@@ -1,4 +1,5 @@
-//! Bounds the log on the disk: deletes segments that the archive holds, and fetches those again that are read often.
+//! Bounds the log on the disk: deletes segments that the archive holds, and fetches those again that are read often, that
+//! fit again, or that the archive has lost.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,8 +10,10 @@ use tokio::time::Instant;
 use crate::archive::fetch::FetchError;
 use crate::archive::progress::Archive;
 use crate::archive::remote::Remote;
-use crate::store::Store;
+use crate::consensus::ConsensusNode;
+use crate::node::evicted_to;
 use crate::store::segment::format::SealedSegment;
+use crate::store::{Repair, Store};
 use crate::world::blocking;
 
 /// How often the size of the log is looked at.
@@ -22,89 +25,174 @@ const DAMAGED_PAUSE: Duration = Duration::from_secs(60 * 60);
 /// A fetched segment needs room beside the newest two, which always stay. With less it would be evicted again at once.
 const SEGMENTS_KEPT_MIN: u64 = 3;
 
-pub(crate) async fn run(archive: Arc<Archive>, remote: Arc<Remote>, store: Store) {
-    let mut damaged = BTreeMap::<u32, Instant>::new();
+struct Evictor {
+    archive: Arc<Archive>,
+    remote: Arc<Remote>,
+    store: Store,
+    consensus: ConsensusNode,
+    /// Free bytes below which the node refuses writes. No fetch uses them.
+    reserve_bytes: u64,
+    /// Segments whose copy in the archive is damaged, and when that was found.
+    damaged: BTreeMap<u32, Instant>,
+}
+
+pub(crate) async fn run(
+    archive: Arc<Archive>,
+    remote: Arc<Remote>,
+    store: Store,
+    consensus: ConsensusNode,
+    reserve_bytes: u64,
+) {
+    let mut evictor =
+        Evictor { archive, remote, store, consensus, reserve_bytes, damaged: BTreeMap::new() };
     loop {
         tokio::select! {
             () = tokio::time::sleep(INTERVAL) => {}
-            () = remote.asked.notified() => {}
+            () = evictor.remote.asked.notified() => {}
         }
-        while let Some(number) = remote.next_wanted() {
-            let length =
-                store.log().sealed().get(number as usize).map_or(0, |segment| segment.file_length);
-            if archive.options.keep_bytes.is_none_or(|keep| keep >= SEGMENTS_KEPT_MIN * length) {
-                fetch(&remote, &store, number).await;
-            }
-        }
-        // An archive that another copy has taken may be replaced by an empty one.
-        let Some(keep_bytes) = archive.options.keep_bytes.filter(|_| !archive.is_taken()) else {
-            continue;
-        };
-        damaged.retain(|_, found| found.elapsed() < DAMAGED_PAUSE);
-        for segment in due(&store, &archive, keep_bytes, &damaged) {
-            let number = segment.number;
-            let remote = Arc::clone(&remote);
-            let confirm = archive.background.run(async move { remote.confirm(&segment).await });
-            // An error of the task means that the node stops.
-            let Ok(confirmed) = confirm.await else { return };
-            if let Err(error) = confirmed {
-                tracing::error!(segment = number, %error, "a segment stays on the disk: the archive does not give it back");
-                match error {
-                    FetchError::Bucket(_) => tokio::time::sleep(PAUSE).await,
-                    _ => drop(damaged.insert(number, Instant::now())),
-                }
+        evictor.damaged.retain(|_, found| found.elapsed() < DAMAGED_PAUSE);
+        evictor.fetch_lacking().await;
+        evictor.make_room(0).await;
+        evictor.fetch_one().await;
+    }
+}
+
+impl Evictor {
+    /// Evicts segments until `more_bytes` fit within `archive_keep`. Returns whether they do.
+    async fn make_room(&mut self, more_bytes: u64) -> bool {
+        let Some(keep_bytes) = self.archive.options.keep_bytes else { return true };
+        let keep_bytes = keep_bytes.saturating_sub(more_bytes);
+        for segment in self.due(keep_bytes) {
+            // An archive that another copy has taken may be replaced by an empty one. One that loses objects gets no more
+            // only copies.
+            if self.archive.is_taken() || self.archive.has_gap() || !self.evict(segment).await {
                 break;
             }
-            let store = store.clone();
-            match blocking::io(move || store.log().evict(number)).await {
-                Ok(()) => tracing::info!(segment = number, "segment evicted: it is in the archive"),
-                Err(error) => tracing::error!(segment = number, %error, "cannot evict a segment"),
+        }
+        self.store.log().sealed_bytes_here() <= keep_bytes
+    }
+
+    /// The segments to evict, so that those left have at most `keep_bytes`.
+    fn due(&self, keep_bytes: u64) -> Vec<SealedSegment> {
+        let log = self.store.log();
+        let (mut bytes, mut due) = (log.sealed_bytes_here(), Vec::new());
+        // Nearly always: then no segment is copied and sorted below.
+        if bytes <= keep_bytes {
+            return due;
+        }
+        let archived = self.archive.size();
+        for segment in log.evictable() {
+            if bytes <= keep_bytes {
+                break;
+            }
+            if segment.footer.end_size <= archived && !self.damaged.contains_key(&segment.number) {
+                bytes -= segment.file_length;
+                due.push(segment);
+            }
+        }
+        due
+    }
+
+    /// Reads a segment back from the archive, then deletes its file. Returns whether that worked.
+    async fn evict(&mut self, segment: SealedSegment) -> bool {
+        let (number, remote) = (segment.number, Arc::clone(&self.remote));
+        let confirm = self.archive.background.run(async move { remote.confirm(&segment).await });
+        // An error of the task means that the node stops.
+        let Ok(confirmed) = confirm.await else { return false };
+        if let Err(error) = confirmed {
+            tracing::error!(segment = number, %error, "a segment stays on the disk: the archive does not give it back");
+            self.pause_after(number, &error).await;
+            return false;
+        }
+        let (store, url) = (self.store.clone(), self.archive.options.bucket.url().to_owned());
+        let evicted = blocking::io(move || evicted_to::evict(&store, &url, number)).await;
+        match &evicted {
+            Ok(()) => tracing::info!(segment = number, "segment evicted: it is in the archive"),
+            Err(error) => {
+                tracing::error!(segment = number, %error, "cannot evict a segment");
+                // Each attempt reads the whole segment from the store.
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+        evicted.is_ok()
+    }
+
+    async fn pause_after(&mut self, number: u32, error: &FetchError) {
+        match error {
+            FetchError::Bucket(_) => tokio::time::sleep(PAUSE).await,
+            _ => drop(self.damaged.insert(number, Instant::now())),
+        }
+    }
+
+    /// Fetches a segment that is read often, after it has made room. Or else the newest one, if `archive_keep` has grown.
+    async fn fetch_one(&mut self) {
+        let keep_bytes = self.archive.options.keep_bytes.unwrap_or(u64::MAX);
+        let (log, wanted) = (self.store.log().clone(), self.remote.next_wanted());
+        if log.evicted_segments() == 0 {
+            return;
+        }
+        let sealed = log.sealed();
+        let mut evicted = sealed.iter().rev().filter(|segment| {
+            log.is_evicted(segment.number) && !self.damaged.contains_key(&segment.number)
+        });
+        let Some(segment) =
+            evicted.find(|segment| wanted.is_none_or(|wanted| wanted == segment.number))
+        else {
+            return;
+        };
+        let (number, length) = (segment.number, segment.file_length);
+        let fits = match wanted {
+            Some(_) => keep_bytes >= SEGMENTS_KEPT_MIN * length && self.make_room(length).await,
+            // Twice: the next sealed segment must not push it out again.
+            None => log.sealed_bytes_here() + 2 * length <= keep_bytes,
+        };
+        if !fits {
+            return;
+        }
+        let Some(repair) = self.begin_fetch(number).await else { return };
+        match self.remote.refill(repair).await {
+            Ok(bytes) => tracing::info!(segment = number, bytes, "segment is back on the disk"),
+            Err(error) => {
+                // Its entries are still read from the archive.
+                tracing::warn!(segment = number, %error, "an evicted segment cannot be fetched now");
+                self.pause_after(number, &error).await;
             }
         }
     }
-}
 
-/// The segments to evict, so that those left have at most `keep_bytes`.
-fn due(
-    store: &Store,
-    archive: &Archive,
-    keep_bytes: u64,
-    damaged: &BTreeMap<u32, Instant>,
-) -> Vec<SealedSegment> {
-    let log = store.log();
-    let sealed = log.sealed();
-    let here = sealed.iter().filter(|segment| !log.is_evicted(segment.number));
-    let mut bytes: u64 = here.map(|segment| segment.file_length).sum();
-    let mut due = Vec::new();
-    // Nearly always: then no segment is copied and sorted below.
-    if bytes <= keep_bytes {
-        return due;
-    }
-    let archived = archive.size();
-    for segment in log.evictable() {
-        if bytes <= keep_bytes {
-            break;
+    /// Fetches from other members what the archive has lost, so that this leader can upload it again.
+    async fn fetch_lacking(&self) {
+        let lacking = std::mem::take(&mut *self.archive.lacking.lock());
+        let mut fetched = false;
+        for number in lacking {
+            let Some(repair) = self.begin_fetch(number).await else { continue };
+            match self.consensus.repair_segment(repair, |_| {}).await {
+                Ok(_) => fetched = true,
+                Err(reasons) => {
+                    tracing::error!(
+                        segment = number,
+                        reasons,
+                        "no member has a segment that the archive has lost"
+                    );
+                }
+            }
         }
-        if segment.footer.end_size <= archived && !damaged.contains_key(&segment.number) {
-            bytes -= segment.file_length;
-            due.push(segment);
+        if fetched {
+            self.archive.fetched.notify_one();
         }
     }
-    due
-}
 
-/// Fetches an evicted segment whole.
-async fn fetch(remote: &Remote, store: &Store, number: u32) {
-    let repairing = store.clone();
-    let fetched = match blocking::io(move || repairing.repair(number)).await {
-        Ok(repair) => remote.refill(repair).await.map_err(|error| error.to_string()),
-        Err(error) => Err(error.to_string()),
-    };
-    match fetched {
-        Ok(bytes) => tracing::info!(segment = number, bytes, "segment is back: it is read often"),
-        // Its entries are still read from the archive.
-        Err(error) => {
-            tracing::warn!(segment = number, error, "an evicted segment cannot be fetched now")
+    /// `None` if the segment is here, or if the disk has no room for it and for the next segment of the writers.
+    async fn begin_fetch(&self, number: u32) -> Option<Repair> {
+        let log = self.store.log();
+        let length = log.sealed().get(number as usize)?.file_length;
+        if !log.is_evicted(number)
+            || log.free_bytes() < self.reserve_bytes.saturating_add(2 * length)
+        {
+            return None;
         }
+        let store = self.store.clone();
+        let repair = blocking::io(move || store.repair(number)).await;
+        repair.inspect_err(|error| tracing::warn!(segment = number, %error, "an evicted segment cannot be fetched now")).ok()
     }
 }

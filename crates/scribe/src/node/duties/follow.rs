@@ -4,7 +4,7 @@
 use std::sync::Weak;
 use std::time::Duration;
 
-use crate::archive::bucket::CHECKPOINT;
+use crate::archive::bucket::{BucketError, CHECKPOINT};
 use crate::archive::cursor::Unit;
 use crate::archive::fetch::FetchError;
 use crate::node::options::FollowOptions;
@@ -15,7 +15,7 @@ pub(crate) async fn run(inner: Weak<Inner>, mut follow: FollowOptions) {
     let interval = Duration::from_millis(follow.interval_ms);
     loop {
         let Some(node) = Node::of(&inner) else { return };
-        let took = node.take_piece(&mut follow).await;
+        let took = node.take_next(&mut follow).await;
         if let Ok(true) = took {
             continue;
         }
@@ -34,7 +34,31 @@ pub(crate) async fn run(inner: Weak<Inner>, mut follow: FollowOptions) {
     }
 }
 
+/// What shows that the archive is gone, or has had more than this copy has read; `None` if nothing does.
+async fn sign_of_loss(follow: &FollowOptions) -> Result<Option<String>, BucketError> {
+    let (bucket, cursor) = (&follow.bucket, &follow.cursor);
+    if bucket.owner().await?.is_none() {
+        return Ok(Some(format!("{} holds no archive", bucket.url())));
+    }
+    let shown = bucket.checkpoint().await?.and_then(Result::ok);
+    let had_more = shown.is_some_and(|shown| shown.checkpoint().size > cursor.tree_size)
+        || !bucket.pieces_after(cursor.place).await?.is_empty();
+    Ok(had_more.then(|| FetchError::missing(cursor.place).to_string()))
+}
+
 impl Node {
+    /// As [`Self::take_piece`], but a piece that the store has lost is an error.
+    async fn take_next(&self, follow: &mut FollowOptions) -> Result<bool, String> {
+        if self.take_piece(follow).await? {
+            return Ok(true);
+        }
+        match sign_of_loss(follow).await.map_err(|error| error.message)? {
+            // The leader may have created the piece meanwhile.
+            Some(loss) => self.take_piece(follow).await?.then_some(true).ok_or(loss),
+            None => Ok(false),
+        }
+    }
+
     /// Takes the next piece. `false` if there is none yet.
     async fn take_piece(&self, follow: &mut FollowOptions) -> Result<bool, String> {
         let text = |error: &dyn std::fmt::Display| error.to_string();

@@ -25,8 +25,6 @@ use crate::world::blocking;
 const INTERVALS: u32 = 10;
 /// Files created at once.
 const FILES_AT_ONCE: usize = 8;
-/// Pauses before a file is tried again. One refusal among thousands of files must not end the round.
-const RETRY_PAUSES_MS: [u64; 3] = [100, 1_000, 5_000];
 /// Longest pause between two files.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
@@ -59,6 +57,7 @@ async fn keep(inner: Weak<Inner>, archive: Arc<Archive>) {
         let Some(node) = Node::of(&inner) else { return };
         if !matches!(*node.inner.leadership.borrow(), Leadership::Leading { .. }) {
             sent = None;
+            *archive.public_problem.lock() = None;
             continue;
         }
         let Some(published) = node.checkpoint().filter(|newest| newest.size > shown) else {
@@ -79,10 +78,14 @@ async fn keep(inner: Weak<Inner>, archive: Arc<Archive>) {
             (shown, checkpoint_due) = (published.size, began + interval * INTERVALS);
             Ok(())
         };
-        if let Err(error) = round.await {
-            tracing::error!(error, "the archive's tiles do not go on");
+        let outcome: Result<(), String> = round.await;
+        let problem =
+            outcome.err().map(|error| format!("cannot upload tiles or checkpoint: {error}"));
+        if let Some(problem) = &problem {
+            tracing::error!("{problem}");
             sent = None;
         }
+        *archive.public_problem.lock() = problem;
     }
 }
 
@@ -217,12 +220,8 @@ impl<'a> Mirror<'a> {
         let (store, size, root) =
             (self.node.inner.store.clone(), self.published.size, self.published.root);
         let tile = blocking::io(move || store.read_tile(&path, size, &root)).await.map_err(text)?;
-        let (bucket, name) = (&self.archive.options.bucket, path.to_string());
-        let mut pauses = RETRY_PAUSES_MS.into_iter().map(Duration::from_millis);
-        while let Err(error) = bucket.publish(&name, tile.bytes.clone(), PublicFile::Tile).await {
-            tokio::time::sleep(pauses.next().ok_or(error.message)?).await;
-        }
-        Ok(())
+        let bucket = &self.archive.options.bucket;
+        bucket.publish(&path.to_string(), tile.bytes, PublicFile::Tile).await.map_err(text)
     }
 }
 

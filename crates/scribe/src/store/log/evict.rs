@@ -27,6 +27,13 @@ impl Log {
         self.inner.evicted.lock().segments.len()
     }
 
+    /// Bytes of the sealed segments whose frames are here.
+    pub(crate) fn sealed_bytes_here(&self) -> u64 {
+        let sealed = self.sealed();
+        let here = sealed.iter().filter(|segment| !self.is_evicted(segment.number));
+        here.map(|segment| segment.file_length).sum()
+    }
+
     /// The sealed segments that may be evicted, least recently read first: all whose frames are here, but for those that
     /// are also served as log entries.
     pub fn evictable(&self) -> Vec<SealedSegment> {

@@ -7,12 +7,13 @@ use std::io;
 use bytes::Bytes;
 use scribe_proof::hash::{Hash, leaf_hash};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::{Leaf, LeafKind};
+use scribe_proof::leaf::Leaf;
 
 use super::cache::ENTRY_BYTES_MAX;
 use super::types::Entry;
 use super::{Store, View};
 use crate::ledger::batch::{DIGEST_LENGTH, PrivateRecord};
+use crate::ledger::opening::Opened;
 use crate::store::damage::{corrupt, is_damage};
 use crate::store::segment::format::{SEGMENT_HEADER_LENGTH, SPARSE_BYTES, SealedSegment};
 use crate::store::segment::frame::{
@@ -204,7 +205,7 @@ impl View {
         Ok(entry)
     }
 
-    fn check_leaf(&self, index: LeafIndex, leaf: &[u8]) -> io::Result<()> {
+    pub(crate) fn check_leaf(&self, index: LeafIndex, leaf: &[u8]) -> io::Result<()> {
         let mut stored = Vec::with_capacity(1);
         Store::read_hash(self, index, &mut stored)?;
         let found = leaf_hash(leaf);
@@ -317,23 +318,7 @@ fn check_place(first: &LeafIndex, count: u32, index: LeafIndex, slot: u16) -> io
 /// Checks that an entry opens its commitment. Only system leaves have none.
 pub(crate) fn check_commitment(entry: &Entry) -> io::Result<()> {
     let leaf = Leaf::parse(&entry.leaf).map_err(|error| corrupt(error.to_string()))?;
-    let Some(private) = &entry.private else {
-        if leaf.kind == LeafKind::System {
-            return Ok(());
-        }
-        return Err(corrupt(format!(
-            "the private part of entry {} is missing or damaged",
-            entry.index.get()
-        )));
-    };
-    let opened = scribe_proof::commitment(&private.salt, &private.metadata, &private.value);
-    if opened != leaf.commitment {
-        return Err(corrupt(format!(
-            "salt, metadata and value of entry {} do not open its commitment",
-            entry.index.get()
-        )));
-    }
-    Ok(())
+    Opened::of(&leaf, entry.private.as_ref()).expect_good(entry.index).map_err(corrupt)
 }
 
 fn compact(entry: Entry) -> Entry {

@@ -34,7 +34,7 @@ use self::cache::Caches;
 use self::index::KeyIndex;
 use self::open_segment::{OpenSegment, SealJob};
 use self::tree::TreeFiles;
-use self::types::{Applied, ApplyTicket, Effects, Remembered, Version};
+use self::types::{Applied, ApplyTicket, Effects, KeyEntries, Remembered, Version};
 use super::error::StoreError;
 use super::log::Log;
 use super::order::Sorter;
@@ -72,6 +72,8 @@ pub(crate) struct View {
     pub(crate) applier: Mutex<Applier>,
     pub(crate) view: RwLock<Recent>,
     pub(crate) caches: Caches,
+    /// The system entries that name keys, as far as they were read.
+    pub(crate) key_entries: Mutex<Arc<KeyEntries>>,
     /// For [`limits::ENTRY_READERS_MAX`] reads at once.
     entry_readers: Semaphore,
     /// For as many reads of evicted entries.

@@ -107,6 +107,7 @@ impl Store {
                 current: None,
             }),
             caches: Caches::new(options.caches),
+            key_entries: Mutex::default(),
             entry_readers: Semaphore::new(limits::ENTRY_READERS_MAX),
             evicted_readers: Semaphore::new(limits::ENTRY_READERS_MAX),
             expired: AtomicU64::new(0),

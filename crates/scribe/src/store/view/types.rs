@@ -9,6 +9,7 @@ use scribe_proof::leaf::{Leaf, LeafKind, Metadata};
 
 use crate::ledger::AppliedLeaf;
 use crate::ledger::batch::{IdempotencyDigest, PrivateRecord};
+use crate::ledger::opening::Opened;
 use crate::store::damage::corrupt;
 use crate::store::segment::format::SealedSegment;
 use crate::store::segment::frame::{FramePosition, LogId};
@@ -130,7 +131,7 @@ pub struct Entry {
     pub index: LeafIndex,
     /// The bytes whose hash is in the tree.
     pub leaf: Bytes,
-    /// Salt, metadata and value; `None` for system leaves, and if they were erased.
+    /// Salt, metadata and value; `None` for system leaves. Any other entry without them is damaged.
     pub private: Option<PrivateRecord>,
 }
 
@@ -141,6 +142,14 @@ impl Entry {
     /// Kind `InvalidData`: each stored leaf was checked when it was applied, so this one is damaged.
     pub fn parsed(&self) -> io::Result<Leaf<'_>> {
         Leaf::parse(&self.leaf).map_err(|error| corrupt(format!("leaf {}: {error}", self.index)))
+    }
+
+    /// This entry, unless its value is missing: a reader must not take that for an empty value.
+    pub(crate) fn with_value(self) -> io::Result<Self> {
+        if self.private.is_none() {
+            Opened::of(&self.parsed()?, None).expect_good(self.index).map_err(corrupt)?;
+        }
+        Ok(self)
     }
 
     /// RFC 6962 leaf hash.
@@ -175,6 +184,14 @@ impl Entry {
         let private = self.private.as_ref();
         self.leaf.len() + private.map_or(0, |record| record.metadata.len() + record.value.len())
     }
+}
+
+/// The system entries among the first `size` leaves that name a key of the ledger or of a node.
+#[derive(Debug, Default)]
+pub(crate) struct KeyEntries {
+    pub(crate) size: TreeSize,
+    /// Index and leaf of each, newest first.
+    pub(crate) leaves: Vec<(LeafIndex, Bytes)>,
 }
 
 /// The state after the last frame of a sealed segment.

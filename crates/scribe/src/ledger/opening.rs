@@ -1,0 +1,53 @@
+//! The one rule for an entry's salt, metadata and value: they open the commitment in its leaf.
+
+use scribe_proof::hash::Hash;
+use scribe_proof::index::LeafIndex;
+use scribe_proof::leaf::{Leaf, LeafKind};
+
+use super::batch::PrivateRecord;
+
+/// How an opening compares with its leaf.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[must_use]
+pub(crate) enum Opened {
+    /// It opens the commitment.
+    Value,
+    /// A system entry, which has no opening.
+    System,
+    /// A put or delete has no opening. The root hash does not show this damage, because it covers only the leaves.
+    Missing,
+    /// A system entry has an opening.
+    Unexpected,
+    /// It hashes to another commitment.
+    Wrong { found: Hash, committed: Hash },
+}
+
+impl Opened {
+    pub(crate) fn of(leaf: &Leaf<'_>, opening: Option<&PrivateRecord>) -> Self {
+        match (leaf.kind, opening) {
+            (LeafKind::System, None) => Self::System,
+            (LeafKind::System, Some(_)) => Self::Unexpected,
+            (_, None) => Self::Missing,
+            (_, Some(PrivateRecord { salt, metadata, value })) => {
+                match scribe_proof::commitment(salt, metadata, value) {
+                    found if found == leaf.commitment => Self::Value,
+                    found => Self::Wrong { found, committed: leaf.commitment },
+                }
+            }
+        }
+    }
+
+    /// The error says how the entry at this index is damaged.
+    pub(crate) fn expect_good(self, index: LeafIndex) -> Result<(), String> {
+        Err(match self {
+            Self::Value | Self::System => return Ok(()),
+            Self::Missing => format!("the private part of entry {index} is missing or damaged"),
+            Self::Unexpected => {
+                format!("entry {index} is a system entry and has no commitment to open")
+            }
+            Self::Wrong { found, committed } => format!(
+                "entry {index}: value, metadata and salt hash to commitment {found}, the leaf has {committed}"
+            ),
+        })
+    }
+}

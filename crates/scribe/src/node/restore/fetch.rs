@@ -1,0 +1,264 @@
+//! Fills a store from the pieces of an archive, as far as they are whole.
+
+use std::io;
+
+use bytes::Bytes;
+use scribe_proof::index::TreeSize;
+use scribe_proof::leaf::Leaf;
+
+use super::error::RestoreError;
+use crate::archive::Bucket;
+use crate::archive::cursor::{Cursor, Place, Unit, find_footer};
+use crate::archive::fetch::{FetchError, Pieces};
+use crate::ledger::batch::Batch;
+use crate::node::evicted_to;
+use crate::store::Store;
+use crate::store::error::IoContext as _;
+use crate::store::log::{Flushed, Log};
+use crate::store::segment::format::SealedSegment;
+use crate::store::segment::frame::Frame;
+use crate::world::blocking;
+
+/// Frames appended at once.
+const APPEND_BYTES: usize = 4 * crate::limits::MIB;
+
+/// How far a ledger is restored. It ends between two frames: entries that were written together are never parted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Until {
+    /// Most entries.
+    pub size: TreeSize,
+    /// Time of the newest entry at most, milliseconds since 1970.
+    pub time_ms: u64,
+}
+
+impl Until {
+    /// All of the archive.
+    pub const END: Self = Self { size: TreeSize::new(u64::MAX), time_ms: u64::MAX };
+
+    /// Whether a frame at this tree size is still to be restored.
+    fn allows(self, frame: &Frame, size: TreeSize) -> Result<bool, String> {
+        if self == Self::END || frame.count == 0 || !frame.takes_leaves(size) {
+            return Ok(true);
+        }
+        let (count, public, private) = (frame.count, frame.public.clone(), frame.private.clone());
+        let batch =
+            Batch::parse(count as usize, public, private).map_err(|error| error.to_string())?;
+        let last = batch.leaf_bytes(batch.count() - 1).unwrap_or_default();
+        let last = Leaf::parse(last).map_err(|error| error.to_string())?;
+        Ok(size.grown_by(u64::from(count)) <= self.size && last.timestamp_ms <= self.time_ms)
+    }
+}
+
+/// Where a fetch has ended.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Fetched {
+    /// The place after the last frame.
+    pub(super) cursor: Cursor,
+    /// Whether the archive goes on after it.
+    pub(super) cut: bool,
+}
+
+/// Why a fetch ends before the archive does.
+enum Stop {
+    /// The next frame is later than the operator wants.
+    Reached,
+    /// An object is missing or damaged.
+    Broken(FetchError),
+}
+
+/// Refuses a store that is not the beginning of what is to be restored: sealed segments are never fetched again.
+pub(super) async fn expect_same_job(
+    store: &Store,
+    bucket: &Bucket,
+    until: Until,
+) -> Result<(), RestoreError> {
+    let sealed = store.log().sealed();
+    let Some(last) = sealed.last() else { return Ok(()) };
+    let other = |reason| RestoreError::OtherRestore {
+        path: store.directory().display().to_string(),
+        reason,
+    };
+    if last.footer.end_size > until.size || last.footer.last_timestamp_ms > until.time_ms {
+        return Err(other(format!("its first {} entries end after --at", last.footer.end_size)));
+    }
+    // The footer has the root hash over all entries so far.
+    let footer = match bucket.pieces(&Place::folder(last.number)).await?.last() {
+        Some((place, _)) => {
+            bucket.read(&place.name()).await?.and_then(|bytes| find_footer(&bytes, place.offset))
+        }
+        None => None,
+    };
+    match footer.is_some_and(|footer| footer.is_same(last)) {
+        true => Ok(()),
+        false => Err(other(format!("{} does not have its segment {}", bucket.url(), last.number))),
+    }
+}
+
+/// Fetches everything that the store lacks. Evicts older segments on the way, down to `keep_bytes`.
+pub(super) async fn fetch(
+    store: &Store,
+    bucket: &Bucket,
+    until: Until,
+    keep_bytes: Option<u64>,
+    progress: &mut impl FnMut(u64, u64),
+) -> Result<Fetched, RestoreError> {
+    // Frames behind the sealed segments may be those of an earlier restore, which the archive does not have.
+    on_disk(store, |store| cut_open(store.log())).await?;
+    let sealed = store.log().sealed();
+    let first = sealed.len() as u32;
+    let (pieces, gap) = Pieces::list_to_gap(bucket, first).await?;
+    let mut done: u64 = sealed.iter().map(|segment| segment.file_length).sum();
+    let total = done + pieces.bytes_from(first);
+    let mut read = pieces.read(bucket, first);
+    let mut segment: Vec<(Place, Bytes)> = Vec::new();
+    let mut cursor = Cursor::behind(sealed.last(), store.log().identity().cluster_id);
+    let stop = loop {
+        progress(done, total);
+        let missing = Stop::Broken(FetchError::missing(cursor.place));
+        let (place, bytes) = match read.recv().await {
+            None => break gap.map(|_| missing),
+            Some(Err(FetchError::Bucket(error))) => return Err(error.into()),
+            Some(Err(error)) => break Some(Stop::Broken(error)),
+            Some(Ok((place, _))) if place != cursor.place => break Some(missing),
+            Some(Ok(piece)) => piece,
+        };
+        done += bytes.len() as u64;
+        let (after, good, stop) =
+            on_disk(store, move |_| Ok(good_part(cursor, &bytes, until))).await?;
+        cursor = after;
+        let footer = find_footer(&good, place.offset);
+        segment.push((place, good));
+        if stop.is_some() {
+            break stop;
+        }
+        if let Some(footer) = footer {
+            let (whole, url) = (std::mem::take(&mut segment), bucket.url().to_owned());
+            on_disk(store, move |store| {
+                install(store, &footer, &whole)?;
+                keep_bytes.map_or(Ok(()), |keep_bytes| evict_down_to(store, &url, keep_bytes))
+            })
+            .await?;
+        }
+    };
+    let cut = match stop {
+        Some(Stop::Broken(error)) if cursor.tree_size < until.size => {
+            return Err(RestoreError::Partly { error: Box::new(error), size: cursor.tree_size });
+        }
+        stop => stop.is_some(),
+    };
+    on_disk(store, move |store| append_all(store.log(), &segment, cut)).await?;
+    Ok(Fetched { cursor, cut })
+}
+
+/// Runs work on a thread that may block. Its error gets the path of the data directory.
+pub(super) async fn on_disk<T: Send + 'static>(
+    store: &Store,
+    work: impl FnOnce(&Store) -> io::Result<T> + Send + 'static,
+) -> Result<T, RestoreError> {
+    let moved = store.clone();
+    Ok(blocking::io(move || work(&moved)).await.context("restore into", store.directory())?)
+}
+
+/// The units at the start of a piece that are good and wanted, the cursor after them, and why the rest is not.
+fn good_part(mut cursor: Cursor, bytes: &Bytes, until: Until) -> (Cursor, Bytes, Option<Stop>) {
+    let mut reached = false;
+    let read = cursor.advance(bytes, false, |before, _, unit| {
+        if let Unit::Frame(found) = unit {
+            reached = !until.allows(&found.frame, before.tree_size)?;
+        }
+        // An error leaves the cursor before this frame.
+        if reached { Err(String::new()) } else { Ok(()) }
+    });
+    let Err(misfit) = read else { return (cursor, bytes.clone(), None) };
+    let good = bytes.slice(..(misfit.place.offset - misfit.piece.offset) as usize);
+    (cursor, good, Some(if reached { Stop::Reached } else { Stop::Broken(misfit.into()) }))
+}
+
+fn cut_open(log: &Log) -> io::Result<()> {
+    let sealed = log.sealed().last().map(|sealed| sealed.last_log_id);
+    if log.last() == sealed {
+        return Ok(());
+    }
+    let (sender, receiver) = std::sync::mpsc::channel();
+    log.truncate_after(sealed, Flushed::new(move |outcome| drop(sender.send(outcome))))?;
+    receiver.recv().map_err(io::Error::other)?
+}
+
+/// Installs a sealed segment as a node does that is far behind: every byte is checked on the way.
+fn install(store: &Store, footer: &SealedSegment, pieces: &[(Place, Bytes)]) -> io::Result<()> {
+    let staging = store.staging();
+    let mut list = store.log().sealed().to_vec();
+    list.push(footer.clone());
+    for missing in staging.missing(&list)? {
+        for (place, bytes) in pieces {
+            let end = place.offset + bytes.len() as u64;
+            if end > missing.have {
+                let known = missing.have.saturating_sub(place.offset) as usize;
+                staging.write(footer.number, place.offset.max(missing.have), &bytes[known..])?;
+            }
+        }
+        staging.finish(&missing.segment, |_, _| {})?;
+    }
+    store.install(&list)
+}
+
+/// Evicts the oldest segments. They were read from the archive at `url` and checked.
+fn evict_down_to(store: &Store, url: &str, keep_bytes: u64) -> io::Result<()> {
+    let log = store.log();
+    if let Some(due) = log.purge_due() {
+        log.purge(due)?;
+    }
+    let mut bytes = log.sealed_bytes_here();
+    for segment in log.evictable() {
+        if bytes <= keep_bytes {
+            break;
+        }
+        evicted_to::evict(store, url, segment.number)?;
+        bytes -= segment.file_length;
+    }
+    Ok(())
+}
+
+/// Appends the frames of the segment that was not sealed yet. The caller has checked the pieces.
+fn append_all(log: &Log, pieces: &[(Place, Bytes)], cut: bool) -> io::Result<()> {
+    let mut cursor = Cursor::behind(log.sealed().last(), log.identity().cluster_id);
+    let (mut frames, mut waiting) = (Vec::new(), 0);
+    for (_, bytes) in pieces {
+        let mut appended = Ok(());
+        let read = cursor.advance(bytes, false, |_, _, unit| {
+            if let Unit::Frame(found) = unit {
+                waiting += found.length;
+                frames.push(found.frame.clone());
+            }
+            if waiting >= APPEND_BYTES && appended.is_ok() {
+                waiting = 0;
+                appended = append(log, std::mem::take(&mut frames));
+            }
+            Ok(())
+        });
+        read.map_err(io::Error::other)?;
+        appended?;
+    }
+    append(log, frames)?;
+    // The place of a frame follows from the frames before it. With other limits for segments it would be another one.
+    let (tail, end) = (log.tail(), cursor.place);
+    if cut
+        || pieces.is_empty()
+        || (tail.segment, u64::from(tail.offset)) == (end.segment, end.offset)
+    {
+        return Ok(());
+    }
+    Err(io::Error::other(format!(
+        "the log ends in segment {} at byte {}, the archive at byte {} of segment {}",
+        tail.segment, tail.offset, end.offset, end.segment
+    )))
+}
+
+/// Appends frames durably.
+pub(super) fn append(log: &Log, frames: Vec<Frame>) -> io::Result<()> {
+    let Some(last) = frames.last().map(|frame| frame.log_id) else {
+        return Ok(());
+    };
+    log.append(frames, Flushed::ignore())?;
+    log.wait_flushed(last)
+}

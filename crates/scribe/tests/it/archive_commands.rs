@@ -1,0 +1,196 @@
+//! `scribe restore` and `scribe archive check`, on a folder and on a server that speaks S3 and misbehaves.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use axum::Router;
+use axum::http::{StatusCode, Uri};
+use axum::response::{IntoResponse as _, Response};
+use scribe::archive::Bucket;
+use scribe::archive::progress::ArchiveOptions;
+use scribe::world::World;
+use tempfile::TempDir;
+
+use crate::archive::{archive, store};
+use crate::files::copy_dir;
+use crate::processes::{command, outcome};
+use crate::test_cluster::TestCluster;
+use crate::test_ledger::{TestLedger, publish};
+
+/// A folder with the archive of a stopped ledger: some objects of the log, and a checkpoint over all of them.
+async fn archive_in_folder() -> (TempDir, PathBuf, TestLedger) {
+    let home = tempfile::tempdir().unwrap();
+    let folder = home.path().join("archive");
+    std::fs::create_dir(&folder).unwrap();
+    let bucket = Bucket::open(&url_of(&folder), None, &World::real()).unwrap();
+    let archive = archive(&store()).map(|archive| ArchiveOptions { bucket, ..archive });
+    let ledger = TestLedger::start_with(|options| options.archive = archive).await;
+    for key in ["first", "second"] {
+        ledger.node.mirror(&publish(&ledger.node, key).await).await.unwrap();
+    }
+    ledger.node.shutdown().await;
+    (home, folder, ledger)
+}
+
+fn url_of(folder: &Path) -> String {
+    format!("file://{}", folder.display())
+}
+
+/// The objects of the log, by name.
+fn objects(folder: &Path) -> BTreeMap<String, u64> {
+    let files = std::fs::read_dir(folder.join("log/0000000000")).unwrap().flatten();
+    let name = |file: &std::fs::DirEntry| format!("log/0000000000/{}", file.file_name().display());
+    files.map(|file| (name(&file), file.metadata().unwrap().len())).collect()
+}
+
+/// Exit code, and all that the command has printed.
+fn run(home: &Path, arguments: &[&str]) -> (i32, String) {
+    let (code, out, said) = outcome(&mut command(home, arguments));
+    (code, out + &said)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn check_and_restore_take_no_absence_for_health() {
+    let (home, folder, _ledger) = archive_in_folder().await;
+    let url = url_of(&folder);
+    let check = |more: &[&str]| run(home.path(), &[&["archive", "check", &url], more].concat());
+    assert_eq!(check(&["--expect-entries"]).0, 0);
+
+    std::fs::remove_file(folder.join(objects(&folder).pop_last().unwrap().0)).unwrap();
+    let (code, said) = check(&[]);
+    assert!(code == 3 && said.contains("`checkpoint` covers 5 entries"), "{said}");
+    let (code, said) = run(home.path(), &["restore", &url, "--data-dir", "data"]);
+    assert!(code == 3 && said.contains("entries are lost"), "{said}");
+    std::fs::rename(folder.join("checkpoint"), home.path().join("kept")).unwrap();
+    assert_eq!((check(&[]).0, check(&["--checkpoint", "kept"]).0), (0, 3));
+
+    std::fs::rename(folder.join("ledger"), home.path().join("ledger")).unwrap();
+    let (code, said) = check(&[]);
+    assert!(code == 3 && said.contains("`ledger` is missing"), "{said}");
+    std::fs::remove_dir_all(folder.join("log")).unwrap();
+    assert_eq!((check(&[]).0, check(&["--expect-entries"]).0), (0, 3));
+    std::fs::rename(home.path().join("ledger"), folder.join("ledger")).unwrap();
+    assert_eq!(check(&["--expect-entries"]).0, 3);
+    assert_eq!(run(home.path(), &["restore", &url, "--data-dir", "nothing"]).0, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_changes_a_members_keys_only_to_go_on_with_them() {
+    let home = tempfile::tempdir().unwrap();
+    let url = url_of(home.path());
+    let bucket = Bucket::open(&url, None, &World::real()).unwrap();
+    let archive = archive(&store()).map(|archive| ArchiveOptions { bucket, ..archive });
+    let mut cluster = TestCluster::with(1, |options| options.archive.clone_from(&archive)).await;
+    let size = publish(cluster.node(1), "key").await.size;
+    cluster.node(1).wait_archived(size).await.unwrap();
+    let keys = cluster.key_dir(1);
+    let restore = ["restore", &url, "--data-dir", "data", "--key-dir", keys.to_str().unwrap()];
+    let go_on = [&restore[..], &["--trust-checkpoint", "archive"]].concat();
+    let (code, said) = run(home.path(), &restore);
+    assert!(code == 0 && said.contains("new policy"), "{said}");
+    let (code, said) = run(home.path(), &go_on);
+    assert!(code == 2 && said.contains("locked"), "{said}");
+    assert!(keys.join("cluster.toml").exists());
+    cluster.stop(1).await;
+    let (code, said) = run(home.path(), &go_on);
+    assert!(code == 0 && said.contains("were moved"), "{said}");
+    assert!(!keys.join("cluster.toml").exists());
+
+    std::fs::write(home.path().join("a-file"), "").unwrap();
+    let (code, said) = run(home.path(), &["restore", &url, "--data-dir", "a-file/data"]);
+    assert!(code == 2 && said.contains("a-file") && !said.contains("consensus"), "{said}");
+}
+
+/// Serves a folder as the bucket `bucket`, for reading. `before` may answer a request first.
+async fn serve_s3(
+    folder: PathBuf,
+    locked_until: &'static str,
+    before: impl Fn(&Uri) -> Option<Response> + Send + Sync + 'static,
+) -> String {
+    let before = Arc::new(before);
+    let answer = move |uri: Uri| {
+        let answer = before(&uri).unwrap_or_else(|| {
+            if uri.query().is_some_and(|query| query.contains("list-type")) {
+                let object = |(name, size)| {
+                    format!("<Contents><Key>{name}</Key><Size>{size}</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>")
+                };
+                let listed: String = objects(&folder).into_iter().map(object).collect();
+                return format!("<ListBucketResult>{listed}</ListBucketResult>").into_response();
+            }
+            let headers = [
+                ("etag", "\"1\""),
+                ("last-modified", "Thu, 01 Jan 2026 00:00:00 GMT"),
+                ("x-amz-object-lock-mode", "COMPLIANCE"),
+                ("x-amz-object-lock-retain-until-date", locked_until),
+            ];
+            let object = std::fs::read(folder.join(uri.path().trim_start_matches("/bucket/")));
+            object.map(|bytes| (headers, bytes)).map_err(|_| StatusCode::NOT_FOUND).into_response()
+        });
+        std::future::ready(answer)
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let endpoint = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, Router::new().fallback(answer)).into_future());
+    endpoint
+}
+
+/// As [`run`], with the store at `endpoint`. A variable for other tools names one that refuses everything.
+async fn run_on_s3(home: &Path, endpoint: &str, arguments: &[&str]) -> (i32, String) {
+    let other = serve_s3(PathBuf::new(), "", |_| Some(StatusCode::FORBIDDEN.into_response())).await;
+    let mut command = command(home, arguments);
+    command.env_clear().envs([
+        ("AWS_ACCESS_KEY_ID", "test"),
+        ("AWS_SECRET_ACCESS_KEY", "test"),
+        ("AWS_ENDPOINT_URL_S3", &other),
+        ("SCRIBE_ARCHIVE_ENDPOINT", endpoint),
+    ]);
+    let (code, out, said) =
+        tokio::task::spawn_blocking(move || outcome(&mut command)).await.unwrap();
+    (code, out + &said)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refused_requests_are_repeated_and_locks_must_last() {
+    let (home, folder, _ledger) = archive_in_folder().await;
+    let count = AtomicU64::new(0);
+    let refuse = move |_: &Uri| match count.fetch_add(1, Ordering::Relaxed) % 6 {
+        0 => Some(StatusCode::SERVICE_UNAVAILABLE.into_response()),
+        3 => Some(StatusCode::TOO_MANY_REQUESTS.into_response()),
+        _ => None,
+    };
+    let busy = serve_s3(folder.clone(), "2999-01-01T00:00:00.000Z", refuse).await;
+    let check = ["archive", "check", "s3://bucket", "--locks"];
+    for arguments in [["restore", "s3://bucket", "--data-dir", "data"], check] {
+        let (code, said) = run_on_s3(home.path(), &busy, &arguments).await;
+        assert!(code == 0 && said.contains("5 entries"), "{said}");
+    }
+    let ended = serve_s3(folder, "2020-01-01T00:00:00.000Z", |_| None).await;
+    let (code, said) = run_on_s3(home.path(), &ended, &check).await;
+    assert!(code == 3 && said.contains("ended at 2020"), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn drill_passes_while_the_ledger_signs_more() {
+    let (home, folder, mut ledger) = archive_in_folder().await;
+    let served = home.path().join("served");
+    copy_dir(&folder, &served);
+    let newest = objects(&folder).pop_last().unwrap().0;
+    ledger.restart().await;
+    ledger.node.mirror(&publish(&ledger.node, "more").await).await.unwrap();
+    // The archive grows when the restore reads the last object of its list.
+    let grow = {
+        let served = served.clone();
+        move |uri: &Uri| {
+            if uri.path().ends_with(&newest) {
+                std::fs::copy(folder.join("checkpoint"), served.join("checkpoint")).unwrap();
+            }
+            None
+        }
+    };
+    let endpoint = serve_s3(served, "", grow).await;
+    let restore = ["restore", "s3://bucket", "--data-dir", "data"];
+    let (code, said) = run_on_s3(home.path(), &endpoint, &restore).await;
+    assert!(code == 0 && said.contains("restored 5 entries"), "{said}");
+}
