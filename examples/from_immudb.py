@@ -48,7 +48,7 @@ if __name__ == "__main__":
     if len(sys.argv) != 4 or "IMMUDB_PASSWORD" not in os.environ:
         sys.exit(__doc__)
     address, database, user = sys.argv[1:]
-    client = ImmudbClient(address)
+    client = ImmudbClient(address, max_grpc_message_length=16 << 20)
     client.login(user, os.environ["IMMUDB_PASSWORD"], database=database.encode())
     # A run that fails prints nothing, so half a history cannot be imported.
     with tempfile.TemporaryFile("w+") as history:

@@ -5,14 +5,16 @@
 //! so a repeated upload appends nothing twice, and the importer can notice a cut or a change.
 
 use std::fs::File;
-use std::io::{self, BufRead as _, BufReader, BufWriter, Seek as _, Write};
+use std::hash::{BuildHasher as _, RandomState};
+use std::io::{BufRead as _, BufReader, BufWriter, Seek as _, Write};
 
 use scribe_proof::{KEY_LENGTH_MAX, Metadata};
 use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 
 use crate::error::{Error, Result};
-use crate::text::{json_object, json_string, shown, to_base64};
+use crate::summary::Summary;
+use crate::text::{RECORD_LENGTH_MAX, json_object, json_string, shown, to_base64};
 
 /// Longest value in bytes: what a node takes by default.
 pub const VALUE_LENGTH_MAX: usize = 8 << 20;
@@ -27,9 +29,11 @@ const ID_LENGTH: usize = 24;
 /// One change in the source.
 pub(crate) struct Entry<'a> {
     pub(crate) key: &'a [u8],
+    /// What the source made the key from. Entries with one key must agree in it.
+    pub(crate) origin: &'a [&'a str],
     pub(crate) value: &'a [u8],
     pub(crate) content_type: &'a str,
-    /// Each name gets `source-` in front. Empty values are left out.
+    /// Each name gets `source-` in front. Spaces around a value are left out, as in an HTTP header; so are empty values.
     pub(crate) metadata: &'a [(&'a str, &'a str)],
     /// A tombstone has no metadata, so a deletion is two entries: this version, then the tombstone.
     pub(crate) deleted: bool,
@@ -44,6 +48,8 @@ pub struct Conversion {
     entries: u64,
     facts: Map<String, Value>,
     notes: Vec<String>,
+    summary: Summary,
+    origins: RandomState,
 }
 
 impl Conversion {
@@ -56,10 +62,12 @@ impl Conversion {
             facts: source.iter().map(|name| ("source".to_owned(), json!(name))).collect(),
             prefix,
             source,
-            spool: BufWriter::new(tempfile::tempfile().map_err(spool_error)?),
+            spool: BufWriter::new(tempfile::tempfile().map_err(Error::scratch)?),
             hasher: Sha256::new(),
             entries: 0,
             notes: Vec::new(),
+            summary: Summary::default(),
+            origins: RandomState::new(),
         })
     }
 
@@ -70,6 +78,10 @@ impl Conversion {
 
     pub(crate) fn note(&mut self, note: String) {
         self.notes.push(note);
+    }
+
+    pub(crate) fn summary(&self) -> &Summary {
+        &self.summary
     }
 
     pub(crate) fn add(&mut self, entry: &Entry<'_>) -> Result<()> {
@@ -88,6 +100,20 @@ impl Conversion {
             .hint("keep a large value elsewhere, and import its hash"));
         }
         let metadata = self.metadata(entry)?;
+        let time =
+            entry.metadata.iter().find(|(name, _)| *name == "time").map_or("", |pair| pair.1);
+        let origin = self.origins.hash_one(entry.origin);
+        let earlier =
+            self.summary.add_from(&key, entry.deleted, time, origin).map_err(Error::scratch)?;
+        if earlier.is_some_and(|earlier| earlier != origin) {
+            let parts: Vec<_> = entry.origin.iter().map(|part| shown(part)).collect();
+            return Err(Error::input(format!(
+                "different records need different keys, found {} from {} here and from other parts before",
+                shown(&String::from_utf8_lossy(&key)),
+                parts.join(" and ")
+            ))
+            .hint("put a character between the parts that none of them holds; for CSV and JSON, in --key"));
+        }
         let key = member("key", &key);
         let mut members = format!("{key},{}", member("value", entry.value));
         if !entry.content_type.is_empty() {
@@ -108,9 +134,14 @@ impl Conversion {
     fn metadata(&self, entry: &Entry<'_>) -> Result<Metadata> {
         let deleted = entry.deleted.then_some(("deleted", "true"));
         let pairs: Vec<_> = (entry.metadata.iter().chain(&deleted))
+            .map(|(name, value)| (name.to_ascii_lowercase(), value.trim_matches(' ')))
             .filter(|(_, value)| !value.is_empty())
-            .map(|(name, value)| (format!("source-{name}"), (*value).to_owned()))
-            .chain(self.source.clone().map(|name| ("source".to_owned(), name)))
+            .map(|(name, value)| (format!("source-{name}"), value.to_owned()))
+            .chain(
+                self.source
+                    .iter()
+                    .map(|name| ("source".to_owned(), name.trim_matches(' ').to_owned())),
+            )
             .collect();
         if let Some((name, value)) =
             pairs.iter().find(|(_, value)| value.contains(char::is_control))
@@ -127,7 +158,7 @@ impl Conversion {
         let rest = members + "}\n";
         self.hasher.update(&rest);
         self.entries += 1;
-        self.spool.write_all(rest.as_bytes()).map_err(spool_error)
+        self.spool.write_all(rest.as_bytes()).map_err(Error::scratch)
     }
 
     /// Prints all lines; `date` goes into the closing entry's key. Returns what to tell the user.
@@ -140,8 +171,9 @@ impl Conversion {
         }
         self.record("entries", self.entries);
         let id = id_of(self.hasher);
-        let mut spool = self.spool.into_inner().map_err(|error| spool_error(error.into_error()))?;
-        spool.rewind().map_err(spool_error)?;
+        let mut spool =
+            self.spool.into_inner().map_err(|error| Error::scratch(error.into_error()))?;
+        spool.rewind().map_err(Error::scratch)?;
         let failed = |error| Error::io("write the output", &error);
         let mut output = BufWriter::with_capacity(1 << 16, output);
         let mut print = |place: &str, rest: &str| {
@@ -156,11 +188,12 @@ impl Conversion {
         // The opening line depends on the entries alone, so that the node recognizes it on another date.
         print("first", &own(&opening_key(&id), json!({"entries": self.entries})))?;
         for (place, rest) in (1_u64..).zip(BufReader::new(spool).lines()) {
-            print(&place.to_string(), &rest.map_err(spool_error)?)?;
+            print(&place.to_string(), &rest.map_err(Error::scratch)?)?;
         }
         let closing = format!("{IMPORT_PREFIX}{date}/{id}");
         print("last", &own(&closing, self.facts.into()))?;
         output.flush().map_err(failed)?;
+        self.notes.push(self.summary.to_string());
         self.notes
             .push(format!("{} entries converted; the closing entry is {closing}", self.entries));
         Ok(self.notes)
@@ -259,14 +292,10 @@ fn line_start(id: &str, place: &str) -> String {
 }
 
 fn member(name: &str, bytes: &[u8]) -> String {
-    match str::from_utf8(bytes) {
-        // A zero takes six bytes in a JSON string.
-        Ok(text) if !text.contains('\0') => format!("\"{name}\":{}", json_string(text)),
-        _ => format!("\"{name}_base64\":\"{}\"", to_base64(bytes)),
+    // A control character takes six bytes in a JSON string. Too many make a line that no node takes.
+    let text = str::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
+    match text.map(json_string).filter(|json| json.len() <= RECORD_LENGTH_MAX) {
+        Some(json) => format!("\"{name}\":{json}"),
+        None => format!("\"{name}_base64\":\"{}\"", to_base64(bytes)),
     }
-}
-
-fn spool_error(error: io::Error) -> Error {
-    Error::io("use a temporary file", &error)
-        .hint("TMPDIR names a directory with room for the output")
 }

@@ -15,7 +15,25 @@ const COLUMNS_MAX: usize = 16_384;
 /// Bytes in which the delimiter is searched.
 const START_LENGTH: u64 = 1 << 16;
 
+/// Lines in which the header is searched.
+const TITLE_LINES_MAX: usize = 30;
+const QUOTES_HINT: &str = "if the file never puts fields in quotes: --quotes no";
+
+/// What the user says about a file; `None` is found out.
+#[derive(Clone, Copy)]
+pub(crate) struct Dialect {
+    pub(crate) delimiter: Option<u8>,
+    pub(crate) quotes: Option<bool>,
+}
+
 pub(crate) struct Table<'a> {
+    delimiter: u8,
+    /// `None` until a field shows that the file uses quotes.
+    quotes: Option<bool>,
+    /// Whether the header has a space after each delimiter. Such spaces are then no part of a field.
+    spaced: bool,
+    /// Lines above the header, unless all are empty.
+    pub(crate) title_lines: u64,
     input: Box<dyn BufRead + 'a>,
     parser: csv_core::Reader,
     /// The line of the next byte.
@@ -30,7 +48,12 @@ pub(crate) struct Row {
 }
 
 impl<'a> Table<'a> {
-    pub(crate) fn open(input: &'a mut dyn BufRead, delimiter: Option<u8>) -> Result<Table<'a>> {
+    /// The header is the first row, or the row below a title that has the columns `wanted`.
+    pub(crate) fn open(
+        input: &'a mut dyn BufRead,
+        dialect: Dialect,
+        wanted: &[&str],
+    ) -> Result<Table<'a>> {
         let mut input = text::open(input)?;
         let mut start = Vec::new();
         input.by_ref().take(START_LENGTH).read_to_end(&mut start).map_err(Error::read)?;
@@ -42,11 +65,26 @@ impl<'a> Table<'a> {
             }
             _ => None,
         };
-        let delimiter = delimiter.or(named).map_or_else(|| find_delimiter(&start), Ok)?;
+        let delimiter = dialect.delimiter.or(named);
+        let title: Vec<_> =
+            start.drain(..find_header(&start, delimiter, wanted).unwrap_or(0)).collect();
+        let lines = (0..title.len())
+            .filter(|at| text::ends_line(title[..*at].last().copied().unwrap_or(0), title[*at]))
+            .count() as u64;
+        let delimiter = delimiter.map_or_else(|| find_delimiter(&start), Ok)?;
+        let header = start.trim_ascii_start().split(|byte| matches!(byte, b'\r' | b'\n')).next();
+        let mut later_names =
+            header.unwrap_or_default().split(|byte| *byte == delimiter).skip(1).peekable();
+        let spaced = later_names.peek().is_some() && later_names.all(|name| name.starts_with(b" "));
+        let quoting = dialect.quotes != Some(false);
         let mut table = Table {
+            delimiter,
+            quotes: dialect.quotes,
+            spaced,
+            title_lines: if title.trim_ascii().is_empty() { 0 } else { lines },
             input: Box::new(Cursor::new(start).chain(input)),
-            parser: csv_core::ReaderBuilder::new().delimiter(delimiter).build(),
-            line: 1,
+            parser: csv_core::ReaderBuilder::new().delimiter(delimiter).quoting(quoting).build(),
+            line: 1 + lines,
             previous_byte: 0,
             names: Vec::new(),
         };
@@ -85,17 +123,33 @@ impl<'a> Table<'a> {
                 shown(cell)
             ))
             .hint("the first row must name the columns")
-        } else if row.cells == self.names {
-            Error::input("a file has one header, found it again").hint("remove this line")
+        } else if self.quotes.is_none() && self.joins_rows(&row) {
+            Error::input("a field in quotes holds what looks like further rows")
+                .hint(format!("{QUOTES_HINT}; if it is one field: --quotes yes"))
         } else {
             return Ok(Some(row));
         };
         Err(error.line(row.line))
     }
 
+    /// Whether the row has several lines, and each would be a whole row if quotes meant nothing.
+    fn joins_rows(&self, row: &Row) -> bool {
+        if self.names.len() < 2 || !row.cells.iter().any(|cell| cell.contains(['\r', '\n'])) {
+            return false;
+        }
+        let delimiter = char::from(self.delimiter);
+        let text = row.cells.join(&delimiter.to_string());
+        let lines: Vec<_> = text.split(['\r', '\n']).filter(|line| !line.is_empty()).collect();
+        lines.len() > 1
+            && lines.iter().all(|line| line.split(delimiter).count() == self.names.len())
+    }
+
     pub(crate) fn cell<'r>(&self, row: &'r Row, name: &str) -> Result<&'r str> {
-        let found = self.names.iter().zip(&row.cells).find(|(column, _)| *column == name);
-        found.map(|(_, cell)| cell.as_str()).ok_or_else(|| text::no_field(name, self.names.iter()))
+        self.find(row, name).ok_or_else(|| text::no_field(name, self.names.iter()))
+    }
+
+    pub(crate) fn find<'r>(&self, row: &'r Row, name: &str) -> Option<&'r str> {
+        self.names.iter().position(|column| column == name).map(|place| row.cells[place].as_str())
     }
 
     /// Skips the empty rows that spreadsheets write.
@@ -116,6 +170,16 @@ impl<'a> Table<'a> {
         let (mut buffer, mut length) = ([0; 1_024], 0);
         loop {
             let input = self.input.fill_buf().map_err(Error::read)?;
+            if self.spaced
+                && raw.is_empty()
+                && !cells.is_empty()
+                && input.starts_with(b" ")
+                && length < RECORD_LENGTH_MAX
+            {
+                self.input.consume(1);
+                length += 1;
+                continue;
+            }
             let (result, read, written) = self.parser.read_field(input, &mut buffer);
             length += read;
             if length > RECORD_LENGTH_MAX {
@@ -126,8 +190,7 @@ impl<'a> Table<'a> {
                     first_line.get_or_insert(self.line);
                     raw.push(byte);
                 }
-                self.line +=
-                    u64::from(byte == b'\r' || byte == b'\n' && self.previous_byte != b'\r');
+                self.line += u64::from(text::ends_line(self.previous_byte, byte));
                 self.previous_byte = byte;
             }
             self.input.consume(read);
@@ -140,7 +203,14 @@ impl<'a> Table<'a> {
                     if read > 0 {
                         raw.pop();
                     }
-                    check_quotes(&raw, &cell)?;
+                    if self.quotes != Some(false) && raw.starts_with(b"\"") {
+                        check_quotes(&raw, &cell)?;
+                        let on_one_line = !cell.iter().any(|byte| matches!(byte, b'\r' | b'\n'));
+                        if on_one_line && (self.names.is_empty() || cell.contains(&self.delimiter))
+                        {
+                            self.quotes = Some(true);
+                        }
+                    }
                     raw.clear();
                     if cells.len() == COLUMNS_MAX {
                         return Err(Error::input(format!(
@@ -159,12 +229,56 @@ impl<'a> Table<'a> {
 
 fn check_quotes(raw: &[u8], cell: &[u8]) -> Result<()> {
     let quotes = cell.iter().filter(|byte| **byte == b'"').count();
-    if !raw.starts_with(b"\"") || raw.ends_with(b"\"") && raw.len() == cell.len() + quotes + 2 {
+    if raw.ends_with(b"\"") && raw.len() == cell.len() + quotes + 2 {
         return Ok(());
     }
     let found = shown(&String::from_utf8_lossy(raw));
     Err(Error::input(format!("a field in quotes ends at its closing quote, found {found}"))
-        .hint("close the quote, and write a quote inside the field twice"))
+        .hint(format!("close the quote, and write a quote inside the field twice; {QUOTES_HINT}")))
+}
+
+/// Where the line with the columns `wanted` begins, if the lines above it have fewer fields.
+fn find_header(start: &[u8], delimiter: Option<u8>, wanted: &[&str]) -> Option<usize> {
+    let (mut offset, mut lines_above) = (0, Vec::new());
+    for line in start.split_inclusive(|byte| matches!(byte, b'\r' | b'\n')) {
+        if !line.trim_ascii().is_empty() {
+            let delimiter = delimiter.or_else(|| find_delimiter(line).ok()).unwrap_or(b',');
+            let names = filled_cells(line, delimiter);
+            if wanted.iter().all(|name| names.iter().any(|found| found == name.as_bytes())) {
+                let is_title = |line: &&[u8]| filled_cells(line, delimiter).len() < names.len();
+                return (!lines_above.is_empty() && lines_above.iter().all(is_title))
+                    .then_some(offset);
+            }
+            // A quoted name with a line end is no title.
+            let open_quote = line.iter().filter(|byte| **byte == b'"').count() % 2 == 1;
+            if open_quote || lines_above.len() == TITLE_LINES_MAX {
+                return None;
+            }
+            lines_above.push(line);
+        }
+        offset += line.len();
+    }
+    None
+}
+
+/// The cells of one line that are not empty, without quotes and spaces.
+fn filled_cells(line: &[u8], delimiter: u8) -> Vec<Vec<u8>> {
+    let mut quoted = false;
+    let cells = line.split(|byte| {
+        quoted ^= *byte == b'"';
+        *byte == delimiter && !quoted
+    });
+    cells
+        .map(|cell| {
+            cell.iter()
+                .copied()
+                .filter(|byte| *byte != b'"')
+                .collect::<Vec<_>>()
+                .trim_ascii()
+                .to_vec()
+        })
+        .filter(|cell| !cell.is_empty())
+        .collect()
 }
 
 /// The most frequent delimiter in the header, outside quotes.

@@ -44,7 +44,13 @@ impl Error {
     }
 
     pub(crate) fn read(error: io::Error) -> Error {
-        Error::io("read", &error)
+        // A fault that `input` found has its own words.
+        error.downcast().unwrap_or_else(|error| Error::io("read", &error))
+    }
+
+    pub(crate) fn scratch(error: io::Error) -> Error {
+        Error::io("use a temporary file", &error)
+            .hint("TMPDIR names a directory with room for the output")
     }
 
     pub(crate) fn hint(self, hint: impl Into<String>) -> Error {

@@ -8,14 +8,24 @@
 mod conversion;
 mod csv;
 mod error;
+pub mod input;
 mod ion;
+mod json;
+mod key_table;
 pub mod postgres;
 pub mod qldb;
 pub mod rows;
+mod scratch;
+mod shell;
 pub mod stores;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod text;
+mod time;
 
 pub use conversion::{Checker, Conversion, IMPORT_PREFIX, VALUE_LENGTH_MAX};
 pub use error::{Error, ErrorKind};
+pub use key_table::KeyTable;
+pub use shell::shell_word;
+pub use summary::Summary;

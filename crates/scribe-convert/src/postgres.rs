@@ -1,24 +1,30 @@
 //! Audit tables of PostgreSQL, as `COPY … (FORMAT csv, HEADER)` prints them: each change becomes a version of its row.
+//!
+//! This file reads events. `replay` applies them to the rows so far, and refuses an event that contradicts those.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod changes;
+mod options;
+mod record;
+mod replay;
+mod tables;
+
 use std::io::BufRead;
 
-use crate::conversion::{Conversion, Entry, JSON};
-use crate::csv::Table;
+use self::changes::Changes;
+pub use self::options::{ChangedFields, Options};
+use self::record::parse_record;
+use self::replay::{Event, Replay};
+use crate::conversion::Conversion;
+use crate::csv::{Dialect, Row, Table};
 use crate::error::{Error, Result};
-use crate::rows::{parse_object, plain};
-use crate::text::{json_object, json_string, no_field, shown};
-
-/// Memory for the keys that a TRUNCATE would delete.
-const LIVE_BYTES_MAX: usize = 256 << 20;
-/// What a key costs in a set, beside its bytes.
-const KEY_OVERHEAD: usize = 64;
+use crate::text::shown;
 
 /// The columns of one kind of audit table.
 struct Layout {
     name: &'static str,
     event: &'static str,
     schema: &'static str,
+    oid: &'static str,
     operation: &'static str,
     time: &'static str,
     author: &'static str,
@@ -28,21 +34,26 @@ struct Layout {
     changed: &'static str,
 }
 
-const LAYOUTS: [Layout; 2] = [
-    Layout {
-        name: "logged_actions",
-        event: "event_id",
-        schema: "schema_name",
-        operation: "action",
-        time: "action_tstamp_clk",
-        author: "session_user_name",
-        old: "row_data",
-        changed: "changed_fields",
-    },
+const LOGGED_ACTIONS: Layout = Layout {
+    name: "logged_actions",
+    event: "event_id",
+    schema: "schema_name",
+    oid: "relid",
+    operation: "action",
+    time: "action_tstamp_clk",
+    author: "session_user_name",
+    old: "row_data",
+    changed: "changed_fields",
+};
+
+const LAYOUTS: [Layout; 3] = [
+    LOGGED_ACTIONS,
+    Layout { name: "log", event: "id", ..LOGGED_ACTIONS },
     Layout {
         name: "record_version",
         event: "id",
         schema: "table_schema",
+        oid: "table_oid",
         operation: "op",
         time: "ts",
         author: "auth_uid",
@@ -51,8 +62,8 @@ const LAYOUTS: [Layout; 2] = [
     },
 ];
 
-/// A row of an audited table: JSON texts by column.
-type Record = BTreeMap<String, String>;
+/// What database tools write for an empty cell.
+const NULLS: [&str; 4] = ["NULL", "\\N", "[NULL]", "(null)"];
 
 /// Converts an audit table. Each of `primary_keys` is `[TABLE=]COLUMN[,COLUMN]`; the default is `id`.
 ///
@@ -63,12 +74,29 @@ pub fn convert(
     primary_keys: &[String],
     conversion: &mut Conversion,
 ) -> Result<()> {
-    let mut table = Table::open(input, Some(b','))?;
+    convert_with(
+        input,
+        &Options { primary_keys: primary_keys.to_vec(), ..Options::default() },
+        conversion,
+    )
+}
+
+/// As [`convert`], with all options.
+///
+/// # Errors
+/// An unknown kind of table, an event that contradicts those before it, or an option that nothing used.
+pub fn convert_with(
+    input: &mut dyn BufRead,
+    options: &Options,
+    conversion: &mut Conversion,
+) -> Result<()> {
+    let mut table =
+        Table::open(input, Dialect { delimiter: None, quotes: Some(true) }, &["table_name"])?;
     let has = |column: &str| table.names.iter().any(|name| name == column);
     let Some(layout) = LAYOUTS.iter().find(|layout| has(layout.old) && has(layout.event)) else {
         let found = shown(&table.names.join(","));
         return Err(Error::input(format!(
-            "expected the columns of audit.logged_actions or audit.record_version, found {found}"
+            "expected the columns of audit.logged_actions, audit.log or audit.record_version, found {found}"
         ))
         .line(1)
         .hint(
@@ -77,33 +105,46 @@ pub fn convert(
     };
     conversion.record("format", "postgres");
     conversion.record("table", layout.name);
-    let mut replay = Replay {
+    let mut events = Events {
         layout,
-        primary_keys,
-        conversion,
-        last_event: None,
-        live: Some(BTreeSet::new()),
-        live_bytes: 0,
+        changes: Changes::new(options.changed_fields, has("current_user_name")),
+        replay: Replay::new(options, conversion),
+        numbers: None,
+        null: None,
     };
     while let Some(row) = table.read()? {
-        replay.add(&|name| table.cell(&row, name)).map_err(|error| error.line(row.line))?;
+        events.add(&table, &row).map_err(|error| error.line(row.line))?;
+    }
+    let Events { changes, replay, numbers, .. } = events;
+    changes.finish()?;
+    replay.finish()?;
+    if let Some((first, last)) = numbers {
+        conversion.record("first_event", first);
+        conversion.record("last_event", last);
     }
     Ok(())
 }
 
-struct Replay<'a> {
+struct Events<'a> {
     layout: &'a Layout,
-    primary_keys: &'a [String],
-    conversion: &'a mut Conversion,
-    last_event: Option<u64>,
-    /// Keys of the rows that exist; `None` once they are too many.
-    live: Option<BTreeSet<String>>,
-    live_bytes: usize,
+    changes: Changes,
+    replay: Replay<'a>,
+    /// Of the first event and of the latest.
+    numbers: Option<(u64, u64)>,
+    /// How this file writes an empty cell.
+    null: Option<&'static str>,
 }
 
-impl Replay<'_> {
-    fn add<'r>(&mut self, cell: &dyn Fn(&str) -> Result<&'r str>) -> Result<()> {
+impl Events<'_> {
+    fn add(&mut self, table: &Table<'_>, row: &Row) -> Result<()> {
         let layout = self.layout;
+        let cell = |name| table.cell(row, name);
+        let images = [layout.old, layout.changed].map(|name| table.find(row, name));
+        self.null =
+            self.null.or_else(|| NULLS.into_iter().find(|null| images.contains(&Some(null))));
+        let null = self.null;
+        let optional =
+            |name| table.find(row, name).filter(|cell| Some(*cell) != null).unwrap_or_default();
         self.advance(cell(layout.event)?)?;
         let operation = match cell(layout.operation)? {
             "I" | "INSERT" => "insert",
@@ -117,40 +158,50 @@ impl Replay<'_> {
                 )));
             }
         };
-        let optional = |name| cell(name).unwrap_or_default();
-        let metadata = [
-            ("event", cell(layout.event)?),
-            ("time", cell(layout.time)?),
-            ("operation", operation),
-            ("author", optional(layout.author)),
-            ("transaction", optional("transaction_id")),
-            ("application", optional("application_name")),
-            ("address", optional("client_addr")),
-            ("hash", optional("hash")),
-        ];
-        let table = format!("{}.{}", cell(layout.schema)?, cell("table_name")?);
-        if operation == "truncate" || optional("statement_only") == "t" {
-            let statement =
-                Record::from([("statement".to_owned(), json_string(optional("client_query")))]);
-            self.write(&table, Some(&statement), &metadata, false)?;
-            if operation == "truncate" {
-                for key in self.live_keys(&table)? {
-                    self.write(&key, None, &metadata, true)?;
-                }
-            }
-            return Ok(());
+        let marks = ["transaction_id", "action_tstamp_tx", layout.time].map(optional);
+        let event = Event {
+            line: row.line,
+            transaction: marks.into_iter().find(|mark| !mark.is_empty()).unwrap_or_default(),
+            metadata: &[
+                ("event", cell(layout.event)?),
+                ("time", cell(layout.time)?),
+                ("operation", operation),
+                ("author", optional(layout.author)),
+                ("transaction", optional("transaction_id")),
+                ("application", optional("application_name")),
+                ("address", optional("client_addr")),
+                ("hash", optional("hash")),
+            ],
+        };
+        let name = (cell(layout.schema)?, cell("table_name")?);
+        let table = self.replay.table(&event, name, optional(layout.oid))?;
+        let statement_only = ["t", "true", "1"]
+            .iter()
+            .any(|yes| optional("statement_only").eq_ignore_ascii_case(yes));
+        if operation == "truncate" || statement_only {
+            return self.replay.statement(
+                &event,
+                table,
+                optional("client_query"),
+                operation == "truncate",
+            );
         }
-        let row = parse_record(cell(layout.old)?)?;
-        let mut new_row = row.clone();
-        new_row.extend(parse_record(cell(layout.changed)?)?);
-        let new_key = self.key(&table, &new_row)?;
-        if operation == "update" {
-            let key = self.key(&table, &row)?;
-            if key != new_key {
-                self.write(&key, Some(&row), &metadata, true)?;
-            }
+        cell(layout.changed)?;
+        let (old, changed) = (optional(layout.old), optional(layout.changed));
+        // Only a difference in JSON can be read in several ways.
+        let is_difference = layout.changed == "changed_fields"
+            && (old.starts_with('{') || changed.starts_with('{'));
+        let (old, mut changed) = (parse_record(old)?, parse_record(changed)?);
+        if is_difference {
+            self.changes.complete(row.line, table, &old, &mut changed)?;
         }
-        self.write(&new_key, Some(&new_row), &metadata, operation == "delete")
+        let mut new = old.clone();
+        new.extend(changed);
+        match operation {
+            "insert" => self.replay.change(&event, table, None, Some(&new)),
+            "update" => self.replay.change(&event, table, Some(&old), Some(&new)),
+            _ => self.replay.change(&event, table, Some(&new), None),
+        }
     }
 
     /// Refuses rows out of order: they would leave an old version as the newest.
@@ -159,123 +210,11 @@ impl Replay<'_> {
         let event: u64 = event
             .parse()
             .map_err(|_| Error::input(format!("`{column}` is a number, found {}", shown(event))))?;
-        match self.last_event.replace(event) {
-            None => self.conversion.record("first_event", event),
-            Some(last) if last < event => {}
-            Some(last) => {
-                return Err(Error::input(format!(
-                    "`{column}` must rise, found {event} after {last}"
-                ))
+        if let Some((_, last)) = self.numbers.filter(|(_, last)| *last >= event) {
+            return Err(Error::input(format!("`{column}` must rise, found {event} after {last}"))
                 .hint(format!("add ORDER BY {column} to the query")));
-            }
         }
-        self.conversion.record("last_event", event);
+        self.numbers.get_or_insert((event, event)).1 = event;
         Ok(())
-    }
-
-    fn key(&self, table: &str, row: &Record) -> Result<String> {
-        let options = || self.primary_keys.iter().map(String::as_str);
-        let named =
-            |name: &str| options().find_map(|option| option.strip_prefix(name)?.strip_prefix('='));
-        let columns = named(table)
-            .or_else(|| named(table.split_once('.')?.1))
-            .or_else(|| options().find(|option| !option.contains('=')))
-            .unwrap_or("id");
-        let mut key = table.to_owned();
-        for column in columns.split(',') {
-            let filled = || row.iter().filter(|(_, value)| *value != "null");
-            let Some((_, value)) = filled().find(|(name, _)| *name == column) else {
-                return Err(no_field(column, filled().map(|(name, _)| name))
-                    .at(shown(table))
-                    .hint(format!("name the table's primary key: --primary-key {table}=COLUMN")));
-            };
-            // Without escapes, the rows (`a/b`, `c`) and (`a`, `b/c`) would share a key.
-            key.extend(["/", &plain(value)?.replace('%', "%25").replace('/', "%2F")]);
-        }
-        Ok(key)
-    }
-
-    fn live_keys(&self, table: &str) -> Result<Vec<String>> {
-        let live = self.live.as_ref().ok_or_else(|| {
-            Error::input(format!(
-                "the keys before a TRUNCATE take at most {LIVE_BYTES_MAX} bytes, found more"
-            ))
-            .hint("convert this table alone: add WHERE table_name = … to the query")
-        })?;
-        let prefix = format!("{table}/");
-        Ok(live
-            .range(prefix.clone()..)
-            .take_while(|key| key.starts_with(&prefix))
-            .cloned()
-            .collect())
-    }
-
-    fn write(
-        &mut self,
-        key: &str,
-        row: Option<&Record>,
-        metadata: &[(&str, &str)],
-        deleted: bool,
-    ) -> Result<()> {
-        let value = match row {
-            Some(row) => json_object(row.iter().map(|(name, json)| (name.as_str(), json.clone()))),
-            None => "null".to_owned(),
-        };
-        self.conversion.add(&Entry {
-            key: key.as_bytes(),
-            value: value.as_bytes(),
-            content_type: JSON,
-            metadata,
-            deleted,
-        })?;
-        if let Some(live) = &mut self.live {
-            if deleted && live.remove(key) {
-                self.live_bytes -= key.len() + KEY_OVERHEAD;
-            } else if !deleted && live.insert(key.to_owned()) {
-                self.live_bytes += key.len() + KEY_OVERHEAD;
-            }
-        }
-        self.live.take_if(|_| self.live_bytes > LIVE_BYTES_MAX);
-        Ok(())
-    }
-}
-
-fn parse_record(text: &str) -> Result<Record> {
-    if text.starts_with('{') {
-        return Ok(parse_object(text)?
-            .into_iter()
-            .map(|(name, value)| (name, value.get().to_owned()))
-            .collect());
-    }
-    parse_hstore(text).ok_or_else(|| {
-        Error::input(format!("a row is hstore or a JSON object, found {}", shown(text)))
-    })
-}
-
-/// Reads `"a"=>"1", "b"=>NULL`.
-fn parse_hstore(mut text: &str) -> Option<Record> {
-    let mut record = Record::new();
-    while !text.is_empty() {
-        let (name, rest) = split_quoted(text)?;
-        let rest = rest.strip_prefix("=>")?;
-        let (value, rest) = match rest.strip_prefix("NULL") {
-            Some(rest) => ("null".to_owned(), rest),
-            None => split_quoted(rest).map(|(value, rest)| (json_string(&value), rest))?,
-        };
-        record.insert(name, value);
-        text = if rest.is_empty() { rest } else { rest.strip_prefix(", ")? };
-    }
-    Some(record)
-}
-
-fn split_quoted(text: &str) -> Option<(String, &str)> {
-    let mut characters = text.strip_prefix('"')?.chars();
-    let mut inside = String::new();
-    loop {
-        match characters.next()? {
-            '"' => return Some((inside, characters.as_str())),
-            '\\' => inside.push(characters.next()?),
-            other => inside.push(other),
-        }
     }
 }

@@ -4,11 +4,13 @@
 
 mod files;
 mod hashes;
+mod tables;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use self::hashes::{DAMAGED_HINT, Hash};
+use self::tables::Tables;
 use crate::conversion::{Conversion, Entry, JSON};
 use crate::error::{Error, Result};
 use crate::ion::{Reader, Value};
@@ -28,7 +30,27 @@ pub struct Options {
 /// # Errors
 /// A file that is missing or breaks a rule; a hash that does not match.
 pub fn convert(paths: &[PathBuf], options: Options, conversion: &mut Conversion) -> Result<()> {
-    let mut journal = Journal { options, ..Journal::default() };
+    convert_journal(paths, Journal { options, ..Journal::default() }, conversion)
+}
+
+/// As [`convert`], with the keys `TABLE/TABLE_ID/DOCUMENT`: for a journal in which a table was made again.
+///
+/// # Errors
+/// As [`convert`].
+pub fn convert_with_table_ids(
+    paths: &[PathBuf],
+    options: Options,
+    conversion: &mut Conversion,
+) -> Result<()> {
+    let tables = Tables::with_ids_in_keys();
+    convert_journal(paths, Journal { options, tables, ..Journal::default() }, conversion)
+}
+
+fn convert_journal(
+    paths: &[PathBuf],
+    mut journal: Journal,
+    conversion: &mut Conversion,
+) -> Result<()> {
     for path in paths {
         for file in files::list(path).map_err(|error| error.at(path.display()))? {
             journal.add_file(&file, conversion).map_err(|error| error.at(file.display()))?;
@@ -41,6 +63,7 @@ pub fn convert(paths: &[PathBuf], options: Options, conversion: &mut Conversion)
 #[derive(Default)]
 struct Journal {
     options: Options,
+    tables: Tables,
     first: u64,
     last: Option<(u64, Hash)>,
     contents_skipped: bool,
@@ -109,10 +132,8 @@ impl Journal {
             let metadata = revision.field("metadata")?;
             let id = metadata.field("id")?.text()?;
             unseen.remove(id);
-            let table = documents
-                .get(id)
-                .map(|document| document.field("tableName")?.text())
-                .transpose()?;
+            let table =
+                documents.get(id).map(|document| self.tables.prefix(document)).transpose()?;
             self.without_table += u64::from(table.is_none());
             let data = revision.get("data");
             let redacted = revision
@@ -128,7 +149,8 @@ impl Journal {
                 None => (b"null".to_vec(), JSON),
             };
             conversion.add(&Entry {
-                key: format!("{}/{id}", table.unwrap_or("unknown-table")).as_bytes(),
+                key: format!("{}/{id}", table.as_deref().unwrap_or("unknown-table")).as_bytes(),
+                origin: &[],
                 value: &value,
                 content_type,
                 metadata: &[
@@ -142,6 +164,7 @@ impl Journal {
                 deleted: data.is_none() && redacted.is_empty(),
             })?;
         }
+        self.tables.read_statements(block)?;
         self.without_revision += unseen.len() as u64;
         Ok(())
     }
@@ -173,6 +196,7 @@ impl Journal {
                     .to_owned()
             }
         });
+        self.tables.report(conversion);
         conversion.record("format", "qldb");
         conversion.record("last_block", *last);
         conversion.record("last_hash", hash);

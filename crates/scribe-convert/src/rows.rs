@@ -1,15 +1,20 @@
 //! CSV and JSON lines: one entry for each row, from the fields that the user names.
 
-use std::collections::BTreeMap;
-use std::io::{BufRead, Read as _};
+mod order;
+mod strays;
+
+use std::io::BufRead;
 use std::str::FromStr;
 
-use serde_json::value::RawValue;
-
+use self::order::Times;
+use self::strays::Strays;
 use crate::conversion::{Conversion, Entry, JSON};
-use crate::csv::Table;
+use crate::csv::{Dialect, Table};
 use crate::error::{Error, Result};
-use crate::text::{self, RECORD_LENGTH_MAX, json_object, json_string, shown};
+use crate::json::{self, CLOUD_TRAIL, parse_object, plain};
+use crate::scratch::{Chain, Link};
+use crate::shell::shell_word;
+use crate::text::{self, json_object, json_string, shown};
 
 /// Which fields of a row make an entry.
 #[derive(Debug)]
@@ -56,6 +61,35 @@ impl FromStr for Template {
     }
 }
 
+/// What a user says where a file can be read in two ways.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Options {
+    /// In which order the rows are.
+    pub order: Order,
+    /// CSV: the character between fields; `None` finds it in the header.
+    pub delimiter: Option<u8>,
+    /// CSV: whether `"` quotes a field; `None` assumes so, and refuses quotes that seem to join rows.
+    pub quotes: Option<bool>,
+    /// CSV: take every row as data, even if it looks like a header or a total.
+    pub all_rows: bool,
+    /// JSON: the field that holds the array of records.
+    pub records: Option<String>,
+}
+
+/// The order of the rows in a file.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Order {
+    /// The metadata `time` of each key must not fall.
+    #[default]
+    OldestFirst,
+    /// The same, from the last row to the first.
+    NewestFirst,
+    /// The last row of a key is its latest version, whatever its time.
+    File,
+}
+
 /// Converts CSV with a header. Without a `delimiter`, the header shows which it is.
 ///
 /// # Errors
@@ -66,18 +100,41 @@ pub fn csv(
     mapping: &Mapping,
     conversion: &mut Conversion,
 ) -> Result<()> {
-    conversion.record("format", "csv");
-    let mut table = Table::open(input, delimiter)?;
-    while let Some(row) = table.read()? {
-        let named = table.names.iter().zip(&row.cells).filter(|(name, _)| !name.is_empty());
-        let whole = json_object(named.map(|(name, cell)| (name.as_str(), json_string(cell))));
-        let field = |name: &str| table.cell(&row, name).map(json_string);
-        mapping.add(&whole, &field, conversion).map_err(|error| error.line(row.line))?;
-    }
-    Ok(())
+    csv_with(input, mapping, &Options { delimiter, ..Options::default() }, conversion)
 }
 
-/// Converts one JSON object per line. Values keep their bytes, so numbers keep their digits.
+/// As [`csv()`], with options.
+///
+/// # Errors
+/// The first row that breaks a rule.
+pub fn csv_with(
+    input: &mut dyn BufRead,
+    mapping: &Mapping,
+    options: &Options,
+    conversion: &mut Conversion,
+) -> Result<()> {
+    conversion.record("format", "csv");
+    let key_fields: Vec<_> = mapping.key.parts.iter().map(|(name, _)| name.as_str()).collect();
+    let dialect = Dialect { delimiter: options.delimiter, quotes: options.quotes };
+    let mut table = Table::open(input, dialect, &key_fields)?;
+    if table.title_lines > 0 {
+        conversion.note(format!("{} lines above the header were left out", table.title_lines));
+    }
+    let mut strays = (!options.all_rows).then(|| Strays::new(&table.names, &key_fields));
+    let mut rows = Rows::new(mapping, options.order, conversion)?;
+    while let Some(row) = table.read()? {
+        if !strays.as_mut().map_or(Ok(true), |strays| strays.is_data(&row))? {
+            continue;
+        }
+        let named = table.names.iter().zip(&row.cells).filter(|(name, _)| !name.is_empty());
+        let whole = json_object(named.map(|(name, cell)| (name.as_str(), json_string(cell))));
+        rows.add(row.line, &whole)?;
+    }
+    strays.map_or(Ok(()), Strays::finish)?;
+    rows.finish()
+}
+
+/// Converts JSON objects: one per line, or in an array. Values keep their bytes, so numbers keep their digits.
 ///
 /// # Errors
 /// The first line that breaks a rule.
@@ -86,120 +143,178 @@ pub fn jsonl(
     mapping: &Mapping,
     conversion: &mut Conversion,
 ) -> Result<()> {
+    jsonl_with(input, mapping, &Options::default(), conversion)
+}
+
+/// As [`jsonl`], with options.
+///
+/// # Errors
+/// The first line that breaks a rule.
+pub fn jsonl_with(
+    input: &mut dyn BufRead,
+    mapping: &Mapping,
+    options: &Options,
+    conversion: &mut Conversion,
+) -> Result<()> {
     conversion.record("format", "jsonl");
-    let mut input = text::open(input)?;
-    for number in 1.. {
-        let mut line = Vec::new();
-        let mut limited = input.by_ref().take(RECORD_LENGTH_MAX as u64 + 1);
-        if limited.read_until(b'\n', &mut line).map_err(Error::read)? == 0 {
-            break;
+    let cloud_trail = !mapping.key.parts.iter().any(|(name, _)| name.starts_with(CLOUD_TRAIL));
+    let mut rows = Rows::new(mapping, options.order, conversion)?;
+    let inside = options.records.as_deref();
+    json::read_records(input, inside, cloud_trail, &mut |line, record| rows.add(line, record))?;
+    rows.finish()
+}
+
+/// Makes entries from rows, each a JSON object.
+struct Rows<'a> {
+    mapping: &'a Mapping,
+    conversion: &'a mut Conversion,
+    times: Option<Times>,
+    /// With [`Order::NewestFirst`]: all rows, and the last one.
+    held: Option<(Chain, Link)>,
+    /// Fields that a row may lack and that no row had so far, each with the error for that.
+    unseen: Vec<(&'a str, Option<Error>)>,
+}
+
+impl<'a> Rows<'a> {
+    fn new(mapping: &'a Mapping, order: Order, conversion: &'a mut Conversion) -> Result<Rows<'a>> {
+        let names = mapping.metadata.iter().map(|(name, _)| name.to_ascii_lowercase());
+        let mut pairs = Vec::new();
+        for name in names.chain(mapping.deleted.iter().map(|_| "deleted".to_owned())) {
+            pairs.push((format!("source-{name}"), String::new()));
+            scribe_proof::Metadata::new("", pairs.clone()).map_err(|error| {
+                Error::input(format!("the options name the metadata {}: {error}", shown(&name)))
+            })?;
         }
-        add_line(line, mapping, conversion).map_err(|error| error.line(number))?;
+        let timed = mapping.metadata.iter().any(|(name, _)| name.eq_ignore_ascii_case("time"));
+        let optional = mapping.metadata.iter().map(|(_, field)| field).chain(&mapping.deleted);
+        Ok(Rows {
+            mapping,
+            conversion,
+            times: (timed && order != Order::File).then(Times::default),
+            held: (order == Order::NewestFirst).then(|| (Chain::new(), Link::default())),
+            unseen: optional.map(|field| (field.as_str(), None)).collect(),
+        })
     }
-    Ok(())
-}
 
-fn add_line(line: Vec<u8>, mapping: &Mapping, conversion: &mut Conversion) -> Result<()> {
-    const HINT: &str = "jq -c . FILE puts each object on one line; for an array: jq -c '.[]' FILE";
-    if line.len() > RECORD_LENGTH_MAX {
-        return Err(text::record_too_long().hint(HINT));
+    fn add(&mut self, line: u64, row: &str) -> Result<()> {
+        let Some((chain, last)) = &mut self.held else {
+            return self.convert(line, row).map_err(|error| error.line(line));
+        };
+        *last = chain.push(*last, &[&line.to_string(), row]).map_err(Error::scratch)?;
+        Ok(())
     }
-    let line = text::utf8(line)?;
-    let line = line.trim();
-    if line.is_empty() {
-        return Ok(());
-    }
-    let object = parse_object(line).map_err(|error| error.hint(HINT))?;
-    mapping.add(line, &|name| member(&object, name), conversion)
-}
 
-impl Mapping {
-    /// `json` returns a field of the row as JSON text.
-    fn add(
-        &self,
-        whole: &str,
-        json: &dyn Fn(&str) -> Result<String>,
-        conversion: &mut Conversion,
-    ) -> Result<()> {
-        let field = |name: &str| plain(&json(name)?);
-        let mut key = self.key.start.clone();
-        for (name, after) in &self.key.parts {
-            let part = field(name)?;
+    fn finish(mut self) -> Result<()> {
+        if let Some((mut chain, mut link)) = self.held.take() {
+            while link.length > 0 {
+                let (previous, [line, row]) = chain.get(link).map_err(Error::scratch)?;
+                self.add(line.parse().unwrap_or_default(), &row)?;
+                link = previous;
+            }
+        }
+        if let Some(error) = self.unseen.into_iter().find_map(|(_, error)| error) {
+            return Err(error.hint("no record has this field: correct its name in the option"));
+        }
+        if let Some(warning) = self.times.map_or(Ok(None), Times::finish)? {
+            self.conversion.note(warning);
+        }
+        Ok(())
+    }
+
+    fn convert(&mut self, line: u64, whole: &str) -> Result<()> {
+        let (mapping, object) = (self.mapping, parse_object(whole)?);
+        let optional = |name: &str| json::field(&object, name);
+        let missing = |name: &str| text::no_field(name, object.keys());
+        self.unseen.retain_mut(|(name, error)| {
+            error.get_or_insert_with(|| missing(name).line(line));
+            optional(name).is_none()
+        });
+
+        let (mut key, mut parts) = (mapping.key.start.clone(), Vec::new());
+        for (name, after) in &mapping.key.parts {
+            let found = optional(name).ok_or_else(|| {
+                let error = missing(name);
+                match object.iter().find(|(_, value)| value.get().starts_with("[{")) {
+                    Some((list, _)) => error.hint(format!(
+                        "if the records are inside the array: --records {}",
+                        shell_word(list)
+                    )),
+                    None => error,
+                }
+            })?;
+            let part = scalar(name, found)?;
             if part.is_empty() || part.trim() != part {
                 let found = shown(&part);
                 return Err(Error::input(format!("`{name}` is in the key, so it needs a value without spaces around it, found {found}"))
                     .hint("correct the row, or choose other fields with --key"));
             }
             key.extend([part.as_str(), after]);
+            parts.push(part);
         }
-        let (value, content_type) = match self.value.as_deref().map(json).transpose()? {
-            None => (whole.into(), JSON),
-            Some(value) if self.base64 => (text::from_base64(&plain(&value)?)?, ""),
-            Some(value) if value.starts_with('"') => {
-                (plain(&value)?.into(), "text/plain; charset=utf-8")
+        let deleted = mapping.deleted.as_deref().and_then(optional).map_or(Ok(false), is_true)?;
+        let (value, content_type) =
+            match mapping.value.as_deref().map(|name| (name, optional(name))) {
+                None => (whole.into(), JSON),
+                Some((_, None)) if deleted => (b"null".into(), JSON),
+                Some((name, None)) => return Err(missing(name)),
+                Some((name, Some(value))) if mapping.base64 => {
+                    (text::from_base64(&scalar(name, value)?)?, "")
+                }
+                Some((_, Some(value))) if value.starts_with('"') => {
+                    (plain(value)?.into(), "text/plain; charset=utf-8")
+                }
+                Some((_, Some(value))) => (value.into(), JSON),
+            };
+        let mut values = Vec::new();
+        for (name, field) in &mapping.metadata {
+            let (found, is_time) =
+                (optional(field).unwrap_or("null"), name.eq_ignore_ascii_case("time"));
+            let value = if is_time { scalar(field, found)? } else { plain(found)? };
+            if let Some(times) = self.times.as_mut().filter(|_| is_time) {
+                times.add(line, &key, &value)?;
             }
-            Some(value) => (value.into(), JSON),
-        };
-        let deleted = self.deleted.as_deref().map(field).transpose()?.unwrap_or_default();
-        let deleted = match deleted.to_lowercase().as_str() {
-            "true" | "t" | "1" => true,
-            "false" | "f" | "0" | "" => false,
-            _ => {
-                return Err(Error::input(format!(
-                    "the field of --deleted is true, t, 1, false, f, 0 or empty, found {}",
-                    shown(&deleted)
-                )));
+            if name == "hash" {
+                self.conversion.record("last_hash", value.as_str());
+                self.conversion.record("chain_verified", false);
             }
-        };
-        let values: Vec<_> =
-            self.metadata.iter().map(|(_, name)| field(name)).collect::<Result<_>>()?;
-        let metadata: Vec<_> = self
-            .metadata
-            .iter()
-            .zip(&values)
-            .map(|((name, _), value)| (name.as_str(), value.as_str()))
-            .collect();
-        if let Some((_, hash)) = metadata.iter().find(|(name, _)| *name == "hash") {
-            conversion.record("last_hash", *hash);
-            conversion.record("chain_verified", false);
+            values.push((name.as_str(), value));
         }
-        conversion.add(&Entry {
+        self.conversion.add(&Entry {
             key: key.as_bytes(),
+            origin: &parts.iter().map(String::as_str).collect::<Vec<_>>(),
             value: &value,
             content_type,
-            metadata: &metadata,
+            metadata: &values
+                .iter()
+                .map(|(name, value)| (*name, value.as_str()))
+                .collect::<Vec<_>>(),
             deleted,
         })
     }
 }
 
-pub(crate) fn parse_object(json: &str) -> Result<BTreeMap<String, &RawValue>> {
-    serde_json::from_str(json).map_err(|error| {
-        Error::input(format!(
-            "expected one JSON object, found {} with a mistake at byte {}",
-            shown(json),
-            error.column()
-        ))
-    })
+/// The text of a field that must be neither an object nor an array.
+fn scalar(name: &str, json: &str) -> Result<String> {
+    let (found, inner) = match json.as_bytes().first() {
+        Some(b'{') => ("object", parse_object(json)?.into_keys().next().unwrap_or_default()),
+        Some(b'[') => ("array", "0".to_owned()),
+        _ => return plain(json),
+    };
+    Err(Error::input(format!(
+        "`{name}` must be text or a number, found the {found} {}",
+        shown(json)
+    ))
+    .hint(format!("name a field inside it, such as {}", shown(&format!("{name}.{inner}")))))
 }
 
-/// A member as JSON text. `user.name` is a member of that name, or else `name` inside `user`.
-fn member(object: &BTreeMap<String, &RawValue>, name: &str) -> Result<String> {
-    if let Some(value) = object.get(name) {
-        return Ok(value.get().to_owned());
-    }
-    match name.split_once('.').and_then(|(outer, inner)| Some((object.get(outer)?, inner))) {
-        Some((outer, inner)) => member(&parse_object(outer.get())?, inner),
-        None => Err(text::no_field(name, object.keys())),
-    }
-}
-
-/// A JSON value as text: a string without its quotes, `null` as nothing.
-pub(crate) fn plain(json: &str) -> Result<String> {
-    match json {
-        "null" => Ok(String::new()),
-        _ if json.starts_with('"') => serde_json::from_str(json)
-            .map_err(|_| Error::input(format!("a string must be Unicode, found {}", shown(json)))),
-        _ => Ok(json.to_owned()),
+fn is_true(json: &str) -> Result<bool> {
+    let text = plain(json)?;
+    match text.trim().to_lowercase().as_str() {
+        "true" | "t" | "yes" | "y" | "1" => Ok(true),
+        "false" | "f" | "no" | "n" | "0" | "" => Ok(false),
+        _ => Err(Error::input(format!(
+            "the field of --deleted is true, t, yes, y, 1, false, f, no, n, 0 or empty, found {}",
+            shown(&text)
+        ))),
     }
 }

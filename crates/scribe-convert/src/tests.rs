@@ -1,5 +1,8 @@
 //! Each source from bytes to bulk lines. `interop/importers` does the same with real servers.
 
+mod checks;
+mod replay;
+
 use std::fs;
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
@@ -17,7 +20,7 @@ const AUDIT: &str = r#"event_id,schema_name,table_name,action_tstamp_clk,action,
 3,s,tt,noon,I,"{""id"": 1.0}",
 4,s,t,noon,T,,
 "#;
-const ETCD: &str = r#"{"header":{"revision":9},"kvs":[{"key":"YQ==","mod_revision":9}],"count":1}"#;
+const ETCD: &str = r#"{"header":{"revision":9},"kvs":[{"key":"YQ==","mod_revision":9},{"key":"Yg==","value":"MQ=="}],"count":2}"#;
 
 fn convert(read: impl FnOnce(&mut Conversion) -> Result<()>) -> Result<String> {
     let (mut conversion, mut output) = (Conversion::new(String::new(), None)?, Vec::new());
@@ -104,7 +107,7 @@ fn wrong_csv_is_refused_with_its_line() {
     refused(csv("id,a;b\n"), "one delimiter");
     refused(csv("id\n"), "found none");
     refused(csv(b"id\n\xe9\n"), "line 2: text must be UTF-8");
-    refused(csv(b"\xff\xfei\0"), "UTF-16");
+    refused(csv(b"\xff\xfei\0d"), "UTF-16");
     for template in ["id", "{}", "{a", "a}{b}", "{a}}"] {
         assert!(template.parse::<Template>().is_err(), "{template}");
     }
@@ -178,7 +181,7 @@ fn audit_rows_follow_a_new_primary_key_and_truncate() {
 #[test]
 fn incomplete_etcd_export_is_refused() {
     let run = |input: &str| convert(|into| stores::etcd(&mut input.as_bytes(), into));
-    assert_eq!(entries(run(ETCD)), ["a="]);
+    assert_eq!(entries(run(ETCD)), ["a=", "b=1"]);
     assert!((0..ETCD.len()).all(|end| run(&ETCD[..end]).is_err()));
     refused(run(&ETCD.replace("\"count\"", "\"more\":true,\"count\"")), "all its keys");
     refused(run(&ETCD.repeat(2)), "expected the end");

@@ -284,8 +284,8 @@ impl<'a> Reader<'a> {
             return Err(text::record_too_long());
         }
         self.input.consume(1);
+        self.line += u64::from(text::ends_line(self.record.last().copied().unwrap_or(0), byte));
         self.record.push(byte);
-        self.line += u64::from(byte == b'\n');
         Ok(byte)
     }
 

@@ -32,25 +32,43 @@ pub(super) fn open(path: &Path) -> Result<BufReader<File>> {
 
 /// The first and last block that a name such as `STRAND.5-9.ion` announces.
 pub(super) fn announced_blocks(path: &Path) -> Option<(u64, u64)> {
-    let (first, last) = path.file_stem()?.to_str()?.rsplit_once('.')?.1.split_once('-')?;
+    let name = path.file_name()?.to_str()?;
+    let (first, last) = name.trim_end_matches(".gz").rsplit('.').nth(1)?.split_once('-')?;
     Some((first.parse().ok()?, last.parse().ok()?))
 }
 
+/// Searches the directory, and then one level after the other below it: a copy often keeps the bucket's prefix.
 fn find_manifest(directory: &Path) -> Result<PathBuf> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(directory).map_err(Error::read)? {
-        let path = entry.map_err(Error::read)?.path();
-        if path.to_string_lossy().ends_with(MANIFEST_END) {
-            found.push(path);
+    const DEPTH_MAX: usize = 4;
+    let (mut found, mut level) = (Vec::new(), vec![directory.to_owned()]);
+    for _ in 0..DEPTH_MAX {
+        for directory in std::mem::take(&mut level) {
+            for entry in fs::read_dir(directory).map_err(Error::read)? {
+                let entry = entry.map_err(Error::read)?;
+                let name = entry.file_name().to_string_lossy().into_owned();
+                if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                    level.push(entry.path());
+                // macOS keeps the attributes of NAME in ._NAME.
+                } else if name.ends_with(MANIFEST_END) && !name.starts_with("._") {
+                    found.push(entry.path());
+                }
+            }
+        }
+        if !found.is_empty() {
+            break;
         }
     }
+    found.sort();
+    let names: Vec<_> = found.iter().take(10).map(|path| format!("`{}`", path.display())).collect();
     match &found[..] {
         [manifest] => Ok(manifest.clone()),
+        [] => Err(Error::input(format!("an export has one file *{MANIFEST_END}, found none"))
+            .hint("an export without it did not finish, or was not copied whole")),
         _ => Err(Error::input(format!(
             "an export has one file *{MANIFEST_END}, found {}",
-            found.len()
+            names.join(", ")
         ))
-        .hint("name the manifests themselves, oldest first; an export without one did not finish")),
+        .hint("name the manifests themselves, oldest first")),
     }
 }
 

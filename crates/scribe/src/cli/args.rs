@@ -11,10 +11,11 @@ use scribe_client::Token;
 use scribe_client::token::{TOKEN_LENGTH, without_tokens};
 use scribe_client::wire::At;
 
-use super::output::{Failure, Format, Output};
+use super::output::{Failure, Format, Output, shell_word};
 use super::settings::{self, Config, Flags, Kind, SETTINGS};
 use crate::cluster::files::ClusterFiles;
 use crate::http::server::operators::{SOCKET_FILE, short_path};
+use crate::world::files;
 
 const SERVER_DEFAULT: &str = "http://127.0.0.1:8001";
 
@@ -179,12 +180,14 @@ pub(crate) struct TrustArgs {
 
 /// The variable with a token. There is no such flag: other users of the machine see the arguments of a process.
 const TOKEN_VARIABLE: &str = "SCRIBE_TOKEN";
+/// A file may hold the token in a URL or among headers.
+const TOKEN_FILE_LENGTH_MAX: u64 = 64 << 10;
 
 impl TrustArgs {
     fn token(&self) -> Result<Option<Token>, Failure> {
         let (text, source) = match &self.token_file {
             Some(path) => {
-                let text = std::fs::read_to_string(path)
+                let text = files::read_text(path, TOKEN_FILE_LENGTH_MAX)
                     .map_err(|error| Failure::file("read the token in", path, &error))?;
                 (text, format!("`{}`", path.display()))
             }
@@ -222,11 +225,10 @@ impl TrustArgs {
             let shown = without_tokens(url);
             let failure = Failure::user(format!("a server is a URL, found `{shown}`"));
             return Err(match Path::new(url) {
-                path if path.ends_with(SOCKET_FILE) => {
-                    failure.hint(format!("{SOCKET_SCHEME}{url} is the socket"))
-                }
+                path if path.ends_with(SOCKET_FILE) => failure
+                    .hint(format!("{} is the socket", shell_word(format!("{SOCKET_SCHEME}{url}")))),
                 path if path.exists() => {
-                    failure.hint(format!("for the URL in the file: $(cat {url})"))
+                    failure.hint(format!("for the URL in the file: \"$(cat {})\"", shell_word(url)))
                 }
                 _ => failure.hint("such as http://127.0.0.1:8001"),
             });
@@ -261,15 +263,10 @@ pub(crate) fn socket_client(path: &Path) -> Result<scribe_client::Client, Failur
 }
 
 pub(crate) fn read_certificates(path: &Path) -> Result<Vec<u8>, Failure> {
-    let unreadable = |error| Failure::file("read the CA certificates", path, &error);
-    let length = std::fs::metadata(path).map_err(unreadable)?.len();
-    if length > CA_LENGTH_MAX {
-        return Err(Failure::user(format!(
-            "`{}` is {length} bytes long, a file of CA certificates has at most {CA_LENGTH_MAX}",
-            path.display()
-        )));
-    }
-    std::fs::read(path).map_err(unreadable)
+    let document = files::read_document(path, CA_LENGTH_MAX);
+    document
+        .map(|document| document.bytes)
+        .map_err(|error| Failure::file("read the CA certificates", path, &error))
 }
 
 impl ClientArgs {

@@ -4,16 +4,19 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
+use scribe_convert::input::{Encoding, Text};
 use scribe_convert::rows::{self, Mapping, Template};
 use scribe_convert::{Conversion, postgres, qldb, stores};
 
 use super::output::{Failure, say};
+use super::terminal;
 
 const _: () = assert!(scribe_convert::VALUE_LENGTH_MAX == crate::limits::VALUE_LENGTH_DEFAULT_MAX);
 
 /// Turn CSV, JSON lines or another store's export into entries for `scribe import`
 ///
-/// Prints the bulk format and needs no node. If any record is wrong, nothing is printed. Original times, authors and
+/// Prints the bulk format and needs no node. If any record is wrong, or the file can be read in two ways, nothing is
+/// printed. The file may be gzip or UTF-16. Original times, authors and
 /// hashes become metadata, and a closing entry import/DATE/ID describes the source. See docs/importing.md.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: convert a spreadsheet, see what it would append, and append it
@@ -44,8 +47,14 @@ enum Format {
         /// Character between fields, or `tab` [default: the header's comma, semicolon, tab or |]
         #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter)]
         delimiter: Option<u8>,
+        /// Whether a field may stand in "quotes" [default: yes, unless they seem to join rows]
+        #[arg(long, value_name = "yes|no", value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true)]
+        quotes: Option<bool>,
+        /// Take every row as data, even one that looks like a header, a total or a rounded id
+        #[arg(long)]
+        all_rows: bool,
     },
-    /// One JSON object per line
+    /// JSON objects: one per line, in an array, or as CloudTrail saves them
     #[command(after_help = "Example:
   $ scribe convert jsonl events.jsonl --key '{type}/{id}' --time at --author user.name")]
     Jsonl {
@@ -53,6 +62,9 @@ enum Format {
         input: InputArgs,
         #[command(flatten)]
         fields: FieldArgs,
+        /// Field that holds the array of records, such as items
+        #[arg(long, value_name = "FIELD")]
+        records: Option<String>,
     },
     /// PostgreSQL's audit.logged_actions or audit.record_version, as CSV
     #[command(after_help = "Example (docs/from-postgresql.md):
@@ -61,9 +73,8 @@ enum Format {
     Postgres {
         #[command(flatten)]
         input: InputArgs,
-        /// Columns that identify a row, in one table or in all others; may be repeated [default: id]
-        #[arg(long, value_name = "[TABLE=]COLUMNS")]
-        primary_key: Vec<String>,
+        #[command(flatten)]
+        tables: TableArgs,
     },
     /// A journal export of Amazon QLDB; exits with 3 if a hash does not match
     #[command(after_help = "Example (docs/from-qldb.md):
@@ -79,21 +90,81 @@ enum Format {
         /// Verify the chain of blocks but not the documents; the closing entry says so
         #[arg(long)]
         chain_only: bool,
+        /// Use the keys TABLE/TABLE_ID/DOCUMENT, for a table that was dropped and made again
+        #[arg(long)]
+        table_ids: bool,
     },
     /// The current keys of Consul
     #[command(after_help = "Example:
   $ consul kv export | scribe convert consul -")]
-    Consul(InputArgs),
+    Consul {
+        #[command(flatten)]
+        input: InputArgs,
+        /// Put PARTITION/NAMESPACE/ before each key
+        #[arg(long)]
+        namespaces: bool,
+    },
     /// The current keys of etcd
     #[command(after_help = "Example:
   $ etcdctl get '' --prefix --write-out json | scribe convert etcd -")]
-    Etcd(InputArgs),
+    Etcd {
+        #[command(flatten)]
+        input: InputArgs,
+        /// Take an export in which no key has a value
+        #[arg(long)]
+        empty_values: bool,
+    },
 }
 
 #[derive(Debug, clap::Args)]
 struct InputArgs {
     /// File to read; `-` is stdin
     file: PathBuf,
+    /// Encoding of a file that is neither UTF-8 nor UTF-16, such as windows-1252
+    #[arg(long, value_name = "NAME", display_order = 100)]
+    encoding: Option<Encoding>,
+}
+
+#[derive(Debug, clap::Args)]
+struct TableArgs {
+    /// Columns that identify a row, in one table or in all others; may be repeated [default: id]
+    #[arg(long, value_name = "[TABLE=]COLUMNS")]
+    primary_key: Vec<String>,
+    /// Partitions that a TRUNCATE of the table empties; a name may end in *; may be repeated
+    #[arg(long, value_name = "TABLE=NAMES")]
+    partitions: Vec<String>,
+    /// Table that was dropped and made again: its old rows are deleted; may be repeated
+    #[arg(long, value_name = "TABLE", conflicts_with = "restored")]
+    dropped: Vec<String>,
+    /// The database was restored from a dump: tables have new OIDs and their old rows
+    #[arg(long)]
+    restored: bool,
+    /// Some changes have no event: where two events contradict each other, the later one counts
+    #[arg(long)]
+    gaps: bool,
+    /// What the trigger writes into changed_fields, if that is JSON
+    #[arg(long, value_name = "KIND")]
+    changed_fields: Option<ChangedFields>,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum ChangedFields {
+    /// Whole values, with their types
+    Json,
+    /// Whole values, as strings
+    Text,
+    /// Of an object, only the fields that changed
+    Merge,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum Order {
+    /// The times of a key must not fall
+    OldestFirst,
+    /// The same, from the last row to the first
+    NewestFirst,
+    /// The last row of a key is its latest version, whatever its time
+    File,
 }
 
 #[derive(Debug, clap::Args)]
@@ -122,6 +193,9 @@ struct FieldArgs {
     /// Field that is true if the row deletes its key
     #[arg(long, value_name = "FIELD")]
     deleted: Option<String>,
+    /// Order of the rows; it is checked with --time
+    #[arg(long, value_name = "ORDER", default_value = "oldest-first")]
+    order: Order,
 }
 
 /// # Errors
@@ -130,40 +204,84 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut conversion = Conversion::new(arguments.prefix.unwrap_or_default(), arguments.source)?;
     let into = &mut conversion;
     match arguments.format {
-        Format::Csv { input, fields, delimiter } => {
-            rows::csv(&mut input.open(into)?, delimiter, &fields.into_mapping(), into)
+        Format::Csv { input, fields, delimiter, quotes, all_rows } => {
+            let mut options = fields.options();
+            (options.delimiter, options.quotes, options.all_rows) = (delimiter, quotes, all_rows);
+            rows::csv_with(&mut input.open(into)?, &fields.into_mapping(), &options, into)
         }
-        Format::Jsonl { input, fields } => {
-            rows::jsonl(&mut input.open(into)?, &fields.into_mapping(), into)
+        Format::Jsonl { input, fields, records } => {
+            let mut options = fields.options();
+            options.records = records;
+            rows::jsonl_with(&mut input.open(into)?, &fields.into_mapping(), &options, into)
         }
-        Format::Postgres { input, primary_key } => {
-            postgres::convert(&mut input.open(into)?, &primary_key, into)
+        Format::Postgres { input, tables } => {
+            postgres::convert_with(&mut input.open(into)?, &tables.into_options(), into)
         }
-        Format::Qldb { export, ion, chain_only } => {
-            qldb::convert(&export, qldb::Options { ion, chain_only }, into)
+        Format::Qldb { export, ion, chain_only, table_ids } => {
+            let convert = if table_ids { qldb::convert_with_table_ids } else { qldb::convert };
+            convert(&export, qldb::Options { ion, chain_only }, into)
         }
-        Format::Consul(input) => stores::consul(&mut input.open(into)?, into),
-        Format::Etcd(input) => stores::etcd(&mut input.open(into)?, into),
+        Format::Consul { input, namespaces } => {
+            let mut options = stores::Options::default();
+            options.namespaces = namespaces;
+            stores::consul_with(&mut input.open(into)?, options, into)
+        }
+        Format::Etcd { input, empty_values } => {
+            let mut options = stores::Options::default();
+            options.empty_values = empty_values;
+            stores::etcd_with(&mut input.open(into)?, options, into)
+        }
     }?;
     let today = jiff::Timestamp::now().strftime("%F").to_string();
-    conversion.print(&today, &mut io::stdout().lock())?.into_iter().for_each(say);
+    conversion.print(&today, &mut terminal::json_lines())?.into_iter().for_each(say);
     Ok(())
 }
 
 impl InputArgs {
     /// Opens the file and names it in the closing entry.
     fn open(&self, conversion: &mut Conversion) -> Result<Box<dyn BufRead>, Failure> {
-        if self.file == Path::new("-") {
-            return Ok(Box::new(io::stdin().lock()));
-        }
-        let file =
-            File::open(&self.file).map_err(|error| Failure::file("read", &self.file, &error))?;
-        conversion.record("file", self.file.file_name().unwrap_or_default().to_string_lossy());
-        Ok(Box::new(BufReader::new(file)))
+        let failed = |error| Failure::file("read", &self.file, &error);
+        let input: Box<dyn BufRead> = if self.file == Path::new("-") {
+            Box::new(io::stdin().lock())
+        } else {
+            conversion.record("file", self.file.file_name().unwrap_or_default().to_string_lossy());
+            Box::new(BufReader::new(File::open(&self.file).map_err(failed)?))
+        };
+        Ok(match self.encoding {
+            None => input,
+            named => Box::new(BufReader::new(Text::open(input, named).map_err(failed)?)),
+        })
+    }
+}
+
+impl TableArgs {
+    fn into_options(self) -> postgres::Options {
+        let mut options = postgres::Options::default();
+        options.primary_keys = self.primary_key;
+        options.partitions = self.partitions;
+        options.dropped = self.dropped;
+        options.restored = self.restored;
+        options.gaps = self.gaps;
+        options.changed_fields = self.changed_fields.map(|kind| match kind {
+            ChangedFields::Json => postgres::ChangedFields::Json,
+            ChangedFields::Text => postgres::ChangedFields::Text,
+            ChangedFields::Merge => postgres::ChangedFields::Merge,
+        });
+        options
     }
 }
 
 impl FieldArgs {
+    fn options(&self) -> rows::Options {
+        let mut options = rows::Options::default();
+        options.order = match self.order {
+            Order::OldestFirst => rows::Order::OldestFirst,
+            Order::NewestFirst => rows::Order::NewestFirst,
+            Order::File => rows::Order::File,
+        };
+        options
+    }
+
     fn into_mapping(self) -> Mapping {
         let mut metadata = self.meta;
         for (name, field) in [("time", self.time), ("author", self.author), ("hash", self.hash)] {

@@ -8,12 +8,12 @@ use scribe_client::{Client, MemoryPin, VerifyingClient};
 use serde::Serialize;
 
 use super::args::{ClientArgs, KeyArgs, parse_at};
-use super::output::{Failure, print_raw, say, show_key, show_time};
+use super::output::{Failure, print_raw, say, shell_word, show_key, show_time};
 use super::verify::{nothing_trusted, trusted_policy};
 
 /// Read a value
 ///
-/// The value goes to stdout byte for byte, or to the file of --out. With --output json, stdout gets a line about the
+/// The value goes to stdout byte for byte, or to the file of --out; a terminal gets control characters as escapes. With --output json, stdout gets a line about the
 /// version instead: use --out for the value.
 ///
 /// With --proved, the command believes the node nothing: it verifies that this is the value, and that the key has no newer
@@ -106,10 +106,14 @@ async fn read(client: &Client, key: &[u8], arguments: &Arguments) -> Result<Valu
     if let Some(at) = arguments.at.clone() {
         get = get.at(at);
     }
-    match get.send().await? {
-        Some(value) => Ok(value),
-        None => Err(missing(client, key, arguments).await),
+    let Some(mut value) = get.send().await? else {
+        return Err(missing(client, key, arguments).await);
+    };
+    // A header has lost the spaces around its value.
+    if arguments.client.output().is_json() && !value.head.metadata.is_empty() {
+        value.head.metadata = client.entry(value.head.index).send().await?.metadata;
     }
+    Ok(value)
 }
 
 /// The latest version, verified, and the number of entries of which it is the latest.
@@ -169,9 +173,11 @@ async fn proved(
 /// The reason why there is no value: no such key, no such version, or deleted.
 async fn missing(client: &Client, key: &[u8], arguments: &Arguments) -> Failure {
     let key_text = show_key(key);
+    let dashes = if key_text.starts_with('-') { "-- " } else { "" };
+    let history = format!("scribe history {dashes}{}", shell_word(&key_text));
     if arguments.index.is_some() || arguments.at.is_some() {
         return Failure::user(format!("key `{key_text}` has no such version"))
-            .hint(format!("`scribe history {key_text}` lists its versions"));
+            .hint(format!("`{history}` lists its versions"));
     }
     // Only the message depends on this request.
     let newest = client.history(key).limit(1).send().await.ok();
@@ -181,7 +187,7 @@ async fn missing(client: &Client, key: &[u8], arguments: &Arguments) -> Failure 
             version.index,
             show_time(version.timestamp_ms)
         ))
-        .hint(format!("`scribe history {key_text}` lists its earlier versions")),
+        .hint(format!("`{history}` lists its earlier versions")),
         _ => Failure::user(format!("no such key: `{key_text}`")),
     }
 }

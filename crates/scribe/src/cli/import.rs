@@ -1,23 +1,30 @@
 //! `scribe import`: appends entries from a file to a running node, or to the directory of a stopped node.
 
 mod converted;
+mod earlier;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(super) mod fuzzing;
 mod lines;
 mod offline;
 mod online;
 mod preview;
+mod repeat;
+mod whole;
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, BufWriter, Cursor, IsTerminal as _, Read as _, Seek as _};
+use std::io::{
+    self, BufRead, BufReader, BufWriter, Cursor, IsTerminal as _, Read as _, Seek as _, Write,
+};
 use std::path::{Path, PathBuf};
 
 use indicatif::ProgressBar;
 use scribe_client::token::without_tokens;
 use scribe_convert::Checker;
+use scribe_convert::input::{Encoding, Text};
 
 use super::args::{ClientArgs, DirectoryArgs};
 use super::output::{Failure, ProgressUnit, progress, say};
+use crate::limits::IDEMPOTENCY_KEY_LENGTH_MAX;
 
 /// Refused lines that are reported one by one.
 const REPORTED_MAX: u64 = 10;
@@ -26,8 +33,8 @@ const REPORTED_MAX: u64 = 10;
 ///
 /// With --server, each line becomes a new entry of a running node, with a new index, time and salt. Refused lines are
 /// reported; all others stay in the ledger for ever, so try --dry-run first. With --idempotency-key, you can repeat
-/// an interrupted import within 24 hours, and no line is appended twice. At a terminal, the entries are shown first,
-/// and you are asked.
+/// an import within 24 hours, also with a changed file, and only the new lines are appended. At a terminal, the entries
+/// are shown first, and you are asked. An export that is cut off is refused. The file may be gzip or UTF-16.
 ///
 /// The output of `scribe convert` needs neither --format nor --idempotency-key. It is checked to its end before the
 /// first entry is appended, and it is not imported twice (docs/importing.md).
@@ -54,19 +61,28 @@ pub struct Arguments {
     /// Format of the lines
     #[arg(long, value_name = "FORMAT", default_value = "export")]
     format: LineFormat,
-    /// With --format lines: text between key and value [default: a tab]
+    /// With --format lines: text between key and value, or `tab` [default: a tab]
     #[arg(long, value_name = "TEXT", default_value = "\t", hide_default_value = true)]
     delimiter: String,
     /// With --format lines: where the key is: 1 is before the first delimiter, 2 after it
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=2))]
     key_field: u8,
+    /// Encoding of a file that is neither UTF-8 nor UTF-16, such as windows-1252; `bytes` takes any bytes as they are
+    #[arg(long, value_name = "NAME", value_parser = parse_reading, conflicts_with = "data_dir")]
+    encoding: Option<Reading>,
+    /// Append the entries of an export that is cut off or filtered
+    #[arg(long, conflicts_with = "data_dir")]
+    partial: bool,
+    /// Append converted records even if the ledger has later ones for their keys
+    #[arg(long, conflicts_with = "data_dir")]
+    older: bool,
     /// Check every line and show what would be appended; if a node answers, also which keys exist
     #[arg(long, conflicts_with = "data_dir")]
     dry_run: bool,
     /// At a terminal: append without showing the entries and asking
     #[arg(long)]
     yes: bool,
-    /// Name of this import, such as users-1: if you repeat it with the same name and file within 24 hours, no line is
+    /// Name of this import, such as users-1: if you repeat it with the same name within 24 hours, no line is
     /// appended twice
     #[arg(long, value_name = "TEXT", conflicts_with = "data_dir")]
     idempotency_key: Option<String>,
@@ -86,9 +102,32 @@ enum LineFormat {
     Lines,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Reading {
+    Bytes,
+    Text(Encoding),
+}
+
+fn parse_reading(name: &str) -> Result<Reading, scribe_convert::Error> {
+    if name == "bytes" { Ok(Reading::Bytes) } else { name.parse().map(Reading::Text) }
+}
+
 /// # Errors
 /// Lines that are refused (exit 1), a root hash that does not match (exit 3), a node that cannot be reached.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+    if let Some(name) = &arguments.idempotency_key
+        && (name.len() > IDEMPOTENCY_KEY_LENGTH_MAX
+            || !name.bytes().all(|byte| byte.is_ascii_graphic()))
+    {
+        return Err(Failure::user(format!(
+            "--idempotency-key has at most {IDEMPOTENCY_KEY_LENGTH_MAX} visible ASCII characters, found `{name}`"
+        )));
+    }
+    if arguments.format != LineFormat::Lines
+        && (arguments.delimiter != "\t" || arguments.key_field != 1)
+    {
+        say("warning: --delimiter and --key-field apply to --format lines only");
+    }
     if arguments.dry_run {
         return dry_run(&arguments).await;
     }
@@ -99,8 +138,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 async fn dry_run(arguments: &Arguments) -> Result<(), Failure> {
-    let (input, bar) = open(&arguments.file)?;
-    let (input, reader, mut checker) = recognize(input, arguments)?;
+    let Source { input, bar, reader, mut checker, .. } = Source::open(arguments)?;
     let mut preview = preview::Preview::read(input, &reader, checker.as_mut(), &mut io::sink())?;
     bar.finish_and_clear();
     let client = arguments.client.connect();
@@ -108,7 +146,7 @@ async fn dry_run(arguments: &Arguments) -> Result<(), Failure> {
         && let Ok(client) = &client
         && let Some(checker) = &checker
     {
-        preview.imported_as = converted::find_earlier(client, checker).await?;
+        preview.compare(client, checker, arguments.older).await?;
     }
     if let Some(key) = &preview.imported_as {
         say(format_args!("imported before as {key}: no entry would be appended"));
@@ -125,12 +163,14 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
     let (client, output) = (arguments.client.connect()?, arguments.client.output());
     // Fails early, with a clear message, if the node is absent.
     client.ledger().await?;
-    let (input, bar) = open(&arguments.file)?;
-    let (input, reader, mut checker) = recognize(input, arguments)?;
+    let mut source = Source::open(arguments)?;
     let terminal = open_terminal(arguments);
-    if checker.is_none() && terminal.is_none() {
-        return online::run(&client, input, reader, bar, output).await;
+    let name = arguments.idempotency_key.clone();
+    if source.checker.is_none() && terminal.is_none() {
+        source = source.checked(arguments)?;
+        return online::run(&client, source.input, source.reader, name, source.bar, output).await;
     }
+    let Source { input, bar, reader, mut checker, .. } = source;
 
     // The upload reads a copy: a pipe cannot be read twice, and a file may change after it was shown.
     bar.set_message("checking; nothing is written yet");
@@ -143,7 +183,8 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
     let lines = preview.entries;
     if let Some(checker) = &checker {
         preview.report_refused()?;
-        if let Some(key) = converted::find_earlier(&client, checker).await? {
+        preview.compare(&client, checker, arguments.older).await?;
+        if let Some(key) = &preview.imported_as {
             say(format_args!("imported before as {key}"));
             return online::Imported { lines, replayed: lines, ..online::Imported::default() }
                 .report(output);
@@ -164,25 +205,77 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
             .report(output);
     }
     let bar = progress(Some(length), ProgressUnit::Bytes);
-    online::run(&client, Box::new(BufReader::new(bar.wrap_read(copy))), reader, bar, output).await
+    online::run(&client, Box::new(BufReader::new(bar.wrap_read(copy))), reader, name, bar, output)
+        .await
 }
 
-/// Returns the whole input, the reader for its lines, and a checker if the input comes from `scribe convert`.
-fn recognize(
-    mut input: Input,
-    arguments: &Arguments,
-) -> Result<(Input, lines::LineReader, Option<Checker>), Failure> {
-    const START_LENGTH: u64 = 128;
-    let mut start = Vec::new();
-    let read = input.by_ref().take(START_LENGTH).read_until(b'\n', &mut start);
-    read.map_err(|error| Failure::file("read", &arguments.file, &error))?;
-    let checker = Checker::recognize(start.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&start));
-    let mut reader = lines::LineReader::new(arguments);
-    if checker.is_some() {
-        reader.format = LineFormat::Bulk;
-        reader.idempotency_key = None;
+/// The file of an import into a running node.
+struct Source {
+    input: Input,
+    bar: ProgressBar,
+    reader: lines::LineReader,
+    /// If the input comes from `scribe convert`.
+    checker: Option<Checker>,
+    /// Whether it is gzip, which shows at its end that it is whole.
+    packed: bool,
+}
+
+impl Source {
+    fn open(arguments: &Arguments) -> Result<Source, Failure> {
+        const START_LENGTH: u64 = 128;
+        let (mut input, bar, packed) = open_as(&arguments.file, arguments.encoding)?;
+        let mut start = Vec::new();
+        let read = input.by_ref().take(START_LENGTH).read_until(b'\n', &mut start);
+        read.map_err(|error| Failure::file("read", &arguments.file, &error))?;
+        let checker = Checker::recognize(&start);
+        let mut reader = lines::LineReader::new(arguments);
+        if checker.is_some() {
+            reader.format = LineFormat::Bulk;
+        }
+        if start.is_empty()
+            && is_file(&arguments.file)
+            && whole::Export::expected_by(&reader).is_some()
+        {
+            return Err(whole::incomplete("an empty file"));
+        }
+        Ok(Source {
+            input: Box::new(Cursor::new(start).chain(input)),
+            bar,
+            reader,
+            checker,
+            packed,
+        })
     }
-    Ok((Box::new(Cursor::new(start).chain(input)), reader, checker))
+
+    /// The source from its start again, after it was checked as a whole. Plain lines from a pipe may never end.
+    fn checked(self, arguments: &Arguments) -> Result<Source, Failure> {
+        let is_file = is_file(&arguments.file);
+        if !is_file && !self.packed && self.reader.format != LineFormat::Export {
+            return Ok(self);
+        }
+        self.bar.set_message("checking; nothing is written yet");
+        if is_file {
+            whole::check(self.input, &self.reader, &mut io::sink())?;
+            self.bar.finish_and_clear();
+            return Source::open(arguments);
+        }
+        let mut copy = BufWriter::new(tempfile::tempfile().map_err(copy_failed)?);
+        whole::check(self.input, &self.reader, &mut copy)?;
+        self.bar.finish_and_clear();
+        let mut copy = copy.into_inner().map_err(|error| copy_failed(error.into_error()))?;
+        let bar = progress(copy.stream_position().ok(), ProgressUnit::Bytes);
+        copy.rewind().map_err(copy_failed)?;
+        Ok(Source { input: Box::new(BufReader::new(bar.wrap_read(copy))), bar, ..self })
+    }
+}
+
+fn is_file(path: &Path) -> bool {
+    path.as_os_str() != "-" && path.is_file()
+}
+
+fn copy_line(line: &[u8], copy: &mut dyn Write) -> Result<(), Failure> {
+    // With this line end, a value that ends in a carriage return is read back unchanged.
+    copy.write_all(line).and_then(|()| copy.write_all(b"\r\n")).map_err(copy_failed)
 }
 
 /// The terminal, if the user is to be asked. Stdin may carry the entries, so the answer is not read from there.
@@ -213,16 +306,29 @@ fn copy_failed(error: io::Error) -> Failure {
 type Input = Box<dyn BufRead + Send>;
 
 fn open(path: &Path) -> Result<(Input, ProgressBar), Failure> {
+    open_as(path, None).map(|(input, bar, _)| (input, bar))
+}
+
+/// The file as UTF-8, its progress, and whether it is gzip.
+fn open_as(path: &Path, reading: Option<Reading>) -> Result<(Input, ProgressBar, bool), Failure> {
     const BUFFER_LENGTH: usize = 1 << 20;
-    if path.as_os_str() == "-" {
-        let bar = progress(None, ProgressUnit::Bytes);
-        let input = bar.wrap_read(io::stdin());
-        return Ok((Box::new(BufReader::with_capacity(BUFFER_LENGTH, input)), bar));
-    }
     let failed = |error: io::Error| Failure::file("read", path, &error);
-    let file = File::open(path).map_err(failed)?;
-    let length = file.metadata().map_err(failed)?.len();
+    let (file, length): (Box<dyn io::Read + Send>, _) = match path.as_os_str() == "-" {
+        true => (Box::new(io::stdin()), 0),
+        false => {
+            let file = File::open(path).map_err(failed)?;
+            let length = file.metadata().map_err(failed)?.len();
+            (Box::new(file), length)
+        }
+    };
     let bar = progress((length > 0).then_some(length), ProgressUnit::Bytes);
-    let input = bar.wrap_read(file);
-    Ok((Box::new(BufReader::with_capacity(BUFFER_LENGTH, input)), bar))
+    let input = BufReader::with_capacity(BUFFER_LENGTH, bar.wrap_read(file));
+    let encoding = match reading {
+        Some(Reading::Bytes) => return Ok((Box::new(input), bar, false)),
+        Some(Reading::Text(encoding)) => Some(encoding),
+        None => None,
+    };
+    let text = Text::open(input, encoding).and_then(Text::with_any_line_ends).map_err(failed)?;
+    let packed = text.saved_as() == Some("gzip");
+    Ok((Box::new(BufReader::with_capacity(BUFFER_LENGTH, text)), bar, packed))
 }

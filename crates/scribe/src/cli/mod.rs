@@ -35,6 +35,7 @@ mod repair;
 mod restore;
 mod serve;
 pub mod settings;
+mod terminal;
 mod top;
 mod transfer;
 mod verify;

@@ -8,11 +8,13 @@ use scribe_client::TransportError;
 use scribe_client::wire::Kind;
 use scribe_proof::readable;
 
+pub(super) use scribe_convert::shell_word;
 pub use scribe_proof::readable::show_key;
 use serde::Serialize;
 
 use super::log_lines;
 use super::settings::ConfigError;
+use super::terminal;
 use crate::cluster::files::FilesError;
 use crate::cluster::join::JoinError;
 use crate::cluster::peer::TokenError;
@@ -83,15 +85,21 @@ impl Failure {
 
     /// A file error. A missing or forbidden file is the user's mistake.
     pub fn file(what: &str, path: &std::path::Path, error: &io::Error) -> Failure {
-        let message = format!("cannot {what} `{}`: {error}", path.display());
-        match error.kind() {
+        Failure::io(format!("cannot {what} `{}`: {error}", path.display()), error)
+    }
+
+    /// A failure with the exit code and the hint that belong to `error`.
+    pub(super) fn io(message: String, error: &io::Error) -> Failure {
+        let failure = match error.kind() {
             io::ErrorKind::NotFound
             | io::ErrorKind::PermissionDenied
             | io::ErrorKind::AlreadyExists
             | io::ErrorKind::IsADirectory
+            | io::ErrorKind::FileTooLarge
             | io::ErrorKind::InvalidData => Failure::user(message),
             _ => Failure::unexpected(message),
-        }
+        };
+        failure.maybe_hint(scribe_convert::input::hint(error).map(str::to_owned))
     }
 
     pub fn report(&self) {
@@ -208,7 +216,8 @@ impl From<scribe_client::Error> for Failure {
                 ));
                 match idempotency_key {
                     Some(key) => failure.hint(format!(
-                        "run it again with --idempotency-key {key}: it will not be appended twice"
+                        "run it again with --idempotency-key {}: it will not be appended twice",
+                        shell_word(key)
                     )),
                     None => failure.hint("read the key's history before you try again"),
                 }
@@ -259,32 +268,45 @@ impl Output {
         if !line.ends_with('\n') {
             line.push('\n');
         }
-        print_raw(line.as_bytes())
+        match self.format {
+            Format::Text => print_raw(line.as_bytes()),
+            Format::Json => {
+                let mut stdout = terminal::json_lines();
+                stdout
+                    .write_all(line.as_bytes())
+                    .and_then(|()| stdout.flush())
+                    .map_err(stdout_failed)
+            }
+        }
     }
 }
 
+/// Writes to stdout byte for byte. On a terminal, control characters are escaped.
+///
 /// # Errors
 /// Stdout cannot be written. If the reader closed it, the command ends without a message.
 pub fn print_raw(bytes: &[u8]) -> Result<(), Failure> {
-    let mut stdout = io::stdout().lock();
-    stdout.write_all(bytes).and_then(|()| stdout.flush()).map_err(|error| {
-        let exit = match error.kind() {
-            io::ErrorKind::BrokenPipe => Exit::Pipe,
-            _ => Exit::Unexpected,
-        };
-        Failure { exit, message: format!("cannot write to stdout: {error}"), hints: Vec::new() }
-    })
+    terminal::write(bytes).map_err(stdout_failed)
 }
 
-/// Writes a signed text or a policy to stdout byte for byte. On a terminal, control characters are escaped.
+/// As [`print_raw`], for a signed text or a policy.
 ///
 /// # Errors
 /// As [`print_raw`].
 pub fn print_document(text: &str) -> Result<(), Failure> {
-    match io::stdout().is_terminal() {
-        true => print_raw(readable::lines(text).as_bytes()),
-        false => print_raw(text.as_bytes()),
-    }
+    print_raw(text.as_bytes())
+}
+
+pub(super) fn clear_terminal() -> Result<(), Failure> {
+    terminal::clear().map_err(stdout_failed)
+}
+
+fn stdout_failed(error: io::Error) -> Failure {
+    let exit = match error.kind() {
+        io::ErrorKind::BrokenPipe => Exit::Pipe,
+        _ => Exit::Unexpected,
+    };
+    Failure { exit, message: format!("cannot write to stdout: {error}"), hints: Vec::new() }
 }
 
 pub fn say(message: impl Display) {

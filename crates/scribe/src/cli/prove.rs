@@ -8,13 +8,14 @@ use std::path::{Path, PathBuf};
 use scribe_client::Client;
 use scribe_client::wire::At;
 use scribe_client::wire::bytes::to_members;
+use scribe_convert::input::{Document, without_mark};
 use scribe_proof::{Leaf, LeafIndex, Question, Receipt};
 use serde::Serialize;
 
 use super::args::{ClientArgs, key_bytes, parse_at};
 use super::output::{Failure, Output, print_document, say, show_key, show_time};
-use super::transfer::plain_text;
 use crate::limits;
+use crate::world::files::read_document;
 
 /// Longest `--keys-from` file in bytes: a million of the longest keys in base64.
 const KEYS_FILE_LENGTH_MAX: u64 = 1 << 31;
@@ -171,28 +172,15 @@ fn keys_of(arguments: &Arguments) -> Result<Vec<Vec<u8>>, Failure> {
         let keys = arguments.keys.iter();
         return keys.map(|key| key_bytes(key, arguments.base64)).collect();
     };
-    let failed = |error: std::io::Error| Failure::file("read", path, &error);
-    let text = match path.as_os_str() == "-" {
-        true => {
-            let mut text = Vec::new();
-            let mut stdin = std::io::Read::take(std::io::stdin().lock(), KEYS_FILE_LENGTH_MAX);
-            std::io::Read::read_to_end(&mut stdin, &mut text).map_err(failed)?;
-            text
-        }
-        false => {
-            let length = fs::metadata(path).map_err(failed)?.len();
-            if length > KEYS_FILE_LENGTH_MAX {
-                return Err(Failure::user(format!(
-                    "`{}` is {length} bytes long, allowed are {KEYS_FILE_LENGTH_MAX}",
-                    path.display()
-                )));
-            }
-            fs::read(path).map_err(failed)?
-        }
+    let document = match path.as_os_str() == "-" {
+        true => Document::read(std::io::stdin().lock(), KEYS_FILE_LENGTH_MAX),
+        false => read_document(path, KEYS_FILE_LENGTH_MAX),
     };
-    plain_text(&text)?
+    let document = document.map_err(|error| Failure::file("read", path, &error))?;
+    document
+        .bytes
         .split(|byte| *byte == b'\n')
-        .map(|line| line.strip_suffix(b"\r").unwrap_or(line))
+        .map(|line| without_mark(line.strip_suffix(b"\r").unwrap_or(line)))
         .filter(|line| !line.is_empty())
         .map(|line| key_bytes(std::ffi::OsStr::from_bytes(line), arguments.base64))
         .collect()

@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::archive::open_existing;
 use super::args::{DirectoryArgs, OutputArgs, parse_at};
 use super::logging::start_logging;
-use super::output::{Failure, Output, ProgressUnit, progress, say, show_time};
+use super::output::{Failure, Output, ProgressUnit, progress, say, shell_word, show_time};
 use super::serve::{node_options, start_failure};
 use super::settings::Config;
 use super::verify::{SMALL_FILE_LENGTH_MAX, read_text};
@@ -196,7 +196,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         // The first line is about the checkpoint. Others name files that were moved.
         outcome.summary.lines().skip(1).for_each(say);
     }
-    let (data, keys, url) = (config.data_dir.display(), config.key_dir.display(), &arguments.url);
+    let [data, keys] = [&config.data_dir, &config.key_dir].map(|path| shell_word(path.display()));
+    let url = shell_word(&arguments.url);
     let new_keys = format!("scribe repair --new-keys --data-dir {data} --key-dir NEW_DIRECTORY");
     let trust = format!(
         "scribe repair --trust-checkpoint FILE --data-dir {data} --key-dir {keys}, with the largest checkpoint that any \

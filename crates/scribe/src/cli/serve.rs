@@ -17,7 +17,7 @@ use super::archive::archive_options;
 use super::args::SettingArgs;
 use super::log_lines;
 use super::logging::start_logging;
-use super::output::{Failure, ProgressUnit, progress, say};
+use super::output::{Failure, ProgressUnit, progress, say, shell_word};
 use super::settings::Config;
 use crate::cluster::files::ClusterFiles;
 use crate::cluster::peer::PeerTimeouts;
@@ -339,7 +339,7 @@ fn announce(config: &Config, node: &Node, [url, local]: &[String; 2]) {
         _ => "runs".to_owned(),
     };
     let curl = match config.http_tls_auto {
-        true => format!("curl --cacert {}", config.key_dir.join(CA_FILE).display()),
+        true => format!("curl --cacert {}", shell_word(config.key_dir.join(CA_FILE).display())),
         false => "curl".to_owned(),
     };
     say(format_args!(

@@ -12,8 +12,8 @@ use scribe_client::wire::Cluster;
 use serde::Serialize;
 
 use super::args::{ClientArgs, parse_duration};
-use super::cluster::status::{CLEAR, show_with_remarks};
-use super::output::{Exit, Failure, print_raw};
+use super::cluster::status::show_with_remarks;
+use super::output::{Exit, Failure, clear_terminal};
 
 /// Rates in the chart.
 const CHART_LENGTH: usize = 40;
@@ -56,7 +56,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         tokio::time::sleep(arguments.interval.max(INTERVAL_MIN)).await;
         let answer = ask(&client, &server).await;
         if redraws {
-            print_raw(CLEAR.as_bytes())?;
+            clear_terminal()?;
         }
         match answer {
             Ok((now, cluster)) => {

@@ -239,7 +239,7 @@ pub(super) fn read_line(
         .by_ref()
         .take(allowed as u64 + 1)
         .read_until(b'\n', line)
-        .map_err(|error| Failure::unexpected(format!("cannot read line {number}: {error}")))?;
+        .map_err(|error| Failure::io(format!("cannot read line {number}: {error}"), &error))?;
     if read == 0 {
         return Ok(false);
     }
@@ -264,7 +264,7 @@ pub(super) fn read_line(
 ///
 /// # Errors
 /// The text is UTF-16.
-pub(super) fn plain_text(text: &[u8]) -> Result<&[u8], Failure> {
+fn plain_text(text: &[u8]) -> Result<&[u8], Failure> {
     match text {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, 0, _, ..] | [_, 0, _, 0, ..] => {
             Err(Failure::user("text must be UTF-8, found UTF-16").hint(

@@ -18,6 +18,7 @@ use serde::Serialize;
 use super::args::OutputArgs;
 use super::output::{Failure, Output, say, show_key, show_kind, show_time};
 use crate::limits;
+use crate::world::files;
 
 pub(super) const POLICY_LENGTH_MAX: u64 = 256 * 1024;
 pub(super) const SMALL_FILE_LENGTH_MAX: u64 = 256 * 1024;
@@ -222,8 +223,15 @@ fn verify_receipt(
         return Err(nothing_trusted("a receipt"));
     };
     let text = read_proof_text(path, ANSWER_LENGTH_MAX as u64)?;
-    if let Ok(answer) = Answer::parse(&text) {
+    // The parser leaves the checkpoint at the end to the verifier, which would call an editor's change there damage.
+    let ends_as_written = text.ends_with('\n') && !text.ends_with("\n\n");
+    if ends_as_written && let Ok(answer) = Answer::parse(&text) {
         return answers::verify(arguments, path, &answer, trust.as_ref(), output);
+    }
+    if let Some((_, found)) = changed_on_its_way(&text, Answer::parse) {
+        let changed = Unreadable::<ReceiptError>::Changed(found);
+        return Err(Failure::verification(format!("verification failed: {changed}"))
+            .hint("fetch the answer again, or undo that change"));
     }
     if arguments.prefix.is_some() || arguments.at.is_some() {
         return Err(Failure::verification(format!(
@@ -509,33 +517,35 @@ fn read_proof(path: &Path) -> Result<Vec<Hash>, Failure> {
     Ok(hashes)
 }
 
-/// The text of a file that is verified. Bytes that are no text are damage (exit 3).
+/// The text of a file that is verified, however it was saved. Bytes that are no text are damage (exit 3).
 fn read_proof_text(path: &Path, limit: u64) -> Result<String, Failure> {
-    String::from_utf8(read_bytes(path, limit)?).map_err(|error| {
-        Failure::verification(format!(
-            "verification failed: `{}` is no text from byte {} on",
-            path.display(),
-            error.utf8_error().valid_up_to()
-        ))
-        .hint("the file was changed or damaged")
-    })
+    let failed = |error: std::io::Error| match error.kind() {
+        std::io::ErrorKind::InvalidData => {
+            Failure::verification(format!("verification failed: `{}`: {error}", path.display()))
+                .hint("the file is damaged, or was saved in another encoding: fetch it again")
+        }
+        _ => Failure::file("read", path, &error),
+    };
+    let mut document = files::read_document(path, limit).map_err(failed)?;
+    // Windows code pages have one byte for the dash that begins a signature. In UTF-8 no line begins with that byte.
+    let lines: Vec<_> = document.bytes.split_inclusive(|byte| *byte == b'\n').collect();
+    if lines.iter().any(|line| line.starts_with(b"\x97 ")) {
+        let pieces = lines.iter().flat_map(|line| match line.strip_prefix(b"\x97 ") {
+            Some(rest) => ["\u{2014} ".as_bytes(), rest],
+            None => [line, &[][..]],
+        });
+        document.bytes = pieces.flatten().copied().collect();
+        document.saved_as = Some("Windows-1252");
+    }
+    if let Some(form) = document.saved_as {
+        say(format_args!(
+            "note: `{}` was saved as {form}; other verifiers need it as it was written",
+            path.display()
+        ));
+    }
+    document.into_string().map_err(failed)
 }
 
 pub(super) fn read_text(path: &Path, limit: u64) -> Result<String, Failure> {
-    String::from_utf8(read_bytes(path, limit)?)
-        .map_err(|_| Failure::user(format!("`{}` must be UTF-8 text", path.display())))
-}
-
-fn read_bytes(path: &Path, limit: u64) -> Result<Vec<u8>, Failure> {
-    let failed = |error: std::io::Error| Failure::file("read", path, &error);
-    let file = File::open(path).map_err(failed)?;
-    let mut bytes = Vec::new();
-    file.take(limit + 1).read_to_end(&mut bytes).map_err(failed)?;
-    if bytes.len() as u64 > limit {
-        return Err(Failure::user(format!(
-            "`{}` is longer than the {limit} bytes allowed for such a file",
-            path.display()
-        )));
-    }
-    Ok(bytes)
+    files::read_text(path, limit).map_err(|error| Failure::file("read", path, &error))
 }

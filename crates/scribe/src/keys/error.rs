@@ -138,7 +138,7 @@ impl KeyError {
     /// A next step for the user, when there is one.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::Permissions { path, .. } => Some(format!("chmod 600 {}", path.display())),
+            Self::Permissions { path, .. } => Some(format!("chmod 600 {}", scribe_convert::shell_word(path.display()))),
             Self::LedgerKeyMissing { .. } => Some(
                 "put the key back from its backup; to start another ledger, use another \
                  --key-dir and --data-dir"

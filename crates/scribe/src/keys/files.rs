@@ -3,12 +3,13 @@
 //! A file appears under its name complete and durable, or not at all. A file that others may read is refused.
 
 use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, Permissions};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Write as _};
 use std::os::unix::fs::{
     DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _,
 };
 use std::path::{Path, PathBuf};
 
+use scribe_convert::input::Document;
 use scribe_proof::key::{KeyType, SigningKey};
 
 use super::error::KeyError;
@@ -104,17 +105,16 @@ fn close_to_group(file: &File, found: &Metadata, path: &Path) -> bool {
 }
 
 pub(super) fn read_text(file: File, path: &Path, length_max: u64) -> Result<String, KeyError> {
-    let mut text = String::new();
-    let mut limited = file.take(length_max + 1);
-    limited.read_to_string(&mut text).map_err(KeyError::io("read", path))?;
-    if text.len() as u64 > length_max {
-        return Err(KeyError::TooLong {
-            path: path.to_path_buf(),
-            found: text.len() as u64,
-            allowed: length_max,
-        });
-    }
-    Ok(text)
+    Document::read(file, length_max).and_then(Document::into_string).map_err(|error| {
+        match error.kind() {
+            io::ErrorKind::FileTooLarge => KeyError::TooLong {
+                path: path.to_path_buf(),
+                found: length_max + 1,
+                allowed: length_max,
+            },
+            _ => KeyError::io("read", path)(error),
+        }
+    })
 }
 
 /// Writes a key file; `false` if there is one already. The file appears under its name complete and durable.

@@ -6,6 +6,7 @@ pub(crate) mod background;
 pub(crate) mod blocking;
 pub mod descriptors;
 pub mod disk;
+pub(crate) mod files;
 pub mod net;
 pub(crate) mod process;
 pub(crate) mod worker;

@@ -174,8 +174,7 @@ fn verify_names_changes_made_by_an_editor() {
     let place = Place::new();
     let receipt = receipt(&place);
     for (name, text, what) in [
-        ("crlf", receipt.replace('\n', "\r\n"), "Windows line ends"),
-        ("bom", format!("\u{feff}{receipt}"), "byte order mark"),
+        ("mixed", receipt.replacen('\n', "\r\n", 1), "Windows line ends"),
         ("longer", format!("{receipt}\n"), "empty lines"),
         ("shorter", receipt.trim_end().to_owned(), "no newline"),
         ("mail", format!("> {}", receipt.trim_end().replace('\n', "\n> ")), "quoted lines"),

@@ -14,6 +14,7 @@ mod audit_support;
 mod checkpoints;
 mod cli_cluster_files;
 mod cli_export_tiles;
+mod cli_files;
 mod cli_help;
 mod cli_log;
 mod cli_node;

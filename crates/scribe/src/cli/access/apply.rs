@@ -10,6 +10,7 @@ use serde::Deserialize;
 use super::rights::sentence;
 use super::{change, in_force};
 use crate::cli::output::{Failure, say};
+use crate::world::files::read_text;
 
 /// Longest file, in bytes: thousands of principals.
 const FILE_LENGTH_MAX: u64 = 4 << 20;
@@ -35,6 +36,9 @@ pub(super) struct Arguments {
     /// Show the changes and make none
     #[arg(long)]
     dry_run: bool,
+    /// Take a file that names no principal, and remove all
+    #[arg(long)]
+    remove_all: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -54,17 +58,21 @@ pub(super) async fn run(
     access: &Access,
 ) -> Result<(), Failure> {
     let path = &arguments.file;
-    let unreadable = |error| Failure::file("read", path, &error);
-    let length = std::fs::metadata(path).map_err(unreadable)?.len();
-    if length > FILE_LENGTH_MAX {
-        return Err(Failure::user(format!(
-            "`{}` is {length} bytes long, allowed are {FILE_LENGTH_MAX}",
-            path.display()
-        )));
-    }
-    let text = std::fs::read_to_string(path).map_err(unreadable)?;
+    let text =
+        read_text(path, FILE_LENGTH_MAX).map_err(|error| Failure::file("read", path, &error))?;
     let changes = changes(&text, access)
         .map_err(|error| Failure::user(format!("`{}`: {error}", path.display())))?;
+    // A failed template or redirect leaves such a file, and removed tokens do not come back.
+    let removed =
+        changes.iter().filter(|change| matches!(change, AccessChange::Remove { .. })).count();
+    let adds = changes.iter().any(|change| matches!(change, AccessChange::Add(_)));
+    if removed > 0 && removed == access.principals.len() && !adds && !arguments.remove_all {
+        return Err(Failure::user(format!(
+            "`{}` names no principal, so it would remove all {removed}",
+            path.display()
+        ))
+        .hint("nothing was changed; if you mean that, pass --remove-all"));
+    }
     if changes.is_empty() {
         say("nothing changes");
         return Ok(());

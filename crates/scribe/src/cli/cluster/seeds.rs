@@ -201,14 +201,7 @@ fn kind(host: &str) -> Host {
 }
 
 pub(super) fn shell(words: &[String]) -> String {
-    let quoted = words.iter().map(|word| {
-        let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,[]".contains(c);
-        match word.chars().all(plain) && !word.is_empty() {
-            true => word.clone(),
-            false => format!("'{}'", word.replace('\'', r"'\''")),
-        }
-    });
-    quoted.collect::<Vec<_>>().join(" ")
+    words.iter().map(scribe_convert::shell_word).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

@@ -7,12 +7,10 @@ use std::time::{Duration, Instant};
 use scribe_client::wire::{Cluster, Member};
 
 use crate::cli::args::{ClientArgs, parse_duration};
-use crate::cli::output::{Failure, print_raw, say};
+use crate::cli::output::{Failure, clear_terminal, say};
 use crate::limits;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// Clears a terminal and goes to its first line.
-pub(crate) const CLEAR: &str = "\x1b[2J\x1b[H";
 const CLOCK_DIFFERS_MS: i64 = 10_000;
 const ROOT_DIGITS: usize = 16;
 
@@ -60,7 +58,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         let cluster = asked?;
         if clear {
-            print_raw(CLEAR.as_bytes())?;
+            clear_terminal()?;
         }
         output.print(show(&cluster), &cluster)?;
         if !output.is_json() {

@@ -29,7 +29,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
     // Renamed at the end: a file without `.partial` is complete.
     let partial = partial_name(path);
     let file: Box<dyn Write + Send> = match path.as_os_str() == "-" {
-        true => Box::new(std::io::stdout()),
+        true => crate::cli::terminal::json_lines(),
         false => Box::new(
             File::create(&partial).map_err(|error| Failure::file("create", &partial, &error))?,
         ),

@@ -18,14 +18,14 @@ const BATCH_BYTES: usize = 512 << 10;
 /// A node keeps idempotency keys for 24 hours. One hour is left for the repeated upload.
 const RESUME_HOURS: u64 = 23;
 
-/// The key of the closing entry, if the ledger has this conversion already.
+/// The key and the index of the closing entry, if the ledger has this conversion already.
 ///
 /// # Errors
 /// An earlier import stopped so long ago that its lines would be appended again.
 pub(super) async fn find_earlier(
     client: &Client,
     checker: &Checker,
-) -> Result<Option<String>, Failure> {
+) -> Result<Option<(String, u64)>, Failure> {
     let opening_key = checker.opening_key();
     let Some(opening) = client.head(&opening_key).send().await.map_err(|error| {
         Failure::from(error)
@@ -38,9 +38,10 @@ pub(super) async fn find_earlier(
     let mut request = Some(list());
     while let Some(next) = request {
         let page = next.send().await?;
-        let mut keys = page.keys.into_iter().filter_map(|version| version.key);
-        if let Some(key) = keys.find(|key| checker.is_closing_key(key)) {
-            return Ok(Some(key));
+        let mut keys =
+            page.keys.into_iter().filter_map(|version| Some((version.key?, version.index)));
+        if let Some(closing) = keys.find(|(key, _)| checker.is_closing_key(key)) {
+            return Ok(Some(closing));
         }
         request = page.next.map(|cursor| list().cursor(cursor));
     }

@@ -6,7 +6,7 @@ use super::super::transfer::{Carried, Checked};
 use super::LineFormat;
 use super::lines::{ExportLine, LineReader, parse_export};
 
-/// A line of a file. The first byte chooses the format, the delimiter and the side of the key.
+/// A line of a file. The first byte chooses the format, the delimiter, the side of the key, and text or bytes.
 pub(crate) fn import_line(data: &[u8]) {
     let Some((how, line)) = data.split_first() else {
         return;
@@ -15,12 +15,10 @@ pub(crate) fn import_line(data: &[u8]) {
         format: [LineFormat::Export, LineFormat::Bulk, LineFormat::Lines][usize::from(how % 3)],
         delimiter: [&b"\t"[..], b", ", b""][usize::from(how / 3 % 3)].to_vec(),
         key_first: how & 0x40 == 0,
-        idempotency_key: (how & 0x80 != 0).then(|| "import".to_owned()),
+        bytes: how & 0x80 != 0,
+        partial: false,
     };
-    if let Ok(Some(read)) = reader.read(7, line) {
-        let expected = reader.idempotency_key.as_ref().map(|key| format!("{key}-7"));
-        let named = read.idempotency_key.as_ref().map(|key| key.0.to_string());
-        assert!(expected.is_none() || named == expected);
+    if let Ok(Some(read)) = reader.read(line) {
         // The node reads back the same line.
         let sent = serde_json::to_vec(&read).expect("JSON");
         let again = serde_json::from_slice(&sent).expect("what was written can be read");

@@ -2,55 +2,77 @@
 
 use scribe_client::wire::bulk::Pairs;
 use scribe_client::wire::{BulkLine, Text, json};
+use scribe_convert::input::{ENCODING_HINT, without_mark};
 use scribe_proof::Metadata;
 
 use super::super::transfer::{Carried, End, Header, Line, VERSION};
-use super::{Arguments, LineFormat};
+use super::{Arguments, LineFormat, Reading};
 
 #[derive(Debug, Clone)]
 pub(super) struct LineReader {
     pub(super) format: LineFormat,
     pub(super) delimiter: Vec<u8>,
     pub(super) key_first: bool,
-    pub(super) idempotency_key: Option<String>,
+    /// Whether a line may hold any bytes.
+    pub(super) bytes: bool,
+    /// Whether an export may lack lines.
+    pub(super) partial: bool,
+}
+
+/// Why a line is no plain text.
+pub(super) struct TextFault {
+    pub(super) message: String,
+    pub(super) hint: &'static str,
 }
 
 impl LineReader {
     pub(super) fn new(arguments: &Arguments) -> LineReader {
         LineReader {
             format: arguments.format,
-            delimiter: arguments.delimiter.clone().into_bytes(),
+            delimiter: match arguments.delimiter.as_str() {
+                "tab" | "\\t" => b"\t".to_vec(),
+                text => text.into(),
+            },
             key_first: arguments.key_field == 1,
-            idempotency_key: arguments.idempotency_key.clone(),
+            bytes: arguments.encoding == Some(Reading::Bytes),
+            partial: arguments.partial,
         }
     }
 
-    /// The upload for line `number` (from 1) of the file; `None` if the line appends nothing.
+    pub(super) fn check_text(&self, line: &[u8]) -> Result<(), TextFault> {
+        let (message, hint) = match str::from_utf8(line) {
+            _ if self.bytes => return Ok(()),
+            Err(error) => {
+                let byte = line[error.valid_up_to()];
+                (format!("text must be UTF-8, found the byte {byte:#04x}"), ENCODING_HINT)
+            }
+            Ok(text) if self.format == LineFormat::Lines && text.contains('\r') => (
+                "all lines end alike, found a carriage return (CR) inside a line".to_owned(),
+                "save the file with one kind of line end; --encoding bytes keeps the CR in the entry",
+            ),
+            Ok(_) => return Ok(()),
+        };
+        Err(TextFault { message, hint })
+    }
+
+    /// The upload for a line of the file; `None` if the line appends nothing.
     ///
     /// # Errors
     /// The rule the line breaks.
-    pub(super) fn read(
-        &self,
-        number: u64,
-        line: &[u8],
-    ) -> Result<Option<BulkLine<'static>>, String> {
+    pub(super) fn read(&self, line: &[u8]) -> Result<Option<BulkLine<'static>>, String> {
+        self.check_text(line).map_err(|fault| format!("{}; {}", fault.message, fault.hint))?;
+        let line = if self.bytes { line } else { without_mark(line) };
         if line.is_empty() {
             return Ok(None);
         }
-        let read = match self.format {
+        Ok(match self.format {
             LineFormat::Export => from_export(line)?,
             LineFormat::Bulk => {
                 let line = BulkLine::read(line).map_err(|error| error.to_string())?;
                 Some(line.into_owned())
             }
             LineFormat::Lines => Some(self.split(line)?),
-        };
-        Ok(read.map(|mut read| {
-            if let Some(key) = &self.idempotency_key {
-                read.idempotency_key = Some(Text::from(format!("{key}-{number}")));
-            }
-            read
-        }))
+        })
     }
 
     fn split(&self, line: &[u8]) -> Result<BulkLine<'static>, String> {
@@ -66,8 +88,32 @@ impl LineReader {
         };
         let (first, second) = (&line[..at], &line[at + self.delimiter.len()..]);
         let (key, value) = if self.key_first { (first, second) } else { (second, first) };
+        // `sha256sum` and its kin put a backslash before the hash if they escaped the file's name.
+        if !self.key_first
+            && let Some(hash) = value.strip_prefix(b"\\")
+            && hash.len() >= 32
+            && hash.iter().all(u8::is_ascii_hexdigit)
+        {
+            return Ok(BulkLine::put(&unescape(key)?, hash).into_owned());
+        }
         Ok(BulkLine::put(key, value).into_owned())
     }
+}
+
+fn unescape(name: &[u8]) -> Result<Vec<u8>, String> {
+    let (mut bytes, mut plain) = (name.iter().copied(), Vec::new());
+    while let Some(byte) = bytes.next() {
+        plain.push(match (byte == b'\\').then(|| bytes.next()) {
+            None => byte,
+            Some(Some(b'\\')) => b'\\',
+            Some(Some(b'n')) => b'\n',
+            Some(Some(b'r')) => b'\r',
+            Some(_) => {
+                return Err(r"the escapes of sha256sum are \\, \n and \r, found another".to_owned());
+            }
+        });
+    }
+    Ok(plain)
 }
 
 pub(super) enum ExportLine {
@@ -131,7 +177,7 @@ mod tests {
     use super::*;
 
     fn reader(format: LineFormat, delimiter: &str, key_first: bool) -> LineReader {
-        LineReader { format, delimiter: delimiter.into(), key_first, idempotency_key: None }
+        LineReader { format, delimiter: delimiter.into(), key_first, bytes: false, partial: false }
     }
 
     fn put(key: &str, value: &str) -> Option<BulkLine<'static>> {
@@ -141,35 +187,30 @@ mod tests {
     #[test]
     fn lines_are_split_at_the_first_delimiter() {
         let tabs = reader(LineFormat::Lines, "\t", true);
-        assert_eq!(
-            tabs.read(1, b"key\tvalue\twith a tab").unwrap(),
-            put("key", "value\twith a tab")
-        );
-        assert_eq!(tabs.read(1, b"").unwrap(), None);
-        assert_eq!(tabs.read(1, b"key\t").unwrap(), put("key", ""));
-        assert!(tabs.read(1, b"no tab").unwrap_err().contains("\"\\t\""));
+        assert_eq!(tabs.read(b"key\tvalue\twith a tab").unwrap(), put("key", "value\twith a tab"));
+        assert_eq!(tabs.read(b"").unwrap(), None);
+        assert_eq!(tabs.read(b"key\t").unwrap(), put("key", ""));
+        assert!(tabs.read(b"no tab").unwrap_err().contains("\"\\t\""));
         let sums = reader(LineFormat::Lines, "  ", false);
-        assert_eq!(sums.read(1, b"0123abcd  /usr/a  b").unwrap(), put("/usr/a  b", "0123abcd"));
-        assert!(reader(LineFormat::Lines, "", true).read(1, b"a").is_err());
+        assert_eq!(sums.read(b"0123abcd  /usr/a  b").unwrap(), put("/usr/a  b", "0123abcd"));
+        assert!(reader(LineFormat::Lines, "", true).read(b"a").is_err());
     }
 
     #[test]
     fn bulk_lines_are_passed_through() {
         let bulk = reader(LineFormat::Bulk, "", true);
-        let line = bulk.read(1, br#"{"key":"a","delete":true}"#).unwrap().unwrap();
+        let line = bulk.read(br#"{"key":"a","delete":true}"#).unwrap().unwrap();
         assert!(line.delete);
-        assert!(bulk.read(1, br#"["a",null,"1"]"#).is_err());
-        assert!(bulk.read(1, br#"{"key":"a","vaule":"b"}"#).unwrap_err().contains("vaule"));
+        assert!(bulk.read(br#"["a",null,"1"]"#).is_err());
+        assert!(bulk.read(br#"{"key":"a","vaule":"b"}"#).unwrap_err().contains("vaule"));
     }
 
     #[test]
-    fn each_line_gets_its_own_idempotency_key() {
-        let named = LineReader {
-            idempotency_key: Some("run".into()),
-            ..reader(LineFormat::Lines, "=", true)
-        };
-        let line = named.read(17, b"a=b").unwrap().unwrap();
-        assert_eq!(line.idempotency_key, Some(Text::from("run-17")));
+    fn the_escapes_of_sha256sum_are_read() {
+        let (sums, hash) = (reader(LineFormat::Lines, "  ", false), "0a".repeat(32));
+        let read = |line: String| sums.read(line.as_bytes()).unwrap();
+        assert_eq!(read(format!(r"\{hash}  a\\x2d\nb")), put("a\\x2d\nb", &hash));
+        assert_eq!(read(format!(r"{hash}  a\n")), put(r"a\n", &hash));
     }
 
     #[test]

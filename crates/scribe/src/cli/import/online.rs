@@ -14,6 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::super::output::{Failure, Output, say};
 use super::super::transfer::read_line;
 use super::lines::LineReader;
+use super::repeat::{Namer, Overtaken};
 use super::{Input, REPORTED_MAX};
 
 const LINES_AHEAD: usize = 4_096;
@@ -43,13 +44,14 @@ impl Imported {
     }
 }
 
-/// Line numbers of the lines that are sent and not answered.
-type Sent = Arc<Mutex<VecDeque<u64>>>;
+/// The lines that are sent and not answered: each with its number, and whole if the import has a name.
+type Sent = Arc<Mutex<VecDeque<(u64, Option<BulkLine<'static>>)>>>;
 
 pub(super) async fn run(
     client: &Client,
     input: Input,
     reader: LineReader,
+    name: Option<String>,
     bar: ProgressBar,
     output: Output,
 ) -> Result<(), Failure> {
@@ -57,13 +59,17 @@ pub(super) async fn run(
     let sent = Sent::default();
     let reading = {
         let sent = Arc::clone(&sent);
-        tokio::task::spawn_blocking(move || read_all(input, &reader, &sender, &sent))
+        tokio::task::spawn_blocking(move || {
+            read_all(input, &reader, name.map(Namer::new), &sender, &sent)
+        })
     };
-    let uploaded = upload(client, lines, &sent, &bar).await;
+    let mut overtaken = Overtaken::default();
+    let uploaded = upload(client, lines, &sent, &mut overtaken, &bar).await;
     let read =
         reading.await.map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?;
     bar.finish_and_clear();
-    let imported = uploaded?;
+    let mut imported = uploaded?;
+    append_again(client, overtaken.into_lines(), &mut imported).await?;
     imported.report(output)?;
     read?;
     match imported.failed {
@@ -72,23 +78,51 @@ pub(super) async fn run(
     }
 }
 
+async fn append_again(
+    client: &Client,
+    lines: Vec<BulkLine<'static>>,
+    imported: &mut Imported,
+) -> Result<(), Failure> {
+    if lines.is_empty() {
+        return Ok(());
+    }
+    let mut replies = client.bulk(futures::stream::iter(lines), Wait::Appended).await?;
+    let mut count = 0;
+    while let Some(reply) = replies.next().await {
+        if let BulkReply::Result(result) = reply? {
+            let appended = result.outcome.map_err(scribe_client::Error::Server)?;
+            count += u64::from(!appended.replayed);
+            imported.last_index = Some(appended.index);
+        }
+    }
+    if count > 0 {
+        say(format_args!(
+            "{count} keys got a new line above their last one, which was appended again to stay the latest"
+        ));
+    }
+    Ok(())
+}
+
 fn read_all(
     mut input: Input,
     reader: &LineReader,
+    mut namer: Option<Namer>,
     sender: &mpsc::Sender<BulkLine<'static>>,
     sent: &Sent,
 ) -> Result<(), Failure> {
     let (mut line, mut number) = (Vec::new(), 1);
     while read_line(&mut input, &mut line, number)? {
-        let read = reader.read(number, &line).map_err(|error| {
+        let read = reader.read(&line).map_err(|error| {
             let failure = Failure::user(format!("line {number}: {error}"));
             match number {
                 1 => failure,
                 _ => failure.hint("the lines before it are in; --dry-run checks all lines first"),
             }
         })?;
-        if let Some(read) = read {
-            sent.lock().unwrap_or_else(PoisonError::into_inner).push_back(number);
+        if let Some(mut read) = read {
+            let named = namer.as_mut().map(|namer| namer.name(&mut read).map(|()| read.clone()));
+            let named = named.transpose().map_err(temporary_failed)?;
+            sent.lock().unwrap_or_else(PoisonError::into_inner).push_back((number, named));
             if sender.blocking_send(read).is_err() {
                 return Ok(());
             }
@@ -102,6 +136,7 @@ async fn upload(
     client: &Client,
     lines: mpsc::Receiver<BulkLine<'static>>,
     sent: &Sent,
+    overtaken: &mut Overtaken,
     bar: &ProgressBar,
 ) -> Result<Imported, Failure> {
     let mut replies = client.bulk(ReceiverStream::new(lines), Wait::Appended).await?;
@@ -110,16 +145,19 @@ async fn upload(
         match reply? {
             BulkReply::Result(result) => {
                 imported.lines += 1;
-                let number = sent.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+                let asked = sent.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
+                let (number, named) = asked.unwrap_or((result.line, None));
                 match result.outcome {
                     Ok(appended) => {
+                        if let Some(line) = named {
+                            overtaken.add(line, appended.index).map_err(temporary_failed)?;
+                        }
                         imported.replayed += u64::from(appended.replayed);
                         imported.last_index = Some(appended.index);
                     }
                     Err(problem) => {
                         imported.failed += 1;
                         if imported.failed <= REPORTED_MAX {
-                            let number = number.unwrap_or(result.line);
                             bar.suspend(|| {
                                 say(format_args!(
                                     "line {number}: {} ({})",
@@ -137,4 +175,10 @@ async fn upload(
         }
     }
     Err(Failure::unexpected("the node's answer ended early: which lines are in is unknown"))
+}
+
+fn temporary_failed(error: std::io::Error) -> Failure {
+    Failure::unexpected(format!("cannot use a temporary file: {error}")).hint(
+        "TMPDIR names a directory with room; repeat the import with the same --idempotency-key",
+    )
 }

@@ -1,21 +1,24 @@
 //! What an import would append: for the dry run, and for the question at a terminal.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::io::Write;
+use std::io::{self, Write};
 use std::ops::Bound;
 use std::time::Duration;
 
 use scribe_client::Client;
 use scribe_client::wire::BulkLine;
 use scribe_client::wire::bulk::{BulkChange, BulkOperation};
-use scribe_convert::Checker;
+use scribe_convert::{Checker, Summary};
 use scribe_proof::readable;
 use serde::Serialize;
 
 use super::super::output::{Failure, say, show_key};
 use super::super::transfer::read_line;
-use super::lines::LineReader;
-use super::{Input, REPORTED_MAX, copy_failed};
+use super::converted::find_earlier;
+use super::earlier::{Keys, SOURCE_TIME};
+use super::lines::{LineReader, parse_export};
+use super::whole::Export;
+use super::{Input, REPORTED_MAX, copy_failed, copy_line};
 use crate::http::check_line;
 use crate::limits::PAGE_LIMIT_MAX;
 
@@ -41,6 +44,11 @@ pub(super) struct Preview {
     more_keys: bool,
     /// The closing entry of an earlier import of the same conversion.
     pub(super) imported_as: Option<String>,
+    #[serde(flatten, serialize_with = "write_summary")]
+    summary: Summary,
+    /// All keys, if the file comes from `scribe convert`.
+    #[serde(skip)]
+    converted_keys: Option<Keys>,
     #[serde(skip)]
     keys: BTreeSet<Vec<u8>>,
     #[serde(skip)]
@@ -60,13 +68,23 @@ impl Preview {
         mut checker: Option<&mut Checker>,
         copy: &mut dyn Write,
     ) -> Result<Preview, Failure> {
-        let mut preview = Preview::default();
+        let converted_keys =
+            checker.as_ref().map(|_| Keys::new()).transpose().map_err(copy_failed)?;
+        let mut preview = Preview { converted_keys, ..Preview::default() };
+        let mut export = Export::expected_by(reader);
         let (mut line, mut number) = (Vec::new(), 1);
         while read_line(&mut input, &mut line, number)? {
             let from_source = checker.as_mut().map_or(Ok(true), |checker| checker.add(&line))?;
-            match reader.read(number, &line).and_then(|read| read.map(check).transpose()) {
+            if let Some(export) = &mut export
+                && let Ok(parsed) = parse_export(&line)
+            {
+                export.add(number, parsed)?;
+            }
+            match reader.read(&line).and_then(|read| read.map(check).transpose()) {
                 Ok(None) => {}
-                Ok(Some(operation)) => preview.add(number, operation, from_source),
+                Ok(Some(operation)) => {
+                    preview.add(number, operation, from_source).map_err(copy_failed)?
+                }
                 Err(error) => {
                     preview.refused += 1;
                     if preview.refused <= REPORTED_MAX {
@@ -74,17 +92,21 @@ impl Preview {
                     }
                 }
             }
-            // With this line end, a value that ends in a carriage return is read back unchanged.
-            line.extend_from_slice(b"\r\n");
-            copy.write_all(&line).map_err(copy_failed)?;
+            copy_line(&line, copy)?;
             number += 1;
         }
         copy.flush().map_err(copy_failed)?;
         checker.map_or(Ok(()), |checker| checker.finish())?;
+        export.map_or(Ok(()), |export| export.finish())?;
         Ok(preview)
     }
 
-    fn add(&mut self, number: u64, operation: BulkOperation<'static>, from_source: bool) {
+    fn add(
+        &mut self,
+        number: u64,
+        operation: BulkOperation<'static>,
+        from_source: bool,
+    ) -> io::Result<()> {
         self.entries += 1;
         self.bytes += operation.key.len() as u64;
         match &operation.change {
@@ -93,8 +115,9 @@ impl Preview {
         }
         if !from_source {
             self.own_entries += 1;
-            return;
+            return Ok(());
         }
+        self.count(&operation)?;
         if self.keys.len() < KEYS_MAX {
             self.keys.insert(operation.key.to_vec());
         } else if !self.more_keys {
@@ -104,6 +127,50 @@ impl Preview {
             self.ends.remove(SHOWN);
         }
         self.ends.push_back((number, operation));
+        Ok(())
+    }
+
+    fn count(&mut self, operation: &BulkOperation<'_>) -> io::Result<()> {
+        let known = self.summary.keys;
+        match &operation.change {
+            BulkChange::Put { metadata, .. } => {
+                let find = |wanted| {
+                    metadata.iter().find(|(name, _)| *name == wanted).map(|(_, value)| value)
+                };
+                let deleted =
+                    self.converted_keys.is_some() && find("source-deleted") == Some("true");
+                self.summary.add(&operation.key, deleted, find(SOURCE_TIME).unwrap_or_default())?;
+            }
+            // A converted deletion is two entries, and was counted with the first.
+            BulkChange::Delete if self.converted_keys.is_some() => {}
+            BulkChange::Delete => self.summary.add(&operation.key, true, "")?,
+        }
+        match &mut self.converted_keys {
+            Some(keys) if self.summary.keys > known => keys.push(&operation.key),
+            _ => Ok(()),
+        }
+    }
+
+    /// Compares a conversion with the ledger, and sets `imported_as`. `older` allows older records on top of newer ones.
+    pub(super) async fn compare(
+        &mut self,
+        client: &Client,
+        checker: &Checker,
+        older: bool,
+    ) -> Result<(), Failure> {
+        let earlier = find_earlier(client, checker).await?;
+        // Records with times are a history: a later version does not make their repetition a change.
+        match (self.converted_keys.take(), &earlier, self.summary.times().is_some()) {
+            (Some(keys), Some((closing, index)), false) => {
+                keys.expect_unchanged(client, closing, *index).await?
+            }
+            (Some(keys), None, true) if !older => {
+                keys.expect_newer(client, &mut self.summary).await?
+            }
+            _ => {}
+        }
+        self.imported_as = earlier.map(|(closing, _)| closing);
+        Ok(())
     }
 
     /// Shows the entries and which of their keys exist. Returns whether the node answered.
@@ -113,6 +180,7 @@ impl Preview {
             "{} entries ({} deletes{own}), {} bytes of keys and values",
             self.entries, self.deletes, self.bytes
         ));
+        say(&self.summary);
         let hidden = self.entries - self.own_entries - self.ends.len() as u64;
         for (position, (number, operation)) in self.ends.iter().enumerate() {
             if position == SHOWN && hidden > 0 {
@@ -195,6 +263,21 @@ impl Preview {
             }
         }
     }
+}
+
+fn write_summary<S: serde::Serializer>(
+    summary: &Summary,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    let (first_time, last_time) = summary.times().unzip();
+    serde_json::json!({
+        "records": summary.records,
+        "keys": summary.keys,
+        "keys_with_versions": summary.keys_with_versions,
+        "first_time": first_time,
+        "last_time": last_time,
+    })
+    .serialize(serializer)
 }
 
 fn check(line: BulkLine<'static>) -> Result<BulkOperation<'static>, String> {

@@ -240,6 +240,7 @@ impl ConfigError {
             Self::Exposed { .. } => Some(
                 "--http-tls-cert auto makes one; --http-plaintext if a proxy in front of the node ends TLS".to_owned(),
             ),
+            Self::Read { message, .. } if message.contains("UTF-") => Some("save the file as UTF-8".to_owned()),
             Self::NoKeys { .. } => Some("--key-dir names the ledger's key directory".to_owned()),
             _ => None,
         }
@@ -273,12 +274,8 @@ pub fn load(flags: &Flags, file: Option<&Path>) -> Result<Config, ConfigError> {
 }
 
 fn read_file(path: &Path) -> Result<String, ConfigError> {
-    let unreadable = |message: String| ConfigError::Read { path: path.to_path_buf(), message };
-    let length = std::fs::metadata(path).map_err(|error| unreadable(error.to_string()))?.len();
-    if length > FILE_LENGTH_MAX {
-        return Err(unreadable(format!("{length} bytes long, allowed {FILE_LENGTH_MAX}")));
-    }
-    std::fs::read_to_string(path).map_err(|error| unreadable(error.to_string()))
+    crate::world::files::read_text(path, FILE_LENGTH_MAX)
+        .map_err(|error| ConfigError::Read { path: path.to_path_buf(), message: error.to_string() })
 }
 
 /// The pure part of [`load`]: `variables` has the `SCRIBE_*` variables, `file` a path and its text.

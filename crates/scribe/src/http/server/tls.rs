@@ -24,6 +24,7 @@ use super::own_ca::{OwnCa, OwnCaError};
 use crate::http::reply::error::ApiError;
 use crate::limits;
 use crate::world::World;
+use crate::world::files::read_document;
 
 /// Why a certificate and its key cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -287,13 +288,7 @@ fn read(certificate: &Path, key: &Path) -> Result<Material, HttpTlsError> {
 
 /// Reads a file of at most [`limits::PEM_LENGTH_MAX`] bytes.
 fn read_file(what: &'static str, path: &Path) -> Result<Vec<u8>, HttpTlsError> {
-    let bounded = || {
-        let length = std::fs::metadata(path)?.len();
-        if length > limits::PEM_LENGTH_MAX {
-            let text = format!("it is {length} bytes long, allowed are {}", limits::PEM_LENGTH_MAX);
-            return Err(io::Error::other(text));
-        }
-        std::fs::read(path)
-    };
-    bounded().map_err(|source| HttpTlsError::Read { what, path: path.to_path_buf(), source })
+    read_document(path, limits::PEM_LENGTH_MAX)
+        .map(|document| document.bytes)
+        .map_err(|source| HttpTlsError::Read { what, path: path.to_path_buf(), source })
 }

@@ -1,0 +1,306 @@
+//! The one reader of users' text: it unpacks gzip, and turns UTF-16 or a named encoding into UTF-8.
+//!
+//! It never guesses an encoding. A fault of the text is an [`io::Error`] of the kind `InvalidData` that names the
+//! cause and the next step.
+
+use std::io::{self, BufRead, BufReader, Cursor, Read};
+use std::str::FromStr;
+
+use encoding_rs::{DecoderResult, UTF_8, UTF_16BE, UTF_16LE};
+
+use crate::error::Error;
+
+const BUFFER_LENGTH: usize = 1 << 16;
+/// Bytes in which the first line end is searched.
+const FIRST_LINE_LENGTH: u64 = 1 << 20;
+const GZIP: &[u8] = b"\x1f\x8b";
+const MARK: &[u8] = b"\xef\xbb\xbf";
+const SAVE_AS_CSV: &str = "save the table as \"CSV UTF-8\"";
+const UNPACK: &str = "unpack it first; only gzip is read directly";
+
+/// The first bytes of files that are no text, what they are, and the next step.
+const FOREIGN: [(&[u8], &str, &str); 11] = [
+    (b"PK\x03\x04", "a workbook or a ZIP file", "save the sheet as \"CSV UTF-8\", or unpack it"),
+    (b"\xd0\xcf\x11\xe0", "an Excel workbook", SAVE_AS_CSV),
+    (b"PAR1\x15", "Parquet", SAVE_AS_CSV),
+    (b"PGDMP\x01", "a dump of PostgreSQL", SAVE_AS_CSV),
+    (b"\x28\xb5\x2f\xfd", "data compressed with zstd", UNPACK),
+    (b"\xfd7zXZ", "data compressed with xz", UNPACK),
+    (b"BZh91A", "data compressed with bzip2", UNPACK),
+    (GZIP, "gzip inside gzip", UNPACK),
+    (b"\xff\xfe\0\0", "UTF-32", "save it as UTF-8"),
+    (b"\0\0\xfe\xff", "UTF-32", "save it as UTF-8"),
+    (b"\xe0\x01\0\xea", "binary Ion", "docs/from-qldb.md shows how to turn it into text"),
+];
+
+/// What to tell a user whose file is not UTF-8, if the command has `--encoding`.
+pub const ENCODING_HINT: &str = "name the file's encoding: --encoding windows-1252 (Western Europe), windows-1250 \
+    (Central Europe), windows-1251 (Cyrillic), shift_jis, gbk and others; a wrong one gives wrong letters, so check them \
+    with `scribe import --dry-run`";
+
+/// An encoding of text, by a name of the WHATWG Encoding Standard such as `windows-1252`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Encoding(&'static encoding_rs::Encoding);
+
+impl FromStr for Encoding {
+    type Err = Error;
+
+    fn from_str(name: &str) -> Result<Encoding, Error> {
+        let name = name.to_lowercase().replace("latin-", "latin");
+        encoding_rs::Encoding::for_label_no_replacement(name.as_bytes()).map(Encoding).ok_or_else(
+            || Error::input("an encoding is a name such as utf-8, windows-1252 or shift_jis"),
+        )
+    }
+}
+
+/// A file without its compression and byte order mark.
+///
+/// UTF-8 passes unchecked, so that the caller can name the line of a wrong byte.
+#[non_exhaustive]
+pub struct Text<R> {
+    input: Peeked<Decoded<R>>,
+    saved_as: Option<&'static str>,
+    /// Whether lines end with CR alone, which is then read as LF.
+    carriage_returns: bool,
+}
+
+type Peeked<R> = io::Chain<Cursor<Vec<u8>>, R>;
+
+fn peek<R: Read>(mut input: R) -> io::Result<(Vec<u8>, R)> {
+    let mut start = Vec::new();
+    input.by_ref().take(6).read_to_end(&mut start)?;
+    Ok((start, input))
+}
+
+impl<R: BufRead> Text<R> {
+    /// Opens a text. A byte order mark has priority over `encoding`; the default is UTF-8.
+    ///
+    /// # Errors
+    /// The input cannot be read, or is plainly no text.
+    pub fn open(input: R, encoding: Option<Encoding>) -> io::Result<Text<R>> {
+        let (start, input) = peek(input)?;
+        let packed = start.starts_with(GZIP);
+        let input = Cursor::new(start).chain(input);
+        let (mut start, input) = peek(match packed {
+            true => Unpacked::Gzip(Box::new(flate2::bufread::MultiGzDecoder::new(input))),
+            false => Unpacked::Plain(input),
+        })?;
+        if let Some((_, found, hint)) = FOREIGN.iter().find(|(mark, ..)| start.starts_with(mark)) {
+            return Err(fault(format!("the input must be text, found {found}"), hint));
+        }
+        let (source, mark) = encoding_rs::Encoding::for_bom(&start).unwrap_or(match start[..] {
+            [1..=255, 0, 1..=255, 0, ..] => (UTF_16LE, 0),
+            [0, 1..=255, 0, 1..=255, ..] => (UTF_16BE, 0),
+            _ => (encoding.map_or(UTF_8, |named| named.0), 0),
+        });
+        start.drain(..mark);
+        let saved_as = match (packed, source == UTF_8, mark) {
+            (true, ..) => Some("gzip"),
+            (_, false, _) => Some(source.name()),
+            (.., 1..) => Some("UTF-8 with a byte order mark"),
+            _ => None,
+        };
+        let decoded = Decoded {
+            input: BufReader::with_capacity(BUFFER_LENGTH, Cursor::new(start).chain(input)),
+            decoder: (source != UTF_8).then(|| source.new_decoder_without_bom_handling()),
+            output: Cursor::default(),
+            only_ascii: source.is_single_byte(),
+            ended: false,
+        };
+        Ok(Text { input: Cursor::default().chain(decoded), saved_as, carriage_returns: false })
+    }
+
+    /// For a reader that splits at LF: if the lines of this text end with CR alone, reads each CR as LF.
+    ///
+    /// # Errors
+    /// The input cannot be read.
+    pub fn with_any_line_ends(mut self) -> io::Result<Text<R>> {
+        let mut start = Vec::new();
+        self.input.by_ref().take(FIRST_LINE_LENGTH).read_until(b'\n', &mut start)?;
+        // The last byte may be the first half of a CRLF.
+        let whole = (start.len() as u64) < FIRST_LINE_LENGTH;
+        let searched = &start[..start.len() - usize::from(!whole)];
+        self.carriage_returns = !start.ends_with(b"\n") && searched.contains(&b'\r');
+        // A chain that has left its first part never returns to it.
+        self.input = Cursor::new(start).chain(self.input.into_inner().1);
+        Ok(self)
+    }
+
+    /// How the file was saved, unless as plain UTF-8.
+    pub fn saved_as(&self) -> Option<&'static str> {
+        self.saved_as
+    }
+}
+
+impl<R: BufRead> Read for Text<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.input.read(buffer)?;
+        if self.carriage_returns {
+            buffer[..length].iter_mut().filter(|byte| **byte == b'\r').for_each(|end| *end = b'\n');
+        }
+        Ok(length)
+    }
+}
+
+enum Unpacked<R> {
+    Plain(R),
+    Gzip(Box<flate2::bufread::MultiGzDecoder<R>>),
+}
+
+impl<R: BufRead> Read for Unpacked<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        use io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
+        match self {
+            Unpacked::Plain(input) => input.read(buffer),
+            Unpacked::Gzip(input) => input.read(buffer).map_err(|error| match error.kind() {
+                InvalidData | InvalidInput | UnexpectedEof => fault(
+                    format!("a gzip file must be whole, found it cut off or damaged: {error}"),
+                    "copy the file again",
+                ),
+                _ => error,
+            }),
+        }
+    }
+}
+
+struct Decoded<R> {
+    input: BufReader<Peeked<Unpacked<Peeked<R>>>>,
+    /// `None` for UTF-8.
+    decoder: Option<encoding_rs::Decoder>,
+    output: Cursor<Vec<u8>>,
+    /// Whether a single-byte encoding has met no other character yet.
+    only_ascii: bool,
+    ended: bool,
+}
+
+impl<R: BufRead> Read for Decoded<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.fill_buf()?.read(buffer)?;
+        self.consume(length);
+        Ok(length)
+    }
+}
+
+impl<R: BufRead> BufRead for Decoded<R> {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        let Some(decoder) = &mut self.decoder else {
+            return self.input.fill_buf();
+        };
+        while self.output.fill_buf()?.is_empty() && !self.ended {
+            let name = decoder.encoding().name();
+            let input = self.input.fill_buf()?;
+            if self.only_ascii && !input.is_ascii() {
+                self.only_ascii = false;
+                if has_utf8_letters(input) {
+                    let message = format!("--encoding says {name}, found UTF-8");
+                    return Err(fault(message, "leave --encoding out"));
+                }
+            }
+            self.ended = input.is_empty();
+            let mut output = vec![0; 3 * input.len() + 16];
+            let (result, read, written) =
+                decoder.decode_to_utf8_without_replacement(input, &mut output, self.ended);
+            if let DecoderResult::Malformed(..) = result {
+                return Err(fault(
+                    format!("the text must be {name}, found bytes that are not"),
+                    "the file is cut off, or has another encoding",
+                ));
+            }
+            output.truncate(written);
+            self.output = Cursor::new(output);
+            self.input.consume(read);
+        }
+        self.output.fill_buf()
+    }
+
+    fn consume(&mut self, length: usize) {
+        match self.decoder {
+            Some(_) => self.output.consume(length),
+            None => self.input.consume(length),
+        }
+    }
+}
+
+/// Whether the bytes are UTF-8 beyond ASCII. Their last character may be cut.
+fn has_utf8_letters(bytes: &[u8]) -> bool {
+    match str::from_utf8(bytes) {
+        Ok(text) => !text.is_ascii(),
+        Err(error) => error.error_len().is_none() && !bytes[..error.valid_up_to()].is_ascii(),
+    }
+}
+
+/// A whole small file, such as settings, a key or a receipt.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Document {
+    /// The content. If all its lines ended with CRLF or all with CR, they end with LF.
+    pub bytes: Vec<u8>,
+    /// How the file was saved, unless as plain UTF-8 with LF.
+    pub saved_as: Option<&'static str>,
+}
+
+impl Document {
+    /// Reads a file of at most `length_max` bytes of text.
+    ///
+    /// # Errors
+    /// As [`Text::open`]; `FileTooLarge` for a longer file.
+    pub fn read(input: impl Read, length_max: u64) -> io::Result<Document> {
+        // UTF-16 takes two bytes for one. Endless gzip may hold no text at all.
+        let mut input = BufReader::new(input.take(length_max.saturating_mul(2).saturating_add(64)));
+        let mut bytes = Vec::new();
+        let mut text = Text::open(&mut input, None)?;
+        let read = text.by_ref().take(length_max.saturating_add(1)).read_to_end(&mut bytes);
+        let mut saved_as = text.saved_as;
+        if bytes.len() as u64 > length_max || input.get_ref().limit() == 0 {
+            let message =
+                format!("it is longer than the {length_max} bytes allowed for such a file");
+            return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
+        }
+        read?;
+        let count = |end: &[u8]| bytes.windows(end.len()).filter(|found| *found == end).count();
+        if bytes.contains(&b'\r') {
+            let (returns, feeds, pairs) = (count(b"\r"), count(b"\n"), count(b"\r\n"));
+            if feeds == 0 {
+                bytes.iter_mut().filter(|byte| **byte == b'\r').for_each(|end| *end = b'\n');
+                saved_as.get_or_insert("text with CR line ends");
+            } else if returns == pairs && feeds == pairs {
+                bytes.retain(|byte| *byte != b'\r');
+                saved_as.get_or_insert("text with Windows line ends (CRLF)");
+            }
+        }
+        Ok(Document { bytes, saved_as })
+    }
+
+    /// The content as a string.
+    ///
+    /// # Errors
+    /// A byte that is not UTF-8, with its line.
+    pub fn into_string(self) -> io::Result<String> {
+        String::from_utf8(self.bytes).map_err(|error| {
+            let (good, rest) = error.as_bytes().split_at(error.utf8_error().valid_up_to());
+            let line = 1 + good.iter().filter(|byte| **byte == b'\n').count();
+            fault(
+                format!(
+                    "text must be UTF-8 or UTF-16, found the byte {:#04x} in line {line}",
+                    rest[0]
+                ),
+                "save the file as UTF-8",
+            )
+        })
+    }
+}
+
+/// A line without the byte order mark that it has if its file was joined to another.
+pub fn without_mark(line: &[u8]) -> &[u8] {
+    line.strip_prefix(MARK).unwrap_or(line)
+}
+
+/// The next step after a fault of this module, if `error` is one.
+pub fn hint(error: &io::Error) -> Option<&str> {
+    error.get_ref()?.downcast_ref::<Error>()?.hint.as_deref()
+}
+
+fn fault(message: String, hint: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, Error::input(message).hint(hint))
+}
