@@ -30,6 +30,7 @@ use scribe_proof::hash::Hash;
 use serde::de::DeserializeOwned;
 
 pub use read::{AnswerRequest, Get, Head, KeysGet, Read, ReceiptRequest, Value, ValueHead};
+pub use read::{HistoryRequest, List, ReadEntries, ReadEntry};
 pub use receipts::ReceiptBatch;
 pub use stream::Watch;
 pub(crate) use write::Condition;
@@ -555,7 +556,17 @@ fn read_problem(status: StatusCode, body: &[u8]) -> Problem {
 
 fn not_understood(call: &Call, error: &dyn std::fmt::Display) -> Error {
     let Call { method, path, .. } = call;
-    Error::UnexpectedAnswer(format!("the answer to {method} {path} cannot be read: {error}"))
+    unreadable(format_args!("the answer to {method} {path}"), error)
+}
+
+/// The error for a response that cannot be decoded.
+fn unreadable(what: std::fmt::Arguments<'_>, error: &dyn std::fmt::Display) -> Error {
+    let reason = error.to_string();
+    // serde's words for a kind that this version does not have.
+    Error::UnexpectedAnswer(match reason.starts_with("unknown variant") {
+        true => format!("{what} needs a newer version of this client: {reason}"),
+        false => format!("{what} cannot be read: {reason}"),
+    })
 }
 
 pub(crate) fn transport(error: &reqwest::Error) -> TransportError {

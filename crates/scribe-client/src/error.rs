@@ -88,6 +88,18 @@ impl Error {
     }
 }
 
+impl VerificationError {
+    /// Whether the proof is of a later format. That is no sign of a forgery, and no proof either.
+    #[must_use]
+    pub fn needs_newer_version(&self) -> bool {
+        match self {
+            VerificationError::Receipt(error) => error.needs_newer_version(),
+            VerificationError::Answer(error) => error.needs_newer_version(),
+            _ => false,
+        }
+    }
+}
+
 impl From<VerificationError> for Error {
     fn from(error: VerificationError) -> Error {
         Error::Verification(Box::new(error))

@@ -32,7 +32,9 @@ pub use pin::{FilePin, MemoryPin, PinStore};
 
 use crate::client::{Client, Put, Wait};
 use crate::code::ErrorCode;
-use crate::error::{Error, VerificationError};
+use crate::error::Error;
+#[doc(hidden)]
+pub use crate::error::VerificationError;
 use crate::wire::HexHash;
 
 /// A version that is in the ledger, with its value and receipt. It need not be the key's latest version.

@@ -10,6 +10,7 @@ pub mod bulk;
 pub mod bytes;
 mod capped;
 pub mod cluster;
+mod format;
 pub mod json;
 pub mod receipts;
 
@@ -31,6 +32,7 @@ pub use cluster::{
     CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Diagnosis, Health,
     KeyRotated, Leader, LeaderRequest, Member, Members, ReplaceRequest,
 };
+pub use format::{Format, MemberFormat, WithFormat};
 pub use receipts::{EntryReceipt, ReceiptWanted, ReceiptsRequest, ReceiptsResponse};
 
 use crate::code::ErrorCode;

@@ -365,6 +365,18 @@ pub enum AnswerError {
 }
 
 impl AnswerError {
+    /// Whether the answer, or the state that it rests on, is of a later format. That is no sign of a forgery.
+    #[must_use]
+    pub const fn needs_newer_version(&self) -> bool {
+        match self {
+            AnswerError::Receipt(error) => error.needs_newer_version(),
+            AnswerError::State(StateError::UnknownVersion(_)) => true,
+            _ => false,
+        }
+    }
+}
+
+impl AnswerError {
     /// Which step of the verification failed: those of [`ReceiptError::step`], `question`, `state`, `complete` or
     /// `version`. All clients use these names.
     #[must_use]

@@ -118,7 +118,7 @@ pub enum StateError {
     Malformed(#[from] LeafError),
     /// A later version of the format.
     #[error(
-        "state entry has version {0}, this software knows version 1; hint: newer software may read it"
+        "state entry has version {0}, this software knows version 1; it needs a newer version of scribe"
     )]
     UnknownVersion(u8),
     /// It covers nothing, or itself.

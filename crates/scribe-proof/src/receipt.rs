@@ -24,6 +24,8 @@ pub const RECEIPT_LENGTH_MAX: usize = 192 * 1024;
 pub const RECEIPT_PROOF_MAX: usize = PROOF_MAX;
 
 const EXTRA_VERSION: u8 = 1;
+/// The highest first byte of extra data that this software knows: that of an answer.
+const EXTRA_VERSION_MAX: u8 = 2;
 const EXTRA_LENGTH_MAX: usize = 3 + LEAF_LENGTH_MAX + SALT_LENGTH + 2 + METADATA_LENGTH_MAX;
 
 /// Salt and metadata. Together with the value they open a leaf's commitment.
@@ -74,7 +76,9 @@ pub enum ReceiptError {
     #[error("receipt extra data is malformed: {0}")]
     Extra(LeafError),
     /// The `extra` data has another version.
-    #[error("receipt extra data has version {found}, this software knows version 1")]
+    #[error(
+        "receipt extra data has version {found}, this software knows version 1; it may need a newer version of scribe"
+    )]
     ExtraVersion {
         /// The version found.
         found: u8,
@@ -83,7 +87,7 @@ pub enum ReceiptError {
     #[error("leaf does not match the format: {0}")]
     Leaf(LeafError),
     /// Leaf, inclusion proof and signatures hold, but the leaf is of a later format.
-    #[error("leaf is included but not understood: {0}; hint: newer software may read it")]
+    #[error("leaf is included but not understood: {0}; it needs a newer version of scribe")]
     NotUnderstood(LeafError),
     /// The metadata breaks a rule of the format.
     #[error("metadata does not match the format: {0}")]
@@ -129,6 +133,16 @@ impl From<Malformed> for ReceiptError {
 }
 
 impl ReceiptError {
+    /// Whether the receipt is of a later format, or proves a leaf of one. That is no sign of a forgery.
+    #[must_use]
+    pub const fn needs_newer_version(&self) -> bool {
+        match self {
+            ReceiptError::NotUnderstood(_) => true,
+            ReceiptError::ExtraVersion { found } => *found > EXTRA_VERSION_MAX,
+            _ => false,
+        }
+    }
+
     /// Which step of the verification failed: `receipt`, `inclusion`, `origin`, `signature`, `later`, `key` or `value`.
     /// All clients use these names.
     #[must_use]

@@ -22,6 +22,7 @@
 #![warn(clippy::unwrap_used)]
 
 pub mod access;
+mod aliases;
 pub mod archive;
 pub mod cli;
 pub mod cluster;
@@ -40,3 +41,6 @@ pub mod publisher;
 pub mod sequencer;
 pub mod store;
 pub mod world;
+
+#[doc(hidden)]
+pub use crate::aliases::in_root::*;

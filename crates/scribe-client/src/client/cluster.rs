@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::retry::Safety;
 use crate::wire::{
     Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Diagnosis, KeyRotated, Leader,
-    LeaderRequest, Member, Members, ReplaceRequest,
+    LeaderRequest, Member, Members, ReplaceRequest, WithFormat,
 };
 
 /// How long the client waits for a change, which may need an election. The node gives up after 30 s.
@@ -22,6 +22,14 @@ impl Client {
     /// # Errors
     /// See [`Error`].
     pub async fn cluster(&self) -> Result<Cluster, Error> {
+        self.call_json(&Call::get("/v1/cluster"), Safety::Read).await
+    }
+
+    /// As [`Client::cluster`], with the ledger's format level and the highest level that each member knows.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn cluster_with_format(&self) -> Result<WithFormat<Cluster>, Error> {
         self.call_json(&Call::get("/v1/cluster"), Safety::Read).await
     }
 

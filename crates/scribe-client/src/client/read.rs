@@ -229,6 +229,14 @@ impl Client {
         self.call_json(&Call::get("/v1/ledger"), Safety::Read).await
     }
 
+    /// As [`Client::ledger`], with the ledger's format level.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn ledger_with_format(&self) -> Result<crate::wire::WithFormat<LedgerInfo>, Error> {
+        self.call_json(&Call::get("/v1/ledger"), Safety::Read).await
+    }
+
     /// Asks how far the ledger's archive is.
     ///
     /// # Errors
@@ -382,6 +390,15 @@ pub struct Read<'a, T> {
     call: Call,
     answer: PhantomData<T>,
 }
+
+/// What [`Client::history`] returns.
+pub type HistoryRequest<'a> = Read<'a, History>;
+/// What [`Client::list`] returns.
+pub type List<'a> = Read<'a, KeyList>;
+/// What [`Client::entry`] returns.
+pub type ReadEntry<'a> = Read<'a, EntryView>;
+/// What [`Client::entries`] returns.
+pub type ReadEntries<'a> = Read<'a, EntryPage>;
 
 impl<T: DeserializeOwned> Read<'_, T> {
     parameters!(stale min_index);

@@ -356,7 +356,7 @@ fn too_long() -> Error {
 /// Returns `None` for events of unknown kinds, and for errors that end with a reconnect.
 fn read_event(event: &Event) -> Result<Option<WatchEvent>, Error> {
     let unreadable = |error: serde_json::Error| {
-        Error::UnexpectedAnswer(format!("a {} event cannot be read: {error}", event.name))
+        super::unreadable(format_args!("a {} event", event.name), &error)
     };
     match event.name.as_str() {
         EVENT_ENTRY => serde_json::from_str(&event.data)

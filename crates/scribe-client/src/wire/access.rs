@@ -3,7 +3,7 @@
 //! The ledger keeps these types as JSON in its own entries ([`AccessRecord`]), so an auditor reads them without this
 //! crate.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
 use super::HexHash;
@@ -152,7 +152,40 @@ pub struct KnownPrincipal {
     /// The index of the entry that admitted it. `p` and this number is the author of its entries.
     pub id: u64,
     /// What it may do.
+    #[serde(deserialize_with = "PrincipalInResponse::deserialize")]
     pub principal: Principal,
+}
+
+/// A request or an entry with an unknown field is refused, because the field may take a right away. A response is read
+/// without it.
+#[derive(Deserialize)]
+#[serde(remote = "Principal", default = "Principal::default")]
+struct PrincipalInResponse {
+    name: String,
+    read: Vec<String>,
+    write: Vec<String>,
+    read_all: bool,
+    write_all: bool,
+    audit: bool,
+    status: bool,
+    requests_per_second: Option<u32>,
+    write_bytes_per_day: Option<u64>,
+    #[serde(deserialize_with = "tokens_in_response")]
+    tokens: Vec<AccessToken>,
+}
+
+fn tokens_in_response<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<AccessToken>, D::Error> {
+    #[derive(Deserialize)]
+    struct Token {
+        sha256: HexHash,
+        expires_ms: Option<u64>,
+    }
+    let tokens = Vec::<Token>::deserialize(from)?.into_iter();
+    Ok(tokens.map(|Token { sha256, expires_ms }| AccessToken { sha256, expires_ms }).collect())
+}
+
+fn record_if_known<'de, D: Deserializer<'de>>(from: D) -> Result<Option<AccessRecord>, D::Error> {
+    Ok(AccessRecord::deserialize(serde_json::Value::deserialize(from)?).ok())
 }
 
 /// Answer to `GET /v1/access`: who may do what, now.
@@ -190,6 +223,7 @@ pub struct AccessLogEntry {
     /// When, in milliseconds since 1970.
     pub timestamp_ms: u64,
     /// What was changed, and by whom; `null` if a later version wrote it.
+    #[serde(default, deserialize_with = "record_if_known")]
     pub record: Option<AccessRecord>,
 }
 

@@ -176,3 +176,20 @@ fn server_text_cannot_steer_a_terminal() {
     assert_eq!(problem.detail, "a\\u{1b}[2J\\u{a}error: b");
     assert_eq!(problem.hint.as_deref(), Some("\\u{9b}c"));
 }
+
+#[test]
+fn access_responses_are_read_without_later_fields_and_requests_are_not() {
+    let principal = serde_json::json!({
+        "name": "shop", "read": ["orders/"], "erase": true,
+        "tokens": [{"sha256": "07".repeat(32), "issuer": "later"}],
+    });
+    let known = serde_json::json!({"id": 3, "principal": principal});
+    let known: KnownPrincipal = serde_json::from_value(known).unwrap();
+    assert_eq!((known.principal.read.len(), known.principal.tokens.len()), (1, 1));
+
+    let change = serde_json::json!({"add": principal});
+    assert!(serde_json::from_value::<AccessChange>(change.clone()).is_err());
+    let record = serde_json::json!({"version": 1, "node": 1, "uid": 0, "change": change});
+    let entry = serde_json::json!({"index": 3, "timestamp_ms": 5, "record": record});
+    assert_eq!(serde_json::from_value::<AccessLogEntry>(entry).unwrap().record, None);
+}

@@ -26,6 +26,7 @@ use scribe_proof::SignedCheckpoint;
 use super::cursor::{LOG_PREFIX, Place};
 use super::service::{Connector, time_to_send};
 use crate::codec::{hex, parse_hex};
+use crate::ledger::level::{FormatLevel, NEWER_HINT};
 use crate::limits;
 use crate::world::{World, blocking};
 
@@ -35,7 +36,8 @@ pub use super::service::{BucketStats, Lock};
 pub(crate) const OWNER_NAME: &str = "ledger";
 /// Name of the object with which an empty place is tried.
 const PROBE_NAME: &str = "probe";
-const OWNER_VERSION: &str = "scribe-archive/v1";
+/// Begins the first line of that object. The version follows.
+const OWNER_FORMAT: &str = "scribe-archive/v";
 
 /// A place in an object store: a bucket and a folder in it. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -80,15 +82,19 @@ pub struct Owner {
 }
 
 impl Owner {
-    fn to_text(&self) -> String {
-        format!("{OWNER_VERSION}\norigin {}\ncluster {}\n", self.origin, hex(&self.cluster_id))
+    fn to_text(&self, level: FormatLevel) -> String {
+        let (version, cluster) = (level.version(), hex(&self.cluster_id));
+        format!("{OWNER_FORMAT}{version}\norigin {}\ncluster {cluster}\n", self.origin)
+    }
+
+    fn version(text: &[u8]) -> Option<u32> {
+        let first = text.split(|byte| *byte == b'\n').next()?;
+        std::str::from_utf8(first).ok()?.trim_end().strip_prefix(OWNER_FORMAT)?.parse().ok()
     }
 
     fn parse(text: &[u8]) -> Option<Self> {
-        let mut lines = std::str::from_utf8(text).ok()?.lines();
-        if lines.next()? != OWNER_VERSION {
-            return None;
-        }
+        Self::version(text)?;
+        let mut lines = std::str::from_utf8(text).ok()?.lines().skip(1);
         let origin = lines.next()?.strip_prefix("origin ")?.to_owned();
         let cluster_id = parse_hex(lines.next()?.strip_prefix("cluster ")?)?;
         Some(Self { origin, cluster_id })
@@ -454,16 +460,38 @@ impl Bucket {
     /// Whose archive this is; `None` if there is none.
     ///
     /// # Errors
-    /// The store does not answer, or the place is used for something else.
+    /// The store does not answer, the place is used for something else, or the archive needs a newer version.
     pub async fn owner(&self) -> Result<Option<Owner>, BucketError> {
+        Ok(self.owner_and_level().await?.map(|(owner, _)| owner))
+    }
+
+    /// Makes older programs refuse the archive. Call it before frames of this level are sent.
+    ///
+    /// # Errors
+    /// As [`Bucket::owner`], or the store refuses to replace an object.
+    pub(crate) async fn raise(&self, level: FormatLevel) -> Result<(), BucketError> {
+        match self.owner_and_level().await? {
+            Some((owner, found)) if found < level => {
+                self.replace(OWNER_NAME, owner.to_text(level).into()).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn owner_and_level(&self) -> Result<Option<(Owner, FormatLevel)>, BucketError> {
         let Some(text) = self.read(OWNER_NAME).await? else {
             return Ok(None);
         };
+        let level = FormatLevel::of_version(Owner::version(&text).unwrap_or(1));
+        let level = level.map_err(|newer| BucketError {
+            message: format!("the archive {} {newer}", self.url),
+            hint: Some(NEWER_HINT),
+        })?;
         let owner = Owner::parse(&text).ok_or_else(|| BucketError {
             message: format!("`{OWNER_NAME}` in {} is not the archive of a ledger", self.url),
             hint: Some("choose a folder of its own"),
         })?;
-        Ok(Some(owner))
+        Ok(Some((owner, level)))
     }
 
     /// Claims the place for a ledger, and checks that the store can hold an archive: creating an object again must fail.
@@ -471,10 +499,10 @@ impl Bucket {
     /// # Errors
     /// The place is another ledger's, the store ignores the condition, refuses, or does not answer.
     pub async fn claim(&self, owner: &Owner) -> Result<(), BucketError> {
-        let text = Bytes::from(owner.to_text());
-        let found = self.owner().await?;
+        let text = Bytes::from(owner.to_text(FormatLevel::BASE));
+        let found = self.owner_and_level().await?;
         let described = match &found {
-            Some(found) if found.cluster_id != owner.cluster_id => {
+            Some((found, _)) if found.cluster_id != owner.cluster_id => {
                 return Err(BucketError {
                     message: format!(
                         "{} is the archive of another ledger, `{}`",
@@ -484,7 +512,7 @@ impl Bucket {
                 });
             }
             // The same bytes again: they change nothing if the store ignores the condition.
-            Some(found) => found.to_text().into(),
+            Some((found, level)) => found.to_text(*level).into(),
             None => {
                 self.create(OWNER_NAME, text.clone()).await?;
                 text

@@ -29,6 +29,7 @@ use super::cursor::{Cursor, LOG_PREFIX, Place};
 use super::source::{Committed, Source};
 use super::upload::{UploadError, Uploader};
 use crate::ledger::batch::BatchBuilder;
+use crate::ledger::level::FormatLevel;
 use crate::store::segment::format::{FooterState, SealedSegment, SegmentHeader, SparseBuilder};
 use crate::store::segment::frame::{Frame, FrameKind, LogId, LogIndex, encode_header};
 use crate::world::World;
@@ -237,6 +238,7 @@ impl History {
                 end_root: empty_root(),
                 last_log_id,
                 membership: Bytes::new(),
+                level: FormatLevel::BASE,
                 last_timestamp_ms: 0,
                 published: (TreeSize::EMPTY, empty_root()),
             },

@@ -180,6 +180,7 @@ fn failure(error: AuditError) -> Failure {
                 None => failure,
             }
         }
+        AuditError::Newer(error) => Failure::needs_newer(error),
         AuditError::User { message, hint } => Failure::user(message).hint(hint),
         AuditError::Unexpected(message) => Failure::unexpected(message),
         AuditError::Client(error) => error.into(),

@@ -134,6 +134,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
 
 /// `--once` succeeds only if every node was reached and its checkpoint proved.
 fn once(monitor: &Monitor, events: &[Event]) -> Result<(), Failure> {
+    if let Some(event) = events.iter().find(|event| event.kind == Kind::NewerVersion) {
+        return Err(Failure::needs_newer(&event.message));
+    }
     let unchecked =
         |event: &Event| matches!(event.kind, Kind::Unreachable | Kind::Unproved | Kind::WrongProof);
     match monitor.accepted() {

@@ -72,6 +72,11 @@ impl Failure {
         Failure { exit: Exit::Verification, message: message.into(), hints: Vec::new() }
     }
 
+    /// Something of a later format. Nothing is known about it, so the exit code is not that of a forgery.
+    pub fn needs_newer(what: impl Display) -> Failure {
+        Failure::unexpected(what.to_string()).hint(crate::ledger::level::NEWER_HINT)
+    }
+
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Failure {
         self.hints.push(hint.into());
@@ -193,6 +198,9 @@ impl From<scribe_client::Error> for Failure {
     fn from(error: scribe_client::Error) -> Failure {
         use scribe_client::Error;
         match error {
+            Error::Verification(error) if error.needs_newer_version() => {
+                Failure::needs_newer(error)
+            }
             Error::Server(problem) => {
                 let exit = match problem.status {
                     400..500 => Exit::User,

@@ -257,8 +257,9 @@ async fn prove_all(
 
 /// The time of the entry, if the receipt is for this key. `scribe verify` checks the rest.
 fn expect_entry(receipt: &Receipt, key: &[u8]) -> Result<u64, Failure> {
-    let leaf = Leaf::parse(&receipt.leaf).map_err(|error| {
-        Failure::verification(format!("the node's receipt has no leaf: {error}"))
+    let leaf = Leaf::parse(&receipt.leaf).map_err(|error| match error.is_unknown() {
+        true => Failure::needs_newer(format!("the entry needs a newer version of scribe: {error}")),
+        false => Failure::verification(format!("the node's receipt has no leaf: {error}")),
     })?;
     if leaf.key != key {
         return Err(Failure::verification(format!(

@@ -15,10 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use super::output::{Failure, show_kind};
 use crate::ledger::batch::PrivateRecord;
+use crate::ledger::level::FormatLevel;
 use crate::ledger::opening::Opened;
 use crate::limits;
-
-pub(super) const VERSION: u32 = 1;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Header {
@@ -246,6 +245,7 @@ pub(super) fn read_line(
     if number == 1 {
         let mark = line.len() - plain_text(line)?.len();
         line.drain(..mark);
+        refuse_later_export(line)?;
     }
     if line.last() == Some(&b'\n') {
         line.pop();
@@ -274,6 +274,17 @@ fn plain_text(text: &[u8]) -> Result<&[u8], Failure> {
         [0xef, 0xbb, 0xbf, text @ ..] => Ok(text),
         text => Ok(text),
     }
+}
+
+/// Refuses the first line of an export of a later format level. Its other fields may have changed, too.
+fn refuse_later_export(line: &[u8]) -> Result<(), Failure> {
+    #[derive(Deserialize)]
+    struct Versioned {
+        scribe_export: u32,
+    }
+    let Ok(Versioned { scribe_export }) = serde_json::from_slice(line) else { return Ok(()) };
+    let level = FormatLevel::of_version(scribe_export);
+    level.map(drop).map_err(|newer| Failure::needs_newer(format!("the export {newer}")))
 }
 
 #[cfg(test)]

@@ -353,6 +353,7 @@ fn nearly(entry: &Entry, value: &[u8]) -> Option<&'static str> {
 fn mismatch(path: &Path, error: &ReceiptError) -> Failure {
     let failure = Failure::verification(format!("verification failed: {error}"));
     match error {
+        _ if error.needs_newer_version() => Failure::needs_newer(error),
         ReceiptError::EntryKey => failure.hint(
             "the receipt is valid, but for the entry shown above and not for the key you named",
         ),

@@ -148,6 +148,7 @@ pub(crate) fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
     add("checkpoint", 3, note.encode_to_vec());
     let status = StatusAnswer {
         system_kind_max: 7,
+        level_max: 0,
         state: "leader".to_owned(),
         term: 4,
         last_log_index: Some(9),
@@ -171,7 +172,7 @@ pub(crate) fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
         by: 4,
         raft_addr: "n3:7001".to_owned(),
         http_addr: String::new(),
-        by_itself: false,
+        ..AdminRequest::default()
     };
     add("admin", 5, change.encode_to_vec());
     let changed = AdminAnswer {
@@ -193,6 +194,7 @@ pub(crate) fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
         raft_addr: "n4:7001".to_owned(),
         http_addr: "n4:7000".to_owned(),
         certificate_request: "-----BEGIN CERTIFICATE REQUEST-----".to_owned(),
+        level_max: 0,
     };
     add("join", 8, join.encode_to_vec());
     let joined = JoinAnswer {

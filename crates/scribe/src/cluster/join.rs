@@ -11,6 +11,7 @@ use super::messages::{JoinAnswer, JoinRequest, code, kind};
 use super::peer::{CallError, JoinToken, NodeKey, PeerTimeouts, join_call, join_call_plain};
 use crate::consensus::PeerAddress;
 use crate::keys::LastSigned;
+use crate::ledger::level::FormatLevel;
 
 /// Why a node did not join.
 #[derive(Debug, thiserror::Error)]
@@ -72,6 +73,7 @@ pub async fn join(
         raft_addr: address.raft_addr.clone(),
         http_addr: address.http_addr.clone(),
         certificate_request: key.request_pem().map_err(FilesError::from)?,
+        level_max: FormatLevel::KNOWN.get(),
     };
     let answer = ask(token, &request).await?;
     let cluster_id = answer

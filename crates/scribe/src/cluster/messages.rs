@@ -4,7 +4,9 @@
 
 use bytes::Bytes;
 use prost::Message;
+use scribe_proof::leaf::SystemKind;
 
+use crate::ledger::level::FormatLevel;
 use crate::limits;
 
 /// Keys of the ledger in one message: the first one, and those beside it.
@@ -156,9 +158,23 @@ pub struct StatusAnswer {
     /// Its wall clock, in milliseconds since 1970. Older versions do not send it.
     #[prost(uint64, optional, tag = "15")]
     pub clock_ms: Option<u64>,
-    /// The newest kind of system entry that it knows; it stops at newer ones. Older versions do not send it.
+    /// Says "level 2" to versions that have no format levels.
     #[prost(uint32, tag = "16")]
     pub system_kind_max: u32,
+    /// The highest format level that it knows. Read it with [`StatusAnswer::level_known`].
+    #[prost(uint32, tag = "17")]
+    pub level_max: u32,
+}
+
+impl StatusAnswer {
+    /// The highest format level that the node knows, also if its version has no format levels.
+    pub fn level_known(&self) -> FormatLevel {
+        match self.level_max {
+            0 if self.system_kind_max >= SystemKind::Access as u32 => FormatLevel::BASE,
+            0 => FormatLevel::FIRST,
+            level => FormatLevel::new(level),
+        }
+    }
 }
 
 /// A change for the leader to make.
@@ -182,6 +198,12 @@ pub struct AdminRequest {
     /// With promote: the learner asks by itself, not an operator.
     #[prost(bool, tag = "6")]
     pub by_itself: bool,
+    /// With raise: the new format level. With admit: the highest one that the new node knows.
+    #[prost(uint32, tag = "7")]
+    pub level: u32,
+    /// With raise: the feature that needs the level.
+    #[prost(string, tag = "8")]
+    pub feature: String,
 }
 
 /// The outcome of a change.
@@ -247,6 +269,9 @@ pub struct JoinRequest {
     /// Certificate request for its key, PEM.
     #[prost(string, tag = "4")]
     pub certificate_request: String,
+    /// The highest format level that it knows; 0 from versions without format levels.
+    #[prost(uint32, tag = "5")]
+    pub level_max: u32,
 }
 
 /// What a new node gets when it joins. `Debug` hides the keys. Sent without TLS only if a setting says so.
@@ -343,6 +368,8 @@ pub mod admin {
     pub const ADMIT: u32 = 6;
     /// Replace the ledger's key.
     pub const ROTATE_KEY: u32 = 7;
+    /// Raise the ledger's format level.
+    pub const RAISE_LEVEL: u32 = 8;
 
     /// Outcome: done.
     pub const DONE: u32 = 0;
@@ -361,6 +388,7 @@ pub mod admin {
             SET_ADDRESS => "set address",
             ADMIT => "admit",
             ROTATE_KEY => "rotate the ledger key",
+            RAISE_LEVEL => "raise the format level",
             _ => "unknown",
         }
     }

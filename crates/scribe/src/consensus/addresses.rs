@@ -68,6 +68,10 @@ impl Addresses {
         }
     }
 
+    pub(super) fn forget_all(&self) {
+        self.believed.write().clear();
+    }
+
     pub(super) fn unreplicated(&self) -> BTreeMap<NodeId, PeerAddress> {
         let ids: Vec<NodeId> = self.believed.read().keys().copied().collect();
         ids.into_iter()

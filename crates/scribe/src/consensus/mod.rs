@@ -16,6 +16,9 @@ pub mod remembered;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use crate::aliases::in_consensus::*;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
@@ -316,6 +319,16 @@ impl ConsensusNode {
     /// Reaches a peer at this address until the replicated address changes. Adds no member, and is lost at a restart.
     pub fn learn_address(&self, id: NodeId, address: PeerAddress) {
         self.addresses.believe(id, address);
+    }
+
+    /// Another name of [`Self::learn_address`].
+    pub fn register_peer(&self, id: NodeId, address: PeerAddress) {
+        self.learn_address(id, address);
+    }
+
+    /// Forgets every address that this node was told: the replicated ones count again.
+    pub fn unregister_peers(&self) {
+        self.addresses.forget_all();
     }
 
     /// Addresses that this node was told and that are not replicated yet.

@@ -39,7 +39,7 @@ use tower::ServiceExt as _;
 
 use self::app::{App, AppInner};
 use self::budget::Budget;
-use self::options::HttpOptions;
+pub use self::options::HttpOptions;
 use self::patience::Watch;
 use self::rates::{Places, Rates};
 use self::reply::body::ReplyBody;

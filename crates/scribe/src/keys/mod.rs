@@ -39,7 +39,7 @@ use scribe_proof::hash::{empty_root, sha256};
 use scribe_proof::index::TreeSize;
 use scribe_proof::key::{KeyType, SigningKey};
 
-use self::names::LEDGER_KEY_FILE;
+pub use self::names::LEDGER_KEY_FILE;
 
 pub use self::last_signed::LastSigned;
 pub use self::names::LAST_SIGNED_FILE;

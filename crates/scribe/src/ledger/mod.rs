@@ -6,6 +6,7 @@ pub mod apply;
 pub mod batch;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
+pub mod level;
 pub(crate) mod opening;
 pub mod rules;
 pub mod system;

@@ -10,7 +10,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::SystemKind;
 use tokio::time::Instant;
 
-use super::{AppendError, Node, ReadError};
+use super::{AppendError, Feature, Node, ReadError};
 use crate::access::rules::{Rules, Writer, encode, parse};
 use crate::limits;
 use crate::sequencer::job::Job;
@@ -81,7 +81,8 @@ impl Node {
             changes.push(AccessChange::Ledger { closed: true, public });
         }
         if rules.epoch() == TreeSize::EMPTY {
-            self.expect_members_know_access_entries().await?;
+            let known = self.require_level(Feature::ACCESS).await;
+            known.map_err(|error| AccessError::OldMember(error.to_string()))?;
         }
         let node = self.health().node_id;
         let records = changes
@@ -104,28 +105,6 @@ impl Node {
             in_force,
             unsure,
         })
-    }
-
-    /// A version that does not know access entries stops at the first one, so all members must know them.
-    async fn expect_members_know_access_entries(&self) -> Result<(), AccessError> {
-        for member in self.cluster_status().await {
-            let id = member.member.node_id;
-            match member.status {
-                Ok(said) if said.system_kind_max >= SystemKind::Access as u32 => {}
-                Ok(said) => {
-                    return Err(AccessError::OldMember(format!(
-                        "node {id} runs version {}, which would stop at an access entry: update every member first",
-                        said.version
-                    )));
-                }
-                Err(error) => {
-                    return Err(AccessError::OldMember(format!(
-                        "every member must know access entries before the first one, and node {id} does not answer: {error}"
-                    )));
-                }
-            }
-        }
-        Ok(())
     }
 
     /// The members that have applied `size` entries, and those that have not within [`IN_FORCE_TIMEOUT`].

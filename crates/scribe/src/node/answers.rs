@@ -15,7 +15,7 @@ use scribe_proof::{Answer, AsOf, Claim, Question, Receipt, SignedCheckpoint};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::{Node, PublishError, Published, ReadError, outcome};
+use super::{Feature, Node, PublishError, Published, ReadError, outcome};
 use crate::consensus::Leadership;
 use crate::limits;
 use crate::publisher::announced;
@@ -268,6 +268,7 @@ impl Node {
         if let Some(next) = *next {
             tokio::time::sleep_until(next).await;
         }
+        self.expect_none_too_old(Feature::STATES).await.map_err(|error| error.to_string())?;
         let began = Instant::now();
         let state = inner.publisher.agree_on_state().await?;
         *next = Some(began + STATE_INTERVAL);

@@ -141,13 +141,13 @@ impl Node {
 
     pub(super) async fn ask_status(&self, id: NodeId) -> Result<StatusAnswer, String> {
         let wait = Wait::Deadline(STATUS_TIMEOUT);
-        let body = self
-            .inner
-            .consensus
-            .call(id, Lane::Control, kind::STATUS, Vec::new(), wait)
-            .await
-            .map_err(|error| error.to_string())?;
-        StatusAnswer::decode(body).map_err(|error| error.to_string())
+        let body = self.inner.consensus.call(id, Lane::Control, kind::STATUS, Vec::new(), wait);
+        let status = match body.await {
+            Ok(body) => StatusAnswer::decode(body).map_err(|error| error.to_string()),
+            Err(error) => Err(error.to_string()),
+        };
+        self.inner.gate.hear(id, status.as_ref().ok());
+        status
     }
 
     /// Has the leader change the cluster.
@@ -295,13 +295,14 @@ impl Node {
             admin::TRANSFER if id == own => Ok(()),
             admin::TRANSFER => self.transfer(id).await,
             admin::SET_ADDRESS => consensus.set_address(id, request.address()).await,
-            admin::ADMIT => match self.admit(request.address()).await {
+            admin::ADMIT => match self.admit(request.address(), request.level).await {
                 Ok(node_id) => {
                     return AdminAnswer { node_id, ..AdminAnswer::default() };
                 }
                 Err(error) => Err(error),
             },
             admin::ROTATE_KEY => return self.rotate_here().await,
+            admin::RAISE_LEVEL => return self.raise_here(&request).await,
             other => Err(ConsensusError::Refused(format!("unknown request {other}"))),
         };
         match done {
@@ -400,9 +401,12 @@ impl Node {
         }
     }
 
-    async fn admit(&self, address: PeerAddress) -> Result<NodeId, ConsensusError> {
+    async fn admit(&self, address: PeerAddress, level_max: u32) -> Result<NodeId, ConsensusError> {
         check_address(&address).map_err(|error| ConsensusError::Refused(error.to_string()))?;
+        let _changing = self.inner.gate.changing.lock().await;
         let node_id = self.inner.consensus.allocate_node_id().await?;
+        // Only now: each frame that raises the level and was proposed before is applied.
+        self.expect_may_join(level_max)?;
         self.inner.consensus.add_learner(node_id, address).await?;
         tracing::info!(node = node_id, "new node admitted");
         Ok(node_id)
@@ -458,6 +462,7 @@ impl Node {
                 "a node cannot join now: {error}; the token stays good, try again"
             )));
         }
+        self.expect_may_join(request.level_max)?;
         let secret = request.secret.as_ref().try_into().map_err(|_| {
             token_refused(&format!("a secret is 32 bytes, found {}", request.secret.len()))
         })?;
@@ -479,6 +484,7 @@ impl Node {
         let admitted = self
             .ask_leader(AdminRequest {
                 action: admin::ADMIT,
+                level: request.level_max,
                 raft_addr: request.raft_addr.clone(),
                 http_addr: request.http_addr.clone(),
                 ..AdminRequest::default()

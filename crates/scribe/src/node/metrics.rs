@@ -18,6 +18,9 @@ pub fn render(node: &Node) -> String {
     let last_applied = health.last_applied.map_or(0, |index| index.0);
     metric(out, "scribe_tree_size_leaves Leaves applied on this node", node.applied_size().get());
     metric(out, "scribe_published_size_leaves Leaves covered by the newest checkpoint", published);
+    metric(out, "scribe_format_level Format level of the ledger", node.format_level().get());
+    let known = super::FormatLevel::KNOWN.get();
+    metric(out, "scribe_format_level_max Highest format level that this node knows", known);
     metric(out, "scribe_raft_term Current Raft term", health.current_term);
     metric(out, "scribe_raft_is_leader 1 if this node believes it leads", health.is_leader);
     metric(out, "scribe_raft_last_log_index Last Raft log index in the log", last_log_index);

@@ -12,6 +12,7 @@ pub mod duties;
 pub mod error;
 mod evicted_to;
 mod handing_over;
+mod level;
 mod members;
 pub mod metrics;
 mod opening;
@@ -27,6 +28,9 @@ pub mod status;
 mod tiles;
 mod waiting;
 mod writing;
+
+#[doc(hidden)]
+pub use crate::aliases::in_node::*;
 
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -45,7 +49,7 @@ use scribe_proof::tree::{HashReader, ProveError};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use self::options::NodeOptions;
+pub use self::options::NodeOptions;
 use crate::archive::progress::Archive;
 use crate::archive::remote::Remote;
 use crate::cluster::files::ClusterFiles;
@@ -82,6 +86,7 @@ pub use self::error::ReadError;
 pub use crate::access::rules::Writer;
 pub use crate::archive::progress::ArchiveError;
 pub use crate::consensus::HealthStatus;
+pub use crate::ledger::level::{Feature, FormatLevel};
 pub use crate::publisher::error::PublishError;
 pub use crate::publisher::{OutsideStats, Published};
 pub use crate::sequencer::error::AppendError;
@@ -167,6 +172,7 @@ pub(crate) struct Inner {
     proved_state: Mutex<Option<Arc<answers::ProvedState>>>,
     /// Locked while a state entry is made. Holds when the next may come.
     next_state: tokio::sync::Mutex<Option<tokio::time::Instant>>,
+    gate: level::Gate,
     /// Locked while the ledger's key is rotated. Holds a key that no entry names yet, and the members that have it.
     rotating: tokio::sync::Mutex<Option<(Vec<NodeId>, Arc<SigningKey>)>>,
 }

@@ -232,6 +232,7 @@ impl Node {
                 raft_server: Mutex::new(None),
                 proved_state: Mutex::default(),
                 next_state: tokio::sync::Mutex::default(),
+                gate: Default::default(),
                 rotating: tokio::sync::Mutex::default(),
             }),
         };

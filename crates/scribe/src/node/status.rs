@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use scribe_proof::leaf::SystemKind;
 
-use super::Node;
+use super::{FormatLevel, Node};
 use crate::cluster::messages::StatusAnswer;
 
 /// This node's status, for `scribe cluster status` on any node.
@@ -36,6 +36,7 @@ pub(crate) async fn status(node: &Node) -> StatusAnswer {
         mending_total,
         wants_vote: node.wants_vote(),
         system_kind_max: SystemKind::Access as u32,
+        level_max: FormatLevel::KNOWN.get(),
         // Last, because the answer is sent right after.
         clock_ms: Some(node.inner.options.world.now_ms()),
     }

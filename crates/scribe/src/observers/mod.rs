@@ -2,6 +2,7 @@
 
 pub mod audit;
 mod bundle;
+pub mod later;
 pub mod monitor;
 mod states;
 pub mod witness;

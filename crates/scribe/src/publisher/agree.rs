@@ -152,6 +152,9 @@ async fn ask_one(
         .await
         .map_err(|error| error.to_string())?;
     let answer = CosignAnswer::decode(body).map_err(|error| error.to_string())?;
+    if what == Asks::State && !answer.signature.is_empty() {
+        return Err("its version knows no states, and cosigned its tree head".to_owned());
+    }
     let root: [u8; 32] = answer
         .root
         .as_ref()

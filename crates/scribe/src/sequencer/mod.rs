@@ -30,6 +30,9 @@ mod rights;
 mod room;
 mod submission;
 
+#[doc(hidden)]
+pub use crate::aliases::in_sequencer::*;
+
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::ledger::level::{FormatLevel, NewerLevel};
 use crate::world::disk::Unreadable;
 
 /// An error of the store.
@@ -60,7 +61,8 @@ pub enum StoreError {
     },
     /// The files were written by a later release.
     #[error(
-        "{} has format {found}, this release reads up to {supported}\nhint: start it with the release that wrote it",
+        "{} needs a newer version of scribe: it has format {found}, this version reads up to {supported}\nhint: start \
+         it with the version that wrote it, or a later one",
         path.display()
     )]
     NewerFormat {
@@ -106,6 +108,12 @@ impl StoreError {
             Self::Io { source, .. } => super::damage::is_damage(source),
             _ => false,
         }
+    }
+
+    /// A file of a format level that this program does not know.
+    pub(crate) fn newer(path: &Path, newer: NewerLevel) -> Self {
+        let (found, supported) = (newer.level().get(), FormatLevel::KNOWN.get());
+        Self::NewerFormat { path: path.to_path_buf(), found, supported }
     }
 
     /// Damage at byte `offset` of a file.

@@ -32,6 +32,7 @@ use super::view::index::{
     encode_remembered, encode_segment, encode_version, parse_remembered, parse_segment,
     parse_version, parse_version_key, version_key_into,
 };
+use crate::ledger::level::FormatLevel;
 use crate::limits;
 use crate::world::disk::simulated::SimDisk;
 use crate::world::disk::{Disk, DiskFile, Open};
@@ -95,7 +96,7 @@ fn valid_frame(data: &[u8]) -> Option<Vec<u8>> {
     bytes.truncate(end);
     bytes.resize(end.next_multiple_of(8), 0);
     bytes[4] = FRAME_VERSION;
-    bytes[5] = FrameKind::Blank as u8 + bytes[5] % 4;
+    bytes[5] = FrameKind::Blank as u8 + bytes[5] % 5;
     bytes[6..8].fill(0);
     bytes[40..44].fill(0);
     // A log index that another one can follow.
@@ -268,6 +269,7 @@ pub(crate) fn summary_of(fields: &[u8]) -> Option<SealedSegment> {
             end_root: hash(2),
             last_log_id,
             membership: Bytes::new(),
+            level: FormatLevel::BASE,
             last_timestamp_ms: number(10)?,
             published: (TreeSize::EMPTY, hash(3)),
         },

@@ -62,3 +62,12 @@ pub fn wait_for_closed_index(index: &Path) {
     };
     lock.lock().unwrap();
 }
+
+/// Every file below a directory with the hash of its bytes, to show that a command changed nothing.
+pub fn contents(directory: &Path) -> Vec<(String, scribe_proof::Hash)> {
+    let with_hash = |name: String| {
+        let hash = scribe_proof::hash::sha256(&fs::read(directory.join(&name)).unwrap());
+        (name, hash)
+    };
+    files(directory).into_iter().map(with_hash).collect()
+}

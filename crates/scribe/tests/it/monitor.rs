@@ -410,7 +410,7 @@ async fn monitor_command_exits_with_3_on_a_fork() {
 }
 
 /// Writes these leaves as tiles, under a checkpoint that `key` signs.
-fn write_tiles(directory: &Path, leaves: &[Vec<u8>], key: &SigningKey) -> Checkpoint {
+pub fn write_tiles(directory: &Path, leaves: &[Vec<u8>], key: &SigningKey) -> Checkpoint {
     let (mut tree, mut bundle, mut hashes) = (Frontier::new(), Vec::new(), Vec::new());
     for leaf in leaves {
         push_entry(&mut bundle, leaf).unwrap();

@@ -197,6 +197,9 @@ fn files_stay_readable() {
         "a file has at most {FILE_LINES_MAX} lines: split it along a concept"
     ));
     for file in rust_files(".") {
+        if file.text.starts_with("// Written by releases/rust/generate.") {
+            continue;
+        }
         let lines = file.text.lines().count();
         if lines > FILE_LINES_MAX {
             broken.at(&file, lines, format!("{lines} lines"));

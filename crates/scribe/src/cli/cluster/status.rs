@@ -1,10 +1,11 @@
 //! `scribe cluster status`: shows every member and its state.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io::IsTerminal as _;
 use std::time::{Duration, Instant};
 
-use scribe_client::wire::{Cluster, Member};
+use scribe_client::wire::{Cluster, Format, Member};
 
 use crate::cli::args::{ClientArgs, parse_duration};
 use crate::cli::output::{Failure, clear_terminal, say};
@@ -19,6 +20,8 @@ const ROOT_DIGITS: usize = 16;
 /// APPLIED is the last log index that a member applied, LAG how many log entries it is behind the leader. Members
 /// with the same SIZE must have the same ROOT: exit 3 if they differ. Exit 2 means that no write is possible: there
 /// is no leader, or no majority of the voters answered within a second.
+///
+/// The last lines show the ledger's format level, each member's version, and the highest level that it knows.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: follow a node that catches up
   $ scribe cluster status --watch
@@ -47,22 +50,24 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let clear = arguments.watch && !output.is_json() && std::io::stdout().is_terminal();
     let deadline = arguments.wait.map(|wait| Instant::now() + wait);
     loop {
-        let asked = client.cluster().await;
+        let asked = client.cluster_with_format().await;
         if deadline.is_some_and(|deadline| Instant::now() < deadline) {
             // A node that has just been started does not answer yet.
-            let unsettled = asked.as_ref().map_or(true, |cluster| !unsettled(cluster).is_empty());
+            let unsettled =
+                asked.as_ref().map_or(true, |asked| !unsettled(&asked.response).is_empty());
             if unsettled {
                 tokio::time::sleep(WATCH_INTERVAL).await;
                 continue;
             }
         }
-        let cluster = asked?;
+        let asked = asked?;
+        let cluster = &asked.response;
         if clear {
             clear_terminal()?;
         }
-        output.print(show(&cluster), &cluster)?;
+        output.print(show(cluster) + &versions(cluster, &asked.format), &asked)?;
         if !output.is_json() {
-            for remark in remarks(&cluster) {
+            for remark in remarks(cluster) {
                 say(remark);
             }
         }
@@ -73,8 +78,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             .hint("stop the one whose `scribe repair --check` fails, and replace it"));
         }
         if !arguments.watch {
-            let unsettled = unsettled(&cluster);
-            return match unserved(&cluster) {
+            let unsettled = unsettled(cluster);
+            return match unserved(cluster) {
                 Some(reason) => Err(Failure::unexpected(reason)),
                 None if deadline.is_some() && !unsettled.is_empty() => {
                     Err(Failure::unexpected(unsettled.join("; ")))
@@ -130,6 +135,28 @@ pub(crate) fn show_with_remarks(cluster: &Cluster) -> String {
 
 fn show(cluster: &Cluster) -> String {
     table(cluster, 10)
+}
+
+/// The ledger's format level, and the members grouped by version.
+fn versions(cluster: &Cluster, format: &Format) -> String {
+    let mut groups: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for member in &cluster.members {
+        let Some(version) = &member.version else { continue };
+        let known = format.members.iter().find(|known| known.node_id == member.node_id);
+        let group = groups.entry((version, known.map(|known| known.level_max))).or_default();
+        group.push(member.node_id.to_string());
+    }
+    let mut text = format!("format level: {}\n", format.level);
+    for ((version, known), ids) in groups {
+        let nodes = if ids.len() == 1 { "node" } else { "nodes" };
+        let known = match known {
+            Some(known) if known < format.level => format!(" (up to level {known}: upgrade it)"),
+            Some(known) => format!(" (up to level {known})"),
+            None => String::new(),
+        };
+        let _ = writeln!(text, "version {version}{known}: {nodes} {}", ids.join(", "));
+    }
+    text
 }
 
 fn table(cluster: &Cluster, columns: usize) -> String {

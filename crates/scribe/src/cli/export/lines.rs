@@ -9,8 +9,10 @@ use scribe_proof::{Checkpoint, LeafIndex, SignedCheckpoint, TreeSize};
 use serde::Serialize;
 
 use super::super::output::{Failure, ProgressUnit, progress, say};
-use super::super::transfer::{Carried, Checked, End, Header, MissingValues, VERSION};
+use super::super::transfer::{Carried, Checked, End, Header, MissingValues};
+use super::source::{or_newer, served_level};
 use super::{Arguments, MISSING_HINT, offline};
+use crate::ledger::level::FormatLevel;
 use crate::limits;
 
 #[derive(Serialize)]
@@ -89,12 +91,29 @@ async fn from_server(arguments: &Arguments, writer: &mut Writer) -> Result<Expor
         true => ledger.tree_size,
         false => client.entries(ledger.tree_size).limit(1).send().await?.tree_size,
     });
-    writer.begin(&ledger.origin, size, ledger.checkpoint.as_deref())?;
+    // After the size: the level must cover every entry below it.
+    let level = served_level(&client).await?;
+    writer.begin(&ledger.origin, size, level, ledger.checkpoint.as_deref())?;
+    if let Err(failure) = copy_pages(&client, size, arguments.stale, writer).await {
+        return Err(match client.checkpoint().await {
+            Ok(signed) => or_newer(&client, signed.checkpoint(), failure).await,
+            Err(_) => failure,
+        });
+    }
+    writer.end(ledger.origin)
+}
+
+async fn copy_pages(
+    client: &scribe_client::Client,
+    size: TreeSize,
+    stale: bool,
+    writer: &mut Writer,
+) -> Result<(), Failure> {
     while writer.checked.size() < size {
         let from = writer.checked.size().get();
         let limit = (size.get() - from).min(limits::PAGE_LIMIT_MAX as u64);
         let mut page = client.entries(from).limit(limit).raw();
-        if arguments.stale {
+        if stale {
             page = page.stale();
         }
         let page = page.send().await?;
@@ -109,7 +128,7 @@ async fn from_server(arguments: &Arguments, writer: &mut Writer) -> Result<Expor
             writer.entry(view.index, &entry)?;
         }
     }
-    writer.end(ledger.origin)
+    Ok(())
 }
 
 async fn from_directory(arguments: &Arguments, writer: &mut Writer) -> Result<Exported, Failure> {
@@ -122,6 +141,7 @@ async fn from_directory(arguments: &Arguments, writer: &mut Writer) -> Result<Ex
         writer.begin(
             &origin,
             size,
+            node.format_level(),
             checkpoint.as_ref().map(|published| published.note.as_str()),
         )?;
         while writer.checked.size() < size {
@@ -175,7 +195,13 @@ impl Writer {
         }
     }
 
-    fn begin(&mut self, origin: &str, size: TreeSize, note: Option<&str>) -> Result<(), Failure> {
+    fn begin(
+        &mut self,
+        origin: &str,
+        size: TreeSize,
+        level: FormatLevel,
+        note: Option<&str>,
+    ) -> Result<(), Failure> {
         if let Some(note) = note {
             let signed = SignedCheckpoint::parse(note).map_err(|error| {
                 Failure::verification(format!("the newest checkpoint does not hold: {error}"))
@@ -185,7 +211,7 @@ impl Writer {
         }
         self.bar.set_length(size.get());
         self.line(&Header {
-            scribe_export: VERSION,
+            scribe_export: level.version(),
             origin: origin.to_owned(),
             tree_size: size.get(),
         })?;

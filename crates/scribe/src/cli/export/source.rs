@@ -6,11 +6,14 @@ use bytes::Bytes;
 use scribe_client::Client;
 use scribe_proof::index::TreeSize;
 use scribe_proof::tile::TilePath;
+use scribe_proof::tree::Frontier;
 
-use super::super::output::Failure;
+use super::super::output::{Exit, Failure};
 use super::super::transfer::Carried;
 use crate::limits;
-use crate::node::{Node, Published};
+use crate::node::{FormatLevel, Node, Published};
+use crate::observers::later;
+use crate::observers::monitor::proof::has_no_api;
 
 #[derive(Debug, Clone)]
 pub(super) enum Source {
@@ -38,6 +41,13 @@ impl Source {
         match self {
             Source::Server(client) => Ok(client.checkpoint_text().await?),
             Source::Directory(_, published) => Ok(published.note.clone()),
+        }
+    }
+
+    pub(super) async fn level(&self) -> Result<FormatLevel, Failure> {
+        match self {
+            Source::Server(client) => served_level(client).await,
+            Source::Directory(node, _) => Ok(node.format_level()),
         }
     }
 
@@ -105,6 +115,30 @@ impl Source {
             node.shutdown().await;
         }
     }
+}
+
+/// The format level that a server names. Refuses one that this program could not export faithfully.
+pub(super) async fn served_level(client: &Client) -> Result<FormatLevel, Failure> {
+    let level = match client.ledger_with_format().await {
+        Ok(ledger) => FormatLevel::new(ledger.format.level),
+        // A static copy has no such route.
+        Err(error) if has_no_api(&error) => FormatLevel::BASE,
+        Err(error) => return Err(error.into()),
+    };
+    level.known().map_err(|newer| Failure::needs_newer(format!("the ledger {newer}")))
+}
+
+/// The failure of an export from a server, unless its cause is an entry of a later format.
+pub(super) async fn or_newer(
+    client: &Client,
+    signed: &scribe_proof::Checkpoint,
+    failure: Failure,
+) -> Failure {
+    if failure.exit != Exit::Verification {
+        return failure;
+    }
+    let later = later::ask(client, Frontier::new(), &[signed]).await;
+    later.map(|later| Failure::needs_newer(later.after(&failure.message))).unwrap_or(failure)
 }
 
 fn failed(error: crate::node::ReadError) -> Failure {

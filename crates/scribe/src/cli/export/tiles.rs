@@ -21,10 +21,11 @@ use super::super::output::{Failure, ProgressUnit, progress, say};
 use super::super::transfer::{Carried, MissingValues};
 use super::super::verify::trust;
 use super::directory::Directory;
-use super::source::Source;
+use super::source::{Source, or_newer};
 use super::{Arguments, MISSING_HINT, offline};
 use crate::ledger::batch::PrivateRecord;
 use crate::limits;
+use crate::observers::audit::tiles::LEVEL_FILE;
 
 const BUNDLES_AHEAD: usize = 8;
 /// Longest entry bundle in bytes: 256 of the longest leaves, each after its length.
@@ -95,8 +96,18 @@ async fn update_directory(
     }
     let mut export = Export::begin(source, directory, signed.checkpoint()).await?;
     let old = export.check_old().await?;
+    // After the signatures and the old checkpoint: those are the same in every format.
+    let level = source.level().await?;
+    if level.is_recorded() {
+        export.write_file(LEVEL_FILE, format!("{level}\n").as_bytes())?;
+    }
     export.write_upper_tiles(old).await?;
-    export.write_leaves(old, values).await?;
+    match (export.write_leaves(old, values).await, source) {
+        (Err(failure), Source::Server(client)) => {
+            return Err(or_newer(client, signed.checkpoint(), failure).await);
+        }
+        (written, _) => written?,
+    }
     export.bar.finish_and_clear();
     if !values && export.directory.has_openings() {
         say("warning: openings/ was not updated; --values does");

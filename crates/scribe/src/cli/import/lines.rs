@@ -5,8 +5,9 @@ use scribe_client::wire::{BulkLine, Text, json};
 use scribe_convert::input::{ENCODING_HINT, without_mark};
 use scribe_proof::Metadata;
 
-use super::super::transfer::{Carried, End, Header, Line, VERSION};
+use super::super::transfer::{Carried, End, Header, Line};
 use super::{Arguments, LineFormat, Reading};
+use crate::ledger::level::FormatLevel;
 
 #[derive(Debug, Clone)]
 pub(super) struct LineReader {
@@ -133,12 +134,8 @@ pub(super) fn parse_export(line: &[u8]) -> Result<ExportLine, String> {
         Err(error) => error,
     };
     if let Ok(header) = json::from_slice::<Header>(line) {
-        if header.scribe_export != VERSION {
-            return Err(format!(
-                "an export of version {} is newer than this program, which knows version {VERSION}",
-                header.scribe_export
-            ));
-        }
+        FormatLevel::of_version(header.scribe_export)
+            .map_err(|newer| format!("the export {newer}"))?;
         return Ok(ExportLine::Header(header));
     }
     match json::from_slice::<End>(line) {

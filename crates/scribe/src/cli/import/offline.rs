@@ -14,6 +14,7 @@ use crate::cli::output::{Failure, say};
 use crate::cli::serve::{node_options, start_failure, start_node};
 use crate::cli::transfer::{Carried, Checked, End, MissingValues, read_line};
 use crate::node::options::NodeOptions;
+use crate::node::{Feature, FormatLevel};
 use crate::node::{IMPORTING_FILE, Node};
 use crate::sequencer::ImportedEntry;
 use crate::{keys, limits};
@@ -35,6 +36,8 @@ struct Batch {
     first: LeafIndex,
     entries: Vec<ImportedEntry>,
     bytes: usize,
+    /// The format level of the export.
+    level: FormatLevel,
 }
 
 struct Summary {
@@ -128,7 +131,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
 fn read_all(mut input: Input, sender: &mpsc::Sender<Batch>) -> Result<Summary, Failure> {
     let (mut line, mut number) = (Vec::new(), 0);
     let mut checked = Checked::default();
-    let mut batch = Batch { first: LeafIndex::FIRST, entries: Vec::new(), bytes: 0 };
+    let mut batch = Batch::at(LeafIndex::FIRST, FormatLevel::BASE);
     let (mut announced, mut end) = (None, None);
     while end.is_none() && read_line(&mut input, &mut line, number + 1)? {
         number += 1;
@@ -137,7 +140,10 @@ fn read_all(mut input: Input, sender: &mpsc::Sender<Batch>) -> Result<Summary, F
         }
         let wrong = |error: String| Failure::user(format!("line {number}: {error}"));
         match parse_export(&line).map_err(wrong)? {
-            ExportLine::Header(header) => announced = Some(header.tree_size),
+            ExportLine::Header(header) => {
+                announced = Some(header.tree_size);
+                batch.level = batch.level.max(FormatLevel::new(header.scribe_export));
+            }
             ExportLine::End(found) => end = Some(found),
             ExportLine::Entry(found) => {
                 let entry = Carried::from_line(&found).map_err(wrong)?;
@@ -146,8 +152,7 @@ fn read_all(mut input: Input, sender: &mpsc::Sender<Batch>) -> Result<Summary, F
                     |error| Failure::verification(format!("line {number}: {error}"));
                 checked.add(found.index, &entry).map_err(does_not_hold)?;
                 if batch.is_full_before(place) {
-                    let next =
-                        Batch { first: LeafIndex::new(found.index), entries: Vec::new(), bytes: 0 };
+                    let next = Batch::at(LeafIndex::new(found.index), batch.level);
                     if sender.blocking_send(std::mem::replace(&mut batch, next)).is_err() {
                         break;
                     }
@@ -181,6 +186,10 @@ fn transaction(entry: &Carried) -> Result<(u16, u16), String> {
 }
 
 impl Batch {
+    fn at(first: LeafIndex, level: FormatLevel) -> Batch {
+        Batch { first, entries: Vec::new(), bytes: 0, level }
+    }
+
     /// Whether an entry at this place of a transaction must start a new batch.
     fn is_full_before(&self, (position, length): (u16, u16)) -> bool {
         // A transaction stays in one batch.
@@ -213,6 +222,10 @@ async fn append_all(
             // The marker keeps a node from serving this directory until all entries are checked. Crash here: nothing
             // is appended.
             keys::put_private(marker, b"")?;
+        }
+        if batch.level > node.format_level() {
+            let raised = node.require_level(Feature::new("the export", batch.level)).await;
+            raised.map_err(|error| Failure::unexpected(error.to_string()))?;
         }
         node.import(batch.entries).await.map_err(|error| {
             Failure::unexpected(format!("cannot append from index {} on: {error}", batch.first))
@@ -258,9 +271,9 @@ mod tests {
     fn transaction_stays_in_one_batch() {
         let entry = || ImportedEntry { leaf: bytes::Bytes::new(), private: None };
         let batch = |entries: usize, bytes| Batch {
-            first: LeafIndex::FIRST,
             entries: (0..entries).map(|_| entry()).collect(),
             bytes,
+            ..Batch::at(LeafIndex::FIRST, FormatLevel::BASE)
         };
         assert!(!batch(0, 0).is_full_before((0, 1_024)));
         assert!(!batch(1_023, 0).is_full_before((0, 1)));

@@ -48,6 +48,7 @@ pub(super) fn verify(
     let at = arguments.at.map_or(answer.at(), TreeSize::new);
     let found = answer.verify(trust, &question, Some(at)).map_err(|error| match error {
         AnswerError::Receipt(error) => mismatch(path, &error),
+        error if error.needs_newer_version() => Failure::needs_newer(error),
         error => {
             let hint = match error {
                 AnswerError::OtherQuestion | AnswerError::OtherSize { .. } => {

@@ -172,6 +172,10 @@ pub(crate) fn frame_of(entry: &RaftEntryOf) -> Frame {
             public.extend_from_slice(root.as_bytes());
             Frame { kind: FrameKind::Publish, public: public.freeze(), ..empty }
         }
+        EntryPayload::Normal(Proposal::Level(level)) => {
+            let public = bytes::Bytes::copy_from_slice(&level.get().to_be_bytes());
+            Frame { kind: FrameKind::Level, public, ..empty }
+        }
     }
 }
 
@@ -193,6 +197,10 @@ pub(crate) fn entry_of(frame: &Frame) -> io::Result<RaftEntryOf> {
         FrameKind::Publish => {
             let (size, root) = parse_publish(frame)?;
             EntryPayload::Normal(Proposal::Publish { size, root })
+        }
+        FrameKind::Level => {
+            let level = frame.level().ok_or_else(|| invalid(frame, "no format level"))?;
+            EntryPayload::Normal(Proposal::Level(level))
         }
     };
     let entry = RaftEntryOf::new(to_raft_id(frame.log_id), payload);

@@ -125,6 +125,9 @@ impl StateMachine {
                     AppliedOutcome::Published { size: *size, root: *root },
                 )
             }
+            EntryPayload::Normal(Proposal::Level(level)) => {
+                (Effects::Level(*level), AppliedOutcome::Nothing)
+            }
             EntryPayload::Normal(Proposal::Entries(entries)) => {
                 let state = LedgerState {
                     tree_size: applied.tree_size,

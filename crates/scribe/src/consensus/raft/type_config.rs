@@ -14,6 +14,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 
 use crate::cluster::address::PeerAddress;
 use crate::ledger::EntriesFrame;
+use crate::ledger::level::FormatLevel;
 use crate::ledger::system::NodeId;
 
 /// Names every type that openraft needs.
@@ -56,6 +57,8 @@ pub enum Proposal {
         /// Root hash at that size.
         root: Hash,
     },
+    /// A higher format level. Every member must know it.
+    Level(FormatLevel),
 }
 
 impl fmt::Display for Proposal {
@@ -66,6 +69,7 @@ impl fmt::Display for Proposal {
                 "entries(first {first_leaf}, count {count}, term {sequencing_term})"
             ),
             Self::Publish { size, .. } => write!(formatter, "publish({size})"),
+            Self::Level(level) => write!(formatter, "level({level})"),
         }
     }
 }
@@ -73,7 +77,7 @@ impl fmt::Display for Proposal {
 /// The effect of an applied frame, for its proposer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AppliedOutcome {
-    /// A frame without leaves (blank, membership).
+    /// A frame without leaves (blank, membership, level).
     Nothing,
     /// The frame took no leaves because it no longer fitted. The sequencer makes a new one.
     Void,

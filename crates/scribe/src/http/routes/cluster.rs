@@ -10,7 +10,7 @@ use http::header::CACHE_CONTROL;
 use http::{Response, StatusCode};
 use scribe_client::wire::{
     CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, HexHash, KeyRotated,
-    Leader, LeaderRequest, Member, Members, ReplaceRequest, json,
+    Leader, LeaderRequest, Member, MemberFormat, Members, ReplaceRequest, WithFormat, json,
 };
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -30,7 +30,13 @@ const MEMBERS_PREFIX: &str = "/v1/cluster/members/";
 
 /// `GET /v1/cluster`
 pub(crate) async fn cluster(State(app): State<App>) -> Reply {
-    let (mut members, waiting) = members_of(&app).await;
+    let statuses = app.node.cluster_status().await;
+    let formats = statuses.iter().filter_map(|status| {
+        let known = status.status.as_ref().ok()?.level_known();
+        Some(MemberFormat::new(status.member.node_id, known.get()))
+    });
+    let formats = formats.collect();
+    let (mut members, waiting) = members_of(&app, statuses);
     let node = health::now(&app);
     let removed = app.node.consensus().removed().is_some();
     if removed {
@@ -39,7 +45,7 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
     }
     let voters = members.iter().filter(|member| member.role == VOTER).count();
     let answering = answering(&members);
-    Ok(fresh(json_reply(&Cluster {
+    let cluster = Cluster {
         leader: node.current_leader,
         node,
         failures_tolerated: failures_tolerated(voters, answering),
@@ -48,12 +54,13 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
             false => warning(voters, &members, &waiting),
         },
         members,
-    })))
+    };
+    Ok(fresh(json_reply(&WithFormat::new(cluster, app.node.format_level().get(), formats))))
 }
 
 /// `GET /v1/cluster/members`
 pub(crate) async fn members(State(app): State<App>) -> Reply {
-    let (members, _) = members_of(&app).await;
+    let (members, _) = members_of(&app, app.node.cluster_status().await);
     Ok(fresh(json_reply(&Members { members })))
 }
 
@@ -178,8 +185,7 @@ const VOTER: &str = "voter";
 const LEARNER: &str = "learner";
 
 /// All members, and the ids of the learners that want to become voters.
-async fn members_of(app: &App) -> (Vec<Member>, Vec<u64>) {
-    let statuses = app.node.cluster_status().await;
+fn members_of(app: &App, statuses: Vec<MemberStatus>) -> (Vec<Member>, Vec<u64>) {
     let waiting = statuses
         .iter()
         .filter(|status| status.status.as_ref().is_ok_and(|said| said.wants_vote))

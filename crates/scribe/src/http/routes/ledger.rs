@@ -4,7 +4,9 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use axum::extract::State;
-use scribe_client::wire::{ArchiveState, KeyAnnouncement, LedgerInfo, WitnessState, Witnesses};
+use scribe_client::wire::{
+    ArchiveState, KeyAnnouncement, LedgerInfo, WithFormat, WitnessState, Witnesses,
+};
 use scribe_proof::index::TreeSize;
 use scribe_proof::note::Note;
 
@@ -14,7 +16,7 @@ use crate::http::reply::error::{ApiError, Reply, json_reply};
 pub(crate) async fn ledger(State(app): State<App>) -> Reply {
     let ledger = app.node.ledger();
     let published = app.node.checkpoint();
-    Ok(json_reply(&LedgerInfo {
+    let info = LedgerInfo {
         origin: ledger.origin,
         verifier_keys: ledger.verifier_keys,
         policy: ledger.policy,
@@ -29,7 +31,9 @@ pub(crate) async fn ledger(State(app): State<App>) -> Reply {
             .into_iter()
             .map(|(verifier_key, index)| KeyAnnouncement { verifier_key, index: index.get() })
             .collect(),
-    }))
+    };
+    // Read after the tree size: the level must cover every entry below it.
+    Ok(json_reply(&WithFormat::new(info, app.node.format_level().get(), Vec::new())))
 }
 
 /// The newest time that a cosignature names.

@@ -59,6 +59,7 @@ use crate::http::request::query::Query;
         wire::EntryPage,
         wire::EntryReceipt,
         wire::EntryView,
+        wire::Format,
         wire::Health,
         wire::HexHash,
         wire::History,
@@ -77,6 +78,7 @@ use crate::http::request::query::Query;
         wire::LeaderRequest,
         wire::LedgerInfo,
         wire::Member,
+        wire::MemberFormat,
         wire::Members,
         wire::Operation,
         wire::Principal,
@@ -304,6 +306,12 @@ pub(crate) async fn openapi() -> Reply {
 
 fn document() -> OpenApi {
     let mut document = Schemas::openapi();
+    // These two are sent inside `wire::WithFormat`.
+    for (name, schema) in document.components.iter_mut().flat_map(|all| &mut all.schemas) {
+        if let ("Cluster" | "LedgerInfo", RefOr::T(Schema::Object(object))) = (&**name, schema) {
+            object.properties.insert("format".to_owned(), Ref::from_schema_name("Format").into());
+        }
+    }
     for route in ROUTES {
         let item =
             PathItemBuilder::new().operation(route.method.clone(), route.operation()).build();

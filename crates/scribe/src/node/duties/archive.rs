@@ -14,6 +14,7 @@ use crate::archive::upload::{UploadError, Uploader};
 use crate::cluster::messages::{ArchiveMessage, kind, parts};
 use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::{ConsensusNode, Leadership, NodeId};
+use crate::ledger::level::FormatLevel;
 use crate::limits;
 use crate::node::evicted_to;
 use crate::store::Store;
@@ -157,7 +158,19 @@ async fn append(
     let interval = Duration::from_millis(archive.options.interval_ms);
     let mut applied = store.watch_applied();
     let mut hurried: Option<Instant> = None;
+    let (mut marked, mut mark_from) = (FormatLevel::BASE, Instant::now());
     loop {
+        let level = applied.borrow().level;
+        // The pieces matter more than the mark: an older program also stops at the frame that raises the level.
+        if marked < level && Instant::now() >= mark_from {
+            match archive.options.bucket.raise(level).await {
+                Ok(()) => marked = level,
+                Err(error) => {
+                    tracing::warn!(%error, "cannot write the format level into the archive");
+                    mark_from = Instant::now() + PAUSE_MAX;
+                }
+            }
+        }
         // A restore ends at a gap, so the pieces after it do not count.
         if !archive.has_gap() {
             archive.reached(uploader.archived().tree_size);

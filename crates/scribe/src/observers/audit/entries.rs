@@ -5,6 +5,7 @@ use scribe_proof::leaf::{Leaf, LeafKind};
 use super::authors::Authors;
 use super::checkpoint::Announced;
 use crate::ledger::batch::Opening;
+use crate::observers::later::unknown_body;
 
 #[derive(Debug, Default, Clone)]
 pub(crate) struct EntryRules {
@@ -37,6 +38,9 @@ impl EntryRules {
             reason: format!("the leaf is malformed: {error}"),
         })?;
         let broken = |reason: String| Broken { key: leaf.key.to_vec(), reason };
+        if let Some(reason) = unknown_body(&leaf) {
+            return Err(broken(reason));
+        }
         if leaf.timestamp_ms < self.last_timestamp_ms {
             return Err(broken(format!(
                 "timestamps never decrease: found {} ms, the entry before has {} ms",

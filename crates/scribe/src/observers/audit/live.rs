@@ -19,6 +19,7 @@ use super::lineage::Lineage;
 use super::{AuditError, AuditOptions, AuditReport, Expected, Finding, Progress};
 use crate::limits;
 use crate::observers::bundle::{BundleError, leaves, shows_no_values};
+use crate::observers::later;
 
 const ENTRIES: &str = "/v1/entries";
 const CHECKPOINT: &str = "/checkpoint";
@@ -70,7 +71,12 @@ pub async fn audit(
         Err((AuditError::Finding(finding), ledger)) if finding.place == CHECKPOINT => {
             return Err(narrow(client, *finding, &ledger, &signed).await.into());
         }
-        Err((error, _)) => return Err(error),
+        Err((error, _)) => {
+            let pinned = options.pinned.iter().map(SignedCheckpoint::checkpoint);
+            let signed: Vec<_> = pinned.chain([checkpoint]).collect();
+            let later = later::ask(client, Frontier::new(), &signed).await;
+            return Err(later.map(|later| later.after(&error).into()).unwrap_or(error));
+        }
     };
     ledger.expected.finish(ledger.tree.size(), ENTRIES)?;
     if let Some(reason) = ledger.rules.open_transaction() {

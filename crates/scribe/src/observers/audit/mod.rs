@@ -31,6 +31,7 @@ use scribe_proof::{Hash, SignedCheckpoint, TreeSize};
 use serde::Serialize;
 
 pub use self::checkpoint::Signatures;
+use super::later::NeedsNewerVersion;
 use crate::world::disk::{PAGE_LENGTH, is_unreadable};
 
 /// What the ledger is compared with.
@@ -149,6 +150,9 @@ pub enum AuditError {
     /// The ledger breaks a promise.
     #[error("{0}")]
     Finding(Box<Finding>),
+    /// The ledger is of a later format: nothing is known about it.
+    #[error(transparent)]
+    Newer(#[from] NeedsNewerVersion),
     /// The request makes no sense; the same request fails again.
     #[error("{message}")]
     User {

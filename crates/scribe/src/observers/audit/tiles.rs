@@ -5,6 +5,7 @@
 //! tile/<L>/<N>[.p/<W>]           hashes: every tile of the checkpoint's tree, and older partial tiles
 //! tile/entries/<N>[.p/<W>]       leaves
 //! openings/<N>[.p/<W>]           salt, metadata and value of each leaf, if the export has them
+//! format-level                   the ledger's level, if it records one
 //! ```
 //! It compares every file under `tile/` and `openings/`, and names files that are missing or do not belong there.
 
@@ -18,7 +19,7 @@ use bytes::Bytes;
 use scribe_proof::hash::{Hash, leaf_hash};
 use scribe_proof::leaf::Leaf;
 use scribe_proof::tile::{Tile, TilePath, parse_bundle};
-use scribe_proof::tree::{LEVEL_MAX, TILE_WIDTH, TreeBuilder, tile_root};
+use scribe_proof::tree::{Frontier, LEVEL_MAX, TILE_WIDTH, TreeBuilder, tile_root};
 use scribe_proof::{LeafIndex, LeafKind, SignedCheckpoint, TreeSize};
 
 use super::checkpoint::{evaluate, signatures};
@@ -26,9 +27,13 @@ use super::entries::{Broken, EntryRules};
 use super::lineage::Lineage;
 use super::parallel::in_order;
 use super::{AuditError, AuditOptions, AuditReport, Expected, Finding, Progress};
+use crate::ledger::level::FormatLevel;
 use crate::limits;
+use crate::observers::later::{NeedsNewerVersion, Reading};
 
 const CHECKPOINT: &str = "checkpoint";
+/// File with the ledger's format level as a decimal line. A ledger that records no level has none.
+pub(crate) const LEVEL_FILE: &str = "format-level";
 /// The format's own limit.
 const CHECKPOINT_LENGTH_MAX: u64 = 64 * 1_024;
 /// Longest file of hashes or leaves: 256 leaves of 65,535 bytes, each after its length.
@@ -51,6 +56,43 @@ pub fn audit(
     let policy = options.policy.as_ref();
     let signed = read_checkpoint(directory)?;
     evaluate(&signed, policy, CHECKPOINT)?;
+    if let Some(pinned) = &options.pinned {
+        evaluate(pinned, policy, "the checkpoint given")?;
+    }
+    check(directory, &signed, options, progress).map_err(|error| {
+        let later = later(directory, &signed, options.pinned.as_ref());
+        later.map(|later| later.after(&error).into()).unwrap_or(error)
+    })
+}
+
+/// The second reading after a broken rule: see [`crate::observers::later`].
+fn later(
+    directory: &Path,
+    signed: &SignedCheckpoint,
+    pinned: Option<&SignedCheckpoint>,
+) -> Option<NeedsNewerVersion> {
+    let text = read_file(directory, LEVEL_FILE, 16).unwrap_or_default();
+    let level = String::from_utf8_lossy(&text).trim().parse();
+    let all: Vec<_> =
+        pinned.into_iter().chain([signed]).map(|signed| signed.checkpoint()).collect();
+    let mut reading =
+        Reading::new(Frontier::new(), &all, level.map_or(FormatLevel::BASE, FormatLevel::new));
+    let size = signed.checkpoint().size;
+    for index in 0..size.get().div_ceil(WIDTH) {
+        let tile = Tile::at(0, index, size)?;
+        let bytes = read_file(directory, &tile.entries_path()?, TILE_LENGTH_MAX).ok()?;
+        parse_bundle(&bytes, tile.width()).ok()?.into_iter().for_each(|leaf| reading.take(leaf));
+    }
+    reading.finish()
+}
+
+fn check(
+    directory: &Path,
+    signed: &SignedCheckpoint,
+    options: &AuditOptions,
+    progress: Progress<'_>,
+) -> Result<AuditReport, AuditError> {
+    let policy = options.policy.as_ref();
     let checkpoint = signed.checkpoint();
     let size = checkpoint.size;
     let mut report = AuditReport {
@@ -62,7 +104,6 @@ pub fn audit(
     let mut expected = Expected::default();
     expected.add(size, checkpoint.root, "the checkpoint");
     if let Some(pinned) = &options.pinned {
-        evaluate(pinned, policy, "the checkpoint given")?;
         let pinned = pinned.checkpoint();
         if pinned.origin != checkpoint.origin {
             let reason =
@@ -159,7 +200,7 @@ pub fn audit(
     report.system_entries = rules.system_entries;
     report.bytes = walk.bytes;
     report.files = walk.files;
-    report.signatures = signatures(&signed, policy, &rules.announced, CHECKPOINT)?;
+    report.signatures = signatures(signed, policy, &rules.announced, CHECKPOINT)?;
     if let Some(pinned) = &options.pinned {
         signatures(pinned, policy, &rules.announced, "the checkpoint given")?;
     }
@@ -211,6 +252,7 @@ impl Walk {
                     let metadata = fs::metadata(&path);
                     self.bytes += metadata.map_or(0, |metadata| metadata.len());
                 }
+                LEVEL_FILE => {}
                 "tile" | "openings" if path.is_dir() => self.directory(&path, &name, notes)?,
                 other => {
                     notes.push(format!("`{other}` is no file of a tile directory and was not read"))

@@ -12,6 +12,7 @@ use super::event::Kind;
 use super::proof::{TileReader, has_no_api};
 use crate::limits;
 use crate::observers::bundle::{BundleError, leaves, shows_no_values};
+use crate::observers::later;
 use crate::observers::states::States;
 
 /// Entries read to find a user's entry after a checkpoint. The few system entries of a cluster do not cause a
@@ -46,7 +47,7 @@ impl From<(Kind, String)> for Refused {
 ///
 /// # Errors
 /// [`Kind::Entries`] if an entry or the root is wrong; [`Kind::State`] for a false state entry; [`Kind::Unproved`] if the
-/// node did not answer.
+/// node did not answer; [`Kind::NewerVersion`] for entries of a later format.
 pub(crate) async fn read(
     client: &Client,
     accepted: &SignedCheckpoint,
@@ -54,7 +55,7 @@ pub(crate) async fn read(
     signed: &SignedCheckpoint,
 ) -> Result<(), Refused> {
     let (old, new) = (accepted.checkpoint(), signed.checkpoint());
-    let mut frontier = match followed.edge.take().filter(|edge| edge.size() == old.size) {
+    let frontier = match followed.edge.take().filter(|edge| edge.size() == old.size) {
         Some(frontier) => frontier,
         // After a start, the edge comes from tiles. It must have the accepted root.
         None => edge(client, old.size, new.size).await?,
@@ -64,6 +65,27 @@ pub(crate) async fn read(
             format!("its tiles do not give the root hash accepted at tree size {}", old.size);
         return Err((Kind::Entries, message).into());
     }
+    let Err(refused) = read_after(client, frontier.clone(), followed, signed).await else {
+        return Ok(());
+    };
+    if matches!(refused.kind, Kind::Unproved | Kind::NewerVersion) {
+        return Err(refused);
+    }
+    match later::ask(client, frontier, &[new]).await {
+        Some(later) if later.is_signed => Err((Kind::NewerVersion, later.to_string()).into()),
+        // One node's word must not end the checks of the others.
+        Some(later) => Err((Kind::Unproved, later.after(&refused.message).to_string()).into()),
+        None => Err(refused),
+    }
+}
+
+async fn read_after(
+    client: &Client,
+    mut frontier: Frontier,
+    followed: &mut Followed,
+    signed: &SignedCheckpoint,
+) -> Result<(), Refused> {
+    let (old_size, new) = (frontier.size(), signed.checkpoint());
     let mut false_state = None;
     while frontier.size() < new.size {
         let from = frontier.size();
@@ -72,6 +94,9 @@ pub(crate) async fn read(
             let index = frontier.size().next_index();
             let leaf = Leaf::parse(&bytes)
                 .map_err(|error| (Kind::Entries, format!("entry {index} is malformed: {error}")))?;
+            if let Some(reason) = later::unknown_body(&leaf) {
+                return Err((Kind::Entries, format!("entry {index}: {reason}")).into());
+            }
             if followed.states.is_none() && leaf.system_kind() == Some(SystemKind::State) {
                 followed.states = Some(sort_earlier(client, &frontier, new.size).await?);
             }
@@ -86,7 +111,7 @@ pub(crate) async fn read(
     if frontier.root() != new.root {
         let message = format!(
             "entries {} to {} do not give the signed root hash {}",
-            old.size, new.size, new.root
+            old_size, new.size, new.root
         );
         return Err((Kind::Entries, message).into());
     }
@@ -116,7 +141,7 @@ async fn sort_earlier(
     if edge.size().get() > limits::MONITOR_SORTED_MAX {
         return Ok(states);
     }
-    let mut tree = Frontier::new();
+    let (mut tree, mut unknown) = (Frontier::new(), None);
     while tree.size() < edge.size() {
         let found = bundle(client, tree.size(), size).await?;
         for (bytes, hash) in found {
@@ -124,6 +149,7 @@ async fn sort_earlier(
             if tree.size() == edge.size() {
                 break;
             }
+            unknown = unknown.or_else(|| later::unknown(index, &bytes));
             if let Ok(leaf) = Leaf::parse(&bytes) {
                 // A state entry from before the monitor began is for an audit.
                 let _ = states.follow(index, &leaf);
@@ -132,7 +158,7 @@ async fn sort_earlier(
         }
     }
     match tree.root() == edge.root() {
-        true => Ok(states),
+        true => unknown.map_or(Ok(states), |later| Err((Kind::NewerVersion, later.to_string()))),
         false => Err((Kind::Entries, "its earlier entries do not give their root hash".to_owned())),
     }
 }

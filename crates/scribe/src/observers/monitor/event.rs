@@ -36,6 +36,8 @@ pub enum Kind {
     WrongProof,
     /// A node does not answer, or has no checkpoint.
     Unreachable,
+    /// The entries are of a later format. Checkpoints are still compared, entries are not checked.
+    NewerVersion,
 }
 
 impl Kind {
@@ -43,9 +45,11 @@ impl Kind {
     pub fn severity(self) -> Severity {
         match self {
             Kind::Accepted => Severity::Info,
-            Kind::Stale | Kind::Unproved | Kind::WrongProof | Kind::Unreachable => {
-                Severity::Warning
-            }
+            Kind::Stale
+            | Kind::Unproved
+            | Kind::WrongProof
+            | Kind::Unreachable
+            | Kind::NewerVersion => Severity::Warning,
             _ => Severity::Alert,
         }
     }

@@ -78,6 +78,9 @@ pub struct Monitor {
     evidence_dir: PathBuf,
     followed: Followed,
     entries: bool,
+    /// Set from the first entry of a later format on. Larger checkpoints are then accepted in memory only: forks are
+    /// still found, and a newer version goes on with the entries where this one stopped.
+    needs_newer: Option<Event>,
     stale_after: Duration,
 }
 
@@ -113,6 +116,7 @@ impl Monitor {
             evidence_dir: options.evidence_dir,
             followed: Followed::default(),
             entries: options.entries,
+            needs_newer: None,
             stale_after: options.stale_after,
         })
     }
@@ -156,6 +160,7 @@ impl Monitor {
             self.check_growth(at, &signed, &mut events);
             self.compare(at, signed, &mut events).await?;
         }
+        events.extend(self.needs_newer.clone());
         for at in 0..self.nodes.len() {
             if let Some(stale) = self.staleness(at).await {
                 events.push(stale);
@@ -249,6 +254,11 @@ impl Monitor {
         }
         let read = match self.read_entries(at, &signed).await {
             Ok(read) => read,
+            Err(Refused { kind: Kind::NewerVersion, message, .. }) => {
+                let message = format!("{message}; only checkpoints are checked from here on");
+                self.needs_newer = Some(Event::new(Kind::NewerVersion, &node, message).of(&signed));
+                None
+            }
             Err(Refused { kind, message, state }) => {
                 let mut event = Event::new(kind, &node, message).of(&signed);
                 if let Some(receipt) = state {
@@ -259,8 +269,10 @@ impl Monitor {
                 return Ok(());
             }
         };
-        // Crash here: the checkpoint is stored, its event is not reported. The next start demands consistency with it.
-        self.store.store(&signed.to_text()).map_err(MonitorError::State)?;
+        if self.needs_newer.is_none() {
+            // Crash here: the checkpoint is stored, its event is not reported. The next start demands consistency with it.
+            self.store.store(&signed.to_text()).map_err(MonitorError::State)?;
+        }
         let size = signed.checkpoint().size;
         let message = match (&self.accepted, read) {
             (None, _) => {
@@ -289,7 +301,8 @@ impl Monitor {
         at: usize,
         signed: &SignedCheckpoint,
     ) -> Result<Option<u64>, Refused> {
-        let Some(accepted) = self.accepted.as_ref().filter(|_| self.entries) else {
+        let reads = self.entries && self.needs_newer.is_none();
+        let Some(accepted) = self.accepted.as_ref().filter(|_| reads) else {
             return Ok(None);
         };
         let client = &self.nodes[at].client;

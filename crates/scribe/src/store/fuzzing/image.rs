@@ -18,6 +18,7 @@ use scribe_proof::tree::{Frontier, TreeBuilder};
 
 use super::{CLUSTER, DIR};
 use crate::ledger::batch::BatchBuilder;
+use crate::ledger::level::FormatLevel;
 use crate::store::incoming::fetch::check_staged;
 use crate::store::log::files::manifest::ManifestRecord;
 use crate::store::log::options::{LogIdentity, LogOptions};
@@ -232,6 +233,7 @@ fn next_footer(log: &Log, frames: &[Frame], leaves: &[Bytes]) -> Option<(u32, Fo
         end_root: state.1.root(),
         last_log_id: last?,
         membership: Bytes::from_static(b"members"),
+        level: FormatLevel::BASE,
         last_timestamp_ms: state.2,
         published,
     };

@@ -41,7 +41,7 @@ use self::files::manifest::ManifestRecord;
 use self::lost_end::{Loss, RestoreRule};
 use self::next_segment::NextSegment;
 use self::open_files::OpenFiles;
-use self::options::{LogIdentity, LogOptions, LogStats, LogTail, RecoveredLog};
+pub use self::options::{LogIdentity, LogOptions, LogStats, LogTail, RecoveredLog, SealedDamage};
 use self::queue::{Item, Queue, poisoned};
 use self::recovery::{Recovered, recover};
 use self::shared::{Counters, Order, Shared};

@@ -17,6 +17,7 @@ use super::options::{LogIdentity, LogOptions, SealedDamage};
 use super::sealed_list::open_manifest;
 use super::state::{FrameMeta, OpenSegment, show};
 use crate::codec::hex;
+use crate::ledger::level::FormatLevel;
 use crate::limits::MIB;
 use crate::store::error::{IoContext, StoreError};
 use crate::store::lock::DirLock;
@@ -98,6 +99,8 @@ pub(crate) fn recover(
         create_dirs(disk, dir, &log_dir)?;
     }
     let lock = DirLock::take(disk, dir)?;
+    // First: a directory of a later level must stay as it is.
+    ManifestFile::expect_known_level(disk, dir)?;
     let names = disk.list(&log_dir).context("list", &log_dir)?;
     let mut segments: Vec<LogIndex> =
         names.iter().filter_map(|name| parse_file_name(name)).collect();
@@ -121,7 +124,7 @@ pub(crate) fn recover(
     let mut warnings = Vec::new();
     let mut sealed_damage = Vec::new();
     let mut evicted = BTreeSet::new();
-    let (manifest, sealed) = open_manifest(
+    let (mut manifest, sealed) = open_manifest(
         disk,
         dir,
         identity.cluster_id,
@@ -147,6 +150,7 @@ pub(crate) fn recover(
         newest: None,
         reach: sealed.last().map_or(TreeSize::EMPTY, |last| last.footer.end_size),
         membership: None,
+        level: FormatLevel::BASE,
         stop: None,
     };
     if let Some(last) = sealed.last() {
@@ -211,6 +215,8 @@ pub(crate) fn recover(
 
     // The log is good, or its cut was decided. Only from here on is the log changed.
     marks.repair(disk)?;
+    // A MANIFEST that was rebuilt has only the level of the footers.
+    manifest.raise(scan.level)?;
     if short {
         // Before the cut: after a crash the watermarks must not be beyond the end of the log.
         let mut lowered = marks.marks();
@@ -331,6 +337,8 @@ struct Scan<'a> {
     reach: TreeSize,
     /// The last membership frame behind the sealed segments.
     membership: Option<Bytes>,
+    /// The highest level that a frame after the sealed segments names.
+    level: FormatLevel,
     stop: Option<Stop>,
 }
 
@@ -452,6 +460,7 @@ impl Scan<'_> {
         // In a segment with a successor, only a footer, or part of one, follows the last frame.
         while next != Some(expected.index) {
             let (problem, unreadable) = match scanner.frame(offset).context("read", path)? {
+                Err(FrameError::Newer(newer)) => return Err(StoreError::newer(path, newer)),
                 Err(error) => (error.to_string(), error == FrameError::Unreadable),
                 Ok(found) => match expected.check(&found) {
                     Err(problem) => (problem, false),
@@ -468,6 +477,7 @@ impl Scan<'_> {
                         if found.frame.kind == FrameKind::Membership {
                             self.membership = Some(found.frame.public.clone());
                         }
+                        self.level = found.frame.level().unwrap_or(self.level).max(self.level);
                         expected = Expected::after(id, found.chain);
                         self.last = Some(id);
                         self.expected = Some(expected);

@@ -76,6 +76,11 @@ impl Threads {
                 return;
             }
         }
-        *self.shared.lock.lock() = None;
+        let Shared { disk, log_dir, manifest, lock, .. } = &*self.shared;
+        if lock.lock().is_some() && manifest.lock().level().is_recorded() {
+            // A version without levels removes this empty file before it refuses the directory. Each start removes it, too.
+            let _ = disk.remove(&log_dir.join(crate::store::paths::NEXT_NAME));
+        }
+        *lock.lock() = None;
     }
 }

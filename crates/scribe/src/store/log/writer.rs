@@ -151,6 +151,10 @@ impl Writer {
 
     /// Writes and syncs a group. No frame is acknowledged before the whole group is on disk.
     fn write_group(&mut self, frames: &[Placed]) -> Result<(), StoreError> {
+        if let Some(level) = frames.iter().filter_map(|placed| placed.frame.level()).max() {
+            // Crash after this: older programs refuse a directory that they could still read. Never the reverse.
+            self.inner.manifest.lock().raise(level)?;
+        }
         for run in frames.chunk_by(|a, b| a.segment == b.segment) {
             // Crash here: any sectors of this run are on disk, and all runs before it. File n is synced before the
             // first write to file n + 1, so only the last file can be torn.

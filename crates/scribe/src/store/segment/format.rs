@@ -10,6 +10,7 @@ use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 
 use super::frame::{Frame, LogId, LogIndex};
+use crate::ledger::level::FormatLevel;
 use crate::limits::MIB;
 use crate::store::paths::file_name;
 
@@ -30,6 +31,8 @@ const HEADER_MAGIC: &[u8; 8] = b"SCRSEG1\n";
 const FOOTER_MAGIC: &[u8; 8] = b"SCRFOOT1";
 const TRAILER_MAGIC: &[u8; 8] = b"SCRFEND1";
 const FOOTER_FIXED: usize = 240;
+/// Bytes after the fixed part, in the footer of a ledger that records its level.
+const LEVEL_LENGTH: usize = 8;
 const SPARSE_LENGTH: usize = 24;
 /// Bytes of the trailer, which ends the footer and has its length.
 pub const TRAILER_LENGTH: usize = 16;
@@ -41,7 +44,7 @@ pub enum SegmentError {
     #[error("nothing was written here")]
     Blank,
     /// Written by a later release.
-    #[error("segment format is {found}, allowed up to {SEGMENT_FORMAT}")]
+    #[error("the segment needs a newer version of scribe: it has format {found}")]
     Newer {
         /// Format found.
         found: u32,
@@ -128,6 +131,8 @@ pub struct FooterState {
     pub last_timestamp_ms: u64,
     /// Last tree head (size, root) that was agreed at or before the end of the segment.
     pub published: (TreeSize, Hash),
+    /// The ledger's format level at the end of the segment.
+    pub level: FormatLevel,
 }
 
 /// One entry of the sparse table, which finds a frame without reading the whole segment.
@@ -217,9 +222,11 @@ impl SealedSegment {
     fn encode(&self, sparse: &[SparseEntry]) -> Bytes {
         let state = &self.footer;
         let variable = state.membership.len().next_multiple_of(8) + sparse.len() * SPARSE_LENGTH;
-        let length = FOOTER_FIXED + variable + TRAILER_LENGTH;
+        let level_length = if state.level.is_recorded() { LEVEL_LENGTH } else { 0 };
+        let length = FOOTER_FIXED + level_length + variable + TRAILER_LENGTH;
         let mut out = BytesMut::with_capacity(length);
-        out.put_slice(FOOTER_MAGIC);
+        out.put_slice(&FOOTER_MAGIC[..7]);
+        out.put_u8(state.level.digit());
         out.put_u32(self.number);
         out.put_u32(self.generation);
         out.put_u64(self.first_log_index.0);
@@ -240,6 +247,10 @@ impl SealedSegment {
         out.put_u32(sparse.len() as u32);
         out.put_slice(&self.cluster_id);
         debug_assert_eq!(out.len(), FOOTER_FIXED);
+        if state.level.is_recorded() {
+            out.put_u32(state.level.get());
+            out.put_u32(0);
+        }
         out.put_slice(&state.membership);
         out.put_bytes(0, state.membership.len().next_multiple_of(8) - state.membership.len());
         for entry in sparse {
@@ -260,7 +271,7 @@ impl SealedSegment {
         if length != bytes.len() {
             return Err(damaged(format!("footer has {} bytes, declares {length}", bytes.len())));
         }
-        check_magic(bytes, FOOTER_MAGIC, 7)?;
+        let level = level_in_magic(bytes)?;
         let crc_at = length - TRAILER_LENGTH + 4;
         let computed = crc32c::crc32c(&bytes[..crc_at]);
         let mut reader = Reader { bytes: &bytes[crc_at..] };
@@ -292,6 +303,13 @@ impl SealedSegment {
         let membership_length = reader.u32()? as usize;
         let sparse_count = reader.u32()? as usize;
         let cluster_id = reader.array()?;
+        if level.is_recorded() {
+            let found = reader.u32()?;
+            if found != level.get() {
+                return Err(damaged(format!("footer has level {found}, its magic {level}")));
+            }
+            reader.skip(4)?;
+        }
         if membership_length > MEMBERSHIP_LENGTH_MAX {
             return Err(damaged(format!(
                 "membership has {membership_length} bytes, allowed {MEMBERSHIP_LENGTH_MAX}"
@@ -334,6 +352,7 @@ impl SealedSegment {
                 membership,
                 last_timestamp_ms,
                 published,
+                level,
             },
             sparse: sparse.into(),
         })
@@ -342,7 +361,18 @@ impl SealedSegment {
 
 /// Whether a footer begins here. No frame begins so: its version is at the same place.
 pub(crate) fn is_footer(bytes: &[u8]) -> bool {
-    bytes.starts_with(FOOTER_MAGIC)
+    bytes.starts_with(&FOOTER_MAGIC[..7])
+}
+
+/// The level that the magic of a footer names.
+fn level_in_magic(footer: &[u8]) -> Result<FormatLevel, SegmentError> {
+    match check_magic(footer, FOOTER_MAGIC, 7) {
+        Ok(()) => Ok(FormatLevel::BASE),
+        Err(SegmentError::Newer { found }) => {
+            FormatLevel::of_version(found).map_err(|_| SegmentError::Newer { found })
+        }
+        Err(error) => Err(error),
+    }
 }
 
 /// Length of the footer that ends `bytes`, from its trailer.
@@ -484,6 +514,7 @@ mod tests {
                 end_root: Hash([2; 32]),
                 last_log_id: LogId::new(3, 99),
                 membership: vec![5; membership].into(),
+                level: FormatLevel::BASE,
                 last_timestamp_ms: 1_234,
                 published: (TreeSize::new(50), Hash([3; 32])),
             },

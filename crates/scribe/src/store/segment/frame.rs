@@ -10,6 +10,7 @@ use std::{fmt, io};
 use bytes::Bytes;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
+use crate::ledger::level::{FormatLevel, NewerLevel};
 use crate::ledger::rules;
 use crate::limits;
 use crate::store::damage::corrupt;
@@ -83,6 +84,8 @@ pub enum FrameKind {
     Entries = 0x12,
     /// An agreed tree head; takes no leaves.
     Publish = 0x13,
+    /// Raises the format level; takes no leaves.
+    Level = 0x14,
 }
 
 impl FrameKind {
@@ -93,6 +96,7 @@ impl FrameKind {
             0x11 => Some(Self::Membership),
             0x12 => Some(Self::Entries),
             0x13 => Some(Self::Publish),
+            0x14 => Some(Self::Level),
             _ => None,
         }
     }
@@ -140,10 +144,17 @@ impl Frame {
             && rules::takes_refusals(self.count, self.sequencing_term, self.first_leaf, tree_size)
     }
 
-    /// Checks the limits that a reader checks: lengths of both parts, number of leaves.
+    /// The level that this frame raises the ledger to; `None` for other frames. A later level may add bytes after it.
+    pub fn level(&self) -> Option<FormatLevel> {
+        let number = self.public.first_chunk().filter(|_| self.kind == FrameKind::Level)?;
+        Some(FormatLevel::new(u32::from_be_bytes(*number)))
+    }
+
+    /// Checks what a reader checks: lengths of both parts, number of leaves, the format level.
     pub fn check(&self) -> Result<(), FrameError> {
         check_part("public", self.public.len() as u64)?;
         check_part("private", self.private.len() as u64)?;
+        self.level().map(FormatLevel::known).transpose()?;
         check_count(self.count)
     }
 }
@@ -172,7 +183,7 @@ pub enum FrameError {
         found: u8,
     },
     /// Unknown kind.
-    #[error("frame kind is {found:#04x}, allowed 0x10 to 0x13")]
+    #[error("frame kind is {found:#04x}, allowed 0x10 to 0x14")]
     Kind {
         /// Kind found.
         found: u8,
@@ -222,6 +233,9 @@ pub enum FrameError {
     /// Padding is not zero: a frame has one encoding.
     #[error("padding is not zero")]
     Padding,
+    /// The frame is whole, and raises the ledger to a level that this program does not know.
+    #[error("the log {0}")]
+    Newer(#[from] NewerLevel),
 }
 
 /// The fields of a frame header. Lengths and count are within the limits; no CRC has been checked.
@@ -347,20 +361,17 @@ pub fn parse(bytes: &Bytes) -> Result<ParsedFrame, FrameError> {
     if bytes[private_end..length].iter().any(|byte| *byte != 0) {
         return Err(FrameError::Padding);
     }
-    Ok(ParsedFrame {
-        frame: Frame {
-            log_id: header.log_id,
-            kind: header.kind,
-            sequencing_term: header.sequencing_term,
-            first_leaf: header.first_leaf,
-            count: header.count,
-            public: bytes.slice(HEADER_LENGTH..private_start),
-            private,
-        },
-        chain: header.chain,
-        previous_chain: header.previous_chain,
-        length,
-    })
+    let frame = Frame {
+        log_id: header.log_id,
+        kind: header.kind,
+        sequencing_term: header.sequencing_term,
+        first_leaf: header.first_leaf,
+        count: header.count,
+        public: bytes.slice(HEADER_LENGTH..private_start),
+        private,
+    };
+    frame.level().map(FormatLevel::known).transpose()?;
+    Ok(ParsedFrame { frame, chain: header.chain, previous_chain: header.previous_chain, length })
 }
 
 /// Checks the chain CRC of `header` against the bytes of header and public part.

@@ -7,3 +7,6 @@ pub mod frame;
 pub(crate) mod reader;
 pub(crate) mod torn_end;
 pub(crate) mod transfer;
+
+#[doc(hidden)]
+pub use crate::aliases::in_store_segment::*;

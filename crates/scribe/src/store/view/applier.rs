@@ -89,6 +89,7 @@ impl Applier {
             Effects::Nothing | Effects::Void | Effects::Refusals(_) => {}
             Effects::Membership(membership) => applied.membership = membership.clone(),
             Effects::Publish { size, root } => applied.published = (*size, *root),
+            Effects::Level(level) => applied.level = applied.level.max(*level),
             Effects::Entries(leaves, _) => {
                 for leaf in leaves {
                     let hashes = &mut self.hashes;

@@ -18,6 +18,9 @@ pub mod tree;
 pub mod types;
 mod window;
 
+#[doc(hidden)]
+pub use crate::aliases::in_store_view::*;
+
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -34,7 +37,8 @@ use self::cache::Caches;
 use self::index::KeyIndex;
 use self::open_segment::{OpenSegment, SealJob};
 use self::tree::TreeFiles;
-use self::types::{Applied, ApplyTicket, Effects, KeyEntries, Remembered, Version};
+use self::types::KeyEntries;
+pub use self::types::{Applied, ApplyTicket, Effects, Remembered, Version};
 use super::error::StoreError;
 use super::log::Log;
 use super::order::Sorter;

@@ -95,6 +95,7 @@ impl View {
                 membership: job.state.membership.clone(),
                 last_timestamp_ms: job.state.last_timestamp_ms,
                 published: job.state.published,
+                level: job.state.level,
             },
         )?;
         // Crash here: a footer, but no record in the MANIFEST. The next start applies and seals the segment again.

@@ -9,6 +9,7 @@ use scribe_proof::leaf::{Leaf, LeafKind, Metadata};
 
 use crate::ledger::AppliedLeaf;
 use crate::ledger::batch::{IdempotencyDigest, PrivateRecord};
+use crate::ledger::level::FormatLevel;
 use crate::ledger::opening::Opened;
 use crate::store::damage::corrupt;
 use crate::store::segment::format::SealedSegment;
@@ -29,6 +30,8 @@ pub struct Applied {
     pub published: (TreeSize, Hash),
     /// Whether a put or delete is not published. After a restart system leaves count, too, which is harmless.
     pub user_entries_since_published: bool,
+    /// The ledger's format level.
+    pub level: FormatLevel,
 }
 
 impl Default for Applied {
@@ -40,6 +43,7 @@ impl Default for Applied {
             last_timestamp_ms: 0,
             published: (TreeSize::EMPTY, empty_root()),
             user_entries_since_published: false,
+            level: FormatLevel::BASE,
         }
     }
 }
@@ -64,6 +68,8 @@ pub enum Effects {
     Entries(Vec<AppliedLeaf>, Vec<IdempotencyDigest>),
     /// Refused writes, which use up their idempotency keys.
     Refusals(Vec<IdempotencyDigest>),
+    /// The format level rises to this one, unless it is higher.
+    Level(FormatLevel),
 }
 
 /// The result of applying a frame.
@@ -204,6 +210,7 @@ pub(crate) fn applied_at_end(sealed: &SealedSegment) -> Applied {
         last_timestamp_ms: footer.last_timestamp_ms,
         published: footer.published,
         user_entries_since_published: footer.published.0 < footer.end_size,
+        level: footer.level,
     }
 }
 

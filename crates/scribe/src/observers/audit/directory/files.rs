@@ -5,6 +5,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use crate::observers::audit::{AuditError, Finding};
+use crate::observers::later::NeedsNewerVersion;
 use crate::store::Damage;
 use crate::store::lock::LOCK_NAME;
 use crate::store::log::files::manifest::{self, ManifestRecord};
@@ -53,10 +54,14 @@ impl Inventory {
     /// Reads vote, watermarks and MANIFEST, and checks every file name.
     pub(crate) fn take(directory: &Path) -> Result<Inventory, AuditError> {
         let lock = take_lock(directory)?;
+        // First: a later level may have changed every other file.
+        let listed = read_small(directory, MANIFEST_NAME);
+        if let Ok(Some(newer)) = listed.as_deref().map(manifest::later_level_in) {
+            return Err(NeedsNewerVersion::by_level("the directory", newer).into());
+        }
         let (identity, _) = vote::check_bytes(&read_small(directory, VOTE_NAME)?)?;
         let watermarks = watermarks::check_bytes(&read_small(directory, WATERMARKS_NAME)?)?;
-        let records =
-            manifest::check_bytes(&read_small(directory, MANIFEST_NAME)?, identity.cluster_id)?;
+        let records = manifest::check_bytes(&listed?, identity.cluster_id)?;
         let mut inventory = Inventory {
             cluster_id: identity.cluster_id,
             watermarks,

@@ -7,6 +7,7 @@ use scribe_proof::tree::{LEVEL_MAX, TreeBuilder, level_length, root_at};
 
 use super::derived::TreeReader;
 use super::segment::{Head, Job, Shared};
+use crate::ledger::level::FormatLevel;
 use crate::observers::audit::authors::Authors;
 use crate::observers::audit::checkpoint::Announced;
 use crate::observers::audit::{AuditError, Expected, Finding};
@@ -23,6 +24,7 @@ pub(crate) struct Ledger {
     pub(crate) previous: Option<(LogId, u32)>,
     /// As a footer stores it.
     membership: Bytes,
+    level: FormatLevel,
     published: (TreeSize, Hash),
     pub(crate) values: u64,
     pub(crate) system_entries: u64,
@@ -44,6 +46,7 @@ impl Ledger {
             last_timestamp_ms: 0,
             previous: None,
             membership: Bytes::new(),
+            level: FormatLevel::BASE,
             published: (TreeSize::EMPTY, empty_root()),
             values: 0,
             system_entries: 0,
@@ -135,6 +138,7 @@ impl Ledger {
         if let Some(membership) = facts.membership {
             self.membership = membership;
         }
+        self.level = self.level.max(facts.level);
         self.values += facts.entries.values;
         self.system_entries += facts.entries.system_entries;
         self.announced.append(facts.entries.announced);
@@ -163,6 +167,7 @@ impl Ledger {
                 membership: self.membership.clone(),
                 last_timestamp_ms: self.last_timestamp_ms,
                 published: self.published,
+                level: self.level,
             },
             sparse: facts.sparse,
             ..sealed.clone()

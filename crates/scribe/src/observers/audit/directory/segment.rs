@@ -17,6 +17,7 @@ use sha2::{Digest as _, Sha256};
 use super::derived::{IndexCopy, TreeReader, record_fingerprint};
 use super::frames::{Found, locate};
 use crate::ledger::batch::Batch;
+use crate::ledger::level::FormatLevel;
 use crate::ledger::rules::indexed_key;
 use crate::observers::audit::entries::EntryRules;
 use crate::observers::audit::lineage::disagreement;
@@ -55,6 +56,8 @@ pub(crate) struct FrameRules<'a> {
     pub(crate) heads: Vec<Head>,
     /// The last membership with the log id of its frame, as a footer stores it.
     pub(crate) membership: Option<Bytes>,
+    /// The highest level that a frame names.
+    pub(crate) level: FormatLevel,
     pub(crate) frames: u32,
     /// In a sealed segment: its number, and the hasher for [`record_fingerprint`].
     pub(crate) in_index: Option<(u32, &'a RandomState)>,
@@ -117,6 +120,11 @@ impl<'a> FrameRules<'a> {
         self.frames += 1;
         match frame.kind {
             FrameKind::Blank => Ok(None),
+            FrameKind::Level => {
+                let level = frame.level().ok_or_else(|| wrong("a level has 4 bytes".into()))?;
+                self.level = self.level.max(level);
+                Ok(None)
+            }
             FrameKind::Membership => {
                 let mut stored = vec![1];
                 stored.extend_from_slice(&frame.log_id.term.to_be_bytes());
@@ -257,6 +265,7 @@ pub(crate) struct Facts {
     pub(crate) hashes: Vec<Hash>,
     pub(crate) heads: Vec<Head>,
     pub(crate) membership: Option<Bytes>,
+    pub(crate) level: FormatLevel,
     pub(crate) entries: EntryRules,
     pub(crate) last: Option<(LogId, u32)>,
     pub(crate) frames: u32,
@@ -328,6 +337,7 @@ impl Job {
             hashes: shared.room(),
             heads: Vec::new(),
             membership: None,
+            level: FormatLevel::BASE,
             frames: 0,
             in_index: shared.index.map(|_| (sealed.number, shared.hasher)),
             sum: 0,
@@ -376,6 +386,7 @@ impl Job {
             hashes: rules.hashes,
             heads: rules.heads,
             membership: rules.membership,
+            level: rules.level,
             entries: rules.entries,
             last: rules.last,
             frames: rules.frames,

@@ -14,6 +14,7 @@ use super::ledger::Ledger;
 use super::segment::{
     Claim, FrameRules, Head, Keep, expect_header, open_as_disk_file, open_file, read_header,
 };
+use crate::ledger::level::FormatLevel;
 use crate::observers::audit::entries::EntryRules;
 use crate::observers::audit::{AuditError, Finding};
 use crate::store::paths::file_name;
@@ -99,6 +100,7 @@ impl OpenJob {
             hashes: Vec::new(),
             heads: Vec::new(),
             membership: None,
+            level: FormatLevel::BASE,
             frames: 0,
             in_index: None,
             sum: 0,

@@ -2,11 +2,14 @@
 //!
 //! It decides which segments are sealed, but has the only copy of nothing: a record lost at the end of the file is
 //! written again when its step is repeated, and a damaged file is rebuilt from the footers.
+//!
+//! Its magic names the highest format level in the directory. Every version reads it before it changes the log.
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::ledger::level::{FormatLevel, NewerLevel};
 use crate::limits::MIB;
 use crate::store::damage::Damage;
 use crate::store::error::{IoContext, StoreError};
@@ -122,10 +125,42 @@ fn parse_pair(bytes: &[u8]) -> Option<(u32, &[u8])> {
     Some((u32::from_be_bytes([a, b, c, d]), rest))
 }
 
-fn encode_header(cluster_id: [u8; 16]) -> [u8; HEADER_LENGTH] {
+/// The highest level of the segments that these records name.
+fn level_of(records: &[ManifestRecord]) -> FormatLevel {
+    let last = records.iter().filter_map(|record| match record {
+        ManifestRecord::Sealed(sealed) => Some(&**sealed),
+        ManifestRecord::Installed(segments) => segments.last(),
+    });
+    last.map(|sealed| sealed.footer.level).max().unwrap_or(FormatLevel::BASE)
+}
+
+/// The level that a MANIFEST names in its magic; the lowest if the magic is damaged.
+///
+/// # Errors
+/// A later version wrote the file.
+fn level_in(bytes: &[u8]) -> Result<FormatLevel, NewerLevel> {
+    let digit = match bytes.strip_prefix(&MAGIC[..7]) {
+        Some([digit @ b'2'..=b'9', ..]) => u32::from(digit - b'0'),
+        _ => return Ok(FormatLevel::BASE),
+    };
+    let number = bytes.get(24..).and_then(<[u8]>::first_chunk).filter(|_| digit == 9);
+    FormatLevel::of_version(number.map_or(0, |number| u32::from_be_bytes(*number)).max(digit))
+}
+
+/// The later level that a whole header names. A changed digit is damage: every level keeps the header's layout.
+pub(crate) fn later_level_in(bytes: &[u8]) -> Option<NewerLevel> {
+    let (fields, crc) = bytes.get(..HEADER_LENGTH)?.split_at(28);
+    level_in(bytes).err().filter(|_| crc == crc32c::crc32c(fields).to_be_bytes())
+}
+
+fn encode_header(cluster_id: [u8; 16], level: FormatLevel) -> [u8; HEADER_LENGTH] {
     let mut bytes = [0; HEADER_LENGTH];
-    bytes[..8].copy_from_slice(MAGIC);
+    bytes[..7].copy_from_slice(&MAGIC[..7]);
+    bytes[7] = level.digit();
     bytes[8..24].copy_from_slice(&cluster_id);
+    if level.is_recorded() {
+        bytes[24..28].copy_from_slice(&level.get().to_be_bytes());
+    }
     let crc = crc32c::crc32c(&bytes[..28]);
     bytes[28..].copy_from_slice(&crc.to_be_bytes());
     bytes
@@ -141,7 +176,8 @@ pub(crate) fn check_bytes(
         offset: offset as u64,
         reason,
     };
-    let header = encode_header(cluster_id);
+    let level = level_in(bytes).unwrap_or(FormatLevel::BASE);
+    let header = encode_header(cluster_id, level);
     if bytes.get(..HEADER_LENGTH) != Some(&header) {
         let good = bytes.iter().zip(&header).take_while(|(a, b)| a == b);
         return Err(damage(good.count(), "the header is not that of this ledger".to_owned()));
@@ -188,9 +224,28 @@ pub struct ManifestFile {
     file: Arc<dyn DiskFile>,
     path: PathBuf,
     length: u64,
+    cluster_id: [u8; 16],
+    level: FormatLevel,
 }
 
 impl ManifestFile {
+    /// Refuses a MANIFEST of a later level. Leaves every other trouble with the file to [`Self::replay`].
+    pub(crate) fn expect_known_level(disk: &dyn Disk, dir: &Path) -> Result<(), StoreError> {
+        let (path, mut header) = (dir.join(MANIFEST_NAME), [0; HEADER_LENGTH]);
+        if !disk.exists(&path).context("look for", &path)? {
+            return Ok(());
+        }
+        let file = disk.open(&path, Open::READ).context("open", &path)?;
+        let length = HEADER_LENGTH.min(file.len().context("read", &path)? as usize);
+        read_around(&*file, &mut header[..length], 0, &mut Vec::new()).context("read", &path)?;
+        level_in(&header).map(drop).map_err(|newer| StoreError::newer(&path, newer))
+    }
+
+    /// The highest format level in the directory.
+    pub(crate) fn level(&self) -> FormatLevel {
+        self.level
+    }
+
     /// Reads the file and cuts a torn last record. Changes nothing else.
     pub(crate) fn replay(
         disk: &dyn Disk,
@@ -212,11 +267,8 @@ impl ManifestFile {
         if bytes.iter().all(|byte| *byte == 0) {
             return Ok((None, Replay::Missing));
         }
-        if bytes.len() >= 8 && bytes[..7] == MAGIC[..7] && (b'2'..=b'9').contains(&bytes[7]) {
-            let found = u32::from(bytes[7] - b'0');
-            return Err(StoreError::NewerFormat { path, found, supported: FORMAT });
-        }
-        if bytes.get(..HEADER_LENGTH) != Some(&encode_header(cluster_id)) {
+        let level = level_in(&bytes).map_err(|newer| StoreError::newer(&path, newer))?;
+        if bytes.get(..HEADER_LENGTH) != Some(&encode_header(cluster_id, level)) {
             return Ok((None, Replay::Damaged { offset: 0 }));
         }
         let mut records = Vec::new();
@@ -246,8 +298,12 @@ impl ManifestFile {
         // of the process before, the system takes its cache for written. Crash here: the bytes are the same.
         file.write_all_at(bytes.get(last.clone()).unwrap_or_default(), last.start as u64)
             .context("write", &path)?;
+        if level.is_recorded() {
+            // The same for the header: it is the only other place that is written after the file was made.
+            file.write_all_at(&bytes[..HEADER_LENGTH], 0).context("write", &path)?;
+        }
         file.sync_all().context("sync", &path)?;
-        let manifest = Self { file, path, length: at as u64 };
+        let manifest = Self { file, path, length: at as u64, cluster_id, level };
         Ok((Some(manifest), Replay::Good { records, cut_bytes }))
     }
 
@@ -265,7 +321,8 @@ impl ManifestFile {
             disk.remove(&temporary).context("remove", &temporary)?;
         }
         let file = disk.open(&temporary, Open::CREATE_NEW).context("create", &temporary)?;
-        let mut bytes = encode_header(cluster_id).to_vec();
+        let level = level_of(records);
+        let mut bytes = encode_header(cluster_id, level).to_vec();
         records.iter().for_each(|record| bytes.extend_from_slice(&record.encode()));
         file.write_all_at(&bytes, 0).context("write", &temporary)?;
         file.sync_all().context("sync", &temporary)?;
@@ -275,7 +332,21 @@ impl ManifestFile {
         }
         disk.rename(&temporary, &path).context("rename", &temporary)?;
         disk.sync_dir(dir).context("sync", dir)?;
-        Ok(Self { file, path, length: bytes.len() as u64 })
+        Ok(Self { file, path, length: bytes.len() as u64, cluster_id, level })
+    }
+
+    /// Makes older programs refuse the directory. Call it before anything of this level is written. Durable when this
+    /// returns.
+    pub(crate) fn raise(&mut self, level: FormatLevel) -> Result<(), StoreError> {
+        if level <= self.level {
+            return Ok(());
+        }
+        // Crash here: the old header or the new one, because it lies in one sector.
+        let header = encode_header(self.cluster_id, level);
+        self.file.write_all_at(&header, 0).context("write", &self.path)?;
+        self.file.sync_data().context("sync", &self.path)?;
+        self.level = level;
+        Ok(())
     }
 
     /// Appends a record. Durable when this returns.
@@ -286,6 +357,7 @@ impl ManifestFile {
             let error = io::Error::new(io::ErrorKind::InvalidInput, reason);
             return Err(error).context("append to", &self.path);
         }
+        self.raise(level_of(std::slice::from_ref(record)))?;
         // Crash before the sync: a torn last record. The next start cuts it, and its step is repeated.
         self.file.write_all_at(&bytes, self.length).context("write", &self.path)?;
         self.file.sync_data().context("sync", &self.path)?;
@@ -373,6 +445,7 @@ mod tests {
                 end_root: Hash([2; 32]),
                 last_log_id: LogId::new(3, u64::from(number) * 10 + 9),
                 membership: Bytes::from_static(b"members"),
+                level: FormatLevel::BASE,
                 last_timestamp_ms: 1_234,
                 published: (TreeSize::new(50), Hash([3; 32])),
             },

@@ -2,6 +2,7 @@
 
 mod crash;
 mod faults;
+mod level;
 mod plain;
 
 use std::io;
@@ -16,6 +17,7 @@ use super::Log;
 use super::files::manifest::ManifestRecord;
 use super::options::{LogIdentity, LogOptions, RecoveredLog};
 use super::queue::Flushed;
+use crate::ledger::level::FormatLevel;
 use crate::store::error::StoreError;
 use crate::store::segment::format::{FooterState, SealedSegment};
 use crate::store::segment::frame::{Frame, FrameKind, LogId, LogIndex, Vote};
@@ -138,6 +140,7 @@ fn next_footer(log: &Log) -> Option<(u32, FooterState)> {
         end_root: Hash([end as u8; 32]),
         last_log_id,
         membership: Bytes::from_static(b"members"),
+        level: FormatLevel::BASE,
         last_timestamp_ms: end,
         published: (TreeSize::new(start), Hash([start as u8; 32])),
     };

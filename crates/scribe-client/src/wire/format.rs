@@ -1,0 +1,60 @@
+//! The format level: the number that says which formats a ledger uses.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The level of a ledger whose node does not name one.
+const UNRECORDED_LEVEL: u32 = 2;
+
+/// A response together with its field `format`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WithFormat<T> {
+    /// All other fields.
+    #[serde(flatten)]
+    pub response: T,
+    /// The ledger's format level.
+    #[serde(default)]
+    pub format: Format,
+}
+
+impl<T> WithFormat<T> {
+    /// Adds the field `format` to a response.
+    pub fn new(response: T, level: u32, members: Vec<MemberFormat>) -> Self {
+        Self { response, format: Format { level, members } }
+    }
+}
+
+/// The field `format` of `GET /v1/ledger` and `GET /v1/cluster`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Format {
+    /// The ledger's format level. Only a program that knows it can open the ledger.
+    pub level: u32,
+    /// In `GET /v1/cluster`: the members that answered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<MemberFormat>,
+}
+
+impl Default for Format {
+    fn default() -> Self {
+        Self { level: UNRECORDED_LEVEL, members: Vec::new() }
+    }
+}
+
+/// The formats that a member knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct MemberFormat {
+    /// Raft id.
+    pub node_id: u64,
+    /// The highest format level that it knows.
+    pub level_max: u32,
+}
+
+impl MemberFormat {
+    /// A member that knows the levels up to `level_max`.
+    pub fn new(node_id: u64, level_max: u32) -> Self {
+        Self { node_id, level_max }
+    }
+}

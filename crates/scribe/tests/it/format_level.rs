@@ -1,0 +1,367 @@
+//! The format level rises only when all members know it, and goes wherever the ledger goes.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use prost::Message as _;
+use scribe::archive::Bucket;
+use scribe::archive::progress::ArchiveOptions;
+use scribe::cluster::files::ClusterFiles;
+use scribe::cluster::join::join;
+use scribe::cluster::messages::{JoinRequest, StatusAnswer, kind, parts};
+use scribe::cluster::peer::{
+    Handler, NodeKey, PeerOptions, PeerTimeouts, RefusalCode, RemoteError, Request, Response,
+    Security, Server, join_call,
+};
+use scribe::consensus::{NodeId, PeerAddress};
+use scribe::limits;
+use scribe::node::options::NodeOptions;
+use scribe::node::{Feature, FormatLevel, Node};
+use scribe::world::World;
+use scribe_proof::Question;
+
+use crate::files::contents;
+use crate::processes::{binary, command, lasting_address, ok, outcome};
+use crate::support::TestServer;
+use crate::test_cluster::{TestCluster, eventually, free_address};
+use crate::test_ledger::{TestLedger, append_all, options, put, start_again, wait_until};
+
+/// No feature of the product needs a recorded level yet.
+const TRIAL: Feature<'static> = Feature::new("the trial feature", FormatLevel::RECORDED);
+/// `system_kind_max` in the status of each release.
+const E80232D: u32 = 0;
+const E116450: u32 = 7;
+
+fn magic(data_dir: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(data_dir.join("MANIFEST")).unwrap()[..8]).into_owned()
+}
+
+async fn seal(node: &Node, name: &str) {
+    let sealed = node.sealed_segments();
+    for part in 0..4 {
+        append_all(node, (0..200).map(|n| put(&format!("{name}/{part}/{n}"), "v"))).await;
+    }
+    wait_until(|| node.sealed_segments() >= sealed + 2).await;
+}
+
+/// Reports its status as a released version does, and takes no part in Raft.
+struct ReleasedStatus(u32);
+
+impl Handler for ReleasedStatus {
+    fn admit(&self, _: NodeId) -> Result<(), (RefusalCode, String)> {
+        Ok(())
+    }
+
+    fn handle(&self, request: Request) -> BoxFuture<'static, Result<Response, RemoteError>> {
+        let version = "0.1.0".to_owned();
+        let status = StatusAnswer { version, system_kind_max: self.0, ..StatusAnswer::default() };
+        let answer = match request.kind {
+            kind::STATUS => Ok(Response { parts: parts(&status) }),
+            _ => Err(RemoteError { code: 2, text: "not now".to_owned() }),
+        };
+        async move { answer }.boxed()
+    }
+
+    fn body_length_max(&self, _: scribe::cluster::peer::Lane, _: u8) -> usize {
+        1 << 20
+    }
+}
+
+/// Stops a member, and answers in its place until node `asking` hears that.
+async fn stand_in(cluster: &mut TestCluster, id: u64, asking: u64, release: u32) -> Server {
+    cluster.stop(id).await;
+    let files = ClusterFiles::load(&cluster.key_dir(id)).unwrap().unwrap();
+    let options = PeerOptions {
+        cluster_id: files.cluster_id,
+        node_id: id,
+        security: Security::Tls(files.tls_identity().unwrap()),
+        timeouts: PeerTimeouts::default(),
+        forward_connections: 1,
+    };
+    let listener = tokio::net::TcpListener::bind(cluster.raft_addr(id)).await.unwrap();
+    let server = Server::start(listener, options, Arc::new(ReleasedStatus(release))).await.unwrap();
+    all_answer(cluster.node(asking)).await;
+    server
+}
+
+async fn all_answer(node: &Node) {
+    eventually("every member answers", async || {
+        node.cluster_status().await.iter().all(|member| member.status.is_ok())
+    })
+    .await;
+}
+
+/// The refusal of the trial feature, once it names a version. On a busy machine a member may answer late.
+async fn refusal_for_a_version(node: &Node) -> String {
+    let mut refused = String::new();
+    eventually("the refusal names a version", async || {
+        refused = node.require_level(TRIAL).await.unwrap_err().to_string();
+        refused.contains("runs version") && !refused.contains("does not answer")
+    })
+    .await;
+    refused
+}
+
+async fn raise(node: &Node) {
+    eventually("the level rises", async || node.require_level(TRIAL).await.is_ok()).await;
+    assert_eq!(node.format_level(), FormatLevel::RECORDED);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn level_rises_only_when_every_member_knows_it() {
+    let mut cluster = TestCluster::new(3).await;
+    cluster.make_leader(1).await;
+    seal(cluster.node(1), "before").await;
+
+    let old = stand_in(&mut cluster, 3, 2, E116450).await;
+    assert_eq!(
+        refusal_for_a_version(cluster.node(2)).await,
+        "the trial feature needs format level 3 on every member, but node 3 runs version 0.1.0, which knows up to 2: \
+         upgrade it"
+    );
+    let server = TestServer::over(cluster.node(2)).await;
+    let status = ["cluster", "status", "--server", &format!("http://{}", server.addr)];
+    let expected = format!(
+        "format level: 2\nversion 0.1.0 (up to level 2): node 3\nversion {} (up to level {}): nodes 1, 2\n",
+        env!("CARGO_PKG_VERSION"),
+        FormatLevel::KNOWN
+    );
+    eventually("the status shows level and versions", async || {
+        outcome(&mut command(Path::new("."), &status)).1.ends_with(&expected)
+    })
+    .await;
+    drop(server);
+    old.shutdown().await;
+    let refused = cluster.node(1).require_level(TRIAL).await.unwrap_err().to_string();
+    assert!(refused.contains("node 3 does not answer"), "{refused}");
+    for id in 1..=3 {
+        assert_eq!(magic(&cluster.data_dir(id)), "SCRMANI1");
+    }
+
+    cluster.start(3).await;
+    let size = cluster.same_everywhere().await.0;
+    raise(cluster.node(2)).await;
+    for id in 1..=3 {
+        wait_until(|| cluster.node(id).format_level() == FormatLevel::RECORDED).await;
+        assert_eq!(magic(&cluster.data_dir(id)), "SCRMANI3");
+    }
+    assert_eq!(cluster.same_everywhere().await.0, size, "the level is no leaf");
+    // The feature goes on while a member is down.
+    cluster.stop(3).await;
+    cluster.node(2).require_level(TRIAL).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn older_node_cannot_join_and_a_current_one_learns_the_level_from_segments() {
+    let mut cluster = TestCluster::new(1).await;
+    raise(cluster.node(1)).await;
+    for round in 0..4 {
+        seal(cluster.node(1), &format!("after-{round}")).await;
+    }
+    let token = cluster.node(1).join_token(Duration::from_secs(600)).unwrap();
+    let address = PeerAddress { raft_addr: free_address(), http_addr: "127.0.0.1:1".to_owned() };
+    let released = JoinRequest {
+        secret: token.secret.to_vec().into(),
+        raft_addr: address.raft_addr.clone(),
+        http_addr: address.http_addr.clone(),
+        certificate_request: NodeKey::generate().unwrap().request_pem().unwrap(),
+        level_max: 0,
+    };
+    let (body, timeouts) = (released.encode_to_vec().into(), PeerTimeouts::default());
+    let asked = join_call(&token.addresses[0], token.ca_fingerprint, kind::JOIN, body, &timeouts);
+    let refused = asked.await.unwrap_err().to_string();
+    assert!(refused.contains("needs a newer version"), "{refused}");
+    assert_eq!(cluster.node(1).members().len(), 1);
+    // The token is not used up.
+    let home = tempfile::tempdir().unwrap();
+    join(&home.path().join("keys"), &token, &address).await.unwrap();
+
+    let id = cluster.join(1).await;
+    cluster.same_everywhere().await;
+    cluster.same_sealed().await;
+    assert_eq!(cluster.node(id).format_level(), FormatLevel::RECORDED);
+    assert_eq!(magic(&cluster.data_dir(id)), "SCRMANI3");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_state_entry_is_written_while_a_member_would_index_it() {
+    let mut cluster = TestCluster::new(3).await;
+    cluster.make_leader(1).await;
+    let size = cluster.node(1).append(put("key", "value")).await.unwrap().tree_size;
+    let answer = async |node: &Node| node.answer(Question::latest(b"key"), None, size).await;
+
+    let old = stand_in(&mut cluster, 3, 1, E80232D).await;
+    let refused = answer(cluster.node(1)).await.unwrap_err().to_string();
+    assert!(!refused.is_empty());
+    assert_eq!(cluster.node(1).applied_size(), size, "{refused}");
+    old.shutdown().await;
+
+    let upgraded = stand_in(&mut cluster, 3, 1, E116450).await;
+    upgraded.shutdown().await;
+    // A member that is only down does not stop answers.
+    eventually("an answer is proved", async || answer(cluster.node(1)).await.is_ok()).await;
+    assert_eq!(magic(&cluster.data_dir(1)), "SCRMANI1");
+}
+
+fn folder_archive(folder: &Path) -> (String, Option<ArchiveOptions>) {
+    let url = format!("file://{}", folder.display());
+    let bucket = Bucket::open(&url, None, &World::real()).unwrap();
+    (
+        url,
+        Some(ArchiveOptions {
+            bucket,
+            interval_ms: 20,
+            keep_bytes: None,
+            tiles: false,
+            first: false,
+        }),
+    )
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn level_survives_restart_rebuild_archive_and_export() {
+    let folder = tempfile::tempdir().unwrap();
+    let (archive_url, archive) = folder_archive(folder.path());
+    let mut ledger = TestLedger::start_with(|options| options.archive = archive).await;
+    let home = ledger.directory.path().to_owned();
+    let run = |arguments: &[&str]| ok(&mut command(&home, arguments));
+    let begins = |path: PathBuf, text: &str| fs::read(path).unwrap().starts_with(text.as_bytes());
+    let export = async |node: &Node| {
+        node.publish(node.applied_size()).await.unwrap();
+        node.wait_archived(node.applied_size()).await.unwrap();
+        let server = TestServer::over(node).await;
+        let url = format!("http://{}", server.addr);
+        run(&["export", "--out", "export", "--server", &url]);
+        run(&["export", "--tiles", "tiles", "--values", "--server", &url]);
+        run(&["audit", &url]);
+        server.get("/v1/ledger").await.json()["format"]["level"].clone()
+    };
+
+    seal(&ledger.node, "before").await;
+    assert_eq!(export(&ledger.node).await, 2);
+    assert!(begins(home.join("export"), r#"{"scribe_export":1,"#));
+    assert!(begins(folder.path().join("ledger"), "scribe-archive/v1\n"));
+    assert!(!home.join("tiles/format-level").exists());
+
+    raise(&ledger.node).await;
+    // From the frame, and then from the footers.
+    for name in ["open", "sealed"] {
+        ledger.node.shutdown().await;
+        fs::remove_file(home.join("data/MANIFEST")).unwrap();
+        ledger.node = start_again(&ledger.options).await;
+        assert_eq!(ledger.node.format_level(), FormatLevel::RECORDED);
+        assert_eq!(magic(&home.join("data")), "SCRMANI3");
+        seal(&ledger.node, name).await;
+    }
+    assert_eq!(export(&ledger.node).await, 3);
+    assert!(begins(home.join("export"), r#"{"scribe_export":3,"#));
+    assert!(begins(folder.path().join("ledger"), "scribe-archive/v3\n"));
+    assert!(begins(home.join("tiles/format-level"), "3\n"));
+    run(&["audit", "tiles"]);
+    ledger.node.shutdown().await;
+    run(&["audit", "data", "--key-dir", "keys"]);
+    run(&["archive", "check", &archive_url]);
+
+    run(&["import", "export", "--data-dir", "imported", "--key-dir", "imported-keys"]);
+    assert_eq!(magic(&home.join("imported")), "SCRMANI3");
+    let restored =
+        NodeOptions { archive: ledger.options.archive.clone(), ..options(&home.join("r")) };
+    let bucket = &restored.archive.as_ref().unwrap().bucket;
+    let until = scribe::node::restore::Until::END;
+    scribe::node::restore::restore(&restored, bucket, until, |_, _| {}).await.unwrap();
+    assert_eq!(magic(&restored.data_dir), "SCRMANI3");
+}
+
+/// A member that is a process of some version.
+struct Member(Child);
+
+impl Member {
+    fn command(program: &Path, options: &NodeOptions) -> Command {
+        let mut serve = Command::new(program);
+        serve.args(["serve", "--member", "--stop-with-stdin", "--raft-addr", &options.raft_addr]);
+        serve.args(["--http-addr", &lasting_address()]);
+        serve.arg("--data-dir").arg(&options.data_dir).arg("--key-dir").arg(&options.key_dir);
+        serve
+    }
+
+    fn start(program: &Path, options: &NodeOptions) -> Self {
+        let mut serve = Self::command(program, options);
+        Self(
+            serve
+                .stdin(Stdio::piped())
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .spawn()
+                .unwrap(),
+        )
+    }
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        drop(self.0.stdin.take());
+        let _ = self.0.wait();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the binary of the last release in SCRIBE_RELEASE_BIN: `just releases` runs it"]
+async fn released_binary_holds_the_level_back_and_then_refuses_the_ledger() {
+    let released = PathBuf::from(std::env::var_os("SCRIBE_RELEASE_BIN").unwrap());
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = TestCluster::with(3, |options| {
+        options.segment_bytes_max = limits::SEGMENT_BYTES_MAX;
+        options.segment_leaves_max = limits::SEGMENT_LEAVES_MAX;
+    })
+    .await;
+    cluster.make_leader(1).await;
+    cluster.stop_and_release(3).await;
+    let third = cluster.options(3).clone();
+
+    let old = Member::start(&released, &third);
+    println!("with the release as node 3: {}", refusal_for_a_version(cluster.node(2)).await);
+    assert_eq!(magic(&third.data_dir), "SCRMANI1");
+    drop(old);
+
+    let upgraded = Member::start(&binary(), &third);
+    raise(cluster.node(2)).await;
+    wait_until(|| magic(&third.data_dir) == "SCRMANI3").await;
+    println!("after its upgrade: format level {}", cluster.node(2).format_level());
+    drop(upgraded);
+
+    let refuses = |what: &str, command: &mut Command| {
+        let (code, _, said) = outcome(command.current_dir(folder.path()).stdin(Stdio::null()));
+        let error = said.lines().skip_while(|line| !line.starts_with("error:"));
+        println!("the release, {what}: exit {code}\n{}", error.collect::<Vec<_>>().join("\n"));
+        assert!(code == 1 || code == 2, "{what}: {said}");
+        said
+    };
+    let before = (contents(&third.data_dir), contents(&third.key_dir));
+    let said = refuses("on the directory", &mut Member::command(&released, &third));
+    assert!(said.contains("has format 3"), "{said}");
+    assert_eq!((contents(&third.data_dir), contents(&third.key_dir)), before);
+
+    let token = cluster.node(1).join_token(Duration::from_secs(600)).unwrap().to_string();
+    let joining = cluster.options_for(folder.path().join("joining"), &free_address());
+    let mut serve = Member::command(&released, &joining);
+    assert!(refuses("joining", serve.args(["--join", &token])).contains("needs a newer version"));
+
+    let alone = tempfile::tempdir().unwrap();
+    let (archive_url, archive) = folder_archive(alone.path());
+    let ledger = TestLedger::start_with(|options| options.archive = archive).await;
+    raise(&ledger.node).await;
+    let size = ledger.put("key", "value").await.tree_size;
+    ledger.node.wait_archived(size).await.unwrap();
+    let server = TestServer::over(&ledger.node).await;
+    let url = format!("http://{}", server.addr);
+    ok(&mut command(folder.path(), &["export", "--out", "export", "--server", &url]));
+    let import = ["import", "export", "--data-dir", "imported", "--key-dir", "imported-keys"];
+    refuses("on the export", Command::new(&released).args(import));
+    let restore = ["restore", &archive_url, "--data-dir", "restored", "--key-dir", "restored-keys"];
+    refuses("on the archive", Command::new(&released).args(restore));
+}

@@ -1,0 +1,304 @@
+//! What each release stored opens, whole. `releases/data/` has one packed folder for each, written by its binary.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{BufRead as _, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use scribe::archive::Bucket;
+use scribe::archive::progress::ArchiveOptions;
+use scribe::node::options::{FollowOptions, NodeOptions};
+use scribe::node::restore::follow;
+use scribe::node::{Node, Write, Writer};
+use scribe::world::World;
+use scribe_client::wire::bytes::from_base64;
+use scribe_client::{Client, FilePin, VerifyingClient};
+use scribe_proof::hash::sha256;
+use scribe_proof::{Leaf, LeafIndex, LeafKind, Policy, SignedCheckpoint, TreeSize};
+use tempfile::TempDir;
+
+use crate::processes::{command, ok};
+use crate::support::{Connection, TestServer, request};
+use crate::test_cluster::{eventually, free_address};
+use crate::test_ledger::{put, start_again};
+use crate::tidy::root;
+
+/// Declares the tests of each release. The list only grows.
+macro_rules! releases {
+    ($($commit:ident: [$($test:ident),*],)*) => {
+        const RELEASES: &[&str] = &[$(stringify!($commit)),*];
+        $(mod $commit {
+            $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            async fn $test() {
+                super::$test(stringify!($commit)).await;
+            })*
+        })*
+    };
+}
+
+releases! {
+    e80232d: [directory_and_proofs, export_and_tiles, witness_state, cluster],
+    e116450: [directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted],
+}
+
+fn data() -> PathBuf {
+    root().join("releases/data")
+}
+
+#[test]
+fn data_of_each_release_is_there_and_unchanged() {
+    let line = |commit: &&str| {
+        let packed = fs::read(data().join(format!("{commit}.tar.gz"))).unwrap();
+        format!("{}  {commit}.tar.gz\n", sha256(&packed).to_hex())
+    };
+    let found: String = RELEASES.iter().map(line).collect();
+    assert_eq!(found, text(&data(), "SHA256SUMS"), "the data of a release never changes");
+}
+
+/// Unpacks these folders and files of a release.
+fn unpack(commit: &str, names: &[&str]) -> TempDir {
+    let top = tempfile::tempdir().unwrap();
+    let mut tar = Command::new("tar");
+    tar.arg("-xpzf").arg(data().join(format!("{commit}.tar.gz"))).arg("--no-same-owner");
+    ok(tar.arg("-C").arg(top.path()).args(names.iter().map(|name| format!("./{name}"))));
+    top
+}
+
+/// A write that a closed ledger takes, too.
+fn by_operator() -> Write {
+    Write { writer: Writer::Operator(1), ..put("today", "a value") }
+}
+
+fn text(home: &Path, name: &str) -> String {
+    fs::read_to_string(home.join(name)).unwrap()
+}
+
+fn options(home: &Path) -> NodeOptions {
+    NodeOptions {
+        data_dir: home.join("data"),
+        key_dir: home.join("keys"),
+        disk_reserve_bytes: 0,
+        publish_interval_ms: 20,
+        // Years may have passed since the node ran.
+        clock_is_right: true,
+        ..NodeOptions::default()
+    }
+}
+
+fn bucket(home: &Path) -> Bucket {
+    Bucket::open(&format!("file://{}/archive", home.display()), None, &World::real()).unwrap()
+}
+
+fn with_archive(home: &Path) -> NodeOptions {
+    let archive = ArchiveOptions {
+        bucket: bucket(home),
+        interval_ms: 20,
+        keep_bytes: None,
+        tiles: false,
+        first: false,
+    };
+    NodeOptions { archive: Some(archive), ..options(home) }
+}
+
+/// Compares every leaf, every value and every key's history with what the release served.
+async fn compare_entries(node: &Node, home: &Path) {
+    let (node, expected) = (node.clone(), text(home, "entries"));
+    let size = TreeSize::new(expected.lines().count() as u64);
+    assert!(size.get() > 300);
+    eventually("all entries are applied", async || node.applied_size() >= size).await;
+    let compare = move || {
+        let mut histories: BTreeMap<Vec<u8>, Vec<LeafIndex>> = BTreeMap::new();
+        for (index, line) in (0..).map(LeafIndex::new).zip(expected.lines()) {
+            let (leaf, value_hash) = line.split_once(' ').unwrap();
+            let entry = node.entry(index).unwrap().unwrap();
+            assert_eq!(entry.leaf, from_base64("leaf", leaf).unwrap(), "entry {index}");
+            assert_eq!(sha256(&entry.value()).to_hex(), value_hash, "entry {index}");
+            let leaf = Leaf::parse(&entry.leaf).unwrap();
+            if leaf.kind != LeafKind::System {
+                let private = entry.private.as_ref().unwrap();
+                let opened =
+                    scribe_proof::commitment(&private.salt, &private.metadata, &private.value);
+                assert_eq!(opened, leaf.commitment, "salt and metadata of entry {index}");
+                histories.entry(leaf.key.to_vec()).or_default().insert(0, index);
+            }
+        }
+        for (key, indexes) in histories {
+            let history = node.history(&key, size, 100).unwrap();
+            assert_eq!(history.iter().map(|version| version.index).collect::<Vec<_>>(), indexes);
+        }
+    };
+    tokio::task::spawn_blocking(compare).await.unwrap();
+}
+
+async fn directory_and_proofs(commit: &str) {
+    let top = unpack(commit, &["single"]);
+    let home = &top.path().join("single");
+    let run = |arguments: &[&str]| ok(&mut command(home, arguments));
+    fs::write(home.join("value"), "two").unwrap();
+    run(&["verify", "first.receipt", "--policy", "first.policy", "--value", "value"]);
+    run(&["verify", "last.receipt", "--policy", "policy", "--value", "value"]);
+    run(&["verify", "tombstone.receipt", "--vkey", "ledger.vkey"]);
+    run(&[
+        "audit",
+        "data",
+        "--key-dir",
+        "keys",
+        "--vkey",
+        "ledger.vkey",
+        "--checkpoint",
+        "last.checkpoint",
+    ]);
+
+    let node = start_again(&options(home)).await;
+    compare_entries(&node, home).await;
+    // The keys go on signing, and the pin of a client or monitor goes on.
+    let appended = node.append(by_operator()).await.unwrap();
+    node.publish(appended.tree_size).await.unwrap();
+    let server = TestServer::over(&node).await;
+    let mut client = Client::builder(format!("http://{}", server.addr));
+    if let Ok(token) = fs::read_to_string(home.join("all.token")) {
+        client = client.token(token.parse().unwrap());
+    }
+    let policy = Policy::parse(&text(home, "policy")).unwrap();
+    let client =
+        VerifyingClient::new(client.build().unwrap(), policy, FilePin::new(home.join("pin")))
+            .unwrap();
+    let pinned = client.pinned().await.unwrap().checkpoint().size;
+    assert!(client.checkpoint_verified().await.unwrap().size > pinned);
+    drop(server);
+    node.shutdown().await;
+    assert!(
+        fs::read(home.join("data/MANIFEST")).unwrap().starts_with(b"SCRMANI1"),
+        "an upgrade raises no level"
+    );
+}
+
+async fn export_and_tiles(commit: &str) {
+    let names = ["export", "tiles", "entries", "ledger.vkey", "last.checkpoint"]
+        .map(|name| format!("single/{name}"));
+    let top = unpack(commit, &names.each_ref().map(String::as_str));
+    let home = &top.path().join("single");
+    let run = |arguments: &[&str]| ok(&mut command(home, arguments));
+    let audit = run(&[
+        "audit",
+        "tiles",
+        "--vkey",
+        "ledger.vkey",
+        "--checkpoint",
+        "last.checkpoint",
+        "--output",
+        "json",
+    ]);
+    let audit: serde_json::Value = serde_json::from_str(&audit).unwrap();
+    assert!(audit["values"].as_u64().unwrap() > 600, "{audit}");
+
+    run(&["import", "export", "--data-dir", "data", "--key-dir", "keys"]);
+    let node = start_again(&options(home)).await;
+    compare_entries(&node, home).await;
+    let size = TreeSize::new(audit["tree_size"].as_u64().unwrap());
+    assert_eq!(audit["root_hash"], node.root_at(size).unwrap().to_hex());
+    node.shutdown().await;
+}
+
+async fn witness_state(commit: &str) {
+    let top = unpack(commit, &["witness", "single/first.vkey", "single/first.checkpoint"]);
+    let (home, single) = (&top.path().join("witness"), &top.path().join("single"));
+    let mut witness = command(home, &["witness", "--key-dir", "keys", "--state-dir", "state"]);
+    witness.args([
+        "--output",
+        "json",
+        "--http-addr",
+        "127.0.0.1:0",
+        "--log",
+        text(single, "first.vkey").trim(),
+    ]);
+    let mut witness = witness.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let mut started = String::new();
+    BufReader::new(witness.stdout.take().unwrap()).read_line(&mut started).unwrap();
+    let started: serde_json::Value = serde_json::from_str(&started).expect("the witness starts");
+    let address =
+        started["url"].as_str().unwrap().trim_start_matches("http://").trim_end_matches('/');
+
+    // It refuses an older checkpoint, and names the size that it cosigned.
+    let body = format!("old 0\n\n{}", text(single, "first.checkpoint"));
+    let mut connection = Connection::open(address.parse().unwrap()).await;
+    connection.write(&request("POST", "/add-checkpoint", &[], Some(body.as_bytes()))).await;
+    let reply = connection.reply(false).await;
+    witness.kill().unwrap();
+    witness.wait().unwrap();
+    let cosigned = text(home, "cosigned.checkpoint");
+    let size = SignedCheckpoint::parse(&cosigned).unwrap().checkpoint().size;
+    assert_eq!((reply.status, reply.text()), (409, format!("{size}\n")));
+    let name = started["verifier_key"].as_str().unwrap().split('+').next().unwrap();
+    assert!(cosigned.contains(&format!("— {name} ")), "the key is the same");
+}
+
+async fn cluster(commit: &str) {
+    let top = unpack(commit, &["cluster"]);
+    let peers: BTreeMap<u64, String> = (1..=3).map(|id| (id, free_address())).collect();
+    let mut nodes = Vec::new();
+    for (id, raft_addr) in peers.clone() {
+        let home = top.path().join(format!("cluster/node-{id}"));
+        // A member's certificate is valid for two years.
+        ok(&mut command(&home, &["cluster", "renew", "--key-dir", "keys"]));
+        let options = NodeOptions { raft_addr, peers: peers.clone(), ..options(&home) };
+        nodes.push((start_again(&options).await, home));
+    }
+    let first = &nodes[0].0;
+    eventually("the cluster takes a write", async || {
+        first.append(put("today", "a value")).await.is_ok()
+    })
+    .await;
+    for (node, home) in &nodes {
+        compare_entries(node, home).await;
+    }
+    eventually("it publishes", async || first.publish(first.applied_size()).await.is_ok()).await;
+    for (node, _) in nodes {
+        node.shutdown().await;
+    }
+}
+
+async fn answers_tokens_and_archive(commit: &str) {
+    let top = unpack(commit, &["single"]);
+    let home = &top.path().join("single");
+    for claim in ["latest", "absent", "history", "list"] {
+        ok(&mut command(home, &["verify", &format!("{claim}.answer"), "--policy", "policy"]));
+    }
+    let node = start_again(&with_archive(home)).await;
+    let server = TestServer::over(&node).await;
+    for (token, key, status) in [
+        ("prefix.token", "open%2Fa", 200),
+        ("prefix.token", "sealed%2Fa", 403),
+        ("revoked.token", "open%2Fa", 401),
+        ("all.token", "sealed%2Fa", 200),
+    ] {
+        let bearer = format!("Bearer {}", text(home, token));
+        let reply = server
+            .send("GET", &format!("/v1/keys/{key}"), &[("authorization", &bearer)], None)
+            .await;
+        assert_eq!(reply.status, status, "{token} {key}");
+    }
+    assert_eq!(server.get("/v1/keys/open%2Fa").await.status, 401);
+    let appended = node.append(by_operator()).await.unwrap();
+    node.wait_archived(appended.tree_size).await.unwrap();
+    drop(server);
+    node.shutdown().await;
+
+    // A copy made from the archive alone: the release's pieces, and today's after them.
+    let mut copy = options(&home.join("copy"));
+    let cursor = follow(&copy, &bucket(home), |_, _| {}).await.unwrap();
+    copy.follow = Some(FollowOptions { bucket: bucket(home), cursor, interval_ms: 20 });
+    let node = start_again(&copy).await;
+    compare_entries(&node, home).await;
+    node.shutdown().await;
+}
+
+async fn evicted(commit: &str) {
+    let top = unpack(commit, &["evicted"]);
+    let home = &top.path().join("evicted");
+    assert!(home.join("data/log/0000000000000000.evicted").exists());
+    let node = start_again(&with_archive(home)).await;
+    compare_entries(&node, home).await;
+    node.shutdown().await;
+}
