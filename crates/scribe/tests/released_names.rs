@@ -1,12 +1,7 @@
 //! Programs written against a release still compile. Each file below uses every public name of one release; a name or
 //! a signature that is gone is an error of the compiler. `releases/README.md` says how the files are made.
 
-#![expect(
-    unused,
-    irrefutable_let_patterns,
-    clippy::all,
-    reason = "generated code that is compiled and never run"
-)]
+#![expect(unused, clippy::all, reason = "generated code that is compiled and never run")]
 
 mod e80232d {
     include!("../../../releases/rust/e80232d.rs");
