@@ -97,6 +97,9 @@ fn valid_frame(data: &[u8]) -> Option<Vec<u8>> {
     bytes.resize(end.next_multiple_of(8), 0);
     bytes[4] = FRAME_VERSION;
     bytes[5] = FrameKind::Blank as u8 + bytes[5] % 5;
+    if bytes[5] == FrameKind::Level as u8 && public >= 4 {
+        put32(&mut bytes, HEADER_LENGTH, FormatLevel::KNOWN.get());
+    }
     bytes[6..8].fill(0);
     bytes[40..44].fill(0);
     // A log index that another one can follow.

@@ -269,7 +269,7 @@ mod tests {
         );
         assert_eq!(
             start("10.0.0.1:9001", "[fd00::1]:8001"),
-            "--raft-addr 10.0.0.1:9001 --http-addr [::]:8001 --http-advertise-addr [fd00::1]:8001 --http-tls-cert auto"
+            "--raft-addr 10.0.0.1:9001 --http-addr '[::]:8001' --http-advertise-addr '[fd00::1]:8001' --http-tls-cert auto"
         );
         assert_eq!(
             start("10.0.0.1:9001", "10.0.0.1:8001"),

@@ -213,8 +213,11 @@ mod tests {
     #[test]
     fn a_newer_export_is_refused() {
         let error =
-            parse_export(br#"{"scribe_export":2,"origin":"a","tree_size":1}"#).err().unwrap();
-        assert!(error.contains("version 2"), "{error}");
+            parse_export(br#"{"scribe_export":99,"origin":"a","tree_size":1}"#).err().unwrap();
+        assert!(
+            error.contains("needs a newer version of scribe: it has format level 99"),
+            "{error}"
+        );
         assert!(parse_export(b"{}").is_err());
         assert!(parse_export(br#"[1,"a",1]"#).is_err());
         assert!(parse_export(b"nonsense").is_err());
