@@ -48,12 +48,12 @@ class Names:
                     self.public.setdefault(tuple(defined["path"]), path)
                 yield path, item
 
-    def lines(self, signatures: bool) -> list[str]:
+    def lines(self) -> list[str]:
         lines = set()
         for crate, found in zip(self.crates, self.found, strict=True):
             for path, item in found:
                 lines.add((path, f"use {path} as _;"))
-                if item and signatures:
+                if item:
                     lines.update(Checks(crate, self.public, path, item).all())
         return [line for _, line in sorted(lines)]
 
