@@ -13,6 +13,7 @@ mod audit_flips;
 mod audit_support;
 mod checkpoints;
 mod cli_cluster_files;
+mod cli_export_pipe;
 mod cli_export_tiles;
 mod cli_files;
 mod cli_help;

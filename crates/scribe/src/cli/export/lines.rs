@@ -29,7 +29,8 @@ struct Exported {
 /// A node that cannot be reached, a file that cannot be written, or entries that do not hold (exit 3).
 pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failure> {
     // Renamed at the end: a file without `.partial` is complete.
-    let partial = partial_name(path);
+    let in_place = path.as_os_str() == "-" || is_stream(path);
+    let partial = if in_place { path.to_owned() } else { partial_name(path) };
     let file: Box<dyn Write + Send> = match path.as_os_str() == "-" {
         true => crate::cli::terminal::json_lines(),
         false => Box::new(
@@ -45,7 +46,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
         Ok(exported) => writer.finish().map(|()| exported),
         Err(failure) => Err(failure),
     };
-    let exported = match (finished, path.as_os_str() == "-") {
+    let exported = match (finished, in_place) {
         (Ok(exported), true) => exported,
         (Ok(exported), false) => {
             // Crash here: a file named `.partial`. Without the sync, a power cut could leave a cut file under `path`.
@@ -55,8 +56,8 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
                 .map_err(|error| Failure::file("write", path, &error))?;
             exported
         }
-        (Err(failure), to_stdout) => {
-            if !to_stdout {
+        (Err(failure), _) => {
+            if !in_place {
                 // A leftover does no harm: its name ends in `.partial`.
                 let _ = std::fs::remove_file(&partial);
             }
@@ -75,6 +76,12 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
         arguments.client.output().print("", &exported)?;
     }
     exported.missing.expect_none(MISSING_HINT)
+}
+
+/// Whether the path is a device, a pipe, or a link such as `/dev/stdout`. A rename would put a file in its place.
+fn is_stream(path: &Path) -> bool {
+    let is_special = path.metadata().is_ok_and(|found| !found.is_file() && !found.is_dir());
+    is_special || path.is_symlink() && path.parent() == Some(Path::new("/dev"))
 }
 
 fn partial_name(path: &Path) -> PathBuf {
