@@ -11,6 +11,7 @@ pub mod bytes;
 mod capped;
 pub mod cluster;
 mod format;
+mod history;
 pub mod json;
 pub mod receipts;
 
@@ -33,6 +34,7 @@ pub use cluster::{
     KeyRotated, Leader, LeaderRequest, Member, Members, ReplaceRequest,
 };
 pub use format::{Format, MemberFormat, WithFormat};
+pub use history::{AuthoredHistory, AuthoredVersion};
 pub use receipts::{EntryReceipt, ReceiptWanted, ReceiptsRequest, ReceiptsResponse};
 
 use crate::code::ErrorCode;

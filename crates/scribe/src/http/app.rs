@@ -102,20 +102,22 @@ pub(crate) async fn read_size(
         Some(At::Size(size)) => {
             let newest = newest(app, consistency).await?;
             if size > newest {
-                return Err(ApiError::future(
+                return Err(ApiError::beyond(
+                    &app.node,
                     format!("at is tree size {size}, the ledger has {newest} entries"),
-                    newest.get(),
+                    newest,
                 ));
             }
             whole_transactions(app, size).await
         }
         Some(At::Time { timestamp_ms }) => {
             if let Err(ahead_ms) = app.node.wait_time(timestamp_ms).await {
-                return Err(ApiError::future(
+                return Err(ApiError::beyond(
+                    &app.node,
                     format!(
                         "at is {timestamp_ms} ms after 1970, which is {ahead_ms} ms ahead of the ledger's time"
                     ),
-                    app.node.applied_size().get(),
+                    app.node.applied_size(),
                 ));
             }
             // Only now has the time passed, so the answer has all entries up to it.

@@ -46,11 +46,12 @@ use self::reply::body::ReplyBody;
 use self::reply::error::{ApiError, Reply, name_request};
 use self::request::body::within;
 use self::request::caller::Caller;
+use self::request::purpose::purpose_of;
 use self::server::connection::Site;
 use self::server::counters::{HttpMetrics, Route};
 use self::server::operators::Operators;
 use crate::limits;
-use crate::node::Node;
+use crate::node::{Node, Purpose};
 
 pub(crate) use self::routes::bulk::check_line;
 pub use self::routes::witness::serve_witness;
@@ -140,7 +141,7 @@ pub async fn serve(
             })
             .ok()
     });
-    let server = Server { router: router(app.clone()), app };
+    let server = Server { router: routes::openapi::router().with_state(app.clone()), app };
     server::connection::serve(listener.inner, operators, server, shutdown).await
 }
 
@@ -156,8 +157,9 @@ impl Site for Server {
         let started = Instant::now();
         let id = request::id::request_id(request.headers());
         let trace_id = request::id::trace_id(request.headers()).map(str::to_owned);
-        let (route, answer) = match self.caller(&request, watch).await {
-            Ok(caller) => self.answer_to(&caller, request, watch).await,
+        let purpose = purpose_of(request.method(), request.uri());
+        let (route, answer) = match self.caller(&request, watch, purpose).await {
+            Ok(caller) => self.answer_to(&caller, request, watch, purpose).await,
             Err(error) => (Route::Other, Err(error.leaving_request_unread())),
         };
         let mut reply = answer.unwrap_or_else(ApiError::into_reply);
@@ -196,9 +198,14 @@ impl Site for Server {
 }
 
 impl Server {
-    async fn caller(&self, request: &Request<Incoming>, watch: &Watch) -> Result<Caller, ApiError> {
+    async fn caller(
+        &self,
+        request: &Request<Incoming>,
+        watch: &Watch,
+        purpose: Purpose,
+    ) -> Result<Caller, ApiError> {
         check_head(request)?;
-        Caller::identify(&self.app, watch, request.uri().path(), request.headers()).await
+        Caller::identify(&self.app, watch, request.uri().path(), request.headers(), purpose).await
     }
 
     async fn answer_to(
@@ -206,16 +213,13 @@ impl Server {
         caller: &Caller,
         request: Request<Incoming>,
         watch: &Arc<Watch>,
+        purpose: Purpose,
     ) -> (Route, Reply) {
         let path = request.uri().path();
         if request::pages::is_console(path) {
             return (Route::Other, routes::ui::answer(&self.app, &request));
         }
-        let reads = matches!(*request.method(), Method::GET | Method::HEAD)
-            || matches!(path, "/v1/keys:get" | "/v1/receipts");
-        // Monitoring must see a node most of all while it is cut off. Neither route tells of a key.
-        let stale = matches!(path, "/metrics" | "/v1/cluster")
-            || request.uri().query().is_some_and(|query| query.contains("consistency=stale"));
+        let reads = purpose != Purpose::Other || request.method().is_safe();
         let (route, mut answer) = if path.starts_with(request::key_path::KEYS_PREFIX) {
             routes::keys::answer(&self.app, caller, watch, request).await
         } else if routes::tiles::serves(path) {
@@ -225,8 +229,19 @@ impl Server {
             let route = Route::of(request.method(), path);
             (route, self.route(caller, request, watch).await)
         };
+        let status = match &answer {
+            Ok(reply) => reply.status().as_u16(),
+            Err(error) => error.code().status(),
+        };
+        if matches!(status, 401 | 403)
+            && let Err(error) = Box::pin(caller.confirm_refusal(&self.app)).await
+        {
+            return (route, Err(error.leaving_request_unread()));
+        }
         // A revocation that was answered while this node read must show, also in a refusal: it may tell of a key.
-        if reads && let Err(error) = caller.check_again(&self.app, stale).await {
+        // After a 503 the node has waited already.
+        let purpose = if status == 503 { Purpose::Other } else { purpose };
+        if reads && let Err(error) = caller.check_again(&self.app, purpose).await {
             answer = Err(error);
         }
         (route, answer)
@@ -241,9 +256,13 @@ impl Server {
     ) -> std::pin::Pin<Box<dyn Future<Output = Reply> + Send>> {
         let mut request = request.map(Body::new);
         let asked = routes::openapi::route_of(request.method(), request.uri().path());
-        let allowed = asked.map_or(Ok(()), |route| {
-            caller.check(route.needs).and_then(|()| route.check_query(request.uri().query()))
-        });
+        // What the table lacks never reaches the router, which reads some paths differently.
+        let allowed = match asked {
+            Some(route) => {
+                caller.check(route.needs).and_then(|()| route.check_query(request.uri().query()))
+            }
+            None => Err(no_route(request.method(), request.uri().path())),
+        };
         request.extensions_mut().insert(Arc::clone(watch));
         request.extensions_mut().insert(caller.clone());
         let Server { router, app } = self.clone();
@@ -312,21 +331,13 @@ fn check_head(request: &Request<Incoming>) -> Result<(), ApiError> {
     Ok(())
 }
 
-fn router(app: App) -> Router {
-    routes::openapi::router()
-        .method_not_allowed_fallback(other_method)
-        .fallback(no_route)
-        .with_state(app)
-}
-
-async fn other_method(request: axum::extract::Request) -> ApiError {
-    let allowed = routes::openapi::methods_of(request.uri().path());
-    ApiError::method_not_allowed(request.method(), &allowed).leaving_request_unread()
-}
-
-async fn no_route(request: axum::extract::Request) -> ApiError {
-    let shown: String = request.uri().path().chars().take(200).collect();
+/// The refusal of a request that the table of routes lacks.
+fn no_route(method: &Method, path: &str) -> ApiError {
+    let allowed = routes::openapi::methods_of(path);
+    if !allowed.is_empty() {
+        return ApiError::method_not_allowed(method, &allowed);
+    }
+    let shown: String = path.chars().take(200).collect();
     ApiError::no_such_path(format!("{shown} is not a route"))
         .hint("/openapi.json lists the routes; keys are at /v1/keys/{key}")
-        .leaving_request_unread()
 }

@@ -16,8 +16,8 @@ use crate::limits;
 use crate::sequencer::job::Job;
 use crate::store::system_entries::system_entries;
 
-/// How long an answered change waits for the other members to follow it.
-const IN_FORCE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long an answered change waits for the other members to follow it. Longer than their lease on the old rules.
+const IN_FORCE_TIMEOUT: Duration = super::admission::LEASE.saturating_add(Duration::from_secs(1));
 const IN_FORCE_POLL: Duration = Duration::from_millis(50);
 
 /// Why the access rules were not changed.
@@ -97,6 +97,10 @@ impl Node {
         // An auditor sees the change only below a checkpoint.
         let node = self.clone();
         tokio::spawn(async move { node.publish(epoch).await.map(drop) });
+        // Copies for reading learn of the change only from the archive.
+        if let Some(archive) = &self.inner.archive {
+            archive.ask(epoch);
+        }
         let (in_force, unsure) = self.followers_of(epoch).await;
         let first = appended.first.get();
         Ok(AccessChanged {

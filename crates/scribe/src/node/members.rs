@@ -295,7 +295,7 @@ impl Node {
             admin::TRANSFER if id == own => Ok(()),
             admin::TRANSFER => self.transfer(id).await,
             admin::SET_ADDRESS => consensus.set_address(id, request.address()).await,
-            admin::ADMIT => match self.admit(request.address(), request.level).await {
+            admin::ADMIT => match self.admit_member(request.address(), request.level).await {
                 Ok(node_id) => {
                     return AdminAnswer { node_id, ..AdminAnswer::default() };
                 }
@@ -401,7 +401,11 @@ impl Node {
         }
     }
 
-    async fn admit(&self, address: PeerAddress, level_max: u32) -> Result<NodeId, ConsensusError> {
+    async fn admit_member(
+        &self,
+        address: PeerAddress,
+        level_max: u32,
+    ) -> Result<NodeId, ConsensusError> {
         check_address(&address).map_err(|error| ConsensusError::Refused(error.to_string()))?;
         let _changing = self.inner.gate.changing.lock().await;
         let node_id = self.inner.consensus.allocate_node_id().await?;

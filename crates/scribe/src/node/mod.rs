@@ -4,6 +4,7 @@
 //! sequencer, publisher, peers) and decides nothing about entries.
 
 mod access;
+mod admission;
 mod answers;
 mod archive;
 mod archive_settings;
@@ -71,6 +72,7 @@ use crate::store::view::options::OpenReport;
 use crate::store::{CheckError, CheckReport, ScanRange, Store, Version};
 
 pub use self::access::AccessError;
+pub use self::admission::{AdmitError, Admitted, Purpose};
 pub use self::answers::Answered;
 pub use self::archive::ArchiveStatus;
 pub use self::duties::rotation::Rotated;
@@ -133,6 +135,7 @@ pub(crate) struct Inner {
     leadership: watch::Receiver<Leadership>,
     sequencer: Sequencer,
     rules: CurrentRules,
+    admission: admission::Admission,
     forwarder: Forwarder,
     publisher: Publisher,
     barrier: ReadBarrier,
@@ -211,9 +214,13 @@ impl Node {
             // No member can say what was acknowledged.
             return Ok(self.applied_size());
         }
+        let began = tokio::time::Instant::now();
         let waited = tokio::time::timeout(REQUEST_TIMEOUT, self.inner.barrier.wait()).await;
         match waited {
-            Ok(Ok(())) => Ok(self.applied_size()),
+            Ok(Ok(())) => {
+                self.inner.admission.confirm(began);
+                Ok(self.applied_size())
+            }
             Ok(Err(ConsensusError::NotLeader { leader })) => Err(ReadError::NotLeader {
                 leader: leader
                     .and_then(|id| self.inner.consensus.peer_address(id))
@@ -476,7 +483,11 @@ impl Node {
             return Err("the node is stopping".to_owned());
         }
         if self.follows_archive() {
-            return self.inner.follow_problem.lock().clone().map_or(Ok(()), Err);
+            self.connected()?;
+            return match self.inner.admission.has_caught_up() {
+                true => Ok(()),
+                false => Err("the archive's entries are not applied yet".to_owned()),
+            };
         }
         if let Some(reason) = self.inner.keys.withheld() {
             return Err(reason.to_owned());
@@ -530,8 +541,11 @@ impl Node {
     /// Checks that this node gets new entries.
     ///
     /// # Errors
-    /// The node was removed from the cluster or is cut off from it.
+    /// The node was removed from the cluster or is cut off from it. A copy for reading cannot read the archive.
     pub fn connected(&self) -> Result<(), String> {
+        if self.follows_archive() {
+            return self.inner.follow_problem.lock().clone().map_or(Ok(()), Err);
+        }
         match self.inner.consensus.removed() {
             Some(removed) => Err(removed),
             None => self.inner.consensus.in_touch(),

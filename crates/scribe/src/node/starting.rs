@@ -20,7 +20,7 @@ use super::duties::{self, clock, repair, rotation, upkeep};
 use super::opening::{OpenStore, open_store};
 use super::options::{NodeOptions, StartError};
 use super::serving::Service;
-use super::{Inner, Node, RECOVERY_TIMEOUT, ScrubStats, evicted_to, restore, waiting};
+use super::{Inner, Node, RECOVERY_TIMEOUT, ScrubStats, admission, evicted_to, restore, waiting};
 use crate::archive::bucket::Owner;
 use crate::archive::progress::Archive;
 use crate::archive::remote::Remote;
@@ -206,6 +206,7 @@ impl Node {
                 consensus,
                 sequencer,
                 rules,
+                admission: admission::Admission::new(),
                 publisher,
                 preparer,
                 keys,
@@ -259,6 +260,7 @@ impl Node {
         if let Some(archive) = archive.filter(|archive| archive.options.tiles) {
             node.spawn(duties::mirror::run(Arc::downgrade(&node.inner), archive));
         }
+        node.spawn(admission::catch_up(Arc::downgrade(&node.inner)));
         node.spawn(clock::run(Arc::downgrade(&node.inner)));
         node.spawn(background::watch_writes(Arc::downgrade(&node.inner)));
         node.spawn(repair::run(Arc::downgrade(&node.inner)));

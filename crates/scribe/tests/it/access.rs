@@ -22,14 +22,14 @@ use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, put};
 
 /// Changes the rules; the index of each change.
-async fn change(node: &Node, changes: Vec<AccessChange>) -> Vec<u64> {
+pub async fn change(node: &Node, changes: Vec<AccessChange>) -> Vec<u64> {
     let if_epoch = node.access().await.unwrap().epoch().get();
     let request = AccessRequest { if_epoch, changes, keep_open: false };
     node.change_access(request, 0).await.unwrap().indexes
 }
 
 /// Admits a principal with one token; its id and the token.
-async fn admit(node: &Node, seed: u8, principal: Principal) -> (u64, Token) {
+pub async fn admit(node: &Node, seed: u8, principal: Principal) -> (u64, Token) {
     let token = Token::from_random(&[seed; 64]).unwrap();
     let known = AccessToken { sha256: token.hash().into(), expires_ms: None };
     let principal = Principal { tokens: vec![known], ..principal };
@@ -37,16 +37,16 @@ async fn admit(node: &Node, seed: u8, principal: Principal) -> (u64, Token) {
     (id, token)
 }
 
-fn named(name: &str) -> Principal {
+pub fn named(name: &str) -> Principal {
     Principal { name: name.to_owned(), ..Principal::default() }
 }
 
-fn below_orders(name: &str) -> Principal {
+pub fn below_orders(name: &str) -> Principal {
     let names = vec!["orders/".to_owned()];
     Principal { read: names.clone(), write: names, ..named(name) }
 }
 
-async fn send(
+pub async fn send(
     server: &TestServer,
     token: Option<&Token>,
     method: &str,
@@ -142,6 +142,7 @@ async fn every_client_may_do_exactly_what_its_rights_say() {
             for (place, key) in keys.into_iter().enumerate() {
                 let reads = covers(client.may.read_all, &client.may.read, key);
                 let writes = covers(client.may.write_all, &client.may.write, key);
+                let audits = client.may.audit;
                 // Both encodings of a key in a path.
                 let path = match place % 2 {
                     0 => format!("/v1/keys/{}", key.replace('%', "%25").replace('/', "%2F")),
@@ -167,9 +168,9 @@ async fn every_client_may_do_exactly_what_its_rights_say() {
                     ("HEAD", format!("{path}{query}"), None, reads),
                     ("PUT", format!("{path}{query}"), Some("1".to_owned()), writes),
                     ("DELETE", format!("{path}{query}"), None, writes),
-                    ("GET", format!("{path}/history{query}"), None, reads),
+                    ("GET", format!("{path}/history{query}"), None, reads || audits),
                     ("GET", format!("{path}/receipt{query}"), None, reads),
-                    ("GET", format!("/v1/keys?prefix={encoded}"), None, lists),
+                    ("GET", format!("/v1/keys?prefix={encoded}"), None, lists || audits),
                     ("GET", format!("/v1/watch?from=999999999&prefix={encoded}"), None, lists),
                     ("POST", "/v1/keys:get".to_owned(), Some(one), reads),
                     ("POST", "/v1/receipts".to_owned(), Some(receipts), reads),

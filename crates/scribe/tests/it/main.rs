@@ -1,6 +1,8 @@
 //! The one integration-test binary.
 
 mod access;
+mod access_current;
+mod access_rights;
 mod answers;
 mod append;
 mod archive;

@@ -67,10 +67,12 @@ impl ConsensusNode {
                 let request = messages::decode_append(body)?;
                 judge.append(&request)?;
                 let appended = Appended::of(&request);
+                let committed = request.leader_commit.as_ref().map_or(0, |id| id.index);
                 let answer = self.raft.append_entries(request).await;
                 let answer = answer.map_err(|error| failed(&error))?;
                 if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
                     self.contact.heard();
+                    self.hear_committed(committed);
                     self.transport.heard_leader();
                 }
                 self.note_acknowledged(appended, &answer);

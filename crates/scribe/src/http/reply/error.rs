@@ -8,7 +8,7 @@ use std::fmt::Display;
 use axum::response::IntoResponse;
 use bytes::Bytes;
 use http::header::{
-    ALLOW, CACHE_CONTROL, CONTENT_RANGE, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE,
+    ALLOW, CACHE_CONTROL, CONNECTION, CONTENT_RANGE, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE,
 };
 use http::{HeaderValue, Response, StatusCode};
 use scribe_client::code::ErrorCode;
@@ -22,7 +22,7 @@ use super::headers;
 use crate::access::not_allowed::NotAllowed;
 use crate::limits;
 use crate::node::error::ReadError;
-use crate::node::{AccessError, AdminError, ArchiveError};
+use crate::node::{AccessError, AdminError, AdmitError, ArchiveError, Node};
 use crate::publisher::error::PublishError;
 use crate::sequencer::error::{AppendError, Part};
 
@@ -169,6 +169,20 @@ impl ApiError {
     pub fn future(detail: impl Into<String>, tree_size: u64) -> ApiError {
         let mut error = ApiError::new(ErrorCode::Future, detail);
         error.0.problem.tree_size = Some(tree_size);
+        error
+    }
+
+    /// The request names something beyond `size`, the newest that the node can learn of. Only a member knows that the
+    /// ledger ends there. A copy for reading may be behind, and a shorter ledger would look like a fork.
+    pub fn beyond(node: &Node, detail: String, size: TreeSize) -> ApiError {
+        if !node.follows_archive() {
+            return ApiError::future(detail, size.get());
+        }
+        let detail = format!("{detail}, as far as this copy for reading knows");
+        let mut error = ApiError::new(ErrorCode::NotApplied, detail)
+            .hint("the copy may be behind: ask a node of the ledger, or ask again later");
+        error.0.problem.tree_size = Some(size.get());
+        error.0.problem.retry_after_ms = Some(1_000);
         error
     }
 
@@ -375,6 +389,16 @@ impl ApiError {
         if code == ErrorCode::Unauthorized {
             fields.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
+        // Behind a balancer, only a new connection leads to another node.
+        if matches!(
+            code,
+            ErrorCode::Unavailable
+                | ErrorCode::NotLeader
+                | ErrorCode::NotApplied
+                | ErrorCode::UnknownOutcome
+        ) {
+            fields.insert(CONNECTION, HeaderValue::from_static("close"));
+        }
         if let Some(allow) = allow {
             fields.insert(ALLOW, allow);
         }
@@ -452,6 +476,16 @@ impl From<NotAllowed> for ApiError {
         match hint {
             Some(hint) => error.hint(hint),
             None => error,
+        }
+    }
+}
+
+impl From<AdmitError> for ApiError {
+    fn from(error: AdmitError) -> ApiError {
+        match error {
+            AdmitError::Refused(refusal) => refusal.into(),
+            AdmitError::NotKnown(_) => ApiError::unavailable(error)
+                .hint("ask another node; an operator gets in through KEY_DIR/operator.sock"),
         }
     }
 }

@@ -15,15 +15,18 @@ use http::header::AUTHORIZATION;
 use scribe_client::Token;
 use scribe_client::wire::{Principal, Public};
 use scribe_proof::hash::Hash;
+use scribe_proof::index::LeafIndex;
 
 use super::pages;
-use crate::access::reach::{KeyRange, may_not_read, may_not_write, may_read_range, may_write};
+use crate::access::reach::{
+    KeyRange, may_not_read, may_not_write, may_read, may_read_range, may_write,
+};
 use crate::access::rules::{Credential, NotAllowed, Rules, Writer};
 use crate::http::app::App;
 use crate::http::patience::{KnownToken, Peer, Watch};
 use crate::http::reply::error::ApiError;
 use crate::limits;
-use crate::node::ReadError;
+use crate::node::{Admitted, Entry, Purpose};
 
 const OPERATOR_HINT: &str =
     "run `scribe` on a member's machine, with --server unix:KEY_DIR/operator.sock";
@@ -39,6 +42,10 @@ pub(crate) enum Needs {
     Names,
     /// A right to read; the handler judges the keys.
     Read,
+    /// A right to read, or the right `audit`, which shows no values; the handler judges the keys.
+    List,
+    /// Any token; the handler wants the right to read each key, or the caller as the author.
+    Receipts,
     /// A right to write; the handler judges the keys.
     Write,
     /// The right `status`.
@@ -57,6 +64,8 @@ impl Needs {
                 Some("Needs `audit` or all keys to read, or a ledger whose names are public.")
             }
             Needs::Read => Some("Needs `read` for each key."),
+            Needs::List => Some("Needs `read` for each key, or `audit`."),
+            Needs::Receipts => Some("Needs `read` for each key, or the index of an own entry."),
             Needs::Write => Some("Needs `write` for each key."),
             Needs::Status => Some("Needs `status`."),
             Needs::Operator => Some("Only for operators of a member's machine."),
@@ -64,11 +73,21 @@ impl Needs {
     }
 }
 
+/// What a caller may see of a version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Sight {
+    All,
+    /// Key, kind, time and author. Not the length or the content type of the value.
+    Leaves,
+}
+
 /// The client of one request.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
     rules: Arc<Rules>,
     who: Who,
+    /// Whether a refusal by `rules` is final.
+    is_current: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -89,41 +108,36 @@ impl Caller {
     /// Finds out who sends a request.
     ///
     /// # Errors
-    /// 401 for a token that does not count; 403 for a web page, or another machine, on an open ledger.
+    /// 401 for a token that does not count; 403 for a web page, or another machine, on an open ledger; 503 if the node
+    /// does not know the current rules.
     pub(crate) async fn identify(
         app: &App,
         watch: &Watch,
         path: &str,
         fields: &HeaderMap,
+        purpose: Purpose,
     ) -> Result<Caller, ApiError> {
         let peer = match watch.peer() {
             Peer::Operator { uid } => {
                 // An operator gets in also when the rules cannot be read.
                 let rules = Box::pin(app.node.access()).await.unwrap_or_default();
-                return Ok(Caller { rules, who: Who::Operator { uid } });
+                return Ok(Caller { rules, who: Who::Operator { uid }, is_current: true });
             }
             Peer::Address(address) => address,
         };
         if path.starts_with("/health/") || pages::is_console(path) {
             let rules = app.node.access_in_memory().unwrap_or_default();
-            return Ok(Caller { rules, who: Who::Unjudged });
+            return Ok(Caller { rules, who: Who::Unjudged, is_current: true });
         }
-        let rules = match app.node.access_in_memory() {
+        let applied = match app.node.access_in_memory() {
             Some(rules) => rules,
             None => Box::pin(read_rules(app)).await?,
         };
-        let Some(hash) = token_hash(watch, fields, &rules)? else {
-            app.metrics.without_credential.fetch_add(1, Relaxed);
-            if !rules.is_closed() {
-                pages::check(&app.options, path, fields)?;
-                pages::check_peer(&app.options, peer, path)?;
-            }
-            return Ok(Caller { rules, who: Who::Anyone });
-        };
-        match rules.identify(&hash, app.node.later_time_ms()) {
-            Ok(credential) => Caller::of(app, rules, credential),
-            // Perhaps this node lacks the newest entries. The question to the leader is shared by all who wait.
-            Err(refusal) => {
+        let token = token_hash(watch, fields, &applied)?;
+        match &token {
+            None => drop(app.metrics.without_credential.fetch_add(1, Relaxed)),
+            // Each unknown token costs a question to the leader.
+            Some(hash) if applied.identify(hash, app.node.later_time_ms()).is_err() => {
                 let taken = app.wrong_tokens.take(peer, limits::WRONG_TOKENS_PER_SECOND);
                 taken.map_err(|retry_after_ms| {
                     ApiError::rate_limited(
@@ -131,18 +145,22 @@ impl Caller {
                         retry_after_ms,
                     )
                 })?;
-                let asked = Box::pin(async {
-                    app.node.barrier().await?;
-                    app.node.access().await
-                });
-                let rules = asked.await.map_err(|_: ReadError| ApiError::from(refusal))?;
-                let credential = rules.identify(&hash, app.node.later_time_ms())?;
-                Caller::of(app, rules, credential)
             }
+            Some(_) => {}
         }
+        let Admitted { rules, credential, is_current } =
+            app.node.admit(token.as_ref(), purpose).await?;
+        if let Some(credential) = credential {
+            return Ok(Caller { who: Caller::of(app, &rules, credential)?, rules, is_current });
+        }
+        if !rules.is_closed() {
+            pages::check(&app.options, path, fields)?;
+            pages::check_peer(&app.options, peer, path)?;
+        }
+        Ok(Caller { rules, who: Who::Anyone, is_current })
     }
 
-    fn of(app: &App, rules: Arc<Rules>, credential: Credential) -> Result<Caller, ApiError> {
+    fn of(app: &App, rules: &Rules, credential: Credential) -> Result<Who, ApiError> {
         let principal = Arc::clone(rules.principal(&credential, app.node.later_time_ms())?);
         if let Some(most) = principal.requests_per_second {
             let taken = app.requests.take(credential.principal, u64::from(most));
@@ -151,26 +169,34 @@ impl Caller {
                 ApiError::rate_limited(rule, retry_after_ms)
             })?;
         }
-        Ok(Caller { rules, who: Who::Principal { credential, principal } })
+        Ok(Who::Principal { credential, principal })
+    }
+
+    /// Checks that a refusal for the lack of a right may leave: only current rules refuse.
+    ///
+    /// # Errors
+    /// 503: the node does not know the current rules, or they have changed.
+    pub(crate) async fn confirm_refusal(&self, app: &App) -> Result<(), ApiError> {
+        if self.is_current || app.node.confirm_access().await?.epoch() == self.rules.epoch() {
+            return Ok(());
+        }
+        Err(ApiError::unavailable("the rules of access have changed; send the request again"))
     }
 
     /// Checks that what the caller may do has not shrunk since the request began. A reader asks after it has read, so
-    /// that nothing is told after a revocation was answered. A node that is cut off cannot know: it answers only reads that
-    /// may be `stale`.
+    /// that nothing is told after a revocation was answered.
     ///
     /// # Errors
-    /// 401 or 403, as for a new request.
-    pub(crate) async fn check_again(&self, app: &App, stale: bool) -> Result<(), ApiError> {
+    /// 401 or 503, as for a new request.
+    pub(crate) async fn check_again(&self, app: &App, purpose: Purpose) -> Result<(), ApiError> {
         if matches!(self.who, Who::Operator { .. } | Who::Unjudged) {
             return Ok(());
         }
-        if !stale && self.rules.is_closed() {
-            app.node.connected().map_err(ApiError::unavailable)?;
-        }
-        let rules = match app.node.access_in_memory() {
-            Some(rules) => rules,
-            None => Box::pin(read_rules(app)).await?,
+        let token = match &self.who {
+            Who::Principal { credential, .. } => Some(&credential.token),
+            _ => None,
         };
+        let rules = app.node.admit(token, purpose).await?.rules;
         match &self.who {
             Who::Principal { credential, principal } => {
                 let now = rules.principal(credential, app.node.later_time_ms())?;
@@ -259,12 +285,15 @@ impl Caller {
             Who::Principal { principal, .. } => principal,
         };
         let right = match needs {
-            Needs::Nothing | Needs::Hashes => return Ok(()),
+            Needs::Nothing | Needs::Hashes | Needs::Receipts => return Ok(()),
             _ if self.rules.is_closed() && self.is_public(needs) => return Ok(()),
             Needs::Names if principal.audit || principal.read_all => return Ok(()),
             Needs::Names => "`audit` or all keys to read",
-            Needs::Read if principal.read_all || !principal.read.is_empty() => return Ok(()),
-            Needs::Read => "`read`",
+            Needs::List if principal.audit => return Ok(()),
+            Needs::Read | Needs::List if principal.read_all || !principal.read.is_empty() => {
+                return Ok(());
+            }
+            Needs::Read | Needs::List => "`read`",
             Needs::Write if principal.write_all || !principal.write.is_empty() => return Ok(()),
             Needs::Write => "`write`",
             Needs::Status if principal.status => return Ok(()),
@@ -292,12 +321,57 @@ impl Caller {
         let Who::Principal { principal, .. } = &self.who else {
             return self.check(Needs::Read);
         };
-        match crate::access::reach::may_read(principal, key) {
+        match may_read(principal, key) {
             true => Ok(()),
             false => {
                 let key = format!("`{}`", scribe_proof::readable::show_key(key));
                 Err(may_not_read(principal, &key).into())
             }
+        }
+    }
+
+    /// Turns a refusal to read into the right to see what leaves show, if the caller is an auditor.
+    ///
+    /// # Errors
+    /// The refusal, for all others.
+    pub(crate) fn or_audits(&self, reads: Result<(), ApiError>) -> Result<Sight, ApiError> {
+        match reads {
+            Ok(()) => Ok(Sight::All),
+            Err(_) if self.principal().is_some_and(|(_, may)| may.audit) => Ok(Sight::Leaves),
+            Err(refusal) => Err(refusal),
+        }
+    }
+
+    /// Checks that the caller may ask for the receipt of a version. Without the right to read the key it must name an
+    /// index: that index is returned, for [`Self::wrote`].
+    ///
+    /// # Errors
+    /// 401 or 403.
+    pub(crate) fn proves(
+        &self,
+        key: &[u8],
+        index: Option<LeafIndex>,
+    ) -> Result<Option<LeafIndex>, ApiError> {
+        match self.reads(key) {
+            Ok(()) => Ok(None),
+            Err(_) if index.is_some() && self.principal().is_some() => Ok(index),
+            Err(refusal) => Err(refusal),
+        }
+    }
+
+    /// Checks that the caller wrote this entry under this key. An author knows all that the receipt shows.
+    ///
+    /// # Errors
+    /// 403, the same for each entry of another author or key.
+    pub(crate) fn wrote(&self, key: &[u8], entry: Option<&Entry>) -> Result<(), ApiError> {
+        let leaf = entry.and_then(|entry| entry.parsed().ok());
+        match (&self.who, leaf) {
+            (Who::Principal { credential, .. }, Some(leaf))
+                if leaf.key == key && leaf.author == Writer::Principal(*credential).author() =>
+            {
+                Ok(())
+            }
+            _ => self.reads(key),
         }
     }
 

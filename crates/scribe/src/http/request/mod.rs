@@ -7,5 +7,6 @@ pub(crate) mod id;
 pub(crate) mod key_path;
 pub(crate) mod operator;
 pub(crate) mod pages;
+pub(crate) mod purpose;
 pub(crate) mod query;
 pub(crate) mod range;

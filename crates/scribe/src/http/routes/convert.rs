@@ -113,6 +113,12 @@ pub fn version(entry: &Entry) -> Version {
     }
 }
 
+/// As [`version`], with the author.
+pub fn authored_version(entry: &Entry) -> wire::AuthoredVersion {
+    let author = Leaf::parse(&entry.leaf).map_or(&[][..], |leaf| leaf.author);
+    wire::AuthoredVersion::new(version(entry), author)
+}
+
 /// Writes [`wire::Appended`] as JSON by hand, because every write pays for it.
 pub fn write_appended(out: &mut Vec<u8>, appended: &Appended) {
     out.extend_from_slice(b"{");

@@ -24,8 +24,8 @@ fn check_reader(caller: &Caller, entry: &Entry) -> Result<(), ApiError> {
         return caller.check(Needs::Names);
     };
     let allowed = match leaf.system_kind() {
-        // They say who may do what.
-        Some(SystemKind::Access) => caller.check(Needs::Names),
+        // Access entries say who may do what. A state's roots have no salt, so they confirm guesses of keys.
+        Some(SystemKind::Access | SystemKind::State) => caller.check(Needs::Names),
         Some(_) => Ok(()),
         None => caller.reads(leaf.key),
     };
@@ -52,9 +52,12 @@ pub(crate) async fn entry(
     if !app.node.applied_size().contains(index) || query::has_min_index(request.headers()) {
         let size = read_size(&app, None, consistency, request.headers()).await?;
         if !size.contains(index) {
-            return Err(ApiError::not_found(format!(
-                "there is no entry at index {index}, the ledger has {size} entries"
-            )));
+            let detail =
+                format!("there is no entry at index {index}, the ledger has {size} entries");
+            return Err(match app.node.follows_archive() {
+                true => ApiError::beyond(&app.node, detail, size),
+                false => ApiError::not_found(detail),
+            });
         }
     }
     let Some(entry) = app.node.read_entry(index).await? else {
@@ -96,9 +99,10 @@ pub(crate) async fn page(
         }
     };
     if from.get() > size.get() {
-        return Err(ApiError::future(
+        return Err(ApiError::beyond(
+            &app.node,
             format!("from is {from}, the ledger has {size} entries"),
-            size.get(),
+            size,
         ));
     }
     let limit = limit.min(usize::try_from(size.get() - from.get()).unwrap_or(limit));

@@ -20,7 +20,7 @@ use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::{ApiError, Reply, json_reply};
 use crate::http::reply::headers;
 use crate::http::request::body::{read_body, within};
-use crate::http::request::caller::Caller;
+use crate::http::request::caller::{Caller, Sight};
 use crate::http::request::cursor::HistoryCursor;
 use crate::http::request::key_path::{self, KeyResource};
 use crate::http::request::query::{self, Query, Wait, WriteHeaders};
@@ -300,9 +300,10 @@ async fn find(
     let entry = match index {
         None => app.node.read_latest(key, size).await?,
         Some(index) if !size.contains(index) => {
-            return Err(ApiError::future(
+            return Err(ApiError::beyond(
+                &app.node,
                 format!("index {index} was asked for, the ledger has {size} entries"),
-                size.get(),
+                size,
             ));
         }
         Some(index) => {
@@ -385,13 +386,13 @@ async fn history(
 ) -> Reply {
     let query = Query::parse(query, &["key_encoding", "limit", "cursor", "at", "consistency"])?;
     let key = key_path::decode(segment, query.key_encoding()?)?;
-    caller.reads(&key)?;
+    let sight = caller.or_audits(caller.reads(&key))?;
     let limit = query.limit()?;
     let cursor = query.text("cursor")?.map(HistoryCursor::parse).transpose()?;
     let size = read_size(app, query.at()?, query.consistency()?, fields).await?;
     let below = cursor.map_or(size, |cursor| cursor.below.min(size));
     let node = app.node.clone();
-    let (versions, more) =
+    let (mut versions, more) =
         tokio::task::spawn_blocking(move || versions_below(&node, &key, below, limit))
             .await
             .map_err(ApiError::task_failed)??;
@@ -399,10 +400,15 @@ async fn history(
         return Err(ApiError::not_found("the key has no version"));
     }
     let next = match versions.last() {
-        Some(last) if more => Some(HistoryCursor { below: TreeSize::new(last.index) }.encode()),
+        Some(last) if more => {
+            Some(HistoryCursor { below: TreeSize::new(last.version.index) }.encode())
+        }
         _ => None,
     };
-    let mut reply = json_reply(&wire::History { versions, next });
+    if sight == Sight::Leaves {
+        versions.iter_mut().for_each(wire::AuthoredVersion::redact);
+    }
+    let mut reply = json_reply(&wire::AuthoredHistory::new(versions, next));
     reply.headers_mut().insert(headers::SCRIBE_TREE_SIZE, HeaderValue::from(size.get()));
     Ok(reply)
 }
@@ -414,7 +420,7 @@ fn versions_below(
     key: &[u8],
     mut below: TreeSize,
     limit: usize,
-) -> Result<(Vec<wire::Version>, bool), ApiError> {
+) -> Result<(Vec<wire::AuthoredVersion>, bool), ApiError> {
     let mut versions = Vec::new();
     let mut step = 16;
     // One more than `limit` shows whether there is a next page.
@@ -425,7 +431,7 @@ fn versions_below(
         below = TreeSize::new(last.index.get());
         let bytes: usize = entries.iter().map(|entry| entry.value().len()).sum();
         let found = entries.len();
-        versions.extend(entries.iter().map(convert::version));
+        versions.extend(entries.iter().map(convert::authored_version));
         if found < wanted {
             break;
         }
@@ -445,7 +451,18 @@ async fn receipt(
 ) -> Reply {
     let query = Query::parse(query, &["key_encoding", "index", "at", "consistency"])?;
     let key = key_path::decode(segment, query.key_encoding()?)?;
-    caller.reads(&key)?;
+    if let Some(index) = caller.proves(&key, query.number("index")?.map(LeafIndex::new))? {
+        if !app.node.applied_size().contains(index) {
+            read_size(app, None, query.consistency()?, fields).await?;
+        }
+        // An entry that arrives after this check must not be shown unchecked.
+        let size = app.node.applied_size();
+        if !size.contains(index) {
+            let detail = format!("index {index} was asked for, the ledger has {size} entries");
+            return Err(ApiError::beyond(&app.node, detail, size));
+        }
+        caller.wrote(&key, app.node.read_entry(index).await?.as_ref())?;
+    }
     let entry = match find_any(app, &key, &query, fields).await? {
         Some(entry) => entry,
         None => return Err(ApiError::not_found("the key has no version")),

@@ -82,9 +82,10 @@ async fn tree_size(app: &App, asked: Option<u64>) -> Result<TreeSize, ApiError> 
         Some(size) => {
             let newest = app.node.barrier().await?;
             if size > newest {
-                return Err(ApiError::future(
+                return Err(ApiError::beyond(
+                    &app.node,
                     format!("tree size {size} was asked for, the ledger has {newest} entries"),
-                    newest.get(),
+                    newest,
                 ));
             }
             Ok(size)

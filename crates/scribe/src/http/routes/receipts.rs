@@ -27,6 +27,8 @@ const RECEIPT_LENGTH: usize = 2_048;
 struct Wanted {
     key: Vec<u8>,
     index: Option<LeafIndex>,
+    /// The index again, if the caller must be the author there.
+    own: Option<LeafIndex>,
 }
 
 pub(crate) async fn receipts(
@@ -56,11 +58,7 @@ pub(crate) async fn receipts(
         .entries
         .into_iter()
         .enumerate()
-        .map(|(place, entry)| {
-            wanted(entry)
-                .and_then(|wanted| caller.reads(&wanted.key).map(|()| wanted))
-                .map_err(|error| error.about_operation(place))
-        })
+        .map(|(place, entry)| wanted(&caller, entry).map_err(|error| error.about_operation(place)))
         .collect::<Result<Vec<_>, ApiError>>()?;
 
     let applied = app.node.applied_size();
@@ -71,15 +69,23 @@ pub(crate) async fn receipts(
         false => read_size(&app, None, consistency, &fields).await?,
     };
     let node = app.node.clone();
-    let found = tokio::task::spawn_blocking(move || {
-        let find = |wanted: Wanted| {
+    let reads_entries = wanted.iter().any(|wanted| wanted.own.is_some());
+    let find_all = move || {
+        let find = |(place, wanted): (usize, Wanted)| {
+            if let Some(own) = wanted.own.filter(|own| size.contains(*own)) {
+                let wrote = caller.wrote(&wanted.key, node.entry(own)?.as_ref());
+                wrote.map_err(|error| error.about_operation(place))?;
+            }
             let index = find(&node, &wanted, size);
-            (wanted.key, index)
+            Ok((wanted.key, index))
         };
-        wanted.into_iter().map(find).collect::<Vec<_>>()
-    })
-    .await
-    .map_err(ApiError::task_failed)?;
+        wanted.into_iter().enumerate().map(find).collect::<Result<Vec<_>, ApiError>>()
+    };
+    // The check of an author reads the entry with its value.
+    let found = match reads_entries {
+        true => app.read_page(find_all).await?,
+        false => tokio::task::spawn_blocking(find_all).await.map_err(ApiError::task_failed)??,
+    };
     let newest = found.iter().filter_map(|(_, index)| index.as_ref().ok()).max();
     let published = match newest.copied() {
         None => None,
@@ -102,11 +108,12 @@ pub(crate) async fn receipts(
     Ok(reply)
 }
 
-fn wanted(entry: ReceiptWanted) -> Result<Wanted, ApiError> {
+fn wanted(caller: &Caller, entry: ReceiptWanted) -> Result<Wanted, ApiError> {
     let key = from_members("key", entry.key.as_deref(), entry.key_base64.as_deref())
         .map_err(|error| ApiError::invalid_key(error.to_string()))?;
     key_path::check_length(&key)?;
-    Ok(Wanted { key, index: entry.index.map(LeafIndex::new) })
+    let index = entry.index.map(LeafIndex::new);
+    Ok(Wanted { own: caller.proves(&key, index)?, key, index })
 }
 
 /// Finds the index of a version without reading its value.
@@ -114,9 +121,10 @@ fn find(node: &Node, wanted: &Wanted, size: TreeSize) -> Result<LeafIndex, ApiEr
     if let Some(index) = wanted.index
         && !size.contains(index)
     {
-        return Err(ApiError::future(
+        return Err(ApiError::beyond(
+            node,
             format!("index {index} was asked for, the ledger has {size} entries"),
-            size.get(),
+            size,
         ));
     }
     match (node.find_version(&wanted.key, wanted.index, size)?, wanted.index) {

@@ -21,7 +21,7 @@ use crate::http::patience::Watch;
 use crate::http::reply::error::{ApiError, Reply, bad_json, json_bytes, json_reply};
 use crate::http::reply::headers;
 use crate::http::request::body::{ReadBody, read_body, within};
-use crate::http::request::caller::Caller;
+use crate::http::request::caller::{Caller, Sight};
 use crate::http::request::cursor::KeysCursor;
 use crate::http::request::query::{self, Query};
 use crate::limits;
@@ -215,7 +215,7 @@ pub(crate) async fn list(
     if let Some(cursor) = &cursor {
         range.start = range.start.max(cursor.start.clone());
     }
-    caller.reads_range(&range.start, range.end.as_ref())?;
+    let sight = caller.or_audits(caller.reads_range(&range.start, range.end.as_ref()))?;
     let at = match &cursor {
         // All pages of a listing show the same tree.
         Some(cursor) => Some(query::At::Size(cursor.size)),
@@ -225,10 +225,15 @@ pub(crate) async fn list(
     let node = app.node.clone();
     let scan = move || scan_page(&node, range, size, limit, folders.as_ref(), details);
     // Details take a read of each entry with its value.
-    let page = match details {
+    let mut page = match details {
         true => app.read_page(scan).await?,
         false => tokio::task::spawn_blocking(scan).await.map_err(ApiError::task_failed)??,
     };
+    if sight == Sight::Leaves {
+        for key in &mut page.keys {
+            (key.value_length, key.content_type) = (None, None);
+        }
+    }
     let mut reply = json_reply(&page);
     let fields = reply.headers_mut();
     fields.insert(headers::SCRIBE_TREE_SIZE, HeaderValue::from(size.get()));

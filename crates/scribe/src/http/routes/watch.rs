@@ -33,7 +33,7 @@ use crate::http::request::body::within;
 use crate::http::request::caller::Caller;
 use crate::http::request::query::{self, Query};
 use crate::limits;
-use crate::node::{Applied, Entry};
+use crate::node::{Applied, Entry, Purpose};
 
 const PAGE_ENTRIES: usize = 256;
 /// What a client that does not read keeps in memory.
@@ -68,9 +68,10 @@ pub(crate) async fn watch(
         Some(from) => {
             let newest = app.node.barrier().await?;
             if from.get() > newest.get() {
-                return Err(ApiError::future(
+                return Err(ApiError::beyond(
+                    &app.node,
                     format!("from is {from}, the ledger has {newest} entries"),
-                    newest.get(),
+                    newest,
                 ));
             }
             from
@@ -230,7 +231,7 @@ impl Watcher {
             let size = self.applied.borrow_and_update().tree_size;
             if size.contains(self.next) {
                 // The rules are those of `size` or later, so nothing behind a revocation is sent.
-                if let Err(error) = self.caller.check_again(&self.app, true).await {
+                if let Err(error) = self.caller.check_again(&self.app, Purpose::Other).await {
                     return Some((self.end(error), None));
                 }
                 let written = tokio::select! {
@@ -261,7 +262,7 @@ impl Watcher {
                     if let Err(reason) = self.app.node.connected() {
                         return Some((self.end(ApiError::unavailable(reason)), None));
                     }
-                    if let Err(error) = self.caller.check_again(&self.app, true).await {
+                    if let Err(error) = self.caller.check_again(&self.app, Purpose::Other).await {
                         return Some((self.end(error), None));
                     }
                     self.last_event = Instant::now();
