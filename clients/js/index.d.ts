@@ -143,7 +143,7 @@ export interface Keys {
   keys: (string | Uint8Array)[];
 }
 
-/** Collects operations, and sends nothing before `commit`. Each key may appear once. */
+/** Collects operations, and sends nothing before `commit`. A key with a condition may appear only once. */
 export class Transaction {
   private constructor();
   put(key: Data, value: Data, options?: Pick<PutOptions, 'contentType' | 'metadata' | 'ifAbsent' | 'ifIndex'>): this;

@@ -13,7 +13,7 @@ const OPERATIONS_MAX = 1024;
  * @typedef {(operations: object[], writes: Write[], options: CommitOptions) => Promise<unknown[]>} Send
  */
 
-/** Collects operations, and sends nothing before `commit`. Each key may appear once. */
+/** Collects operations, and sends nothing before `commit`. A key with a condition may appear only once. */
 export class Transaction {
   #send;
   /** @type {object[]} */

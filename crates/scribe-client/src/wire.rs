@@ -273,7 +273,7 @@ pub struct KeyEntry {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TransactionRequest {
-    /// In the order of their leaves; a key may appear once.
+    /// In the order of their leaves. A key may repeat if none of its operations has a condition.
     #[serde(deserialize_with = "capped::list::<_, _, TRANSACTION_OPERATIONS_MAX>")]
     pub operations: Vec<Operation>,
 }

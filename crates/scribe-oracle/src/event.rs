@@ -72,7 +72,7 @@ pub enum Request {
 /// A write: all of its steps take effect, one entry after the other, or none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
-    /// One step for a put or a delete, several for a transaction. No key twice.
+    /// One step for a put or a delete, several for a transaction. A key with a condition appears once.
     pub steps: Vec<Step>,
     /// Attempts under one idempotency key are one write, through any node. Give the key only while the ledger
     /// remembers it (24 hours of ledger time).

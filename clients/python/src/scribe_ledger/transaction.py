@@ -17,7 +17,7 @@ OPERATIONS_MAX = 1_024
 
 
 class Transaction(Generic[T]):
-    """Collects operations, and sends nothing before `commit`. Each key may appear once."""
+    """Collects operations, and sends nothing before `commit`. A key with a condition may appear only once."""
 
     def __init__(self, commit: Callable[[bytes, list[Sent], str], T]) -> None:
         self._commit = commit

@@ -128,3 +128,17 @@ fn many_threads_may_share_a_judge() {
     is_send::<Judge>();
     is_send::<Violation>();
 }
+
+#[test]
+fn key_may_repeat_in_a_transaction() {
+    let mut run = Run::new();
+    let steps = || Write::of([b"1", b"2", b"1"].map(|value| Step::put("a", value)));
+    let first = run.write_well(steps(), &[Some("1"), Some("2"), Some("1")]);
+    run.read(Read::of("a"), Some(first + 3), seen(first + 2, "1")).unwrap();
+    let unknown = run.write(steps());
+    run.end(unknown, Outcome::Unknown).unwrap();
+    for value in ["1", "2", "1"] {
+        run.append("a", Some(value));
+    }
+    run.finish().unwrap();
+}

@@ -64,7 +64,7 @@ pub enum Condition {
 /// Several operations that take effect together or not at all.
 #[derive(Debug, Clone)]
 pub struct Transaction {
-    /// At most [`limits::TRANSACTION_OPERATIONS_MAX`], no key twice, at least one write.
+    /// At most [`limits::TRANSACTION_OPERATIONS_MAX`], at least one write. A key with a condition appears once.
     pub operations: Vec<Operation>,
     /// As for a single write.
     pub idempotency_key: Option<String>,
@@ -422,7 +422,7 @@ impl Preparer {
                 None,
             ));
         }
-        let mut keys = std::collections::HashSet::with_capacity(count);
+        let mut keys = std::collections::HashMap::with_capacity(count);
         let mut digest = Fingerprint::transaction();
         let mut operations = Vec::with_capacity(count);
         let mut byte_length = 0;
@@ -447,13 +447,15 @@ impl Preparer {
                     (key, *condition, Content::Check)
                 }
             };
-            if !keys.insert(key.clone()) {
+            // Conditions are judged by the state before the transaction, which an earlier operation would change.
+            let is_conditional = condition != Condition::None;
+            if keys.insert(key, is_conditional).is_some_and(|earlier| earlier || is_conditional) {
                 return Err(invalid(
                     format!(
-                        "each key may appear once in a transaction, `{}` appears twice",
+                        "a key with a condition may appear once in a transaction, `{}` appears twice",
                         key.escape_ascii()
                     ),
-                    Some("combine the operations on one key into one"),
+                    Some("combine the operations on this key into one, or drop their conditions"),
                 ));
             }
             let prepared = Prepared { key: key.clone(), condition, content };

@@ -251,7 +251,8 @@ async fn transaction_is_written_whole_or_not_at_all() {
 
     for (operations, rule) in [
         (vec![], "1 to 1024"),
-        (vec![write("x", "", Condition::None), write("x", "", Condition::None)], "appears twice"),
+        (vec![write("x", "", Condition::None), write("x", "", Condition::Absent)], "appears twice"),
+        (vec![check("x", Condition::Absent), write("x", "", Condition::None)], "appears twice"),
         (vec![check("a", Condition::Absent)], "at least one put or delete"),
         (vec![write("", "", Condition::None)], "a key has 1 to 1024 bytes"),
     ] {

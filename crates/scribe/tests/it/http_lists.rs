@@ -239,7 +239,7 @@ async fn transaction_is_all_or_nothing() {
         (json!([{"check": {"key": "a", "if_absent": true}}]), 400, "invalid_argument"),
         (json!([{"check": {"key": "a"}}]), 400, "invalid_argument"),
         (
-            json!([{"put": {"key": "a", "value": "1"}}, {"delete": {"key": "a"}}]),
+            json!([{"put": {"key": "a", "value": "1"}}, {"delete": {"key": "a", "if_index": 1}}]),
             400,
             "invalid_argument",
         ),
