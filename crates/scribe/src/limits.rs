@@ -216,6 +216,8 @@ pub const HTTP_ANSWERS_BYTES_MAX: usize = 128 * MIB;
 pub const HTTP_MEMORY_WAIT_MS: u64 = 10_000;
 /// How long a client may read nothing of a large answer while other answers wait for its memory.
 pub const HTTP_WRITE_STALL_WANTED_MS: u64 = 3_000;
+/// Least speed of a large request body while other requests wait for memory.
+pub const HTTP_BODY_WANTED_BYTES_PER_SECOND: usize = 128 * 1_024;
 /// Entries read from disk at once for clients. Each may have the longest value, before memory is reserved for its answer.
 pub const ENTRY_READERS_MAX: usize = 8;
 /// Requests that read several values at once: each holds up to [`PAGE_BYTES_MAX`] and the JSON of it.

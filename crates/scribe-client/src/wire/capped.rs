@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 
-use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 
 /// A list of which at most `MAX + 1` elements are kept.
 pub(super) fn list<'de, D, T, const MAX: usize>(deserializer: D) -> Result<Vec<T>, D::Error>
@@ -39,7 +39,7 @@ where
     deserializer.deserialize_seq(List::<T, MAX>(PhantomData))
 }
 
-/// Pairs of texts of which at most `MAX + 1` are kept; of two with one name the later stays.
+/// Pairs of texts of which at most `MAX + 1` are kept. A name that is given twice is refused.
 pub(super) fn pairs<'de, D, const MAX: usize>(
     deserializer: D,
 ) -> Result<BTreeMap<String, String>, D::Error>
@@ -57,8 +57,12 @@ where
 
         fn visit_map<A: MapAccess<'de>>(self, mut pairs: A) -> Result<Self::Value, A::Error> {
             let mut kept = BTreeMap::new();
-            while let Some((name, value)) = pairs.next_entry()? {
-                if kept.len() <= MAX || kept.contains_key(&name) {
+            while let Some((name, value)) = pairs.next_entry::<String, String>()? {
+                if kept.contains_key(&name) {
+                    let rule = format!("metadata names are unique, found {name:?} twice");
+                    return Err(A::Error::custom(rule));
+                }
+                if kept.len() <= MAX {
                     kept.insert(name, value);
                 }
             }
@@ -99,9 +103,8 @@ mod tests {
 
     #[test]
     fn metadata_within_limit_is_kept() {
-        let read: PutOperation =
-            serde_json::from_str(r#"{"metadata":{"a":"1","b":"2","a":"3"}}"#).unwrap();
-        assert_eq!(read.metadata["a"], "3");
+        let read: PutOperation = serde_json::from_str(r#"{"metadata":{"a":"1","b":"2"}}"#).unwrap();
+        assert_eq!(read.metadata["a"], "1");
         assert_eq!(read.metadata.len(), 2);
     }
 }

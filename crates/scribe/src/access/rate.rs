@@ -3,8 +3,10 @@
 /// What is left of a limit. A bucket of `capacity` fills in `period_ms`, and begins full.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Bucket {
-    /// When the bucket will be full again, in microseconds of the caller's clock.
-    full_at_us: u64,
+    /// What was taken and has not come back, times the period. It is no time, so a new capacity counts at once.
+    used: u128,
+    /// When `used` was right, by the caller's clock.
+    at_ms: u64,
 }
 
 impl Bucket {
@@ -16,16 +18,16 @@ impl Bucket {
         period_ms: u64,
         now_ms: u64,
     ) -> Result<(), u64> {
-        let (period_us, now_us) = (period_ms.saturating_mul(1_000), now_ms.saturating_mul(1_000));
-        let time_us = u128::from(amount) * u128::from(period_us) / u128::from(capacity.max(1));
-        let time_us = u64::try_from(time_us).unwrap_or(u64::MAX);
-        let full_at_us = self.full_at_us.max(now_us).saturating_add(time_us.max(1));
-        let over_us = (full_at_us - now_us).saturating_sub(period_us);
+        let (capacity, period_ms) = (u128::from(capacity.max(1)), u128::from(period_ms));
+        let used =
+            self.used.saturating_sub(u128::from(now_ms.saturating_sub(self.at_ms)) * capacity);
+        let wanted = used.saturating_add(u128::from(amount) * period_ms);
         // An amount above the capacity passes when the bucket is full: it could never pass otherwise.
-        if over_us > 0 && self.full_at_us > now_us {
-            return Err(over_us.min(self.full_at_us - now_us).div_ceil(1_000));
+        let over = wanted.saturating_sub(capacity * period_ms).min(used);
+        if over > 0 {
+            return Err(u64::try_from(over.div_ceil(capacity)).unwrap_or(u64::MAX));
         }
-        self.full_at_us = full_at_us;
+        *self = Bucket { used: wanted, at_ms: now_ms.max(self.at_ms) };
         Ok(())
     }
 }

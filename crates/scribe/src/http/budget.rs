@@ -1,13 +1,15 @@
-//! Memory that all clients together can make the node use.
+//! Memory that all clients together can make the node use. One principal gets half of it at most.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use super::reply::body::Share;
+use super::reply::body::{Permits, Portion, Share};
 use super::reply::error::ApiError;
 use crate::limits;
 
@@ -18,6 +20,8 @@ pub struct Budget {
     all: usize,
     what: &'static str,
     waiting: Arc<AtomicUsize>,
+    /// What is left of the half of each principal that holds memory or waits for it.
+    halves: Arc<Mutex<HashMap<u64, Arc<Semaphore>>>>,
 }
 
 /// Bytes of one unit; data up to this length is free.
@@ -27,12 +31,23 @@ impl Budget {
     /// A budget of this many bytes for all of `what`.
     pub fn new(bytes: usize, what: &'static str) -> Budget {
         let all = bytes / BUDGET_UNIT;
-        Budget { units: Arc::new(Semaphore::new(all)), all, what, waiting: Arc::default() }
+        Budget {
+            units: Arc::new(Semaphore::new(all)),
+            all,
+            what,
+            waiting: Arc::default(),
+            halves: Arc::default(),
+        }
     }
 
     /// The budget for request bodies.
     pub fn of_requests() -> Budget {
         Budget::new(limits::HTTP_BODIES_BYTES_MAX, "request bodies")
+    }
+
+    /// The budget as this principal uses it. Operators and clients without a token have no limit of their own.
+    pub(crate) fn of(&self, principal: Option<u64>) -> Account<'_> {
+        Account { budget: self, principal }
     }
 
     /// Whether a request waits for a share.
@@ -75,6 +90,60 @@ impl Budget {
     }
 }
 
+/// One client's way to a [`Budget`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Account<'a> {
+    pub(crate) budget: &'a Budget,
+    principal: Option<u64>,
+}
+
+impl Account<'_> {
+    /// The principal's half, and the units that this many bytes take of it. Longer data takes the whole half.
+    fn half(self, length: usize) -> Option<(Arc<Semaphore>, u32)> {
+        let principal = self.principal.filter(|_| length > BUDGET_UNIT)?;
+        let units = self.budget.all.div_ceil(2);
+        let mut halves = self.budget.halves.lock();
+        // Each permit and each waiting request has a reference.
+        halves.retain(|_, half| Arc::strong_count(half) > 1);
+        let half = halves.entry(principal).or_insert_with(|| Arc::new(Semaphore::new(units)));
+        Some((Arc::clone(half), self.budget.units_of(length.min(units * BUDGET_UNIT))))
+    }
+
+    /// As [`Budget::reserve_now`].
+    pub(crate) fn reserve_now(self, length: usize) -> Option<Portion> {
+        let own = match self.half(length) {
+            Some((half, units)) => Some(half.try_acquire_many_owned(units).ok()?),
+            None => None,
+        };
+        Some(self.budget.reserve_now(length)?.map(|of_all| Permits::new(of_all, own)))
+    }
+
+    /// As [`Budget::reserve`]. A request waits for its own half first, so that it keeps no other principal waiting.
+    ///
+    /// # Errors
+    /// No memory within [`limits::HTTP_MEMORY_WAIT_MS`].
+    pub(crate) async fn reserve(self, length: usize) -> Result<Portion, ApiError> {
+        if let Some(portion) = self.reserve_now(length) {
+            return Ok(portion);
+        }
+        let both = async {
+            let own = match self.half(length) {
+                // The semaphore is never closed.
+                Some((half, units)) => half.acquire_many_owned(units).await.ok(),
+                None => None,
+            };
+            let of_all = self.budget.reserve(length).await?;
+            Ok(of_all.map(|of_all| Permits::new(of_all, own)))
+        };
+        let wait = Duration::from_millis(limits::HTTP_MEMORY_WAIT_MS);
+        Box::pin(tokio::time::timeout(wait, both)).await.unwrap_or_else(|_| {
+            let what = self.budget.what;
+            let detail = format!("all memory for large {what} is taken, or this principal's half");
+            Err(ApiError::overloaded(detail, 1_000))
+        })
+    }
+}
+
 /// Counts a waiting request until it has a share or gives up.
 struct Waiting<'a>(&'a AtomicUsize);
 
@@ -88,5 +157,26 @@ impl Waiting<'_> {
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn one_principal_takes_half_and_waits_behind_its_own_requests() {
+        let budget = Budget::new(8 * BUDGET_UNIT, "answers");
+        let (one, other) = (budget.of(Some(1)), budget.of(Some(2)));
+        let held = one.reserve(3 * BUDGET_UNIT).await.unwrap();
+        let mut next = Box::pin(one.reserve(2 * BUDGET_UNIT));
+        assert!(futures::poll!(&mut next).is_pending());
+        assert!(!budget.is_wanted());
+        assert!(other.reserve_now(4 * BUDGET_UNIT).is_some());
+        drop(held);
+        drop(next.await.unwrap());
+        // Data longer than a half passes alone.
+        let _long = one.reserve_now(6 * BUDGET_UNIT).unwrap();
+        assert_eq!(budget.halves.lock().len(), 1);
     }
 }

@@ -266,15 +266,17 @@ impl Server {
         request.extensions_mut().insert(Arc::clone(watch));
         request.extensions_mut().insert(caller.clone());
         let Server { router, app } = self.clone();
+        let principal = caller.id();
         Box::pin(async move {
             allowed.map_err(ApiError::leaving_request_unread)?;
             if request.method() != Method::GET {
                 return ask(&router, request).await;
             }
             let (head, _) = request.into_parts();
-            let (mut reply, share) = within!(app.answers, |reply| reply.body().length(), {
-                ask(&router, Request::from_parts(head.clone(), Body::empty())).await?
-            });
+            let (mut reply, share) =
+                within!(app.answers.of(principal), |reply| reply.body().length(), {
+                    ask(&router, Request::from_parts(head.clone(), Body::empty())).await?
+                });
             reply.body_mut().hold(share);
             Ok(reply)
         })

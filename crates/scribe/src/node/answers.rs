@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use scribe_proof::answer::{ANSWER_LENGTH_MAX, Found, to_text};
-use scribe_proof::index::TreeSize;
+use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::SystemKind;
 use scribe_proof::order::State;
 use scribe_proof::policy::{Checked, PolicyReport, Trust as _};
@@ -99,6 +99,22 @@ impl Node {
                 answered => return answered,
             }
         }
+    }
+
+    /// How many state entries end the ledger, counted up to `most`. 0 unless the ledger has exactly `size` entries.
+    pub(crate) async fn states_at_end(&self, size: TreeSize, most: u64) -> Result<u64, ReadError> {
+        if size != self.applied_size() {
+            return Ok(0);
+        }
+        let mut count = 0;
+        for index in (size.get().saturating_sub(most)..size.get()).rev().map(LeafIndex::new) {
+            let entry = self.read_entry(index).await?;
+            if entry.is_none_or(|entry| state_in(&entry.leaf, index).is_none()) {
+                break;
+            }
+            count += 1;
+        }
+        Ok(count)
     }
 
     /// With `memory_only`, the latest version is proved without a wait for the disk or the sorter, or not at all.

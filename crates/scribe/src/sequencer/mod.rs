@@ -464,6 +464,10 @@ impl Task {
                     answer(unit, &Err(AppendError::Unavailable(reason.to_owned())));
                 }
                 Verdict::RefuseForGood(error) => {
+                    if let Err(error) = self.written.count_refusal(&mut unit, &rules, now_ms) {
+                        answer(unit, &Err(error));
+                        continue;
+                    }
                     self.stats.refusals.fetch_add(1, Ordering::Relaxed);
                     if let Some(idempotency) = unit.idempotency {
                         overlay.refuse(idempotency, refusals_frame, &error);

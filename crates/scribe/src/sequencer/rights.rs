@@ -28,6 +28,26 @@ impl Written {
         rules: &Result<Arc<Rules>, AppendError>,
         now_ms: u64,
     ) -> Result<(), AppendError> {
+        self.take(unit.byte_length + ENTRY_LENGTH * unit.leaf_count(), unit, rules, now_ms)
+    }
+
+    /// Counts a refusal that uses up an idempotency key: the log keeps a record of it.
+    pub(super) fn count_refusal(
+        &mut self,
+        unit: &mut Unit,
+        rules: &Result<Arc<Rules>, AppendError>,
+        now_ms: u64,
+    ) -> Result<(), AppendError> {
+        self.take(ENTRY_LENGTH, unit, rules, now_ms)
+    }
+
+    fn take(
+        &mut self,
+        bytes: usize,
+        unit: &mut Unit,
+        rules: &Result<Arc<Rules>, AppendError>,
+        now_ms: u64,
+    ) -> Result<(), AppendError> {
         if std::mem::replace(&mut unit.counted, true) {
             return Ok(());
         }
@@ -39,7 +59,13 @@ impl Written {
             return Ok(());
         };
         let bucket = self.0.entry(credential.principal).or_default();
-        let bytes = unit.byte_length + ENTRY_LENGTH * unit.leaf_count();
+        if bytes as u64 > bytes_max {
+            let name = &principal.name;
+            let rule = format!(
+                "`{name}` writes at most {bytes_max} bytes in 24 hours, this write alone has {bytes}"
+            );
+            return Err(NotAllowed::forbidden(rule).into());
+        }
         bucket.take(bytes as u64, bytes_max, DAY_MS, now_ms).map_err(|retry_after_ms| {
             AppendError::RateLimited { name: principal.name.clone(), retry_after_ms }
         })

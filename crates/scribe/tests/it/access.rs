@@ -417,8 +417,7 @@ async fn cursor_of_another_client_leads_nowhere_else() {
     let target = format!("/v1/keys?cursor={cursor}");
     send(&server, Some(&shop), "GET", &target, None).await.problem(403, "forbidden");
     let own = format!("/v1/keys?prefix=orders%2F&cursor={cursor}");
-    let own = send(&server, Some(&shop), "GET", &own, None).await.json();
-    assert_eq!(own["keys"].as_array().unwrap().len(), 2);
+    send(&server, Some(&shop), "GET", &own, None).await.problem(400, "invalid_argument");
     for outside in
         ["start=orders%2F", "prefix=orders", "prefix=orders%2F&start=a&end=z", "end=orders0"]
     {

@@ -4,7 +4,7 @@ use scribe_client::wire::Principal;
 use serde_json::json;
 
 use crate::access::{admit, below_orders, named, send};
-use crate::support::TestServer;
+use crate::support::{TestServer, request};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn author_gets_the_receipts_of_its_own_entries_and_no_others() {
@@ -87,4 +87,26 @@ async fn path_that_the_table_of_routes_lacks_reaches_no_handler() {
         send(&server, None, "POST", target, Some("{}")).await.problem(404, "no_such_path");
     }
     send(&server, None, "PUT", "/v1/ledger", Some("{}")).await.problem(405, "method_not_allowed");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn right_to_one_key_watches_that_key_alone() {
+    let server = TestServer::start().await;
+    server.must_put("config2", b"hidden").await;
+    server.must_put("config", b"shown").await;
+    let (_, app) =
+        admit(&server.node, 1, Principal { read: vec!["config".to_owned()], ..named("app") }).await;
+    for (query, status) in
+        [("key=config2", 403), ("prefix=config", 403), ("key=config&prefix=c", 400)]
+    {
+        let reply = send(&server, Some(&app), "GET", &format!("/v1/watch?{query}"), None).await;
+        assert_eq!(reply.status, status, "{query}");
+    }
+    let bearer = format!("Bearer {}", app.reveal());
+    let headers = [("authorization", bearer.as_str())];
+    let mut watch = server.connect().await;
+    watch.write(&request("GET", "/v1/watch?from=0&key=config", &headers, None)).await;
+    assert_eq!(watch.head().await.status, 200);
+    let events = String::from_utf8(watch.read_until(b"shown").await.unwrap()).unwrap();
+    assert_eq!(events.matches("event: entry").count(), 1, "{events}");
 }

@@ -156,7 +156,7 @@ async fn failed_condition_names_the_current_version() {
     assert_eq!(put(&absent).await.status, 201);
 
     for (name, value) in [
-        ("If-Match", "W/\"1\""),
+        ("If-Match", "W/1"),
         ("If-Match", "\"1\", \"2\""),
         ("If-Match", "*"),
         ("If-Match", "1"),

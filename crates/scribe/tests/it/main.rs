@@ -2,6 +2,7 @@
 
 mod access;
 mod access_current;
+mod access_limits;
 mod access_rights;
 mod answers;
 mod append;
@@ -49,6 +50,7 @@ mod http_connections;
 mod http_keys;
 mod http_ledger;
 mod http_lists;
+mod http_meanings;
 mod http_pages;
 mod http_receipts;
 mod http_tiles;

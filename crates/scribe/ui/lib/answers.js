@@ -41,7 +41,13 @@ export function behind(page) {
  */
 export async function compareList(app, { folder, start, end, tree_size: size, ...page }, signal) {
   const query = { proves: "list", start: toBase64Url(start), end: toBase64Url(end) };
-  const answer = await ask(app, { claim: LIST, key: start, end }, query, signal, size);
+  const answer = await ask(app, { claim: LIST, key: start, end }, query, signal, size).catch(async (error) => {
+    if (error.code !== "rate_limited") throw error;
+    // The ledger ends with state entries, and appends no further one. The last one changes no key.
+    const earlier = await ask(app, { claim: LIST, key: start, end }, query, signal, size - 1);
+    if (earlier.treeSize !== size) throw error;
+    return earlier;
+  });
   const proved = new Map();
   for (const { key, kind, index } of answer.versions) {
     const slash = key.indexOf(SLASH, toBytes(folder).length);

@@ -17,7 +17,7 @@ use crate::http::patience::BusyGuard;
 pub struct ReplyBody {
     content: Content,
     /// Moves to the bytes when they are sent.
-    share: Share,
+    share: Portion,
 }
 
 #[derive(Debug)]
@@ -60,7 +60,7 @@ impl ReplyBody {
     }
 
     /// Holds a share of the memory for answers until the client has read the bytes.
-    pub(crate) fn hold(&mut self, share: Share) {
+    pub(crate) fn hold(&mut self, share: Portion) {
         self.share = share;
     }
 
@@ -112,10 +112,26 @@ impl Body for ReplyBody {
 /// A share of a [`Budget`](crate::http::budget::Budget), returned when dropped; `None` for short data, which is free.
 pub type Share = Option<OwnedSemaphorePermit>;
 
+/// As [`Share`], counted against a principal, too.
+pub(crate) type Portion = Option<Permits>;
+
+/// Memory of a budget, and the same memory of a principal's half.
+#[derive(Debug)]
+pub(crate) struct Permits {
+    _of_all: OwnedSemaphorePermit,
+    _of_own: Share,
+}
+
+impl Permits {
+    pub(crate) fn new(of_all: OwnedSemaphorePermit, of_own: Share) -> Permits {
+        Permits { _of_all: of_all, _of_own: of_own }
+    }
+}
+
 /// Bytes of an answer; their share returns to the budget with the last of them.
 struct Held {
     bytes: Bytes,
-    _share: OwnedSemaphorePermit,
+    _share: Permits,
 }
 
 impl AsRef<[u8]> for Held {
@@ -125,7 +141,7 @@ impl AsRef<[u8]> for Held {
 }
 
 /// Ties a share of the memory for answers to the bytes.
-pub(crate) fn hold(bytes: Bytes, share: Share) -> Bytes {
+pub(crate) fn hold(bytes: Bytes, share: Portion) -> Bytes {
     match share {
         None => bytes,
         Some(_share) => Bytes::from_owner(Held { bytes, _share }),

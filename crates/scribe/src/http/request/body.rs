@@ -1,13 +1,17 @@
 //! Reads request bodies within their limits, and reserves memory for bodies and answers.
 
+use std::time::Duration;
+
 use bytes::{Bytes, BytesMut};
 use http_body::Body;
 use http_body_util::BodyExt as _;
+use tokio::time::Instant;
 
-use crate::http::budget::{BUDGET_UNIT, Budget};
+use crate::http::budget::{Account, BUDGET_UNIT, Budget};
 use crate::http::patience::Watch;
-use crate::http::reply::body::Share;
+use crate::http::reply::body::Portion;
 use crate::http::reply::error::ApiError;
+use crate::limits;
 
 /// Makes an answer and reserves memory for it. The length is known only afterwards: if the answer must wait for
 /// memory, it is dropped and made again.
@@ -31,19 +35,19 @@ pub(crate) use within;
 #[derive(Debug)]
 pub struct ReadBody {
     pub bytes: Bytes,
-    _share: Share,
+    _share: Portion,
 }
 
 /// Reads a body of at most `limit` bytes. If its length is declared, a longer body is refused unread. `too_large`
 /// makes the refusal from the declared length.
 ///
 /// # Errors
-/// Too large, cut off, or no memory within [`limits::HTTP_MEMORY_WAIT_MS`]. A stalled body closes the connection
+/// Too large, too slow, cut off, or no memory within [`limits::HTTP_MEMORY_WAIT_MS`]. A stalled body closes the connection
 /// instead.
 pub(crate) async fn read_body<B>(
     body: &mut B,
     limit: usize,
-    budget: &Budget,
+    budget: Account<'_>,
     watch: &Watch,
     too_large: impl Fn(Option<u64>) -> ApiError,
 ) -> Result<ReadBody, ApiError>
@@ -61,12 +65,15 @@ where
     }
     let declared = declared.map(|declared| declared as usize);
     let mut share = match declared {
-        Some(declared) => budget.reserve(declared).await?,
+        Some(declared) => {
+            budget.reserve(declared).await.map_err(ApiError::leaving_request_unread)?
+        }
         // Reserved once the body outgrows the free length.
         None => None,
     };
     let mut reading = watch.reading_body();
-    let Some(first) = next_data(body).await? else {
+    let mut pace = Pace::default();
+    let Some(first) = pace.next_data(body, budget.budget, &share).await? else {
         return Ok(ReadBody { bytes: Bytes::new(), _share: share });
     };
     if body.is_end_stream() && first.len() <= limit {
@@ -82,7 +89,7 @@ where
         if share.is_none() && length > BUDGET_UNIT {
             // The client does not stall while the node waits for memory.
             drop(reading);
-            share = budget.reserve(limit).await?;
+            share = budget.reserve(limit).await.map_err(ApiError::leaving_request_unread)?;
             reading = watch.reading_body();
         }
         if collected.is_empty() {
@@ -90,10 +97,57 @@ where
             collected.reserve(declared.unwrap_or(data.len() * 2));
         }
         collected.extend_from_slice(&data);
-        next = next_data(body).await?;
+        next = pace.next_data(body, budget.budget, &share).await?;
     }
     drop(reading);
     Ok(ReadBody { bytes: collected.freeze(), _share: share })
+}
+
+/// How long the speed of a body is measured.
+const PACE_WINDOW: Duration = Duration::from_secs(3);
+
+/// Holds a body with reserved memory to a least speed, while other requests wait for that memory.
+#[derive(Debug, Default)]
+pub(crate) struct Pace {
+    /// When the present window ends, and the bytes that came in it.
+    window: Option<(Instant, usize)>,
+}
+
+impl Pace {
+    /// As [`next_data`]. Cancel-safe.
+    ///
+    /// # Errors
+    /// Also if the body is too slow.
+    pub(crate) async fn next_data<B>(
+        &mut self,
+        body: &mut B,
+        budget: &Budget,
+        held: &Portion,
+    ) -> Result<Option<Bytes>, ApiError>
+    where
+        B: Body<Data = Bytes> + Unpin,
+    {
+        if held.is_none() {
+            return next_data(body).await;
+        }
+        let least = limits::HTTP_BODY_WANTED_BYTES_PER_SECOND;
+        loop {
+            let (end, bytes) = self.window.get_or_insert_with(|| (Instant::now() + PACE_WINDOW, 0));
+            // Boxed, because the futures of short requests must stay small.
+            let next = Box::pin(tokio::time::timeout_at(*end, next_data(body))).await;
+            if let Ok(next) = next {
+                return next.inspect(|data| *bytes += data.as_ref().map_or(0, Bytes::len));
+            }
+            let found = *bytes / PACE_WINDOW.as_secs() as usize;
+            if found < least && budget.is_wanted() {
+                let detail = format!(
+                    "while other requests wait for memory, a large body must bring {least} bytes a second, found {found}"
+                );
+                return Err(ApiError::overloaded(detail, 1_000).leaving_request_unread());
+            }
+            self.window = None;
+        }
+    }
 }
 
 /// The next piece of a body, or `None` at its end.
@@ -130,7 +184,7 @@ mod tests {
         let budget = Budget::new(4 * BUDGET_UNIT, "answers");
         let made = AtomicUsize::new(0);
         let make = async |units: usize| -> Result<ReplyBody, ApiError> {
-            let (mut reply, share) = within!(budget, |reply| reply.length(), {
+            let (mut reply, share) = within!(budget.of(None), |reply| reply.length(), {
                 made.fetch_add(1, Relaxed);
                 ReplyBody::full(vec![1; units * BUDGET_UNIT])
             });

@@ -241,6 +241,11 @@ impl Caller {
         }
     }
 
+    /// The id of the principal, whose share of the node's memory and places the request takes.
+    pub(crate) fn id(&self) -> Option<u64> {
+        self.principal().map(|(id, _)| id)
+    }
+
     /// The principal, and its id.
     pub(crate) fn principal(&self) -> Option<(u64, &Principal)> {
         match &self.who {

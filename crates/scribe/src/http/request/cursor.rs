@@ -2,10 +2,14 @@
 //!
 //! A cursor holds the tree size of the first page, so that all pages show the same tree. It needs no signature: a
 //! forged cursor can only ask for what any request may ask for.
+//!
+//! A cursor of keys names its prefix by a mark at the end of its position. The marked position still lies before the next
+//! key, so a node that knows no marks reads the same page. A cursor without a mark is taken with any prefix that it has.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
+use scribe_proof::hash::sha256;
 use scribe_proof::index::TreeSize;
 
 use crate::http::reply::error::ApiError;
@@ -29,7 +33,33 @@ pub struct HistoryCursor {
 const KEYS: u8 = 1;
 const HISTORY: u8 = 2;
 
+/// Begins a mark. The hash of the prefix follows.
+const MARK: &[u8; 6] = b"\0\xffpfx\xfe";
+const MARK_LENGTH: usize = MARK.len() + 6;
+
+fn mark(prefix: &[u8]) -> Vec<u8> {
+    [&MARK[..], &sha256(prefix).as_bytes()[..MARK_LENGTH - MARK.len()]].concat()
+}
+
 impl KeysCursor {
+    /// The cursor of a page that begins with the key `next`. No key lies between `from` and `next`.
+    pub fn before(size: TreeSize, prefix: &[u8], from: &[u8], next: Bytes) -> KeysCursor {
+        let marked = [from, &mark(prefix)].concat();
+        let fits = marked[..] <= next[..] && marked.len() <= limits::KEY_LENGTH_MAX;
+        KeysCursor { size, start: if fits { marked.into() } else { next } }
+    }
+
+    /// # Errors
+    /// The cursor is from a listing of another prefix.
+    pub fn check_prefix(&self, prefix: &[u8]) -> Result<(), ApiError> {
+        let last = self.start.last_chunk::<MARK_LENGTH>();
+        let is_own = match last.filter(|last| last.starts_with(MARK)) {
+            Some(found) => found[..] == mark(prefix),
+            None => self.start.starts_with(prefix),
+        };
+        if is_own { Ok(()) } else { Err(refused()) }
+    }
+
     pub fn encode(&self) -> String {
         encode(KEYS, self.size, &self.start)
     }
@@ -82,7 +112,7 @@ fn parse(kind: u8, text: &str) -> Result<(TreeSize, Bytes), ApiError> {
     }
 }
 
-fn refused() -> ApiError {
+pub fn refused() -> ApiError {
     ApiError::invalid_argument("cursor is not from this listing")
         .hint("pass the `next` of a page unchanged, with the page's other parameters")
 }

@@ -453,7 +453,7 @@ pub fn check_idempotency_key(text: &str) -> Result<(), ApiError> {
 /// # Errors
 /// A weak tag, a list, `*`, or no leaf index.
 pub fn parse_if_match(value: &HeaderValue) -> Result<LeafIndex, ApiError> {
-    strong_tag(value.as_bytes()).ok_or_else(|| {
+    version_tag(value.as_bytes()).ok_or_else(|| {
         let bare = value.to_str().unwrap_or_default();
         if !bare.is_empty() && bare.bytes().all(|byte| byte.is_ascii_digit()) {
             return ApiError::invalid_argument(format!(
@@ -462,9 +462,9 @@ pub fn parse_if_match(value: &HeaderValue) -> Result<LeafIndex, ApiError> {
             .hint(format!("with curl: -H 'If-Match: \"{bare}\"'"));
         }
         ApiError::invalid_argument(format!(
-            "If-Match is {value:?}, allowed is one strong tag like \"42\": the index of the version expected"
+            "If-Match is {value:?}, allowed is one tag like \"42\": the index of the version expected"
         ))
-        .hint("the ETag of a key is its current index in quotes; weak tags (W/), lists and * are not taken")
+        .hint("the ETag of a key is its current index in quotes; lists and * are not taken")
     })
 }
 
@@ -480,7 +480,7 @@ fn parse_if_none_match_any(value: &HeaderValue) -> Result<Condition, ApiError> {
 
 /// Whether a read's `If-None-Match` matches this index. Lists, weak tags and `*` count (RFC 9110, 13.1.2).
 pub fn none_match_names(fields: &HeaderMap, index: LeafIndex) -> bool {
-    none_match(fields, |tag| strong_tag(tag) == Some(index))
+    none_match(fields, |tag| version_tag(tag) == Some(index))
 }
 
 /// Whether an `If-None-Match` has `*` or a tag that `is_ours`, quotes included.
@@ -491,6 +491,17 @@ pub(crate) fn none_match(fields: &HeaderMap, is_ours: impl Fn(&[u8]) -> bool) ->
             tag == b"*" || is_ours(tag.strip_prefix(b"W/").unwrap_or(tag))
         })
     })
+}
+
+/// The index in a version's tag. A proxy that compresses makes the tag weak, or adds the encoding. It still names the
+/// same version.
+fn version_tag(tag: &[u8]) -> Option<LeafIndex> {
+    let tag = tag.strip_prefix(b"W/").unwrap_or(tag);
+    let endings: [&[u8]; 4] = [b"-gzip\"", b"-br\"", b"-zstd\"", b"-deflate\""];
+    match endings.iter().find_map(|ending| tag.strip_suffix(*ending)) {
+        Some(start) => strong_tag(&[start, b"\""].concat()),
+        None => strong_tag(tag),
+    }
 }
 
 /// The index in `"N"`.
@@ -543,12 +554,11 @@ mod tests {
     }
 
     #[test]
-    fn a_condition_is_one_strong_tag() {
+    fn a_condition_is_one_tag() {
         let tag = |text: &str| parse_if_match(&HeaderValue::from_str(text).unwrap());
         assert_eq!(tag("\"0\"").unwrap(), LeafIndex::new(0));
         assert_eq!(tag("\"42\"").unwrap(), LeafIndex::new(42));
-        for wrong in
-            ["42", "W/\"42\"", "\"1\", \"2\"", "*", "\"\"", "\"042\"", "\"x\"", "\"", "\"-1\""]
+        for wrong in ["42", "W/42", "\"1\", \"2\"", "*", "\"\"", "\"042\"", "\"x\"", "\"", "\"-1\""]
         {
             assert!(tag(wrong).is_err(), "{wrong}");
         }
@@ -558,7 +568,7 @@ mod tests {
     fn unquoted_tag_gets_its_own_error() {
         let bare = parse_if_match(&HeaderValue::from_static("41")).unwrap_err();
         assert!(format!("{bare:?}").contains("bare number 41"), "{bare:?}");
-        let other = parse_if_match(&HeaderValue::from_static("W/\"41\"")).unwrap_err();
+        let other = parse_if_match(&HeaderValue::from_static("W/41")).unwrap_err();
         assert!(!format!("{other:?}").contains("bare"), "{other:?}");
     }
 

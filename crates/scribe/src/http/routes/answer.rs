@@ -6,7 +6,7 @@ use axum::extract::{Request, State};
 use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
 use http::{HeaderValue, Response};
 use scribe_proof::answer::ANSWER_LENGTH_MAX;
-use scribe_proof::index::LeafIndex;
+use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::{Claim, Question};
 
 use crate::http::app::{App, read_size};
@@ -15,10 +15,15 @@ use crate::http::reply::error::ApiError;
 use crate::http::reply::headers;
 use crate::http::request::caller::Caller;
 use crate::http::request::key_path;
-use crate::http::request::query::Query;
+use crate::http::request::query::{At, Query};
 
 /// Memory reserved for the answer about one key's latest version: most are shorter.
 const LATEST_LENGTH: usize = 16 * 1_024;
+
+/// State entries in a row, without another entry between them.
+const STATES_IN_A_ROW_MAX: u64 = 3;
+/// Only a write ends the refusal, so a client should not wait for it.
+const STATES_RETRY_MS: u64 = 3_600_000;
 
 /// `GET /v1/answer?proves=latest&key=` · `proves=history&key=&since=` · `proves=list&prefix=` or `&start=&end=`
 pub(crate) async fn answer(
@@ -40,7 +45,8 @@ pub(crate) async fn answer(
     };
     let at = query.at()?;
     let size = read_size(&app, at, query.consistency()?, request.headers()).await?;
-    let share = app.answers.reserve(length).await?;
+    let size = size_to_prove(&app, at, size).await?;
+    let share = app.answers.of(caller.id()).reserve(length).await?;
     let answered = app.node.answer(question, at.is_some().then_some(size), size).await?;
     let found = &answered.found;
     let at = found.at().get();
@@ -60,6 +66,27 @@ pub(crate) async fn answer(
         fields.insert(CONTENT_DISPOSITION, name);
     }
     Ok(reply)
+}
+
+/// An answer as of the whole ledger needs one more state entry, which makes the ledger longer for the next question.
+/// Without a bound, readers alone would append for ever.
+async fn size_to_prove(app: &App, at: Option<At>, size: TreeSize) -> Result<TreeSize, ApiError> {
+    let Some(at) = at else { return Ok(size) };
+    let states = app.node.states_at_end(size, STATES_IN_A_ROW_MAX).await?;
+    let before = TreeSize::new(size.get().saturating_sub(1));
+    match at {
+        // A state entry changes no key, and this client does not insist on a size.
+        At::Time { .. } if states > 0 => Ok(before),
+        At::Size(_) if states == STATES_IN_A_ROW_MAX => Err(ApiError::rate_limited(
+            format!(
+                "an answer as of {size} entries needs a new state entry; allowed are {STATES_IN_A_ROW_MAX} in a row, and \
+                 the ledger ends with them"
+            ),
+            STATES_RETRY_MS,
+        )
+        .hint(format!("ask without `at`, or with at={before}: state entries change no key"))),
+        _ => Ok(size),
+    }
 }
 
 fn question(query: &Query<'_>) -> Result<Question, ApiError> {

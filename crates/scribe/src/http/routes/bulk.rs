@@ -37,7 +37,7 @@ use super::keys::{check_wait, late, reach};
 use crate::access::rules::Writer;
 use crate::http::app::App;
 use crate::http::patience::Watch;
-use crate::http::reply::body::ReplyBody;
+use crate::http::reply::body::{Permits, ReplyBody};
 use crate::http::reply::error::{ApiError, Reply};
 use crate::http::reply::headers;
 use crate::http::request::caller::Caller;
@@ -68,7 +68,7 @@ pub(crate) async fn upload(
     let (wait, early) = Query::parse(request.uri().query(), &["wait", "results"])
         .and_then(|query| Ok((check_wait(&app, query.wait()?)?, query.early_results()?)))
         .map_err(ApiError::leaving_request_unread)?;
-    let Some(stream_permit) = app.bulk_streams.take(caller.principal().map(|(id, _)| id)) else {
+    let Some(stream_permit) = app.bulk_streams.take(caller.id()) else {
         return Err(ApiError::overloaded(
             format!(
                 "{} bulk uploads may run, half of them for one principal",
@@ -83,7 +83,7 @@ pub(crate) async fn upload(
     let results = Arc::new(Results::new(Arc::clone(&app.bulk_results)));
     let node = app.node.clone();
     let (begin, begun) = oneshot::channel();
-    let lines = LineReader::new(body, app.budget.clone());
+    let lines = LineReader::new(body, app.budget.clone(), caller.id());
     let upload = Upload {
         writer: caller.writer(&app),
         app,
@@ -321,7 +321,7 @@ struct Group {
     /// Length of the lines: a write keeps its whole line in memory.
     byte_length: usize,
     /// Memory reserved for long lines.
-    memory: Vec<OwnedSemaphorePermit>,
+    memory: Vec<Permits>,
 }
 
 impl Group {

@@ -21,7 +21,7 @@ use crate::http::reply::error::{ApiError, Reply, json_reply};
 use crate::http::reply::headers;
 use crate::http::request::body::{read_body, within};
 use crate::http::request::caller::{Caller, Sight};
-use crate::http::request::cursor::HistoryCursor;
+use crate::http::request::cursor::{self, HistoryCursor};
 use crate::http::request::key_path::{self, KeyResource};
 use crate::http::request::query::{self, Query, Wait, WriteHeaders};
 use crate::http::request::range::{self, ByteRange};
@@ -103,11 +103,12 @@ async fn put(
     });
     let (key, wait, write) = checked.map_err(ApiError::leaving_request_unread)?;
     let limit = app.options.value_length_max;
-    let value =
-        read_body(body, limit, &app.budget, watch, |found| ApiError::value_too_large(found, limit))
-            .await?;
+    let value = read_body(body, limit, app.budget.of(caller.id()), watch, |found| {
+        ApiError::value_too_large(found, limit)
+    })
+    .await?;
     // Wait for memory. If the node refused instead, small writes would starve large ones.
-    let room = app.writes.reserve(value.bytes.len()).await?;
+    let room = app.writes.of(caller.id()).reserve(value.bytes.len()).await?;
     let appended = app
         .node
         .append(Write {
@@ -141,7 +142,7 @@ async fn delete(
             "a delete carries no metadata, found Scribe-Meta headers",
         ));
     }
-    read_body(body, 0, &app.budget, watch, |found| {
+    read_body(body, 0, app.budget.of(caller.id()), watch, |found| {
         let found = found.map_or_else(|| "one".to_owned(), |found| format!("{found} bytes"));
         ApiError::invalid_argument(format!("a delete takes no body, found {found}"))
     })
@@ -235,8 +236,11 @@ async fn get(
     let query = Query::parse(query, &["key_encoding", "index", "at", "consistency"])?;
     let key = key_path::decode(segment, query.key_encoding()?)?;
     caller.reads(&key)?;
-    let ((entry, size), share) =
-        within!(app.answers, |found| found.0.value().len(), find(app, &key, &query, fields).await?);
+    let ((entry, size), share) = within!(
+        app.answers.of(caller.id()),
+        |found| found.0.value().len(),
+        find(app, &key, &query, fields).await?
+    );
     if let Some(value) = fields.get(IF_MATCH)
         && value.as_bytes() != b"*"
         && query::parse_if_match(value)? != entry.index
@@ -390,6 +394,14 @@ async fn history(
     let limit = query.limit()?;
     let cursor = query.text("cursor")?.map(HistoryCursor::parse).transpose()?;
     let size = read_size(app, query.at()?, query.consistency()?, fields).await?;
+    // A cursor is the index of the last version that was shown.
+    let applied = app.node.applied_size();
+    if let Some(last) = cursor.map(|cursor| cursor.below.next_index())
+        && applied.contains(last)
+        && app.node.find_version(&key, Some(last), applied)?.is_none()
+    {
+        return Err(cursor::refused());
+    }
     let below = cursor.map_or(size, |cursor| cursor.below.min(size));
     let node = app.node.clone();
     let (mut versions, more) =

@@ -186,7 +186,7 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
         status: StatusCode::OK, answer: (JSON, "EntryPage") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/watch", id: "watch", summary: "Entries as server-sent events",
         needs: Needs::Read, serve: Some(|| get(watch::watch)),
-        query: &["from", "prefix", "key_encoding"], headers: &["Last-Event-ID"], body: None,
+        query: &["from", "prefix", "key", "key_encoding"], headers: &["Last-Event-ID"], body: None,
         status: StatusCode::OK, answer: ("text/event-stream", "") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/proofs/inclusion", id: "inclusion", summary: "An inclusion proof (RFC 6962)",
         needs: Needs::Hashes, serve: Some(|| get(proofs::inclusion)),

@@ -69,6 +69,7 @@ pub(crate) async fn receipts(
         false => read_size(&app, None, consistency, &fields).await?,
     };
     let node = app.node.clone();
+    let principal = caller.id();
     let reads_entries = wanted.iter().any(|wanted| wanted.own.is_some());
     let find_all = move || {
         let find = |(place, wanted): (usize, Wanted)| {
@@ -92,7 +93,7 @@ pub(crate) async fn receipts(
         Some(newest) => Some(covering(&app, newest).await?),
     };
     let tree_size = published.as_ref().map(|published| published.size.get());
-    let share = app.answers.reserve(count * RECEIPT_LENGTH).await?;
+    let share = app.answers.of(principal).reserve(count * RECEIPT_LENGTH).await?;
     let node = app.node.clone();
     let prove = move || {
         let prove = |(key, index)| receipt(&node, key, index, published.as_deref());

@@ -45,8 +45,8 @@ pub(crate) async fn read_json(
     let Some(watch) = parts.extensions.get::<Arc<Watch>>() else {
         return Err(ApiError::bad_request("the request has no connection"));
     };
-    read_body(&mut body, limit, &app.budget, watch, |found| ApiError::body_too_large(found, limit))
-        .await
+    let budget = app.budget.of(parts.extensions.get::<Caller>().and_then(Caller::id));
+    read_body(&mut body, limit, budget, watch, |found| ApiError::body_too_large(found, limit)).await
 }
 
 /// `POST /v1/transactions`
@@ -86,7 +86,7 @@ pub(crate) async fn transaction(
             convert::operation(operation).map_err(|error| error.about_operation(place))
         })
         .collect::<Result<Vec<_>, ApiError>>()?;
-    let room = app.writes.reserve(body.bytes.len()).await?;
+    let room = app.writes.of(caller.id()).reserve(body.bytes.len()).await?;
     let appended = app
         .node
         .append_transaction(Transaction {
@@ -142,7 +142,7 @@ pub(crate) async fn keys_get(
     drop(body);
     let size = read_size(&app, at, consistency, &fields).await?;
     let keys = Arc::new(keys);
-    let (mut reply, share) = within!(app.answers, |reply| reply.body().length(), {
+    let (mut reply, share) = within!(app.answers.of(caller.id()), |reply| reply.body().length(), {
         let (node, keys) = (app.node.clone(), Arc::clone(&keys));
         let read = move || -> Reply {
             Ok(json_reply(&KeysGetResponse {
@@ -216,6 +216,7 @@ pub(crate) async fn list(
         range.start = range.start.max(cursor.start.clone());
     }
     let sight = caller.or_audits(caller.reads_range(&range.start, range.end.as_ref()))?;
+    cursor.iter().try_for_each(|cursor| cursor.check_prefix(&prefix))?;
     let at = match &cursor {
         // All pages of a listing show the same tree.
         Some(cursor) => Some(query::At::Size(cursor.size)),
@@ -223,7 +224,7 @@ pub(crate) async fn list(
     };
     let size = read_size(&app, at, query.consistency()?, request.headers()).await?;
     let node = app.node.clone();
-    let scan = move || scan_page(&node, range, size, limit, folders.as_ref(), details);
+    let scan = move || scan_page(&node, &prefix, range, size, limit, folders.as_ref(), details);
     // Details take a read of each entry with its value.
     let mut page = match details {
         true => app.read_page(scan).await?,
@@ -264,6 +265,7 @@ impl Folders {
 
 fn scan_page(
     node: &Node,
+    prefix: &[u8],
     range: KeyRange,
     size: TreeSize,
     limit: usize,
@@ -285,9 +287,9 @@ fn scan_page(
         let exhausted = found.len() < wanted;
         for (key, version) in found {
             looked_at += 1;
-            if keys.len() + prefixes.len() == limit {
+            if keys.len() + prefixes.len() == limit || looked_at > SCAN_KEYS_MAX {
                 // The next page begins with this key.
-                break 'scan Some(key);
+                break 'scan Some(KeysCursor::before(size, prefix, &start, key));
             }
             if version.kind != LeafKind::Put {
                 start = after(&key);
@@ -308,16 +310,8 @@ fn scan_page(
         if exhausted {
             break None;
         }
-        if looked_at >= SCAN_KEYS_MAX {
-            break Some(start);
-        }
     };
-    Ok(KeyList {
-        keys,
-        prefixes,
-        next: next.map(|start| KeysCursor { size, start }.encode()),
-        tree_size: size.get(),
-    })
+    Ok(KeyList { keys, prefixes, next: next.map(|cursor| cursor.encode()), tree_size: size.get() })
 }
 
 fn key_version(

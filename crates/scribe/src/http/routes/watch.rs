@@ -4,6 +4,8 @@
 //! gets every entry once, or an error if the ledger has another entry there: it may have been restored. The stream
 //! reads the ledger as fast as its client reads the stream: a slow client costs one page in memory.
 
+mod filter;
+
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -17,16 +19,15 @@ use http::{HeaderMap, HeaderValue, Response};
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::{EVENT_ENTRY, EVENT_ERROR, EVENT_PROGRESS, WatchProgress};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::{Leaf, LeafKind};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
+use self::filter::Filter;
 use super::convert::{self, View};
-use super::transactions::successor;
 use crate::http::app::App;
 use crate::http::patience::Watch;
 use crate::http::rates::Place;
-use crate::http::reply::body::{ReplyBody, Share, hold};
+use crate::http::reply::body::{Permits, Portion, ReplyBody, hold};
 use crate::http::reply::error::{ApiError, Reply};
 use crate::http::reply::headers;
 use crate::http::request::body::within;
@@ -48,13 +49,8 @@ pub(crate) async fn watch(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Reply {
-    let query = Query::parse(request.uri().query(), &["from", "prefix", "key_encoding"])?;
-    let prefix =
-        query.key_part("prefix", query.key_encoding()?)?.filter(|prefix| !prefix.is_empty());
-    caller.reads_range(
-        &prefix.clone().unwrap_or_default(),
-        prefix.as_ref().and_then(successor).as_ref(),
-    )?;
+    let query = Query::parse(request.uri().query(), &["from", "prefix", "key", "key_encoding"])?;
+    let filter = Filter::of(&query, &caller)?;
     app.node.connected().map_err(ApiError::unavailable)?;
     let last = last_event_id(request.headers())?;
     let from = match &last {
@@ -81,13 +77,14 @@ pub(crate) async fn watch(
         last.check(&app).await?;
     }
     let connection = request.extensions().get::<Arc<Watch>>().cloned();
-    let Some(place) = app.watchers.take(caller.principal().map(|(id, _)| id)) else {
+    let Some(place) = app.watchers.take(caller.id()) else {
         return Err(ApiError::overloaded(
             format!("{} watches may run, half of them for one principal", limits::WATCHERS_MAX),
             1_000,
         ));
     };
     app.metrics.watchers.fetch_add(1, Relaxed);
+    let backlog_end = app.node.applied_size();
     let watcher = Watcher {
         applied: app.node.watch_applied(),
         caller,
@@ -96,7 +93,9 @@ pub(crate) async fn watch(
         next: from,
         last: None,
         told: from,
-        prefix,
+        filter,
+        backlog_end,
+        unpaid: 0,
         last_event: Instant::now(),
         begun: false,
         ended: false,
@@ -192,7 +191,11 @@ struct Watcher {
     last: Option<EventId>,
     /// The client knows that all entries below were read.
     told: LeafIndex,
-    prefix: Option<Bytes>,
+    filter: Filter,
+    /// The entries below this size were there when the watch began.
+    backlog_end: TreeSize,
+    /// How much of them was read and not yet counted as a request, in bytes.
+    unpaid: usize,
     last_event: Instant,
     begun: bool,
     ended: bool,
@@ -215,7 +218,7 @@ impl Watcher {
     }
 
     /// The next piece of the stream; `None` at its end.
-    async fn text(&mut self) -> Option<(Vec<u8>, Share)> {
+    async fn text(&mut self) -> Option<(Vec<u8>, Portion)> {
         if self.ended {
             return None;
         }
@@ -230,6 +233,12 @@ impl Watcher {
             }
             let size = self.applied.borrow_and_update().tree_size;
             if size.contains(self.next) {
+                if let Some(wait) = self.pay() {
+                    tokio::select! {
+                        () = tokio::time::sleep(wait) => continue,
+                        () = self.app.stopping.cancelled() => return None,
+                    }
+                }
                 // The rules are those of `size` or later, so nothing behind a revocation is sent.
                 if let Err(error) = self.caller.check_again(&self.app, Purpose::Other).await {
                     return Some((self.end(error), None));
@@ -245,7 +254,10 @@ impl Watcher {
                         if let Some(connection) = &self.connection {
                             connection.sends_large(share.is_some());
                         }
-                        return Some((text, share.or(written)));
+                        return Some((
+                            text,
+                            share.or(written.map(|page| Permits::new(page, None))),
+                        ));
                     }
                     Err(error) => return Some((self.end(error), None)),
                 }
@@ -278,6 +290,19 @@ impl Watcher {
         }
     }
 
+    /// Counts old entries against the principal's requests, as pages of `GET /v1/entries` would count. Returns how long
+    /// the watch must wait.
+    fn pay(&mut self) -> Option<Duration> {
+        let (id, principal) = self.caller.principal()?;
+        let most =
+            principal.requests_per_second.filter(|_| self.unpaid >= limits::PAGE_BYTES_MAX)?;
+        let wait_ms = self.app.requests.take(id, u64::from(most)).err();
+        if wait_ms.is_none() {
+            self.unpaid -= limits::PAGE_BYTES_MAX;
+        }
+        wait_ms.map(Duration::from_millis)
+    }
+
     /// The last event, with the reason for the end.
     fn end(&mut self, error: ApiError) -> Vec<u8> {
         self.ended = true;
@@ -288,12 +313,12 @@ impl Watcher {
     }
 
     /// Events of the next page of entries; perhaps none match.
-    async fn page(&mut self, size: TreeSize) -> Result<(Vec<u8>, Share), ApiError> {
+    async fn page(&mut self, size: TreeSize) -> Result<(Vec<u8>, Portion), ApiError> {
         let from = self.next;
         let left = usize::try_from(size.get() - from.get()).unwrap_or(PAGE_ENTRIES);
         let limit = left.min(PAGE_ENTRIES);
         let app = self.app.clone();
-        let (page, share) = within!(app.answers, |page| page.text.len(), {
+        let (page, share) = within!(app.answers.of(self.caller.id()), |page| page.text.len(), {
             let node = app.node.clone();
             let read = move || Ok(node.entries(from, limit, PAGE_BYTES)?);
             // A few new entries are in memory: no other thread is needed.
@@ -302,9 +327,12 @@ impl Watcher {
                 false => app.read_page(read).await?,
             };
             // Here, because a slow client keeps the text, and with it the memory of the thread that made it.
-            page_of(&entries, self.prefix.as_deref())
+            page_of(&entries, &self.filter)
         });
-        let Page { mut text, last, matched } = page;
+        let Page { mut text, last, matched, cost } = page;
+        if self.backlog_end.contains(from) {
+            self.unpaid += cost;
+        }
         let Some(last) = last else {
             return Err(ApiError::new(
                 ErrorCode::Damaged,
@@ -339,24 +367,22 @@ struct Page {
     last: Option<EventId>,
     /// The last entry that matched.
     matched: Option<LeafIndex>,
+    /// Bytes read. A short entry counts as its part of a full page.
+    cost: usize,
 }
 
-fn page_of(entries: &[Entry], prefix: Option<&[u8]>) -> Page {
+fn page_of(entries: &[Entry], filter: &Filter) -> Page {
     let mut text = Vec::new();
     let mut matched = None;
     for entry in entries {
-        if matches(entry, prefix) {
+        if filter.matches(entry) {
             write_entry(&mut text, entry);
             matched = Some(entry.index);
         }
     }
-    Page { text, last: entries.last().map(EventId::of), matched }
-}
-
-fn matches(entry: &Entry, prefix: Option<&[u8]>) -> bool {
-    let Some(prefix) = prefix else { return true };
-    Leaf::parse(&entry.leaf)
-        .is_ok_and(|leaf| leaf.kind != LeafKind::System && leaf.key.starts_with(prefix))
+    let least = limits::PAGE_BYTES_MAX / limits::PAGE_LIMIT_MAX;
+    let cost = entries.iter().map(|entry| entry.value().len().max(least)).sum();
+    Page { text, last: entries.last().map(EventId::of), matched, cost }
 }
 
 fn write_entry(text: &mut Vec<u8>, entry: &Entry) {

@@ -125,7 +125,8 @@ impl Inner {
             )
         };
         let mut body = request.into_body();
-        let body = read_body(&mut body, REQUEST_LENGTH_MAX, &self.budget, watch, too_large).await?;
+        let body = read_body(&mut body, REQUEST_LENGTH_MAX, self.budget.of(None), watch, too_large)
+            .await?;
         Ok(match self.witness.add_checkpoint(&body.bytes).await {
             Outcome::Cosigned(signature) => text(StatusCode::OK, signature.to_line()),
             Outcome::Refused(Refused::Conflict { size, .. }) => {

@@ -8,9 +8,9 @@ use http_body::Body as _;
 use scribe_client::code::ErrorCode;
 
 use crate::http::budget::Budget;
-use crate::http::reply::body::Share;
+use crate::http::reply::body::Portion;
 use crate::http::reply::error::ApiError;
-use crate::http::request::body::next_data;
+use crate::http::request::body::{Pace, next_data};
 use crate::limits;
 
 /// Bytes discarded at most after an upload was stopped, so that its client gets to read the reason.
@@ -22,19 +22,30 @@ pub(crate) struct LineReader {
     /// Bytes of the buffer known to have no newline.
     searched: usize,
     budget: Budget,
+    principal: Option<u64>,
+    pace: Pace,
     /// Memory reserved for a long line.
-    permit: Share,
+    permit: Portion,
     /// Number of the last line taken, counted from 1.
     pub(crate) number: u64,
 }
 
 impl LineReader {
-    pub(crate) fn new(body: Body, budget: Budget) -> LineReader {
-        LineReader { body, buffer: BytesMut::new(), searched: 0, budget, permit: None, number: 0 }
+    pub(crate) fn new(body: Body, budget: Budget, principal: Option<u64>) -> LineReader {
+        LineReader {
+            body,
+            buffer: BytesMut::new(),
+            searched: 0,
+            budget,
+            principal,
+            pace: Pace::default(),
+            permit: None,
+            number: 0,
+        }
     }
 
     /// The next line without its newline, and its memory. The last line needs no newline once the body has `ended`.
-    pub(crate) fn take(&mut self, ended: bool) -> Option<(Bytes, Share)> {
+    pub(crate) fn take(&mut self, ended: bool) -> Option<(Bytes, Portion)> {
         let found = self.buffer[self.searched..].iter().position(|byte| *byte == b'\n');
         let line = match found {
             Some(place) => {
@@ -75,7 +86,8 @@ impl LineReader {
             let rest = self.body.size_hint().upper().unwrap_or(u64::MAX);
             let rest = usize::try_from(rest).unwrap_or(usize::MAX);
             let most = limits::BULK_LINE_LENGTH_MAX.min(rest.saturating_add(self.buffer.len()));
-            self.permit = self.budget.reserve(most).await?;
+            self.permit = self.budget.of(self.principal).reserve(most).await?;
+            self.pace = Pace::default();
             self.buffer.reserve(most - self.buffer.len());
         }
         // A long line holds memory that others wait for, and so has less time.
@@ -84,7 +96,8 @@ impl LineReader {
             None => limits::BULK_IDLE_TIMEOUT_MS,
         };
         let wait = Duration::from_millis(idle_ms);
-        match tokio::time::timeout(wait, next_data(&mut self.body)).await {
+        let next = self.pace.next_data(&mut self.body, &self.budget, &self.permit);
+        match tokio::time::timeout(wait, next).await {
             Ok(Ok(Some(data))) => {
                 self.buffer.extend_from_slice(&data);
                 Ok(true)
@@ -122,6 +135,7 @@ mod tests {
         let mut lines = LineReader::new(
             Body::from_stream(futures::stream::iter(pieces)),
             Budget::of_requests(),
+            None,
         );
         let mut found = Vec::new();
         let mut ended = false;

@@ -1,0 +1,52 @@
+//! Which entries a watch sends.
+
+use bytes::Bytes;
+use scribe_proof::leaf::{Leaf, LeafKind};
+
+use crate::http::reply::error::ApiError;
+use crate::http::request::caller::Caller;
+use crate::http::request::key_path;
+use crate::http::request::query::Query;
+use crate::http::routes::transactions::successor;
+use crate::node::Entry;
+
+pub(super) enum Filter {
+    /// Also the ledger's own entries.
+    All,
+    Prefix(Bytes),
+    Key(Bytes),
+}
+
+impl Filter {
+    /// Reads `prefix` or `key`, and checks that the caller may read all that they match.
+    pub(super) fn of(query: &Query<'_>, caller: &Caller) -> Result<Filter, ApiError> {
+        let encoding = query.key_encoding()?;
+        let prefix = query.key_part("prefix", encoding)?.filter(|prefix| !prefix.is_empty());
+        match (prefix, query.key_part("key", encoding)?) {
+            (None, None) => caller.reads_range(&Bytes::new(), None).map(|()| Filter::All),
+            (Some(prefix), None) => {
+                caller.reads_range(&prefix, successor(&prefix).as_ref())?;
+                Ok(Filter::Prefix(prefix))
+            }
+            (None, Some(key)) => {
+                key_path::check_length(&key)?;
+                caller.reads(&key).map(|()| Filter::Key(key))
+            }
+            (Some(_), Some(_)) => Err(ApiError::invalid_argument(
+                "prefix and key are both given, allowed is one of them",
+            )),
+        }
+    }
+
+    pub(super) fn matches(&self, entry: &Entry) -> bool {
+        let key = || {
+            let leaf = Leaf::parse(&entry.leaf).ok().filter(|leaf| leaf.kind != LeafKind::System);
+            leaf.map(|leaf| leaf.key)
+        };
+        match self {
+            Filter::All => true,
+            Filter::Prefix(prefix) => key().is_some_and(|key| key.starts_with(prefix)),
+            Filter::Key(wanted) => key() == Some(&wanted[..]),
+        }
+    }
+}
