@@ -24,6 +24,7 @@ use crate::store::damage::is_damage;
 use crate::store::error::{IoContext as _, StoreError};
 use crate::store::lock::DirLock;
 use crate::store::log::options::LogIdentity;
+use crate::store::log::test_segments::TestSegments;
 use crate::world::disk::Disk;
 use crate::world::disk::real::RealDisk;
 
@@ -290,7 +291,7 @@ pub(super) fn identity(
         (Some(found), _) => Ok(found),
         (None, Some(expected)) => Ok(expected),
         (None, None) => Ok(LogIdentity {
-            cluster_id: options.world.random(),
+            cluster_id: TestSegments::cluster_id(options.test_segments, options.world.random()),
             node_id: 1,
         }),
     }

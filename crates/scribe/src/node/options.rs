@@ -14,6 +14,7 @@ use crate::consensus::{ConsensusError, ConsensusOptions, NodeId};
 use crate::limits;
 use crate::sequencer::error::AppendError;
 use crate::store::error::StoreError;
+use crate::store::log::test_segments::TestSegments;
 use crate::world::World;
 use crate::world::descriptors::Descriptors;
 
@@ -52,6 +53,9 @@ pub struct NodeOptions {
     pub segment_bytes_max: u64,
     /// Leaves at which a segment is sealed. Must be the same on every node, for ever.
     pub segment_leaves_max: u64,
+    /// For tests: a ledger that this start creates has small segments, on every node and for ever.
+    #[doc(hidden)]
+    pub test_segments: Option<TestSegments>,
     /// The ledger's archive in an object store, if it has one. The same on every node.
     pub archive: Option<ArchiveOptions>,
     /// The archive that this node follows, without a vote and without the ledger's keys.
@@ -95,6 +99,7 @@ impl Default for NodeOptions {
             witnesses: Vec::new(),
             segment_bytes_max: limits::SEGMENT_BYTES_MAX,
             segment_leaves_max: limits::SEGMENT_LEAVES_MAX,
+            test_segments: None,
             archive: None,
             follow: None,
             disk_reserve_bytes: limits::DISK_RESERVE_BYTES,

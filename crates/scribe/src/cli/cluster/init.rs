@@ -16,6 +16,7 @@ use crate::node::repair::expect_own_keys;
 use crate::store::lock::DirLock;
 use crate::store::log::files::vote::read_identity;
 use crate::store::log::options::LogIdentity;
+use crate::store::log::test_segments::TestSegments;
 use crate::world::World;
 use crate::world::disk::real::RealDisk;
 
@@ -141,7 +142,10 @@ fn first_member(arguments: &Arguments) -> Result<(), Failure> {
     }
     let world = World::real();
     let found = read_identity(&RealDisk, data_dir)?;
-    let identity = found.unwrap_or_else(|| LogIdentity { cluster_id: world.random(), node_id: 1 });
+    let identity = found.unwrap_or_else(|| LogIdentity {
+        cluster_id: TestSegments::cluster_id(config.test_segments, world.random()),
+        node_id: 1,
+    });
     // Makes missing keys now, so that the directory is complete. Existing keys stay.
     let origin = arguments.origin.as_deref().or(config.origin.as_deref());
     KeyDir::open_or_create(key_dir, origin, identity.node_id)?;

@@ -19,6 +19,7 @@ use self::units::UnitError;
 use crate::cluster::address::is_unspecified;
 use crate::cluster::peer::JoinToken;
 use crate::limits;
+use crate::store::log::test_segments::TestSegments;
 
 pub use self::all::{Kind, SETTINGS, Setting};
 
@@ -38,6 +39,9 @@ const OTHER_VARIABLES: [&str; 7] = [
     "SCRIBE_TOKEN_FILE",
     "SCRIBE_UI_DIR",
 ];
+
+/// A hidden setting: it has no flag, no key in the file and no line in `scribe check-config`.
+const TEST_SEGMENT_BYTES: &str = "SCRIBE_TEST_SEGMENT_BYTES";
 
 /// Where a value came from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -165,6 +169,9 @@ pub struct Config {
     pub log: String,
     /// Whether each line of the log is a JSON object.
     pub log_json: bool,
+    /// For tests: the size of a new ledger's segments.
+    #[doc(hidden)]
+    pub test_segments: Option<TestSegments>,
     /// Every setting with its source, in the order of [`SETTINGS`].
     pub resolved: Vec<Resolved>,
     /// The settings file that was read.
@@ -353,6 +360,7 @@ pub fn resolve(
             "json" => true,
             _ => return Err(values.invalid("log_format", "it is either `text` or `json`")),
         },
+        test_segments: test_segments(variables)?,
         resolved: values.resolved,
         file: file.map(|(path, _)| path.to_path_buf()),
         warnings: unknown_variables(variables),
@@ -626,6 +634,19 @@ impl Values {
     }
 }
 
+fn test_segments(
+    variables: &BTreeMap<String, String>,
+) -> Result<Option<TestSegments>, ConfigError> {
+    let Some(text) = variables.get(TEST_SEGMENT_BYTES) else { return Ok(None) };
+    let segments = units::parse_bytes(text).ok().and_then(TestSegments::new);
+    segments.map(Some).ok_or_else(|| ConfigError::Invalid {
+        name: "test_segment_bytes",
+        from: TEST_SEGMENT_BYTES.to_owned(),
+        value: text.clone(),
+        rule: TestSegments::RULE.to_owned(),
+    })
+}
+
 fn find(name: &str) -> Option<&'static Setting> {
     SETTINGS.iter().find(|setting| setting.name == name)
 }
@@ -690,7 +711,10 @@ fn unknown_variables(variables: &BTreeMap<String, String>) -> Vec<String> {
     let known: Vec<String> = SETTINGS.iter().map(Setting::variable).collect();
     let mut warnings = Vec::new();
     for name in variables.keys().filter(|name| name.starts_with("SCRIBE_")) {
-        if known.contains(name) || OTHER_VARIABLES.contains(&name.as_str()) {
+        if known.contains(name)
+            || name == TEST_SEGMENT_BYTES
+            || OTHER_VARIABLES.contains(&name.as_str())
+        {
             continue;
         }
         let nearest = closest(name, known.iter().map(String::as_str).chain(OTHER_VARIABLES));

@@ -22,6 +22,8 @@ mod seal;
 pub(crate) mod sealed_list;
 pub(crate) mod shared;
 pub(crate) mod state;
+#[doc(hidden)]
+pub mod test_segments;
 #[cfg(test)]
 mod tests;
 mod threads;
@@ -63,6 +65,12 @@ pub use self::queue::Flushed;
 
 /// Offsets in a segment are 32-bit numbers, and the last frame may begin right below the limit.
 const SEGMENT_BYTES_CEILING: u64 = 1 << 31;
+
+/// A test ledger's own size wins over the options.
+fn segment_bytes_max(options: &LogOptions, identity: LogIdentity) -> u64 {
+    let own = test_segments::TestSegments::bytes_of(identity.cluster_id);
+    own.unwrap_or(options.segment_bytes_max.min(SEGMENT_BYTES_CEILING))
+}
 
 /// The Raft log of this node. Clone = another handle. Dropping the last handle stops the threads.
 #[derive(Debug, Clone)]
@@ -112,7 +120,7 @@ impl Log {
         identity: LogIdentity,
         mut options: LogOptions,
     ) -> Result<(Self, RecoveredLog), StoreError> {
-        options.segment_bytes_max = options.segment_bytes_max.min(SEGMENT_BYTES_CEILING);
+        options.segment_bytes_max = segment_bytes_max(&options, identity);
         let recovered = recover(&disk, dir, Some(identity), &options, Loss::Refuse)?;
         Self::start(disk, dir, options, recovered)
     }
@@ -129,7 +137,7 @@ impl Log {
         mut options: LogOptions,
         rule: &RestoreRule,
     ) -> Result<(Self, RecoveredLog), StoreError> {
-        options.segment_bytes_max = options.segment_bytes_max.min(SEGMENT_BYTES_CEILING);
+        options.segment_bytes_max = segment_bytes_max(&options, identity);
         let recovered = recover(&disk, dir, Some(identity), &options, Loss::Restore(rule))?;
         Self::start(disk, dir, options, recovered)
     }
