@@ -412,6 +412,20 @@ func TestNode(t *testing.T) {
 	})
 }
 
+func TestTokenThatMayOnlyWrite(t *testing.T) { // [WRITE-6] an author verifies its writes, and a key may repeat in a transaction
+	node, ctx := startNode(t), context.Background()
+	line := must(exec.Command(os.Getenv("SCRIBE"), "access", "add", "sensor", "--write", "a/", "--url", "--key-dir", node.keys).Output())(t)
+	ledger := must(Connect(string(line), VKey(node.vkey), Nodes(node.urls[0])))(t)
+	written := must(ledger.Transaction().Put("a/1", []byte("1")).Put("a/1", []byte("2")).Commit(ctx))(t)
+	written = append(written, must(ledger.Put(ctx, "a/2", []byte("1")))(t), must(ledger.Delete(ctx, "a/2"))(t))
+	for entry, err := range ledger.PutMany(ctx, slices.Values([]Write{{Key: "a/3", Value: []byte("1")}})) {
+		written = append(written, must(entry, err)(t))
+	}
+	if len(written) != 5 || slices.ContainsFunc(written, func(entry *Entry) bool { return entry.Author != "p3" }) {
+		t.Errorf("found %+v", written)
+	}
+}
+
 func TestClosedLedger(t *testing.T) { // [TRUST-4] the line that `scribe access add` prints, over TLS with the ledger's own CA
 	node, ctx := startNode(t, "--http-tls-cert", "auto"), context.Background()
 	line, err := exec.Command(os.Getenv("SCRIBE"), "access", "add", "shop", "--read", "a/", "--write", "a/", "--url", "--key-dir", node.keys).Output()

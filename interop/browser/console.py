@@ -224,6 +224,15 @@ def answers(page, port):
     page.button("Prove that nothing is missing")
     page.shows("It differs at greeting.")
     page.browser.run("window.fetch = window.honest")
+    # After three state entries in a row the node refuses a fourth, and the last one must do.
+    for again in range(3):
+        page.go("#/key/greeting")
+        page.browser.wait("document.querySelector('.versions')")
+        page.go(f"#/keys?again{again}")
+        page.button("Prove that nothing is missing")
+        page.shows("Nothing is missing here.")
+    if not any("429" in line["message"] for line in page.browser.messages("browser")):
+        fail("questions alone made more than three state entries in a row")
     print("console: the latest version, an absent key and a whole list are proved; a key that the node hides is missed")
 
 

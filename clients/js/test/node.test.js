@@ -202,6 +202,16 @@ describe('with a real node', { skip: !SCRIBE && 'SCRIBE does not name the binary
     await assert.rejects(without.get('a/1'), { name: 'Unreachable', message: /hint: .*NODE_EXTRA_CA_CERTS/ });
   });
 
+  test('[WRITE-6] a token that may only write verifies its writes, and a key may repeat in a transaction', async () => {
+    const closed = await scribe(/Try it/, 'serve', '--http-addr', '127.0.0.1:0', '--data-dir', 'sensor', '--key-dir', 'sensor-keys');
+    const line = execFileSync(SCRIBE, ['access', 'add', 'sensor', '--write', 'a/', '--url', '--key-dir', 'sensor-keys'], { cwd: directory, encoding: 'utf8', stdio: 'pipe' });
+    const sensor = await connect(line, { vkey: closed.vkey });
+    const written = [await sensor.put('a/1', 'x'), await sensor.delete('a/1'), ...await collect(sensor.putMany([{ key: 'a/2', value: 'x' }])),
+      ...await sensor.transaction().put('a/3', '1').put('a/3', '2').commit()];
+    assert.deepEqual(written.map(({ author }) => author), Array(5).fill('p3'));
+    await assert.rejects(sensor.get('a/2'), { code: 'forbidden' });
+  });
+
   test('the first lines of README.md run as they stand, but for the port', () => {
     const [, lines] = /```js\n(.*?)```/s.exec(readFileSync(new URL('../README.md', import.meta.url), 'utf8'));
     mkdirSync(join(directory, 'node_modules'));

@@ -328,3 +328,17 @@ def test_tokens_and_fingerprints(connect: Any, tmp_path: Path) -> None:
             connect(without.partition("/#")[0], vkey=node.vkey).get("secret")
     finally:
         node.stop()
+
+
+def test_token_that_may_only_write(tmp_path: Path) -> None:
+    """[WRITE-6] an author verifies its writes, and a key may repeat in a transaction"""
+    node = Node(tmp_path)
+    try:
+        command = [node.process.args[0], "access", "add", "sensor", "--write", "a/", "--url", "--key-dir", "keys"]
+        address = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True).stdout.strip()
+        ledger = scribe.connect(address, vkey=node.vkey)
+        written = [ledger.put("a/1", "x"), ledger.delete("a/1"), *ledger.put_many([scribe.Write("a/2", "x")])]
+        written += ledger.transaction().put("a/3", "1").put("a/3", "2").commit()
+        assert [entry.author for entry in written] == ["p3"] * 5
+    finally:
+        node.stop()
