@@ -10,10 +10,12 @@
 use std::sync::Arc;
 
 use reqwest::Url;
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
 };
@@ -89,25 +91,77 @@ impl Address {
     }
 }
 
+/// Whether a URL names this machine. No proxy gets a request for it.
+#[must_use]
+pub fn is_local(url: &str) -> bool {
+    let Ok(url) = Url::parse(url) else {
+        return false;
+    };
+    let host = url.host_str().unwrap_or_default();
+    let address = host.trim_start_matches('[').trim_end_matches(']').parse::<std::net::IpAddr>();
+    host == "localhost"
+        || address
+            .is_ok_and(|address| address.to_canonical().is_loopback() || address.is_unspecified())
+}
+
+/// For the error of a failed connection: the variable that names a proxy for this URL. Its value may hold a password.
+pub(crate) fn proxy_note(url: &Url) -> Option<String> {
+    let names = [url.scheme(), "all"].map(|scheme| format!("{scheme}_proxy"));
+    let mut names = names.into_iter().flat_map(|name| [name.to_uppercase(), name]);
+    let name = names.find(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()))?;
+    (!is_local(url.as_str()))
+        .then(|| format!("; {name} names a proxy, which is used unless NO_PROXY names this host"))
+}
+
 /// A TLS configuration that trusts the CAs with these fingerprints. A node sends its CA's certificate along.
 pub(crate) fn trusting(pins: Vec<Hash>) -> Result<ClientConfig, rustls::Error> {
+    configuration(pins, Vec::new())
+}
+
+/// A TLS configuration that trusts the CAs of a PEM text, and a server that shows one of these very certificates.
+///
+/// # Errors
+/// [`Error::InvalidArgument`] if the text holds no certificate, or a malformed one.
+pub fn trusting_pem(pem: &[u8]) -> Result<ClientConfig, Error> {
+    let unreadable = |why: &dyn std::fmt::Display| {
+        Error::InvalidArgument(format!("CA certificates are a PEM text, but {why}"))
+    };
+    let named: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+    let named = named.map_err(|error| unreadable(&error))?;
+    if named.is_empty() {
+        return Err(unreadable(&"it holds no certificate"));
+    }
+    configuration(Vec::new(), named).map_err(|error| unreadable(&error))
+}
+
+fn configuration(
+    pins: Vec<Hash>,
+    named: Vec<CertificateDer<'static>>,
+) -> Result<ClientConfig, rustls::Error> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let pinned = PinnedCa { pins, provider: Arc::clone(&provider) };
+    let mut roots = RootCertStore::empty();
+    for certificate in &named {
+        roots.add(certificate.clone())?;
+    }
+    let trusted = Trusted { pins, named, roots, provider: Arc::clone(&provider) };
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(pinned))
+        .with_custom_certificate_verifier(Arc::new(trusted))
         .with_no_client_auth();
     Ok(config)
 }
 
 #[derive(Debug)]
-struct PinnedCa {
+struct Trusted {
     pins: Vec<Hash>,
+    /// The certificates that the user named, and the same as roots.
+    named: Vec<CertificateDer<'static>>,
+    roots: RootCertStore,
     provider: Arc<CryptoProvider>,
 }
 
-impl ServerCertVerifier for PinnedCa {
+impl ServerCertVerifier for Trusted {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -118,16 +172,29 @@ impl ServerCertVerifier for PinnedCa {
     ) -> Result<ServerCertVerified, rustls::Error> {
         let pinned =
             |certificate: &&CertificateDer<'_>| self.pins.contains(&sha256(certificate.as_ref()));
-        let Some(ca) = intermediates.iter().find(pinned) else {
+        let mut roots = self.roots.clone();
+        if let Some(ca) = intermediates.iter().find(pinned) {
+            roots.add(ca.clone().into_owned())?;
+        }
+        if roots.is_empty() {
             return Err(CertificateError::UnknownIssuer.into());
-        };
-        let mut roots = RootCertStore::empty();
-        roots.add(ca.clone().into_owned())?;
+        }
         let provider = Arc::clone(&self.provider);
-        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider)
+        let verified = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider)
             .build()
             .map_err(|error| rustls::Error::General(error.to_string()))?
-            .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
+            .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now);
+        match verified {
+            // `openssl req -x509` marks its certificate as a CA's. The library refuses that after it has checked the dates.
+            Err(rustls::Error::InvalidCertificate(CertificateError::Other(error)))
+                if format!("{error:?}").contains("CaUsedAsEndEntity")
+                    && self.named.iter().any(|named| named.as_ref() == end_entity.as_ref()) =>
+            {
+                verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
+                Ok(ServerCertVerified::assertion())
+            }
+            verified => verified,
+        }
     }
 
     fn verify_tls12_signature(

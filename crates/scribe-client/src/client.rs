@@ -36,7 +36,7 @@ pub use stream::Watch;
 pub(crate) use write::Condition;
 pub use write::{Delete, Put, Transact, Wait};
 
-use crate::address::{Address, trusting};
+use crate::address::{Address, is_local, proxy_note, trusting, trusting_pem};
 use crate::error::{Error, TransportError, with_causes};
 use crate::retry::{self, Effect, Failure, RetryPolicy, Safety};
 use crate::token::Token;
@@ -63,6 +63,8 @@ pub struct Client {
 #[derive(Debug)]
 struct Inner {
     http: reqwest::Client,
+    /// For the servers on this machine, if there are others, too. It uses no proxy.
+    local: Option<reqwest::Client>,
     /// URLs, at least one, without a slash at the end.
     servers: Vec<String>,
     /// Index of the server that is asked.
@@ -162,24 +164,28 @@ impl ClientBuilder {
                 open.url
             )));
         }
-        let http = match self.http {
-            Some(http) => http,
+        let (http, local) = match self.http {
+            Some(http) => (http, None),
             None => {
                 let trust = Trust {
                     encrypted: servers.iter().any(|server| server.url.starts_with("https:")),
                     ca_pem: self.ca_pem.as_deref(),
                     pins: servers.iter().filter_map(|server| server.ca).collect(),
                     socket: self.socket,
-                    // A proxy would read the token of a request that is not encrypted.
+                    // A proxy would read the token of a request that is not encrypted. It cannot reach this machine.
                     direct: token.is_some()
-                        && servers.iter().any(|server| server.url.starts_with("http:")),
+                        && servers.iter().any(|server| server.url.starts_with("http:"))
+                        || servers.iter().all(|server| is_local(&server.url)),
                 };
-                http_client(trust)?
+                let mixed = !trust.direct && servers.iter().any(|server| is_local(&server.url));
+                let local = mixed.then(|| http_client(Trust { direct: true, ..trust.clone() }));
+                (http_client(trust)?, local.transpose()?)
             }
         };
         Ok(Client {
             inner: Arc::new(Inner {
                 http,
+                local,
                 servers: servers.into_iter().map(|server| server.url).collect(),
                 current: AtomicUsize::new(0),
                 token,
@@ -191,7 +197,7 @@ impl ClientBuilder {
 }
 
 /// Whom an HTTP client connects to, and why it trusts them.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Trust<'a> {
     /// Whether a server has an `https` URL.
     pub(crate) encrypted: bool,
@@ -216,17 +222,7 @@ pub(crate) fn http_client(trust: Trust<'_>) -> Result<reqwest::Client, Error> {
         // Loading the system's certificates takes longer than a request: only for `https`.
         .tls_built_in_root_certs(encrypted && ca_pem.is_none());
     if let Some(pem) = ca_pem {
-        let unreadable = |why: &str| {
-            Error::InvalidArgument(format!("CA certificates are a PEM text, but {why}"))
-        };
-        let certificates = reqwest::Certificate::from_pem_bundle(pem)
-            .map_err(|error| unreadable(&with_causes(&error)))?;
-        if certificates.is_empty() {
-            return Err(unreadable("it holds no certificate"));
-        }
-        for certificate in certificates {
-            builder = builder.add_root_certificate(certificate);
-        }
+        builder = builder.use_preconfigured_tls(trusting_pem(pem)?);
     }
     if direct {
         builder = builder.no_proxy();
@@ -301,7 +297,9 @@ impl Client {
     fn request(&self, call: &Call) -> (reqwest::RequestBuilder, usize) {
         let server = self.inner.current.load(Ordering::Relaxed);
         let url = format!("{}{}", self.server(server), call.target());
-        let mut request = self.inner.http.request(call.method.clone(), url);
+        let local = self.inner.local.as_ref().filter(|_| is_local(&url));
+        let http = local.unwrap_or(&self.inner.http);
+        let mut request = http.request(call.method.clone(), url);
         if let Some(token) = &self.inner.token {
             request = request.bearer_auth(token.reveal());
         }
@@ -575,7 +573,9 @@ pub(crate) fn transport(error: &reqwest::Error) -> TransportError {
         // Found by its text: reqwest does not expose the TLS library's error types.
         match text.find("invalid peer certificate") {
             Some(at) => TransportError::Certificate(text[at..].to_owned()),
-            None => TransportError::Connect(text),
+            None => TransportError::Connect(
+                text + &error.url().and_then(proxy_note).unwrap_or_default(),
+            ),
         }
     } else {
         TransportError::Broken(with_causes(error))

@@ -43,6 +43,8 @@ pub mod verify;
 pub mod wire;
 pub mod witness;
 
+#[doc(hidden)]
+pub use address::{is_local, trusting_pem};
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub use client::fuzzing;

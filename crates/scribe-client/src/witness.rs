@@ -15,7 +15,7 @@ use scribe_proof::witness::{
 };
 use scribe_proof::{SignedCheckpoint, TreeSize};
 
-use crate::address::Address;
+use crate::address::{Address, is_local};
 use crate::client::{Trust, http_client, timed_out, transport};
 use crate::error::{Error, TransportError, with_causes};
 
@@ -126,6 +126,7 @@ impl Witness {
     pub fn new(address: WitnessAddress) -> Result<Witness, Error> {
         let http = http_client(Trust {
             encrypted: address.url.starts_with("https:"),
+            direct: is_local(&address.url),
             ..Trust::default()
         })?;
         Ok(Witness::with_http(address, http))

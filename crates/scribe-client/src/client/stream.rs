@@ -23,6 +23,8 @@ use crate::wire::{
 
 /// An upload's parts are shorter than this, in bytes: nginx's default limit for a request body.
 const PART_LENGTH_MAX: usize = 1_024 * 1_024;
+/// A node appends the lines of a part in groups of this many, and waits for each group as the request asks.
+const GROUP_LINES: u64 = 1_024;
 /// A watch reconnects when nothing arrives for this long, not even a comment.
 const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -49,6 +51,7 @@ impl Client {
         let upload = Upload {
             client: self.clone(),
             call,
+            wait,
             lines: Box::pin(lines),
             next_line: None,
             part: None,
@@ -80,6 +83,7 @@ fn unknown(last: Error) -> Error {
 struct Upload<S> {
     client: Client,
     call: Call,
+    wait: Wait,
     lines: Pin<Box<S>>,
     /// A line that did not fit into the last part.
     next_line: Option<Vec<u8>>,
@@ -93,6 +97,8 @@ struct Upload<S> {
 
 struct Part {
     response: reqwest::Response,
+    /// How long the node may be silent.
+    timeout: Duration,
     replies: Lines,
     lines: u64,
     /// The node refused a line with a code that ends the upload.
@@ -165,13 +171,27 @@ impl<S: Stream<Item = BulkLine<'static>> + Send> Upload<S> {
     async fn send(&mut self, body: Vec<u8>, lines: u64) -> Result<Part, Error> {
         let (client, body) = (&self.client, Bytes::from(body));
         let nodes = client.inner.servers.len();
-        let response = retry::run(&client.inner.retry, nodes, Safety::Write(None), || async {
+        // The answer begins when the node has taken all lines, so each further group adds time.
+        let policy = &client.inner.retry;
+        let per_group = match self.wait {
+            Wait::Appended => policy.attempt_timeout / 12,
+            _ => policy.attempt_timeout,
+        };
+        let further = u32::try_from(lines.saturating_sub(1) / GROUP_LINES).unwrap_or(u32::MAX);
+        let timeout =
+            policy.attempt_timeout(body.len()).saturating_add(per_group.saturating_mul(further));
+        let response = retry::run(policy, nodes, Safety::Write(None), || async {
             let (request, server) = client.request(&self.call);
-            // No deadline for the head of the answer: it comes when the node has taken all lines.
             let request = request.body(body.clone());
-            client.open(request, server, Duration::MAX).await
+            client.open(request, server, timeout).await
         });
-        Ok(Part { response: response.await?, replies: Lines::default(), lines, stopped: false })
+        Ok(Part {
+            response: response.await?,
+            timeout,
+            replies: Lines::default(),
+            lines,
+            stopped: false,
+        })
     }
 }
 
@@ -187,7 +207,8 @@ impl Part {
                     unknown(Error::UnexpectedAnswer(text))
                 });
             }
-            match self.response.chunk().await {
+            let piece = tokio::time::timeout(self.timeout, self.response.chunk()).await;
+            match piece.map_err(|_| unknown(super::timed_out(self.timeout).into()))? {
                 Ok(Some(piece)) => self.replies.push(&piece),
                 Ok(None) => {
                     let text = "the answer ended before its last line".to_owned();

@@ -45,17 +45,24 @@ pub(super) struct Connector {
 
 #[derive(Debug)]
 struct Service {
-    http: reqwest::Client,
+    http: Clients,
     /// For background work: it opens its own connections.
-    background: reqwest::Client,
+    background: Clients,
     world: World,
     stats: Arc<BucketStats>,
 }
 
+#[derive(Debug)]
+struct Clients {
+    remote: reqwest::Client,
+    /// For a store on this machine, which no proxy reaches.
+    local: reqwest::Client,
+}
+
 impl HttpConnector for Connector {
     fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        let client = || {
-            reqwest::Client::builder()
+        let client = |builder: reqwest::ClientBuilder| {
+            builder
                 .connect_timeout(Duration::from_millis(limits::ARCHIVE_CONNECT_MS))
                 .user_agent(concat!("scribe/", env!("CARGO_PKG_VERSION")))
                 .build()
@@ -64,9 +71,13 @@ impl HttpConnector for Connector {
                     source: error.into(),
                 })
         };
+        let clients = || {
+            let remote = client(reqwest::Client::builder())?;
+            client(reqwest::Client::builder().no_proxy()).map(|local| Clients { remote, local })
+        };
         Ok(HttpClient::new(Service {
-            http: client()?,
-            background: client()?,
+            http: clients()?,
+            background: clients()?,
             world: self.world.clone(),
             stats: Arc::clone(&self.stats),
         }))
@@ -78,8 +89,10 @@ impl HttpService for Service {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         // The store answers only after the whole upload, so reqwest's `read_timeout` would end a slow one.
         let wait = PROGRESS + time_to_send(request.body().content_length() as u64);
+        let is_local = scribe_client::is_local(&request.uri().to_string());
         let request = reqwest::Request::try_from(request.map(reqwest::Body::wrap));
-        let http = if background::is_here() { &self.background } else { &self.http };
+        let clients = if background::is_here() { &self.background } else { &self.http };
+        let http = if is_local { &clients.local } else { &clients.remote };
         let response = tokio::time::timeout(wait, http.execute(request.map_err(refused)?)).await;
         let response = response.map_err(|_| silent(wait))?.map_err(refused)?;
         if let Some(date) = response.headers().get(DATE)
