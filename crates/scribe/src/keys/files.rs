@@ -13,6 +13,7 @@ use scribe_convert::input::Document;
 use scribe_proof::key::{KeyType, SigningKey};
 
 use super::error::KeyError;
+use crate::world::owners::give_to_owner;
 
 /// Longest key or `last-signed` file in bytes: a key name may have 1,024.
 pub(super) const FILE_LENGTH_MAX: u64 = 4_096;
@@ -156,6 +157,7 @@ pub(super) fn write_durably(path: &Path, bytes: &[u8]) -> Result<(), KeyError> {
         .mode(0o600)
         .open(path)
         .map_err(KeyError::io("create", path))?;
+    give_to_owner(&file, parent_of(path));
     file.write_all(bytes).map_err(KeyError::io("write", path))?;
     file.sync_all().map_err(KeyError::io("sync", path))
 }

@@ -88,6 +88,8 @@ pub(crate) async fn restore_at_least(
     signed: TreeSize,
     mut progress: impl FnMut(u64, u64),
 ) -> Result<Restored, RestoreError> {
+    // The last file is written after the store has given up its lock.
+    let _visit = crate::world::owners::Visit::begin(&options.data_dir);
     let data_dir = &options.data_dir;
     let shown = bucket.checkpoint().await?.and_then(Result::ok);
     let shown = shown.as_ref().map(|shown| shown.checkpoint());

@@ -8,6 +8,7 @@ pub mod descriptors;
 pub mod disk;
 pub(crate) mod files;
 pub mod net;
+pub(crate) mod owners;
 pub(crate) mod process;
 pub(crate) mod worker;
 

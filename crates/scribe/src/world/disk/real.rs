@@ -81,10 +81,12 @@ impl Disk for RealDisk {
     }
 
     fn try_lock(&self, path: &Path) -> io::Result<Box<dyn Any + Send>> {
+        // Each command that writes into a data or key directory holds its lock. The visit ends before the lock does.
+        let visit = path.parent().and_then(crate::world::owners::Visit::begin);
         let file =
             OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         match file.try_lock() {
-            Ok(()) => Ok(Box::new(file)),
+            Ok(()) => Ok(Box::new((visit, file))),
             Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
             Err(TryLockError::Error(error)) => Err(error),
         }
