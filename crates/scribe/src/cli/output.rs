@@ -27,6 +27,9 @@ pub const NO_NODE_HINT: &str =
 const CERTIFICATE_HINT: &str = "--cacert FILE or SCRIBE_CACERT names the CA certificate to trust; the node's certificate \
                                 must also be valid today and name the host in the URL";
 
+const SELF_SIGNED_HINT: &str = "the node shows the certificate of a CA, as `openssl req -x509` makes it: name that very file with \
+                                --cacert, or give the node a certificate with basicConstraints=CA:FALSE";
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum Format {
     /// For people.
@@ -83,7 +86,7 @@ impl Failure {
         self
     }
 
-    fn maybe_hint(mut self, hint: Option<String>) -> Failure {
+    pub(super) fn maybe_hint(mut self, hint: Option<String>) -> Failure {
         self.hints.extend(hint);
         self
     }
@@ -105,6 +108,20 @@ impl Failure {
             _ => Failure::unexpected(message),
         };
         failure.maybe_hint(scribe_convert::input::hint(error).map(str::to_owned))
+    }
+
+    /// An address that cannot be bound. With exit code 2, a service manager starts the program again.
+    pub(super) fn listen(message: String, error: &io::Error) -> Failure {
+        match crate::world::net::bind_may_pass(error) {
+            true => Failure::unexpected(message),
+            false => Failure::user(message),
+        }
+    }
+
+    /// This failure to print came after a change, which stays. A closed pipe is a failure then, too.
+    #[must_use]
+    pub(super) fn after(self, done: impl Display) -> Failure {
+        Failure { exit: Exit::Unexpected, message: format!("{done}: {}", self.message), ..self }
     }
 
     pub fn report(&self) {
@@ -136,8 +153,17 @@ impl From<KeyError> for Failure {
             },
             _ => Exit::User,
         };
-        Failure { exit, message: error.to_string(), hints: error.hint().into_iter().collect() }
+        let failure = Failure { exit, message: error.to_string(), hints: Vec::new() };
+        failure.maybe_hint(error.hint()).maybe_hint(owner_hint(&error))
     }
+}
+
+/// The next step if the system forbade a file, which root may have left.
+pub(super) fn owner_hint(error: &dyn Display) -> Option<String> {
+    // Found by its text, which the errors of the index library have, too.
+    error.to_string().contains("Permission denied").then(|| {
+        "all files in the data and key directories must belong to the node's user: `chown -R USER: DIRECTORY`".to_owned()
+    })
 }
 
 impl From<FilesError> for Failure {
@@ -238,6 +264,7 @@ impl From<scribe_client::Error> for Failure {
 fn transport_hint(error: &TransportError) -> Option<String> {
     let hint = match error {
         TransportError::Connect(_) => NO_NODE_HINT,
+        TransportError::Certificate(text) if text.contains("CaUsedAsEndEntity") => SELF_SIGNED_HINT,
         TransportError::Certificate(_) => CERTIFICATE_HINT,
         TransportError::TimedOut { .. } => {
             "the node is busy or hangs: see its log, or ask another node with `scribe cluster status`"

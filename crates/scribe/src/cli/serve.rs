@@ -1,6 +1,6 @@
 //! `scribe serve`: runs a node until it is told to stop.
 
-mod certificates;
+pub(super) mod certificates;
 mod joining;
 
 use std::future::Future;
@@ -17,14 +17,14 @@ use super::archive::archive_options;
 use super::args::SettingArgs;
 use super::log_lines;
 use super::logging::start_logging;
-use super::output::{Failure, ProgressUnit, progress, say, shell_word};
+use super::output::{Failure, ProgressUnit, owner_hint, progress, say, shell_word};
 use super::settings::Config;
 use crate::cluster::files::ClusterFiles;
 use crate::cluster::peer::PeerTimeouts;
 use crate::consensus::ConsensusOptions;
 use crate::http::options::HttpOptions;
 use crate::http::server::own_ca::{CA_FILE, OwnCa};
-use crate::http::{self, HttpTls};
+use crate::http::{self, HttpTls, HttpTlsError};
 use crate::node::options::{FollowOptions, NodeOptions, StartError};
 use crate::node::{Node, restore};
 use crate::world::World;
@@ -86,7 +86,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut http_options = http_options(&config)?;
     let scheme = scheme(&config);
     let listener = http::bind(&http_options).await.map_err(|error| {
-        Failure::user(format!("cannot listen on {}: {error}", config.http_addr))
+        Failure::listen(format!("cannot listen on {}: {error}", config.http_addr), &error)
             .hint("another node may be running; --http-addr 127.0.0.1:0 takes any free port")
     })?;
     let address = listener.local_addr();
@@ -229,10 +229,7 @@ pub(super) fn start_failure(error: &StartError) -> Failure {
         StartError::Identity { .. } => Failure::user(error.to_string()),
         _ => Failure::unexpected(error.to_string()),
     };
-    match error.hint() {
-        Some(hint) => failure.hint(hint),
-        None => failure,
-    }
+    failure.maybe_hint(error.hint()).maybe_hint(owner_hint(error))
 }
 
 pub(super) fn node_options(config: &Config) -> Result<NodeOptions, Failure> {
@@ -295,7 +292,10 @@ pub(super) fn load_tls(
     let Some((certificate, key)) = files else {
         return Ok(None);
     };
-    let tls = HttpTls::load(certificate, key).map_err(|error| Failure::user(error.to_string()))?;
+    let tls = HttpTls::load(certificate, key).map_err(|error| match &error {
+        HttpTlsError::Read { source, .. } => Failure::io(error.to_string(), source),
+        _ => Failure::user(error.to_string()),
+    })?;
     Ok(Some(Arc::new(tls)))
 }
 

@@ -8,9 +8,11 @@ use serde::Serialize;
 use super::args::OutputArgs;
 use super::logging::start_logging_as;
 use super::output::{Failure, Output, say};
+use super::serve::certificates::keep_http;
 use super::serve::{hangup_signal, load_tls, stop_signal};
 use super::verify::read_text;
 use crate::http;
+use crate::keys::KeyError;
 use crate::limits;
 use crate::observers::witness::{Witness, WitnessOptions, WitnessStartError, parse_logs};
 use crate::world::World;
@@ -90,12 +92,12 @@ struct Started<'a> {
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     start_logging_as(&arguments.log_filter, arguments.log_format == super::output::Format::Json)?;
     let stop = stop_signal()?;
-    let mut hangup = hangup_signal()?;
+    let hangup = hangup_signal()?;
     let tls_files = arguments.http_tls_cert.clone().zip(arguments.http_tls_key.clone());
     let tls = load_tls(tls_files.as_ref())?;
     let options = options(&arguments)?;
     let listener = http::bind_at(arguments.http_addr).await.map_err(|error| {
-        Failure::user(format!("cannot listen on {}: {error}", arguments.http_addr))
+        Failure::listen(format!("cannot listen on {}: {error}", arguments.http_addr), &error)
             .hint("another one may be running; --http-addr 127.0.0.1:0 takes any free port")
     })?;
     let address = listener.local_addr();
@@ -115,16 +117,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         let _ = stopped.await;
     });
     tokio::pin!(serving);
-    let reload = async {
-        loop {
-            if hangup.recv().await.is_none() {
-                std::future::pending::<()>().await;
-            }
-            if let Some(Err(error)) = tls.as_ref().map(|tls| tls.reload()) {
-                tracing::warn!(%error, "certificate reload failed, the old one stays in use");
-            }
-        }
-    };
+    let reload = keep_http(tls.as_deref(), hangup);
     let outcome = tokio::select! {
         outcome = &mut serving => match outcome {
             Ok(()) => Err(Failure::unexpected("the HTTP server stopped by itself")),
@@ -174,6 +167,9 @@ fn options(arguments: &Arguments) -> Result<WitnessOptions, Failure> {
 fn refused(error: WitnessStartError) -> Failure {
     let failure = match &error {
         WitnessStartError::Directory(_) => Failure::unexpected(error.to_string()),
+        WitnessStartError::Key(KeyError::Io { error: cause, .. }) => {
+            Failure::io(error.to_string(), cause)
+        }
         _ => Failure::user(error.to_string()),
     };
     match error.hint() {

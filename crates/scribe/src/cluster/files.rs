@@ -28,7 +28,7 @@ use crate::consensus::{NodeId, PeerAddress};
 use crate::keys::names::LEDGER_KEY_FILE;
 use crate::keys::{self, KeyError, LastSigned};
 use crate::limits;
-use crate::world::World;
+use crate::world::{Clock, World};
 
 /// Names the cluster, this node and the first members.
 pub const CLUSTER_FILE: &str = "cluster.toml";
@@ -329,6 +329,24 @@ impl ClusterFiles {
         // Crash here: the new key with the old certificate. The next start reports it, and renewing again repairs it.
         keys::put_private(&self.dir.join(CERTIFICATE_FILE), chain.as_bytes())?;
         Ok(())
+    }
+
+    /// Replaces this node's certificate by one that ends later, while the node runs. The key stays, so one rename does
+    /// it. The beginning stays, so a clock that is ahead cannot make a certificate that no other node accepts.
+    pub(crate) fn prolong(&self, begins_ms: u64, world: &World) -> Result<(), FilesError> {
+        #[derive(Debug)]
+        struct Stopped(u64);
+        impl Clock for Stopped {
+            fn now_ms(&self) -> u64 {
+                self.0
+            }
+        }
+        let request = NodeKey::from_pem(&self.text(TLS_KEY_FILE)?)?.request_pem()?;
+        let validity =
+            Duration::from_millis(world.now_ms().saturating_sub(begins_ms)) + CERTIFICATE_VALIDITY;
+        let then = world.with_clock(Arc::new(Stopped(begins_ms)));
+        let chain = self.ca()?.issue(self.node_id, &request, &then, validity)?;
+        Ok(keys::put_private(&self.dir.join(CERTIFICATE_FILE), chain.as_bytes())?)
     }
 
     /// The key directory.

@@ -51,24 +51,30 @@ pub(super) async fn expect_same(options: &NodeOptions, store: &Store) -> Result<
     if count == 0 {
         return Ok(());
     }
+    let mut store_failed = false;
     let found = match options.bucket() {
         None => "the setting `archive` is missing".to_owned(),
         Some(bucket) if old.as_deref().is_none_or(|old| old == bucket.url()) => return Ok(()),
         Some(bucket) => match lacking(store, bucket).await {
             Ok(lacking) if lacking.is_empty() => return record(store, bucket.url()),
             Ok(lacking) => format!("{} lacks {} of them", bucket.url(), lacking.len()),
-            Err(error) => error.message,
+            Err(error) => {
+                store_failed = true;
+                error.message
+            }
         },
     };
     let old = old.unwrap_or_else(|| "the archive".to_owned());
-    Err(StartError::Identity {
-        rule: format!(
-            "{count} segments of `{}` were evicted to {old}, and {found}",
-            options.data_dir.display()
-        ),
-        hint: format!(
-            "keep {old}: it may have the only copy. Set `archive` to it, or copy its objects to the new place first; \
+    let rule = format!(
+        "{count} segments of `{}` were evicted to {old}, and {found}",
+        options.data_dir.display()
+    );
+    let hint = format!(
+        "keep {old}: it may have the only copy. Set `archive` to it, or copy its objects to the new place first; \
              `archive_keep = \"all\"` fetches the segments back (docs/archive.md)"
-        ),
+    );
+    Err(match store_failed {
+        true => StartError::NotNow { rule, hint },
+        false => StartError::Identity { rule, hint },
     })
 }

@@ -156,6 +156,14 @@ pub enum StartError {
         /// What to do.
         hint: String,
     },
+    /// Something outside the node is missing for now, such as an address or the archive. A later start may work.
+    #[error("{rule}")]
+    NotNow {
+        /// What is missing.
+        rule: String,
+        /// What to do.
+        hint: String,
+    },
     /// The Raft core does not start.
     #[error(transparent)]
     Consensus(#[from] ConsensusError),
@@ -176,7 +184,7 @@ impl StartError {
         match self {
             Self::Store(error) => split_hint(&error.to_string()).1,
             Self::Keys(error) => error.hint(),
-            Self::Identity { hint, .. } => Some(hint.clone()),
+            Self::Identity { hint, .. } | Self::NotNow { hint, .. } => Some(hint.clone()),
             Self::Files(FilesError::Key(error)) => error.hint(),
             Self::Genesis(AppendError::DiskFull { .. }) => {
                 Some("free some space, or lower the reserve: --disk-reserve 16MiB".to_owned())

@@ -360,10 +360,12 @@ async fn open_port(
 const FORWARD_CONNECTIONS: usize = 4;
 
 fn listen_error(address: &str, error: &std::io::Error) -> StartError {
-    StartError::Identity {
-        rule: format!("cannot listen on {address} for other nodes: {error}"),
-        hint: "--raft-addr is the address others use, --raft-listen the one to bind if it differs"
-            .to_owned(),
+    let rule = format!("cannot listen on {address} for other nodes: {error}");
+    let hint = "--raft-addr is the address others use, --raft-listen the one to bind if it differs"
+        .to_owned();
+    match crate::world::net::bind_may_pass(error) {
+        true => StartError::NotNow { rule, hint },
+        false => StartError::Identity { rule, hint },
     }
 }
 

@@ -4,3 +4,8 @@
 pub use tokio::net::{TcpListener, TcpStream, lookup_host};
 #[cfg(feature = "simulation")]
 pub use turmoil::net::{TcpListener, TcpStream, lookup_host};
+
+/// Whether an address that cannot be bound now may be bound later: another process ends, or the network comes up.
+pub(crate) fn bind_may_pass(error: &std::io::Error) -> bool {
+    !matches!(error.kind(), std::io::ErrorKind::PermissionDenied | std::io::ErrorKind::InvalidInput)
+}

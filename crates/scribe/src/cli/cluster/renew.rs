@@ -9,9 +9,9 @@ use crate::world::World;
 
 /// Make a new certificate for this node
 ///
-/// A certificate is valid for two years. The new certificate and its key replace the old ones in the key directory.
-/// The node may be running: it takes the new certificate at SIGHUP, without closing a connection, or at its next
-/// start.
+/// A certificate is valid for two years, and a running node prolongs it by itself. This command also makes a new key.
+/// Both replace the old ones in the key directory. The node may be running: it takes the new certificate at SIGHUP,
+/// without closing a connection, or at its next start.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: on the machine of the node
   $ scribe cluster renew --key-dir ./scribe-keys

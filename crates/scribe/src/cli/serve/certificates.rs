@@ -1,65 +1,77 @@
-//! Reloads a node's certificates at SIGHUP, and warns before they expire.
+//! Keeps a node's certificates valid: reloads them at SIGHUP, renews those that it issues itself, and warns of the others.
 
 use std::io::IsTerminal as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use jiff::Timestamp;
 use tokio::signal::unix::Signal;
+use tokio::time::{Interval, MissedTickBehavior};
 
-use crate::cluster::files::CERTIFICATE_FILE;
+use crate::cluster::files::{CERTIFICATE_FILE, ClusterFiles};
+use crate::http::HttpTls;
 use crate::http::options::HttpOptions;
-use crate::http::{HttpTls, certificate_expires_ms};
+use crate::http::server::tls::Dates;
 use crate::node::Node;
 use crate::node::options::NodeOptions;
+use crate::world::World;
 
+const RENEW_INTERVAL: Duration = Duration::from_secs(60 * 60);
 const WARN_INTERVAL: Duration = Duration::from_secs(DAY_MS / 1_000);
-/// Warnings begin this long before a certificate expires.
+/// Renewals and warnings begin this long before a certificate expires.
 const WARN_MS: u64 = 30 * DAY_MS;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
+type Error = Box<dyn std::error::Error>;
+
 #[derive(Debug)]
 pub(super) struct Certificates {
-    /// Certificate that other nodes see; `None` outside a cluster.
-    node: Option<PathBuf>,
-    /// When that certificate expires; 0 without one.
+    key_dir: PathBuf,
+    /// Dates of the certificate that other nodes see; `None` outside a cluster.
+    node: Option<Dates>,
+    /// When that certificate expires, for the metric; 0 without one.
     node_expires_ms: Arc<AtomicU64>,
     http: Option<Arc<HttpTls>>,
 }
 
 impl Certificates {
     pub(super) fn of(node: &NodeOptions, http: &HttpOptions) -> Certificates {
-        let file = node.key_dir.join(CERTIFICATE_FILE);
-        let certificates = Certificates {
-            node: (file.exists() && !node.raft_plaintext).then_some(file),
+        let mut certificates = Certificates {
+            key_dir: node.key_dir.clone(),
+            node: None,
             node_expires_ms: Arc::clone(&http.node_certificate_expires_ms),
             http: http.tls.clone(),
         };
-        certificates.read_node();
+        let file = node.key_dir.join(CERTIFICATE_FILE);
+        if file.exists() && !node.raft_plaintext {
+            match Dates::read(&file) {
+                Ok(dates) => certificates.uses(dates),
+                // The node reads the same file, and reports what is wrong with it.
+                Err(error) => tracing::warn!(%error, "cannot read when the certificate expires"),
+            }
+        }
         certificates
     }
 
-    fn read_node(&self) {
-        let Some(file) = &self.node else {
-            return;
-        };
-        match certificate_expires_ms(file) {
-            Ok(expires_ms) => self.node_expires_ms.store(expires_ms, Relaxed),
-            // The node reads the same file, and reports what is wrong with it.
-            Err(error) => tracing::warn!(%error, "cannot read when the certificate expires"),
-        }
+    fn uses(&mut self, dates: Dates) {
+        self.node_expires_ms.store(dates.expires_ms(), Relaxed);
+        self.node = Some(dates);
     }
 
-    /// Reloads the certificates at each SIGHUP, and warns at once and every day of those that expire soon. Resolves
-    /// when SIGHUP means that the terminal of this node was closed.
-    pub(super) async fn keep(&self, node: &Node, mut hangup: Signal) {
+    /// Reloads the certificates at each SIGHUP, and looks at their dates from now on. Resolves when SIGHUP means that
+    /// the terminal of this node was closed.
+    pub(super) async fn keep(mut self, node: &Node, mut hangup: Signal) {
         let had_terminal = std::io::stdin().is_terminal();
-        let mut warnings = tokio::time::interval(WARN_INTERVAL);
+        let (mut renewals, mut warnings) = (every(RENEW_INTERVAL), every(WARN_INTERVAL));
         loop {
             let received = tokio::select! {
+                biased;
+                _ = renewals.tick() => {
+                    self.renew(node);
+                    continue;
+                }
                 _ = warnings.tick() => {
                     self.warn();
                     continue;
@@ -77,14 +89,11 @@ impl Certificates {
         }
     }
 
-    fn reload(&self, node: &Node) {
+    fn reload(&mut self, node: &Node) {
         let mut all = true;
-        match node.reload_certificates() {
-            Ok(()) => self.read_node(),
-            Err(error) => {
-                all = false;
-                tracing::error!(%error, "SIGHUP: towards other nodes the old certificate stays in use");
-            }
+        if let Err(error) = self.reload_node(node) {
+            all = false;
+            tracing::error!(%error, "SIGHUP: towards other nodes the old certificate stays in use");
         }
         if let Some(Err(error)) = self.http.as_deref().map(HttpTls::reload) {
             all = false;
@@ -95,22 +104,95 @@ impl Certificates {
         }
     }
 
-    fn warn(&self) {
-        let now_ms = u64::try_from(Timestamp::now().as_millisecond()).unwrap_or(0);
-        let node_ms = self.node_expires_ms.load(Relaxed);
-        let http_ms = self.http.as_ref().map_or(0, |tls| tls.expires_ms());
-        for (certificate, expires_ms, remedy) in [
-            ("towards other nodes", node_ms, "run `scribe cluster renew`, then send SIGHUP"),
-            ("towards clients", http_ms, "replace the file of http_tls_cert, then send SIGHUP"),
-        ] {
-            match days_left(expires_ms, now_ms) {
-                Some(0) => {
-                    tracing::error!(certificate, remedy, "certificate expires today or has expired")
-                }
-                Some(days) => tracing::warn!(certificate, days, remedy, "certificate expires soon"),
-                None => {}
+    fn reload_node(&mut self, node: &Node) -> Result<(), Error> {
+        let Some(in_use) = &self.node else { return Ok(()) };
+        let file = self.key_dir.join(CERTIFICATE_FILE);
+        let dates = Dates::read(&file)?;
+        dates.may_replace(in_use, &file, now_ms())?;
+        node.reload_certificates()?;
+        self.uses(dates);
+        Ok(())
+    }
+
+    /// Renews the certificates that end soon, if this node has the key of their CA.
+    fn renew(&mut self, node: &Node) {
+        let now_ms = now_ms();
+        let report = |certificate: &str, renewed: Result<(), Error>| match renewed {
+            Ok(()) => tracing::info!(certificate, "the node has renewed its certificate"),
+            Err(error) => tracing::error!(certificate, %error, "cannot renew the certificate"),
+        };
+        if let Some(dates) = self.node.filter(|dates| ends_soon(dates.own, now_ms)) {
+            let prolonged = prolong(&self.key_dir, dates.own.0);
+            report("towards other nodes", prolonged.and_then(|()| self.reload_node(node)));
+        }
+        if let Some(tls) = self.http.as_deref().filter(|tls| tls.own_ca().is_some()) {
+            let own = tls.dates().own;
+            // It begins in the future if the clock was wrong when it was made.
+            if ends_soon(own, now_ms) || own.0 > now_ms {
+                report("towards clients", tls.reload().map_err(Error::from));
             }
         }
+    }
+
+    fn warn(&self) {
+        let remedy = "run `scribe cluster renew`, then send SIGHUP";
+        warn_of("towards other nodes", self.node_expires_ms.load(Relaxed), remedy);
+        if let Some(tls) = &self.http {
+            warn_of_http(tls);
+        }
+    }
+}
+
+fn prolong(key_dir: &Path, begins_ms: u64) -> Result<(), Error> {
+    let files = ClusterFiles::load(key_dir)?.ok_or("the key directory is no member's any more")?;
+    Ok(files.prolong(begins_ms, &World::real())?)
+}
+
+fn ends_soon((_, expires_ms): (u64, u64), now_ms: u64) -> bool {
+    days_left(expires_ms, now_ms).is_some()
+}
+
+fn now_ms() -> u64 {
+    World::real().now_ms()
+}
+
+/// Ticks at once, and then at this interval. A machine that slept does not make up for the ticks that it missed.
+fn every(interval: Duration) -> Interval {
+    let mut ticks = tokio::time::interval(interval);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks
+}
+
+/// For a witness: reloads its certificate at each SIGHUP, and warns before it expires. Never resolves.
+pub(in crate::cli) async fn keep_http(tls: Option<&HttpTls>, mut hangup: Signal) {
+    let Some(tls) = tls else { return std::future::pending().await };
+    let mut warnings = every(WARN_INTERVAL);
+    loop {
+        tokio::select! {
+            _ = warnings.tick() => {}
+            Some(()) = hangup.recv() => {
+                if let Err(error) = tls.reload() {
+                    tracing::warn!(%error, "certificate reload failed, the old one stays in use");
+                }
+            }
+        }
+        warn_of_http(tls);
+    }
+}
+
+fn warn_of_http(tls: &HttpTls) {
+    let remedy = match tls.own_ca() {
+        Some(_) => "the node renews it by itself: look for `cannot renew` in this log",
+        None => "replace the file of http_tls_cert, then send SIGHUP",
+    };
+    warn_of("towards clients", tls.expires_ms(), remedy);
+}
+
+fn warn_of(certificate: &str, expires_ms: u64, remedy: &str) {
+    match days_left(expires_ms, now_ms()) {
+        Some(0) => tracing::error!(certificate, remedy, "certificate expires today or has expired"),
+        Some(days) => tracing::warn!(certificate, days, remedy, "certificate expires soon"),
+        None => {}
     }
 }
 

@@ -103,7 +103,7 @@ async fn fix_port(options: &mut NodeOptions) -> Result<(), Failure> {
         listen => listen.to_owned(),
     };
     let cannot = |error: io::Error| {
-        Failure::user(format!("cannot listen on {listen} for other nodes: {error}")).hint(
+        Failure::listen(format!("cannot listen on {listen} for other nodes: {error}"), &error).hint(
             "--raft-addr is the address others use, --raft-listen the one to listen on if it differs",
         )
     };

@@ -1,6 +1,7 @@
 //! A certificate without homework: `http_tls_cert = "auto"`.
 //!
-//! The node makes a CA beside its keys, once, and with it a certificate for its addresses at each start and reload.
+//! The node makes a CA beside its keys, once, and with it a certificate for its addresses at each start, at each reload, and 30
+//! days before it ends.
 //! Clients know the CA by its fingerprint, which `scribe access add --url` prints, or by the file.
 //!
 //! ```text

@@ -11,9 +11,9 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use parking_lot::RwLock;
+use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use scribe_client::wire::{HexHash, MEDIA_PROBLEM};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -47,6 +47,14 @@ pub enum HttpTlsError {
         /// The file.
         path: PathBuf,
         /// What is wrong.
+        text: String,
+    },
+    /// The new certificate is not valid now, and the one in use is.
+    #[error("a new certificate must be valid now: `{}` {text}", path.display())]
+    NotValid {
+        /// The file.
+        path: PathBuf,
+        /// Which date is wrong.
         text: String,
     },
     /// The node's own CA fails.
@@ -87,20 +95,7 @@ impl TlsTarget {
     /// # Errors
     /// A text for people: the PEM has no certificate, or the name is malformed.
     pub fn new(host: &str, ca_pem: &[u8]) -> Result<Self, String> {
-        let mut roots = RootCertStore::empty();
-        for certificate in CertificateDer::pem_slice_iter(ca_pem) {
-            let certificate = certificate.map_err(|error| error.to_string())?;
-            roots.add(certificate).map_err(|error| error.to_string())?;
-        }
-        if roots.is_empty() {
-            return Err("a file of CAs holds at least one PEM certificate, found none".to_owned());
-        }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let config = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
+        let config = scribe_client::trusting_pem(ca_pem).map_err(|error| error.to_string())?;
         let name = ServerName::try_from(host.to_owned()).map_err(|error| error.to_string())?;
         Ok(Self { connector: TlsConnector::from(Arc::new(config)), name })
     }
@@ -127,7 +122,7 @@ pub struct HttpTls {
 
 struct Material {
     config: Arc<ServerConfig>,
-    expires_ms: u64,
+    dates: Dates,
 }
 
 impl HttpTls {
@@ -163,19 +158,24 @@ impl HttpTls {
     /// connections keep the old certificate.
     ///
     /// # Errors
-    /// As [`HttpTls::load`]; nothing changes then.
+    /// As [`HttpTls::load`], or the new certificate is not valid now and the old one is. Nothing changes then.
     pub fn reload(&self) -> Result<(), HttpTlsError> {
         if let Some(ca) = &self.own_ca {
             ca.issue(&World::real())?;
         }
         let material = read(&self.certificate, &self.key)?;
+        material.dates.may_replace(&self.dates(), &self.certificate, World::real().now_ms())?;
         *self.current.write() = Arc::new(material);
         Ok(())
     }
 
-    /// When the certificate in use expires, in milliseconds since 1970.
+    /// The earliest end of a certificate in the chain in use, in milliseconds since 1970.
     pub fn expires_ms(&self) -> u64 {
-        self.current.read().expires_ms
+        self.dates().expires_ms()
+    }
+
+    pub(crate) fn dates(&self) -> Dates {
+        self.current.read().dates
     }
 
     /// Makes a TLS connection with a client.
@@ -238,7 +238,60 @@ async fn refuse_plain(mut stream: TcpStream) -> io::Error {
 /// # Errors
 /// The file cannot be read, or has no certificate.
 pub fn certificate_expires_ms(path: &Path) -> Result<u64, HttpTlsError> {
-    read_chain(path).map(|(_, expires_ms)| expires_ms)
+    Dates::read(path).map(|dates| dates.own.1)
+}
+
+/// When a chain of certificates begins and ends, in milliseconds since 1970.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Dates {
+    /// Of the node's own certificate.
+    pub(crate) own: (u64, u64),
+    /// The time in which all certificates of the chain are valid.
+    chain: (u64, u64),
+}
+
+/// A certificate may begin this far in the future: the clock of its issuer may be ahead.
+const EARLY_MS: u64 = 5 * 60 * 1_000;
+
+impl Dates {
+    pub(crate) fn read(path: &Path) -> Result<Dates, HttpTlsError> {
+        read_chain(path).map(|(_, dates)| dates)
+    }
+
+    pub(crate) fn expires_ms(&self) -> u64 {
+        self.chain.1
+    }
+
+    /// Refuses the dates of the file at `path` if they are wrong now where those in use are right.
+    pub(crate) fn may_replace(
+        &self,
+        in_use: &Dates,
+        path: &Path,
+        now_ms: u64,
+    ) -> Result<(), HttpTlsError> {
+        let wrong = |(begins_ms, expires_ms): (u64, u64)| {
+            let shown = |ms: u64| {
+                jiff::Timestamp::from_millisecond(ms as i64).unwrap_or(jiff::Timestamp::MAX)
+            };
+            let early =
+                (begins_ms > now_ms + EARLY_MS).then(|| format!("begins at {}", shown(begins_ms)));
+            early.or_else(|| {
+                (expires_ms < now_ms).then(|| format!("expired at {}", shown(expires_ms)))
+            })
+        };
+        // Apart, because clients may not need every certificate of a chain.
+        for (new, old, which) in
+            [(self.own, in_use.own, ""), (self.chain, in_use.chain, "has a CA that ")]
+        {
+            if let (Some(text), None) = (wrong(new), wrong(old)) {
+                return Err(HttpTlsError::NotValid {
+                    path: path.to_path_buf(),
+                    text: format!("{which}{text}"),
+                });
+            }
+        }
+        Ok(())
+    }
 }
 
 const CERTIFICATE: &str = "certificate";
@@ -248,8 +301,8 @@ fn malformed(what: &'static str, path: &Path, text: String) -> HttpTlsError {
     HttpTlsError::Malformed { what, path: path.to_path_buf(), text }
 }
 
-/// The certificates of a file, and when the first one expires.
-fn read_chain(path: &Path) -> Result<(Vec<CertificateDer<'static>>, u64), HttpTlsError> {
+/// The certificates of a file, and their dates.
+fn read_chain(path: &Path) -> Result<(Vec<CertificateDer<'static>>, Dates), HttpTlsError> {
     let pem = read_file(CERTIFICATE, path)?;
     let chain = CertificateDer::pem_slice_iter(&pem)
         .collect::<Result<Vec<_>, _>>()
@@ -258,15 +311,25 @@ fn read_chain(path: &Path) -> Result<(Vec<CertificateDer<'static>>, u64), HttpTl
         let text = "it holds no certificate".to_owned();
         return Err(malformed(CERTIFICATE, path, text));
     };
-    let (_, parsed) = x509_parser::parse_x509_certificate(first)
-        .map_err(|error| malformed(CERTIFICATE, path, error.to_string()))?;
-    let seconds = parsed.validity().not_after.timestamp();
-    let expires_ms = u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000);
-    Ok((chain, expires_ms))
+    let validity = |certificate: &CertificateDer<'_>| {
+        let (_, parsed) = x509_parser::parse_x509_certificate(certificate)
+            .map_err(|error| malformed(CERTIFICATE, path, error.to_string()))?;
+        let ms = |seconds: i64| u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000);
+        let validity = parsed.validity();
+        Ok::<_, HttpTlsError>((
+            ms(validity.not_before.timestamp()),
+            ms(validity.not_after.timestamp()),
+        ))
+    };
+    let own = validity(first)?;
+    // Clients judge a further certificate that this library cannot read.
+    let all =
+        chain.iter().flat_map(validity).fold(own, |all, one| (all.0.max(one.0), all.1.min(one.1)));
+    Ok((chain, Dates { own, chain: all }))
 }
 
 fn read(certificate: &Path, key: &Path) -> Result<Material, HttpTlsError> {
-    let (chain, expires_ms) = read_chain(certificate)?;
+    let (chain, dates) = read_chain(certificate)?;
     let private_key = PrivateKeyDer::from_pem_slice(&read_file(KEY, key)?)
         .map_err(|error| malformed(KEY, key, error.to_string()))?;
     let mismatch = |error: rustls::Error| HttpTlsError::Mismatch {
@@ -283,7 +346,7 @@ fn read(certificate: &Path, key: &Path) -> Result<Material, HttpTlsError> {
         .map_err(mismatch)?;
     // A client that offers only HTTP/2 is refused in the handshake, and can say why.
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    Ok(Material { config: Arc::new(config), expires_ms })
+    Ok(Material { config: Arc::new(config), dates })
 }
 
 /// Reads a file of at most [`limits::PEM_LENGTH_MAX`] bytes.

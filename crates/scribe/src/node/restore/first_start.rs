@@ -102,10 +102,12 @@ pub(in crate::node) async fn take_over_archive(
                 "a node of the old cluster is alive: use that one, or stop it for good and run \
                  `scribe restore` again, which fetches the rest",
             ),
-            UploadError::Bucket(error) => (
-                format!("the first start after a restore needs the archive: {error}"),
-                error.hint.unwrap_or("try again when the store answers"),
-            ),
+            UploadError::Bucket(error) => {
+                return StartError::NotNow {
+                    rule: format!("the first start after a restore needs the archive: {error}"),
+                    hint: error.hint.unwrap_or("try again when the store answers").to_owned(),
+                };
+            }
             error => (
                 format!("the first start after a restore needs the archive: {error}"),
                 "docs/archive.md says what it checks",
