@@ -172,7 +172,7 @@ impl Rules {
         }
         if principal.tokens.len() > limits::PRINCIPAL_TOKENS_MAX {
             return Err(format!(
-                "`{name}` would have {} tokens, allowed are {}",
+                "`{name}` would have {} tokens, allowed are {}; `scribe access revoke {name}/TOKEN` ends one",
                 principal.tokens.len(),
                 limits::PRINCIPAL_TOKENS_MAX
             ));

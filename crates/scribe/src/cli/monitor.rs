@@ -14,6 +14,8 @@ use crate::observers::monitor::{Event, Kind, Monitor, MonitorError, MonitorOptio
 
 /// How long a failed request is retried within one round.
 const ROUND_DEADLINE: Duration = Duration::from_secs(5);
+/// How long the monitor waits for the command of `--exec`.
+const EXEC_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Follow a ledger and raise an alarm if it is rewritten or forked
 ///
@@ -167,12 +169,23 @@ async fn tell(event: &Event, output: Output, exec: Option<&str>) -> Result<(), F
         .args(["-c", command])
         .env("SCRIBE_ALERT", event.to_string())
         .env("SCRIBE_ALERT_JSON", json);
-    // A failed command must not stop the monitor.
-    match tokio::task::spawn_blocking(move || command_line.status()).await {
+    // A command that fails or hangs must not stop the monitor. It is not killed: it may still deliver the alert.
+    let (sender, ended) = tokio::sync::oneshot::channel();
+    // Not on the blocking pool, for which the program would wait at its end.
+    let started =
+        std::thread::Builder::new().spawn(move || sender.send(command_line.status()).is_ok());
+    let ended = async {
+        started?;
+        ended.await.map_err(std::io::Error::other)?
+    };
+    match tokio::time::timeout(EXEC_TIMEOUT, ended).await {
         Ok(Ok(status)) if status.success() => {}
         Ok(Ok(status)) => say(format_args!("the command of --exec ended with {status}")),
         Ok(Err(error)) => say(format_args!("cannot run the command of --exec: {error}")),
-        Err(error) => say(format_args!("cannot run the command of --exec: {error}")),
+        Err(_) => say(format_args!(
+            "the command of --exec still runs after {} s; the monitor continues",
+            EXEC_TIMEOUT.as_secs()
+        )),
     }
     Ok(())
 }

@@ -7,8 +7,9 @@ use scribe_client::Client;
 use scribe_client::wire::{Access, AccessChange, Principal, Public};
 use serde::Deserialize;
 
+use super::change::change;
+use super::in_force;
 use super::rights::sentence;
-use super::{change, in_force};
 use crate::cli::output::{Failure, say};
 use crate::world::files::read_text;
 
@@ -52,15 +53,35 @@ struct Wanted {
 
 /// # Errors
 /// The file is malformed, or breaks a rule.
-pub(super) async fn run(
-    arguments: &Arguments,
-    client: &Client,
-    access: &Access,
-) -> Result<(), Failure> {
+pub(super) async fn run(arguments: &Arguments, client: &Client) -> Result<(), Failure> {
     let path = &arguments.file;
     let text =
         read_text(path, FILE_LENGTH_MAX).map_err(|error| Failure::file("read", path, &error))?;
-    let changes = changes(&text, access)
+    let mut lines = Vec::new();
+    let (_, changed) = change(client, false, |access| {
+        let changes = allowed_changes(arguments, &text, access)?;
+        lines = changes.iter().map(|change| in_words(change, access)).collect();
+        Ok(if arguments.dry_run { Vec::new() } else { changes })
+    })
+    .await?;
+    if lines.is_empty() {
+        say("nothing changes");
+    }
+    lines.into_iter().for_each(say);
+    if !changed.indexes.is_empty() {
+        say(in_force(&changed));
+    }
+    Ok(())
+}
+
+/// As [`changes`]; refuses a file that would remove all principals.
+fn allowed_changes(
+    arguments: &Arguments,
+    text: &str,
+    access: &Access,
+) -> Result<Vec<AccessChange>, Failure> {
+    let path = &arguments.file;
+    let changes = changes(text, access)
         .map_err(|error| Failure::user(format!("`{}`: {error}", path.display())))?;
     // A failed template or redirect leaves such a file, and removed tokens do not come back.
     let removed =
@@ -73,25 +94,19 @@ pub(super) async fn run(
         ))
         .hint("nothing was changed; if you mean that, pass --remove-all"));
     }
-    if changes.is_empty() {
-        say("nothing changes");
-        return Ok(());
+    Ok(changes)
+}
+
+fn in_words(change: &AccessChange, access: &Access) -> String {
+    match change {
+        AccessChange::Add(principal) => format!("add {}", sentence(principal)),
+        AccessChange::Set { id, principal } => format!("change p{id}: {}", sentence(principal)),
+        AccessChange::Remove { id } => {
+            let known = access.principals.iter().find(|known| known.id == *id);
+            format!("remove p{id}, `{}`", known.map_or("", |known| &known.principal.name))
+        }
+        AccessChange::Ledger { public, .. } => format!("public: {public:?}").to_lowercase(),
     }
-    for change in &changes {
-        say(match change {
-            AccessChange::Add(principal) => format!("add {}", sentence(principal)),
-            AccessChange::Set { id, principal } => format!("change p{id}: {}", sentence(principal)),
-            AccessChange::Remove { id } => {
-                let known = access.principals.iter().find(|known| known.id == *id);
-                format!("remove p{id}, `{}`", known.map_or("", |known| &known.principal.name))
-            }
-            AccessChange::Ledger { public, .. } => format!("public: {public:?}").to_lowercase(),
-        });
-    }
-    if !arguments.dry_run {
-        say(in_force(&change(client, access, changes, false).await?));
-    }
-    Ok(())
 }
 
 /// What must change so that the principals are those of the file.

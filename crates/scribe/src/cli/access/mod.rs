@@ -1,6 +1,7 @@
 //! `scribe access`: who may do what. Talks to a node of this machine, through the socket beside its keys.
 
 mod apply;
+mod change;
 mod rights;
 
 use std::ffi::OsString;
@@ -8,11 +9,11 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use scribe_client::wire::{
-    Access, AccessChange, AccessChanged, AccessRequest, AccessToken, KnownPrincipal, Principal,
-    Public,
+    Access, AccessChange, AccessChanged, AccessToken, KnownPrincipal, Principal, Public,
 };
 use scribe_client::{Client, Token};
 
+use self::change::change;
 use self::rights::{Rights, sentence};
 use super::args::{OutputArgs, read_key, socket_client};
 use super::output::{Failure, Output, print_raw, say, show_key, show_time};
@@ -176,47 +177,70 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         });
     }
     let client = socket_client(&socket)?;
-    let access = client.access().await?;
     match arguments.verb {
         Verb::Add { name, rights, token, keep_open } => {
             let mut principal = Principal { name, ..Principal::default() };
             rights.give(&mut principal);
-            let secret = new_token(&mut principal, &token)?;
-            let said = sentence(&principal);
-            let changes = vec![AccessChange::Add(principal)];
-            let changed = change(&client, &access, changes, keep_open).await?;
-            print_token(&secret, &token, &access)?;
+            let (secret, stored) = new_token(&token)?;
+            principal.tokens.push(stored.clone());
+            let add = |_: &Access| Ok(vec![AccessChange::Add(principal.clone())]);
+            let (access, changed) = change(&client, keep_open, add).await?;
+            let (name, said) = (&principal.name, sentence(&principal));
+            let closes = !access.closed && !keep_open;
+            print_token(&secret, &token, &access).map_err(|failure| {
+                let closed = if closes { " and the ledger is closed" } else { "" };
+                lost(
+                    failure.after(format!("`{name}` is admitted{closed}, but its token is lost")),
+                    name,
+                    &stored,
+                )
+            })?;
             let id = changed.indexes.first().copied().unwrap_or_default();
             say(format_args!("p{id} is {said}"));
             say(in_force(&changed));
-            if !access.closed && !keep_open {
+            if closes {
                 say("the ledger is closed now: every request needs a token, from this machine too");
             }
             Ok(())
         }
         Verb::Change { name, rights } => {
-            let (id, mut principal) = find(&access, &name)?;
-            rights.give(&mut principal);
-            let said = sentence(&principal);
-            let changes = vec![AccessChange::Set { id, principal }];
-            let changed = change(&client, &access, changes, true).await?;
-            say(format_args!("p{id} is {said}"));
+            let mut said = String::new();
+            let (_, changed) = change(&client, true, |access| {
+                let (id, mut principal) = find(access, &name)?;
+                rights.give(&mut principal);
+                said = format!("p{id} is {}", sentence(&principal));
+                Ok(vec![AccessChange::Set { id, principal }])
+            })
+            .await?;
+            say(said);
             say(in_force(&changed));
             Ok(())
         }
         Verb::Token { name, token } => {
-            let (id, mut principal) = find(&access, &name)?;
-            let secret = new_token(&mut principal, &token)?;
-            let changes = vec![AccessChange::Set { id, principal }];
-            let changed = change(&client, &access, changes, true).await?;
-            print_token(&secret, &token, &access)?;
+            let (secret, stored) = new_token(&token)?;
+            let (access, changed) = change(&client, true, |access| {
+                let (id, mut principal) = find(access, &name)?;
+                // Tokens that have ended must not count against the limit.
+                let now_ms = World::real().now_ms();
+                principal.tokens.retain(|old| old.expires_ms.is_none_or(|end_ms| end_ms > now_ms));
+                principal.tokens.push(stored.clone());
+                Ok(vec![AccessChange::Set { id, principal }])
+            })
+            .await?;
+            print_token(&secret, &token, &access).map_err(|failure| {
+                lost(
+                    failure.after(format!("`{name}` has a new token, but it is lost")),
+                    &name,
+                    &stored,
+                )
+            })?;
             say(in_force(&changed));
             Ok(())
         }
-        Verb::Revoke { name } => revoke(&client, &access, &name).await,
-        Verb::List { output } => list(&access, Output::new(output.output)),
+        Verb::Revoke { name } => revoke(&client, &name).await,
+        Verb::List { output } => list(&client.access().await?, Output::new(output.output)),
         Verb::Can { name, action, key } => {
-            let (_, principal) = find(&access, &name)?;
+            let (_, principal) = find(&client.access().await?, &name)?;
             let key = read_key(&key)?;
             let (may, verb) = match action {
                 Action::Read => (may_read(&principal, &key), "read"),
@@ -229,17 +253,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             }
         }
         Verb::Log { output } => log(&client, Output::new(output.output)).await,
-        Verb::Apply(arguments) => apply::run(&arguments, &client, &access).await,
-        Verb::Public { level } => {
-            let now = AccessChange::Ledger { closed: access.closed, public: level.into() };
-            say(in_force(&change(&client, &access, vec![now], true).await?));
-            Ok(())
-        }
-        Verb::Close => {
-            let now = AccessChange::Ledger { closed: true, public: access.public };
-            say(in_force(&change(&client, &access, vec![now], true).await?));
-            Ok(())
-        }
+        Verb::Apply(arguments) => apply::run(&arguments, &client).await,
+        Verb::Public { level } => set_ledger(&client, None, Some(level.into())).await,
+        Verb::Close => set_ledger(&client, Some(true), None).await,
         Verb::Open { yes } => {
             if !yes {
                 return Err(Failure::user(
@@ -247,21 +263,24 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 )
                 .hint("--yes opens it all the same"));
             }
-            let now = AccessChange::Ledger { closed: false, public: access.public };
-            say(in_force(&change(&client, &access, vec![now], true).await?));
-            Ok(())
+            set_ledger(&client, Some(false), None).await
         }
     }
 }
 
-async fn change(
+/// Closes or opens the ledger, or sets what is public. What is `None` stays.
+async fn set_ledger(
     client: &Client,
-    access: &Access,
-    changes: Vec<AccessChange>,
-    keep_open: bool,
-) -> Result<AccessChanged, Failure> {
-    let request = AccessRequest { if_epoch: access.epoch, changes, keep_open };
-    Ok(client.change_access(&request).await?)
+    closed: Option<bool>,
+    public: Option<Public>,
+) -> Result<(), Failure> {
+    let (_, changed) = change(client, true, |access| {
+        let (closed, public) = (closed.unwrap_or(access.closed), public.unwrap_or(access.public));
+        Ok(vec![AccessChange::Ledger { closed, public }])
+    })
+    .await?;
+    say(in_force(&changed));
+    Ok(())
 }
 
 fn find(access: &Access, name: &str) -> Result<(u64, Principal), Failure> {
@@ -272,8 +291,8 @@ fn find(access: &Access, name: &str) -> Result<(u64, Principal), Failure> {
     })
 }
 
-/// Adds a new token to a principal. Only its hash leaves this process.
-fn new_token(principal: &mut Principal, arguments: &TokenArgs) -> Result<Token, Failure> {
+/// A new token, and what the ledger stores of it. Only its hash leaves this process.
+fn new_token(arguments: &TokenArgs) -> Result<(Token, AccessToken), Failure> {
     let world = World::real();
     let token = std::iter::repeat_with(|| Token::from_random(&world.random::<64>()))
         .take(8)
@@ -283,8 +302,16 @@ fn new_token(principal: &mut Principal, arguments: &TokenArgs) -> Result<Token, 
     let expires_ms = arguments.expires.map(|time| {
         world.now_ms().saturating_add(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
     });
-    principal.tokens.push(AccessToken { sha256: token.hash().into(), expires_ms });
-    Ok(token)
+    let stored = AccessToken { sha256: token.hash().into(), expires_ms };
+    Ok((token, stored))
+}
+
+/// Adds the next steps after a token could not be printed.
+fn lost(failure: Failure, name: &str, token: &AccessToken) -> Failure {
+    failure.hint(format!(
+        "`scribe access token {name}` prints another one, and `scribe access revoke {name}/{}` ends the lost one",
+        short(token)
+    ))
 }
 
 /// Prints the secret to stdout, and nothing else.
@@ -317,13 +344,23 @@ fn in_force(changed: &AccessChanged) -> String {
     }
 }
 
-async fn revoke(client: &Client, access: &Access, name: &str) -> Result<(), Failure> {
+async fn revoke(client: &Client, name: &str) -> Result<(), Failure> {
+    let (_, changed) = change(client, true, |access| Ok(vec![revocation(access, name)?])).await?;
+    say(in_force(&changed));
+    if !changed.unsure.is_empty() {
+        say("until then a node that is cut off still answers reads with ?consistency=stale");
+    }
+    Ok(())
+}
+
+/// The change that ends a principal or, for NAME/TOKEN, one of its tokens.
+fn revocation(access: &Access, name: &str) -> Result<AccessChange, Failure> {
     let (name, token) = match name.split_once('/') {
         Some((name, token)) => (name, Some(token)),
         None => (name, None),
     };
     let (id, mut principal) = find(access, name)?;
-    let now = match token {
+    Ok(match token {
         None => AccessChange::Remove { id },
         Some(token) => {
             let before = principal.tokens.len();
@@ -334,13 +371,7 @@ async fn revoke(client: &Client, access: &Access, name: &str) -> Result<(), Fail
             }
             AccessChange::Set { id, principal }
         }
-    };
-    let changed = change(client, access, vec![now], true).await?;
-    say(in_force(&changed));
-    if !changed.unsure.is_empty() {
-        say("until then a node that is cut off still answers reads with ?consistency=stale");
-    }
-    Ok(())
+    })
 }
 
 /// The name of a token in commands.

@@ -40,9 +40,9 @@ fn parse_size(text: &str) -> Result<u64, String> {
 
 impl Rights {
     /// Makes these the principal's rights, and no others.
-    pub(super) fn give(self, principal: &mut Principal) {
-        principal.read = self.read;
-        principal.write = self.write;
+    pub(super) fn give(&self, principal: &mut Principal) {
+        principal.read.clone_from(&self.read);
+        principal.write.clone_from(&self.write);
         principal.read_all = self.read_all;
         principal.write_all = self.write_all;
         principal.audit = self.audit;

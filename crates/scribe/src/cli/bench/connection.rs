@@ -14,6 +14,8 @@ use crate::http::TlsTarget;
 
 const BUFFER_LENGTH: usize = 32 * 1_024;
 const HEAD_LENGTH_MAX: usize = 16 * 1_024;
+/// Longest wait for a connection or an answer.
+const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 const TAIL_LENGTH: usize = 512;
 /// Longer requests are written while the answer is read: otherwise both sides could wait for each other.
 const WRITE_ALONE_MAX: usize = 64 * 1_024;
@@ -56,8 +58,19 @@ enum Body {
     Chunked,
 }
 
+async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let late = |_| {
+        io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {} s", TIMEOUT.as_secs()))
+    };
+    tokio::time::timeout(TIMEOUT, step).await.map_err(late)?
+}
+
 impl Connection {
     pub(super) async fn open(target: &Target) -> io::Result<Connection> {
+        in_time(Connection::connect(target)).await
+    }
+
+    async fn connect(target: &Target) -> io::Result<Connection> {
         let stream = TcpStream::connect(target.address).await?;
         stream.set_nodelay(true)?;
         let (stream, writer): (
@@ -81,6 +94,10 @@ impl Connection {
     /// Sends a complete request, reads the whole answer and returns its status. [`Connection::tail`] then has the end
     /// of the body, if `keep_tail` is set or the server refused.
     pub(super) async fn exchange(&mut self, request: &[u8], keep_tail: bool) -> io::Result<u16> {
+        in_time(self.ask(request, keep_tail)).await
+    }
+
+    async fn ask(&mut self, request: &[u8], keep_tail: bool) -> io::Result<u16> {
         let (status, close) = if request.len() <= WRITE_ALONE_MAX {
             self.writer.write_all(request).await?;
             self.writer.flush().await?;

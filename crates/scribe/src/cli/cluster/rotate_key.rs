@@ -24,10 +24,15 @@ pub struct Arguments {
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let output = arguments.client.output();
     let rotated = arguments.client.connect()?.rotate_ledger_key().await?;
+    let unprinted = |failure: Failure| {
+        let done =
+            format!("the ledger has the new key {}, which was not printed", rotated.verifier_key);
+        failure.after(done).hint("do not repeat the command: it would replace the key again")
+    };
     if output.is_json() {
-        return output.print("", &rotated);
+        return output.print("", &rotated).map_err(unprinted);
     }
-    print_raw(format!("{}\n", rotated.verifier_key).as_bytes())?;
+    print_raw(format!("{}\n", rotated.verifier_key).as_bytes()).map_err(unprinted)?;
     say(format_args!(
         "the ledger has a new key since entry {}; both sign for 30 days",
         rotated.index

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use scribe_client::wire::{Cluster, Format, Member};
 
 use crate::cli::args::{ClientArgs, parse_duration};
-use crate::cli::output::{Failure, clear_terminal, say};
+use crate::cli::output::{Exit, Failure, clear_terminal, say};
 use crate::limits;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -45,7 +45,11 @@ pub struct Arguments {
 /// # Errors
 /// The node cannot be reached, no write is possible (exit 2), or members hold different ledgers (exit 3).
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let client = arguments.client.connect()?;
+    let client = match arguments.wait {
+        // The port of a node that has just been started is not open yet.
+        Some(_) => arguments.client.trust.client(&arguments.client.server)?,
+        None => arguments.client.connect()?,
+    };
     let output = arguments.client.output();
     let clear = arguments.watch && !output.is_json() && std::io::stdout().is_terminal();
     let deadline = arguments.wait.map(|wait| Instant::now() + wait);
@@ -60,7 +64,15 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 continue;
             }
         }
-        let asked = asked?;
+        let asked = match asked.map_err(Failure::from) {
+            // A watch outlives a restart of its node.
+            Err(failure) if arguments.watch && failure.exit == Exit::Unexpected => {
+                failure.report();
+                tokio::time::sleep(WATCH_INTERVAL).await;
+                continue;
+            }
+            asked => asked?,
+        };
         let cluster = &asked.response;
         if clear {
             clear_terminal()?;

@@ -38,10 +38,13 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.client.connect()?;
     let output = arguments.client.output();
     let token = client.cluster_token(arguments.expires).await?;
+    let unprinted = |failure: Failure| {
+        failure.after("the token is lost").hint("make another one; this one expires unused")
+    };
     if output.is_json() {
-        return output.print("", &token);
+        return output.print("", &token).map_err(unprinted);
     }
-    print_raw(format!("{}\n", token.token).as_bytes())?;
+    print_raw(format!("{}\n", token.token).as_bytes()).map_err(unprinted)?;
     say(format_args!(
         "
 This lets one new node in, until {until}. Put it in a file on the new machine, and start

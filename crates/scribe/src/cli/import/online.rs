@@ -8,7 +8,7 @@ use indicatif::ProgressBar;
 use scribe_client::wire::{BulkLine, BulkReply};
 use scribe_client::{Client, Wait};
 use serde::Serialize;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::super::output::{Failure, Output, say};
@@ -57,18 +57,22 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     let (sender, lines) = mpsc::channel(LINES_AHEAD);
     let sent = Sent::default();
-    let reading = {
+    let is_named = name.is_some();
+    let (done, reading) = oneshot::channel();
+    let read = {
         let sent = Arc::clone(&sent);
-        tokio::task::spawn_blocking(move || {
-            read_all(input, &reader, name.map(Namer::new), &sender, &sent)
-        })
+        move || done.send(read_all(input, &reader, name.map(Namer::new), &sender, &sent)).is_ok()
     };
+    // Not on the blocking pool: after a failed upload, the program must not wait for a quiet pipe.
+    std::thread::Builder::new()
+        .spawn(read)
+        .map_err(|error| Failure::unexpected(format!("cannot start threads: {error}")))?;
     let mut overtaken = Overtaken::default();
-    let uploaded = upload(client, lines, &sent, &mut overtaken, &bar).await;
-    let read =
-        reading.await.map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?;
+    let uploaded = upload(client, lines, &sent, &mut overtaken, &bar, is_named).await;
     bar.finish_and_clear();
     let mut imported = uploaded?;
+    let read =
+        reading.await.map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?;
     append_again(client, overtaken.into_lines(), &mut imported).await?;
     imported.report(output)?;
     read?;
@@ -138,11 +142,12 @@ async fn upload(
     sent: &Sent,
     overtaken: &mut Overtaken,
     bar: &ProgressBar,
+    is_named: bool,
 ) -> Result<Imported, Failure> {
     let mut replies = client.bulk(ReceiverStream::new(lines), Wait::Appended).await?;
     let mut imported = Imported::default();
     while let Some(reply) = replies.next().await {
-        match reply? {
+        match reply.map_err(|error| broken_off(error, sent, is_named))? {
             BulkReply::Result(result) => {
                 imported.lines += 1;
                 let asked = sent.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
@@ -175,6 +180,24 @@ async fn upload(
         }
     }
     Err(Failure::unexpected("the node's answer ended early: which lines are in is unknown"))
+}
+
+/// Says which lines have no result, and how to continue.
+fn broken_off(error: scribe_client::Error, sent: &Sent, is_named: bool) -> Failure {
+    let sent = sent.lock().unwrap_or_else(PoisonError::into_inner);
+    let (Some((first, _)), Some((last, _))) = (sent.front(), sent.back()) else {
+        return error.into();
+    };
+    let scribe_client::Error::OutcomeUnknown { last: cause, .. } = error else {
+        return Failure::from(error).hint(format!("no line from line {first} on was appended"));
+    };
+    Failure::unexpected(format!(
+        "the outcome is unknown for lines {first} to {last}; earlier lines were answered, later ones not sent: {cause}"
+    ))
+    .hint(match is_named {
+        true => "repeat the import with the same --idempotency-key: no line is appended twice",
+        false => "look for these lines in the ledger before you send them again; an import with --idempotency-key can be repeated",
+    })
 }
 
 fn temporary_failed(error: std::io::Error) -> Failure {

@@ -26,6 +26,19 @@ fn render_certificates(text: &mut String, app: &App) {
     );
 }
 
+/// When each principal's last token expires. The label is its id: the right to read metrics does not show names.
+async fn render_tokens(text: &mut String, app: &App) {
+    let Ok(rules) = app.node.access().await else { return };
+    let principals = rules.to_wire().principals;
+    let ends = principals.iter().filter_map(|known| {
+        let mut tokens = known.principal.tokens.iter();
+        let last_ms = tokens.try_fold(0, |last, token| Some(token.expires_ms?.max(last)))?;
+        (last_ms > 0).then(|| (format!("p{}", known.id), last_ms / 1_000))
+    });
+    let head = "scribe_token_expires_timestamp_seconds When the last token of a principal ends, if all its tokens end";
+    family(text, head, "principal", ends);
+}
+
 /// The version, and the metrics of the process under the names that all Prometheus libraries use.
 async fn render_process(text: &mut String) {
     let version = [(env!("CARGO_PKG_VERSION"), 1)];
@@ -58,6 +71,7 @@ pub(crate) async fn metrics(State(app): State<App>) -> Reply {
     }
     app.metrics.render(&mut text);
     render_certificates(&mut text, &app);
+    render_tokens(&mut text, &app).await;
     render_process(&mut text).await;
     Ok(metrics_reply(text))
 }

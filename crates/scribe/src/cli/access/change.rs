@@ -1,0 +1,60 @@
+//! One change of the access rules: read them, decide, write. If another change came first, all three again.
+
+use std::time::{Duration, Instant};
+
+use scribe_client::wire::{Access, AccessChange, AccessChanged, AccessRequest};
+use scribe_client::{Client, Error, ErrorCode};
+
+use crate::cli::output::Failure;
+use crate::world::World;
+
+/// How long a command tries again while other changes come first.
+const RACE_DEADLINE: Duration = Duration::from_secs(60);
+const PAUSE_MAX_MS: u64 = 500;
+
+/// Makes the changes that `decide` wants for the current rules. Returns the rules before them, and the node's response.
+/// If `decide` wants none, nothing is sent and the response has no index.
+pub(super) async fn change(
+    client: &Client,
+    keep_open: bool,
+    mut decide: impl FnMut(&Access) -> Result<Vec<AccessChange>, Failure>,
+) -> Result<(Access, AccessChanged), Failure> {
+    let deadline = Instant::now() + RACE_DEADLINE;
+    let mut pause_ms = 10;
+    loop {
+        let access = client.access().await?;
+        let request =
+            AccessRequest { if_epoch: access.epoch, changes: decide(&access)?, keep_open };
+        if request.changes.is_empty() {
+            let nothing = AccessChanged {
+                indexes: vec![],
+                epoch: access.epoch,
+                in_force: vec![],
+                unsure: vec![],
+            };
+            return Ok((access, nothing));
+        }
+        match client.change_access(&request).await {
+            Err(Error::Server(problem))
+                if problem.error_code() == Some(ErrorCode::ConditionFailed) => {}
+            Err(Error::OutcomeUnknown { last, .. }) => {
+                return Err(Failure::unexpected(format!(
+                    "the outcome is unknown, the change may have been made: {last}"
+                ))
+                .hint("`scribe access log` shows it if so; a token that was not printed is lost"));
+            }
+            changed => return Ok((access, changed?)),
+        }
+        if Instant::now() > deadline {
+            let seconds = RACE_DEADLINE.as_secs();
+            return Err(Failure::unexpected(format!(
+                "for {seconds} s, other changes of access came first"
+            ))
+            .hint("nothing was changed: try again"));
+        }
+        // By chance, so that commands that lost together do not return together.
+        pause_ms = PAUSE_MAX_MS.min(pause_ms * 2);
+        let pause_ms = u64::from_le_bytes(World::real().random()) % pause_ms;
+        tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+    }
+}
