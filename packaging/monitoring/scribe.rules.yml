@@ -2,6 +2,12 @@
 groups:
   - name: scribe
     rules:
+      # `up` of the nodes. A target is one if it has shown a node's metrics within a day. So is each target of a job with the
+      # word "scribe" in its name, unless the name is longer and the job is of witnesses, or answers with other metrics.
+      - record: scribe:up
+        expr: >-
+          up{job="scribe"} or (up{job=~".*scribe.*"} and on (job, instance) last_over_time(scribe_ready[1d]))
+          or (up{job=~"(.*[^a-z])?scribe([^a-z].*)?", job!~".*witness.*"} unless on (job) (up == 1 unless on (job) scribe_ready))
       - alert: ScribeLedgerForked
         expr: max_over_time(scribe_outside_witness_forks_total[1h]) > 0
         labels: { severity: critical }
@@ -10,7 +16,7 @@ groups:
           description: "Witness {{ $labels.witness }} cosigned entries that {{ $labels.instance }} does not have."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribeledgerforked
       - alert: ScribeNoLeader
-        expr: count by (job) (up{job=~".*scribe.*"}) unless on (job) (scribe_raft_is_leader == 1 and scribe_ready == 1)
+        expr: count by (job) (scribe:up) unless on (job) (scribe_raft_is_leader == 1 and scribe_ready == 1)
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -50,12 +56,12 @@ groups:
           description: "A restore of {{ $labels.job }} would end at the lost object."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribearchiveincomplete
       - alert: ScribeNothingScraped
-        expr: absent(up{job=~".*scribe.*"})
+        expr: absent(scribe:up)
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: Prometheus knows no node.
-          description: "No job with scribe in its name has a target, so the other alerts cannot fire."
+          description: "No job with scribe in its name has a node as its target, so the other alerts cannot fire."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribenothingscraped
       - alert: ScribeRepairStalled
         expr: scribe_mending_bytes > 0 or scribe_index_damaged == 1
@@ -66,7 +72,7 @@ groups:
           description: "{{ $labels.instance }} has had a damaged segment or key index for an hour."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scriberepairstalled
       - alert: ScribeNodeDown
-        expr: up{job=~".*scribe.*"} == 0
+        expr: scribe:up == 0
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -152,3 +158,13 @@ groups:
           summary: A certificate ends within 14 days.
           description: "Renew the {{ $labels.certificate }} certificate of {{ $labels.instance }}."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribecertificateexpires
+      - alert: ScribeTokenExpires
+        # Not for tokens that a timer replaces within a week.
+        expr: >-
+          0 < max by (job, principal) (scribe_token_expires_timestamp_seconds) - time() < 7 * 86400
+          unless on (job, principal) changes(scribe_token_expires_timestamp_seconds[7d]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: The last token of a principal ends within 7 days.
+          description: "{{ $labels.principal }} of {{ $labels.job }} loses access in {{ $value | humanizeDuration }}."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribetokenexpires

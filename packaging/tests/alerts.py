@@ -182,6 +182,9 @@ with fault("a certificate was made 725 days ago", "CertificateExpires"):
     processes[2].send_signal(signal.SIGHUP)
 run(SCRIBE, "cluster", "renew", "--key-dir=cluster/node-2/keys")
 processes[2].send_signal(signal.SIGHUP)
+with fault("a token ends tomorrow", "TokenExpires"):
+    run(SCRIBE, "access", "add", "guest", "--status", "--expires=1d", "--key-dir=cluster/node-1/keys")
+run(SCRIBE, "access", "revoke", "guest", "--key-dir=cluster/node-1/keys")
 with fault("the witness killed", "WitnessFailing"):
     kill("witness")
 start_witness(vkey)

@@ -56,6 +56,19 @@ def test():
     assert "process_start_time_seconds" in metrics and "process_open_fds" in metrics, metrics
     print("  started as the user scribe, write acknowledged")
 
+    sh("systemctl reload scribe")
+    poll("the node reloads", lambda: "certificates were read again" in sh("journalctl -u scribe"))
+    assert node_pid() == first
+    # Another node holds the port for two starts.
+    sh("systemctl stop scribe; systemd-run --unit other --working-directory /srv scribe serve")
+    poll("the other node listens", lambda: attempt(*inside("scribe cluster status")).returncode == 0)
+    sh("systemctl start scribe")
+    poll("systemd tries again", lambda: sh("journalctl -u scribe").count("cannot listen") >= 2)
+    sh("systemctl stop other")
+    reads_entry()
+    first = node_pid()
+    print("  reloaded without a restart; started by itself after its port was busy")
+
     apt("install /srv/later.deb")
     reads_entry()
     assert node_pid() != first

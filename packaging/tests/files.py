@@ -10,6 +10,7 @@ from common import PACKAGING, ROOT, run
 
 scribe, work = map(Path, sys.argv[1:])
 rules = yaml.safe_load((PACKAGING / "monitoring/scribe.rules.yml").read_text())["groups"][0]["rules"]
+rules = [rule for rule in rules if "alert" in rule]
 for rule in rules:
     name = rule["alert"]
     assert rule["annotations"]["runbook_url"].endswith(f"docs/monitoring.md#{name.lower()}"), name
@@ -23,6 +24,9 @@ metrics = {name for item in rules + targets for name in re.findall(r"\b(?:scribe
 program = scribe.read_bytes()
 unknown = [name for name in metrics if name.encode() not in program]
 assert not unknown, f"the program has no such metrics: {unknown}"
+
+unit = (PACKAGING / "systemd/scribe.service").read_text()
+assert re.search(r"^ExecReload=.*kill -HUP", unit, re.M) and "\nStartLimitIntervalSec=0\n" in unit
 
 settings = os.environ | {"SCRIBE_CONFIG": str(PACKAGING / "kubernetes/scribe.toml")}
 run(scribe, "check-config", cwd=work, env=settings)

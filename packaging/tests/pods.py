@@ -71,7 +71,7 @@ def start(*pods):
             ip netns add {address}; ip link add pod{number} up master pods type veth peer eth0 netns {address}
             ip -n {address} address add {address}/24 dev eth0; ip -n {address} link set eth0 up; ip -n {address} link set lo up
             mkdir -p {root}/etc; ln hosts {root}/etc/hosts; ln -s usr/bin usr/lib usr/lib64 {root}""")
-        mounts = [(path, path, True) for path in ("/usr", "/proc", "/dev")] + [("bin", "/opt", True)]
+        mounts = [(path, path, True) for path in ("/usr", "/proc", "/dev")] + [("bin", "/opt", True), ("archive", "/archive", False)]
         mounts += [(volume(pod, item["name"]), item["mountPath"], item.get("readOnly")) for item in CONTAINER["volumeMounts"]]
         for source, target, read_only in mounts:
             run("mount", "--mkdir", "--bind", "-o", "ro" if read_only else "rw", source, root + target)
@@ -114,6 +114,10 @@ run("install", "-D", sys.argv[1], "bin/scribe")
 run("sh", "-ec", """mount -t tmpfs tmpfs /run; touch hosts; mount --bind hosts /etc/hosts
     ip link set lo up; ip link add pods address 02:00:00:00:00:01 up type bridge; ip address add 10.0.0.1/24 dev pods""")
 secrets = {item["metadata"]["name"]: item["data"] for item in yaml.safe_load_all(run(SOURCE / "make-secrets", "ledger", "example.com/ledger"))}
+# As if the secret scribe-env named a proxy for the archive.
+IMAGE.append(("HTTPS_PROXY", "http://127.0.0.1:1"))
+IMAGE.append(("SCRIBE_ARCHIVE", "file:///archive"))
+run("install", "-d", "-o", USER["runAsUser"], "archive")
 
 start(*ALL)
 ready(*ALL)
@@ -134,14 +138,35 @@ start(*ALL)
 ready(*ALL)
 passed("all killed, and started at new addresses")
 
-kill("scribe-2")
+kill(*ALL)
 run("rm", "-r", "data-scribe-2", "keys-scribe-2")
 secrets["scribe-seed"] = seed
+# No pod answers at first. Then one does, which is not ready without a majority.
 start("scribe-2")
-assert processes["scribe-2"].wait(30) == 1 and "has no keys" in Path("scribe-2.log").read_text()
+start("scribe-0")
+assert processes["scribe-2"].wait(60) == 1 and "has no keys" in Path("scribe-2.log").read_text()
+start("scribe-1")
+ready("scribe-0", "scribe-1")
 operator("cluster", "remove", "3")
 secrets["scribe-join"] = {"scribe-2": base64.b64encode(operator("cluster", "token").encode())}
 start("scribe-2")
 ready("scribe-2")
 poll("the new node votes", lambda: '"failures_tolerated":1' in attempt(*inside("scribe-0", "scribe", "cluster", "status", "--output=json")).stdout)
 passed("a pod loses its volumes, refuses the old seed, and joins with a token")
+
+operator("put", "archived", "1", "--wait=archived")
+kill(*ALL)
+run("rm", "-r", *(f"{name}-{pod}" for name in ("data", "keys") for pod in ALL))
+del secrets["scribe-seed"], secrets["scribe-join"]
+Path("keys").mkdir(0o700)
+subprocess.run(["tar", "-xz", "-C", "keys"], input=base64.b64decode(seed["scribe-0"]), check=True)
+run("scribe", "restore", f"file://{os.getcwd()}/archive", "--data-dir=data", "--key-dir=keys", "--trust-checkpoint=archive")
+run("scribe", "cluster", "init", "--data-dir=data", "--key-dir=keys")
+for name in "data", "keys":
+    run("sh", "-ec", f"mkdir {name}-scribe-0; mv {name} {name}-scribe-0; chown -R {USER['runAsUser']} {name}-scribe-0/{name}")
+start("scribe-0")
+ready("scribe-0")
+secrets["scribe-join"] = {pod: base64.b64encode(operator("cluster", "token").encode()) for pod in ALL[1:]}
+start(*ALL[1:])
+ready(*ALL)
+passed("all volumes are lost, and the ledger is restored from its archive")

@@ -131,3 +131,24 @@ tests:
       - { series: 'scribe_certificate_expires_timestamp_seconds{job="scribe",instance="a"}', values: 1209690x2 }
     alert_rule_test: [{ alertname: ScribeCertificateExpires, eval_time: 1m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeCertificateExpires",alertstate="firing"})', eval_time: 2m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeTokenExpires, 7 days before; not after the end, and not for tokens that a timer replaces
+    interval: 1m
+    input_series:
+      - { series: 'scribe_token_expires_timestamp_seconds{job="scribe",instance="a",principal="p3"}', values: 604890x2 }
+      - { series: 'scribe_token_expires_timestamp_seconds{job="scribe",instance="b",principal="p3"}', values: 604890x2 }
+      - { series: 'scribe_token_expires_timestamp_seconds{job="scribe",instance="a",principal="p4"}', values: 0x2 }
+      - { series: 'scribe_token_expires_timestamp_seconds{job="scribe",instance="a",principal="p5"}', values: 3600+60x2 }
+    alert_rule_test: [{ alertname: ScribeTokenExpires, eval_time: 1m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeTokenExpires",alertstate="firing"})', eval_time: 2m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: Other services are no nodes, whatever their names; a node that was seen once is one
+    interval: 1m
+    input_series:
+      - { series: 'up{job="subscriber",instance="a"}', values: 1x10 0x10 }
+      - { series: 'up{job="transcribe-api",instance="a"}', values: 0x20 }
+      - { series: 'up{job="scribe-exporter",instance="a"}', values: 1x20 }
+      - { series: 'up{job="scribe-witness",instance="a"}', values: 0x20 }
+      - { series: 'up{job="scribeledger",instance="a"}', values: 1 0x20 }
+      - { series: 'scribe_ready{job="scribeledger",instance="a"}', values: 1 stale }
+    promql_expr_test:
+      - { expr: 'count by (job) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: [{ value: 2, labels: '{job="scribeledger"}' }] }
+      - { expr: 'count by (job) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: [{ value: 2, labels: '{job="scribeledger"}' }] }
