@@ -51,6 +51,10 @@ forge cases="10000000" seed="random":
 liar calls="20000" *scribe:
     CLIENTS_LIAR_CALLS={{calls}} clients/run {{scribe}}
 
+# gunicorn and a Node service write through HAProxy while a node is cut off (root; clients/programs/README.md)
+programs *scribe:
+    clients/programs/run {{scribe}}
+
 # Change the verifier in every small way: some test must notice (cargo install cargo-mutants; hours)
 mutants *arguments:
     SCRIBE_FORGE_CASES=20000 PROPTEST_CASES=32 cargo mutants --package scribe-ledger-proof --jobs 1 {{arguments}}

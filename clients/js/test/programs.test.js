@@ -56,6 +56,16 @@ test('[LIFE-1] a signal, close() and return() end what waits', async (t) => {
   await assert.rejects(waiting, (error) => error instanceof Unreachable && /closed/.test(error.message));
 });
 
+test('[RETRY-1] a watch whose node breaks off continues at the next node', async (t) => {
+  const [first] = await start(t), [second] = await start(t, first), watch = (await connect([first.url, second.url], { vkey: first.vkey })).watch({ from: 0 });
+  const asked = silence(first, '/v1/watch'), next = silence(second, '/v1/watch'), waiting = watch.next();
+  const { response } = await asked, again = silence(first, '/v1/watch');
+  response.writeHead(200).end(': quiet\n\n');
+  assert.equal(await Promise.race([next.then(() => 'next'), again.then(() => 'same')]), 'next');
+  await watch.return();
+  await waiting;
+});
+
 test('[RETRY-5] the first connections lead to a node that is cut off', async (t) => {
   const [fake, ledger] = await start(t), bad = new Set();
   fake.lie = (answer, { response }) => bad.add(response.socket) && answer;
