@@ -80,6 +80,11 @@ torture *arguments="run --lane short":
     cargo build --release -p scribe-ledger -p scribe-torture
     target/release/scribe-torture {{arguments}} --bin target/release/scribe
 
+# An archive at full size on small disks, and behind a store that refuses or is silent (root; half an hour)
+bad-days work *arguments:
+    cargo build --release
+    benches/archive/bad-days target/release/scribe {{work}} {{arguments}}
+
 # Documentation of the three crates, opened in a browser
 docs:
     cargo doc --workspace --no-deps --open

@@ -127,6 +127,14 @@ groups:
           summary: A node found damage on its disk.
           description: "{{ $labels.instance }} found damaged segments since its start."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribediskdamaged
+      - alert: ScribeArchiveSettingDiffers
+        expr: scribe_archive_setting_differs == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A node does not have the ledger's archive in its settings.
+          description: "As leader, {{ $labels.instance }} would archive nothing."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribearchivesettingdiffers
       - alert: ScribeArchiveBehind
         expr: max by (job) (scribe_archive_behind_seconds) > 10 * 60
         for: 5m

@@ -35,6 +35,12 @@ tests:
       - { series: 'scribe_archive_taken{job="scribe",instance="a"}', values: 0 1 }
     alert_rule_test: [{ alertname: ScribeArchiveTaken, eval_time: 0m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeArchiveTaken",alertstate="firing"})', eval_time: 1m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeArchiveSettingDiffers, not during a move of the archive
+    interval: 1m
+    input_series:
+      - { series: 'scribe_archive_setting_differs{job="scribe",instance="a"}', values: 1x9 }
+    alert_rule_test: [{ alertname: ScribeArchiveSettingDiffers, eval_time: 4m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeArchiveSettingDiffers",alertstate="firing"})', eval_time: 6m, exp_samples: [{ value: 1, labels: '{}' }] }]
   - name: ScribeArchiveIncomplete, not while a member fills the gap
     interval: 1m
     input_series:

@@ -6,6 +6,7 @@
 //! since 1970-01-01 UTC. Nothing here is verified: see [`crate::verify`].
 
 pub mod access;
+mod archive;
 pub mod bulk;
 pub mod bytes;
 mod capped;
@@ -25,6 +26,7 @@ pub use access::{
     ACCESS_VERSION, Access, AccessChange, AccessChanged, AccessLog, AccessLogEntry, AccessRecord,
     AccessRequest, AccessSelf, AccessToken, KnownPrincipal, Principal, Public,
 };
+pub use archive::{ArchiveRecord, ArchiveReport};
 pub use bulk::{
     BulkChange, BulkDone, BulkLine, BulkLineError, BulkOperation, BulkReply, BulkResult,
 };

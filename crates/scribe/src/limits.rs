@@ -307,6 +307,8 @@ pub const ARCHIVE_RETRY_MS: u64 = 40_000;
 pub const ARCHIVE_STOP_WAIT_MS: u64 = 5_000;
 /// How long `?wait=archived` waits: clients give up after 12 s.
 pub const ARCHIVE_WAIT_MS: u64 = 9_000;
+/// Bytes of the archive's URL, which each footer repeats. Linux allows no longer path.
+pub const ARCHIVE_URL_LENGTH_MAX: usize = 4_096;
 /// An evicted segment that is read this often …
 pub const EVICTED_READS_MAX: u32 = 16;
 /// … within this time is fetched whole: the local disk is a cache of the archive.

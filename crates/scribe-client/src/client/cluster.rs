@@ -9,8 +9,8 @@ use super::{Call, Client};
 use crate::error::Error;
 use crate::retry::Safety;
 use crate::wire::{
-    Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Diagnosis, KeyRotated, Leader,
-    LeaderRequest, Member, Members, ReplaceRequest, WithFormat,
+    ArchiveRecord, ArchiveReport, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest,
+    Diagnosis, KeyRotated, Leader, LeaderRequest, Member, Members, ReplaceRequest, WithFormat,
 };
 
 /// How long the client waits for a change, which may need an election. The node gives up after 30 s.
@@ -123,6 +123,25 @@ impl Client {
     /// See [`Error`]. The code is `cluster_refused` while a voter cannot be reached.
     pub async fn rotate_ledger_key(&self) -> Result<KeyRotated, Error> {
         let mut call = Call::new(Method::POST, "/v1/cluster/ledger-key");
+        call.timeout = Some(CHANGE_TIMEOUT);
+        call.json(&serde_json::Map::new())?;
+        self.call_json(&call, Safety::Write(None)).await
+    }
+
+    /// As [`Client::archive`], with what the ledger has recorded about its archive.
+    ///
+    /// # Errors
+    /// As [`Client::archive`].
+    pub async fn archive_report(&self) -> Result<ArchiveReport, Error> {
+        self.call_json(&Call::get("/v1/archive"), Safety::Read).await
+    }
+
+    /// Makes the voters' `archive` and `archive_first` facts of the ledger. Raises the ledger's format level to 3.
+    ///
+    /// # Errors
+    /// See [`Error`]. The code is `cluster_refused` if the voters' settings differ, or a member is too old.
+    pub async fn record_archive(&self) -> Result<ArchiveRecord, Error> {
+        let mut call = Call::new(Method::POST, "/v1/archive/record");
         call.timeout = Some(CHANGE_TIMEOUT);
         call.json(&serde_json::Map::new())?;
         self.call_json(&call, Safety::Write(None)).await

@@ -114,6 +114,10 @@ impl Bucket {
             message: format!("an archive is a URL, found `{url}`: {reason}"),
             hint: Some("such as s3://BUCKET/FOLDER, gs://…, az://… or file:///FOLDER"),
         };
+        if url.len() > limits::ARCHIVE_URL_LENGTH_MAX {
+            let (found, allowed) = (url.len(), limits::ARCHIVE_URL_LENGTH_MAX);
+            return Err(wrong(&format!("it has {found} bytes, allowed {allowed}")));
+        }
         let (scheme, rest) = url.split_once("://").ok_or_else(|| wrong("it has no scheme"))?;
         let (bucket, folder) = rest.split_once('/').unwrap_or((rest, ""));
         let stats = Arc::new(BucketStats::default());

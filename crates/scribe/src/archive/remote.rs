@@ -20,7 +20,7 @@ use super::fetch::FetchError;
 use crate::limits;
 use crate::store::log::evicted::Elsewhere;
 use crate::store::segment::format::SealedSegment;
-use crate::store::{Finished, Repair};
+use crate::store::{Finished, Missing, Repair, Staging};
 use crate::world::blocking;
 use crate::world::disk::DiskFile;
 
@@ -210,6 +210,24 @@ impl Remote {
         }
         let reason = "is not the segment that this node has".to_owned();
         Err(FetchError::Incomplete { name: Place::folder(segment.number), reason })
+    }
+
+    /// Fetches a segment that this node lacks, and checks it against the leader's record of it.
+    pub(crate) async fn stage(&self, staging: Staging, wanted: Missing) -> Result<(), FetchError> {
+        let segment = wanted.segment.clone();
+        let filled = self.fetch(&segment, (staging, wanted), |(staging, wanted), offset, bytes| {
+            let known = wanted.have.saturating_sub(offset);
+            match bytes.get(known as usize..) {
+                None | Some([]) => Ok(()),
+                Some(new) => staging.write(wanted.segment.number, offset + known, new),
+            }
+        });
+        let (staging, wanted) = filled.await?;
+        let finished = blocking::io(move || staging.finish(&wanted.segment, |_, _| {})).await;
+        finished.map_err(|error| FetchError::Incomplete {
+            name: Place::folder(segment.number),
+            reason: error.to_string(),
+        })
     }
 
     /// Fills a repair from the archive. Returns the bytes of the file that is in its place then.

@@ -3,6 +3,7 @@
 use scribe_proof::hash::sha256;
 
 use super::progress::ArchiveOptions;
+use crate::ledger::archive::ArchiveFacts;
 
 /// `archive` and `archive_first` of one member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,8 +18,22 @@ impl Settings {
     pub(crate) const NONE: Self = Self { place: 0, first: false };
 
     pub(crate) fn of(options: &ArchiveOptions) -> Self {
-        let hash = sha256(options.bucket.url().as_bytes());
-        let place = hash.0.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
-        Self { place, first: options.first }
+        Self::new(options.bucket.url(), options.first)
+    }
+
+    /// The settings that the ledger's facts ask for.
+    pub(crate) fn recorded(facts: &ArchiveFacts) -> Self {
+        Self::new(&facts.url, facts.first)
+    }
+
+    /// What a member obeys: the ledger's `archive_first` counts also without the setting.
+    pub(crate) fn in_force(self, facts: Option<&ArchiveFacts>) -> Self {
+        let recorded = facts.map(Self::recorded).filter(|recorded| recorded.place == self.place);
+        Self { first: self.first || recorded.is_some_and(|recorded| recorded.first), ..self }
+    }
+
+    fn new(url: &str, first: bool) -> Self {
+        let hash = sha256(url.as_bytes());
+        Self { place: hash.0.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes)), first }
     }
 }

@@ -239,6 +239,7 @@ impl History {
                 last_log_id,
                 membership: Bytes::new(),
                 level: FormatLevel::BASE,
+                archive: None,
                 last_timestamp_ms: 0,
                 published: (TreeSize::EMPTY, empty_root()),
             },

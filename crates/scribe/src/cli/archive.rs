@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use scribe_client::wire::ArchiveRecord;
 use scribe_proof::{Checkpoint, SignedCheckpoint};
 use serde::Serialize;
 
 use super::args::{ClientArgs, OutputArgs, SettingArgs};
-use super::output::{Failure, Output, ProgressUnit, progress};
+use super::output::{Failure, Output, ProgressUnit, progress, say};
 use super::settings::Config;
 use super::verify::{SMALL_FILE_LENGTH_MAX, read_text};
 use crate::archive::bucket::{CHECKPOINT, OWNER_NAME};
@@ -33,6 +34,17 @@ pub struct Arguments {
 enum Verb {
     /// Say how many entries the archive holds, and what keeps it from going on (exit 3)
     Status {
+        #[command(flatten)]
+        client: ClientArgs,
+    },
+    /// Make the voters' settings `archive` and `archive_first` facts of the ledger
+    ///
+    /// From then on, a member with another place does not lead, and every member obeys `archive_first`. A new ledger
+    /// records its archive by itself. Run this command once for an older ledger, and after you have removed `archive` or
+    /// `archive_first` from every node. It raises the format level to 3: version 0.1.0 cannot open the ledger afterwards.
+    #[command(after_help = "Example: on any node, as its user
+  $ scribe archive record")]
+    Record {
         #[command(flatten)]
         client: ClientArgs,
     },
@@ -139,6 +151,12 @@ fn read_checkpoint(path: &Path) -> Result<(String, Checkpoint), Failure> {
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::Status { client } => status(&client).await,
+        Verb::Record { client } => {
+            let recorded = client.connect()?.record_archive().await?;
+            let text =
+                describe(&recorded).unwrap_or_else(|| "the ledger has no archive".to_owned());
+            client.output().print(text, &recorded)
+        }
         Verb::Check { url, locks, checkpoint, expect_entries, settings, output } => {
             let config = settings.load()?;
             let url = url.or(config.archive.clone()).ok_or_else(|| {
@@ -154,14 +172,26 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
 }
 
+fn describe(recorded: &ArchiveRecord) -> Option<String> {
+    let first = if recorded.first { ", and signs only what it holds" } else { "" };
+    Some(format!("the ledger has recorded the archive {}{first}", recorded.url.as_ref()?))
+}
+
 async fn status(arguments: &ClientArgs) -> Result<(), Failure> {
-    let state = arguments.connect()?.archive().await?;
+    let report = arguments.connect()?.archive_report().await?;
+    let state = &report.state;
     let mut text = format!("{}\nholds {} of {} entries", state.url, state.size, state.tree_size);
     if state.behind_ms > 0 {
         text += &format!("; the next ones wait since {} s", state.behind_ms / 1_000);
     }
-    arguments.output().print(text, &state)?;
-    match state.problem {
+    arguments.output().print(text, &report)?;
+    if !arguments.output().is_json() {
+        say(describe(&report.recorded).unwrap_or_else(|| {
+            "the ledger has not recorded this archive: see `scribe archive record --help`"
+                .to_owned()
+        }));
+    }
+    match &state.problem {
         None => Ok(()),
         Some(problem) => {
             Err(Failure::verification(format!("the archive does not go on: {problem}"))

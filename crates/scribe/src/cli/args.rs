@@ -120,7 +120,17 @@ pub(crate) struct DirectoryArgs {
 
 impl DirectoryArgs {
     pub(crate) fn load(&self) -> Result<Config, Failure> {
-        let named = [("data_dir", &self.data_dir), ("key_dir", &self.key_dir)];
+        self.load_with(&None)
+    }
+
+    /// As [`Self::load`], with another place for the setting `archive`.
+    pub(crate) fn load_with_archive(&self, url: &str) -> Result<Config, Failure> {
+        self.load_with(&Some(url.to_owned()))
+    }
+
+    fn load_with(&self, archive: &Option<String>) -> Result<Config, Failure> {
+        let named =
+            [("data_dir", &self.data_dir), ("key_dir", &self.key_dir), ("archive", archive)];
         let flags =
             named.into_iter().filter_map(|(name, value)| Some((name, value.clone()?))).collect();
         Ok(settings::load(&flags, self.config.as_deref())?)

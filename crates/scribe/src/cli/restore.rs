@@ -49,6 +49,10 @@ pub struct Arguments {
     /// history: the ledger needs new keys and another archive then. To only read the past, `scribe get --at` is enough
     #[arg(long, value_name = "SIZE|TIME", value_parser = parse_at)]
     at: Option<At>,
+    /// Copy the restored log to this empty place, where the ledger goes on. With the setting archive_keep, a restore with
+    /// --at then needs no disk for the whole log
+    #[arg(long, value_name = "URL")]
+    new_archive: Option<String>,
     /// The largest checkpoint that any client has, as a file; `archive` if none is larger than the archive, as with the
     /// setting archive_first
     #[arg(long, value_name = "FILE|archive")]
@@ -147,9 +151,20 @@ fn until(at: Option<&At>) -> Result<Until, Failure> {
 /// # Errors
 /// No archive, a damaged one (exit 3), a directory in use, or a store that does not answer.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let config = arguments.directory.load()?;
+    let config = match &arguments.new_archive {
+        Some(url) => arguments.directory.load_with_archive(url)?,
+        None => arguments.directory.load()?,
+    };
     start_logging(&config)?;
     let bucket = open_existing(&arguments.url, &config).await?;
+    let new_archive = match &arguments.new_archive {
+        Some(url) => Some(open_existing(url, &config).await?),
+        None => None,
+    };
+    if new_archive.as_ref().is_some_and(|new| new.url() == bucket.url()) {
+        return Err(Failure::user("--new-archive is the archive that is restored")
+            .hint("it names an empty place"));
+    }
     let (options, until) = (node_options(&config)?, until(arguments.at.as_ref())?);
     let has_keys = config.expect_keys().is_ok();
     let trust = arguments.trust_checkpoint.as_deref();
@@ -162,10 +177,11 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (signed, by) = known_outside(&config, &bucket, note.as_deref()).await?;
     let pieces_before = bucket.pieces_from(0).await?.len();
     let bar = progress(Some(0), ProgressUnit::Bytes);
-    let restored = restore_at_least(&options, &bucket, until, signed, |done, total| {
-        bar.set_length(total);
-        bar.set_position(done);
-    });
+    let restored =
+        restore_at_least(&options, &bucket, new_archive.as_ref(), until, signed, |done, total| {
+            bar.set_length(total);
+            bar.set_position(done);
+        });
     let restored = restored.await;
     bar.finish_and_clear();
     let restored = restored?;
@@ -197,7 +213,11 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         outcome.summary.lines().skip(1).for_each(say);
     }
     let [data, keys] = [&config.data_dir, &config.key_dir].map(|path| shell_word(path.display()));
-    let url = shell_word(&arguments.url);
+    let url = shell_word(arguments.new_archive.as_ref().unwrap_or(&arguments.url));
+    let other_archive = match new_archive {
+        Some(_) => format!("--archive {url}"),
+        None => "an empty archive".to_owned(),
+    };
     let new_keys = format!("scribe repair --new-keys --data-dir {data} --key-dir NEW_DIRECTORY");
     let trust = format!(
         "scribe repair --trust-checkpoint FILE --data-dir {data} --key-dir {keys}, with the largest checkpoint that any \
@@ -205,7 +225,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     );
     let next = match (needs_new_keys, has_keys, signs) {
         (true, ..) => format!(
-            "{new_keys}, then serve with those keys and an empty archive: the ledger had more entries, so this is another \
+            "{new_keys}, then serve with those keys and {other_archive}: the ledger had more entries, so this is another \
              history"
         ),
         (_, true, true) => {

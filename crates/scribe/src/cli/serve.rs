@@ -71,7 +71,11 @@ pub struct Arguments {
 
 /// # Errors
 /// Wrong settings, a node that cannot start or join, or a node that failed.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
+    if let Some(url) = &arguments.follow {
+        // So `archive_keep` counts for a copy, too. It never writes there.
+        arguments.settings.flags.insert("archive", url.clone());
+    }
     let config = arguments.settings.load()?;
     config.check_exposure()?;
     start_logging(&config)?;

@@ -149,6 +149,8 @@ pub(crate) fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
     let status = StatusAnswer {
         system_kind_max: 7,
         level_max: 0,
+        archive_place: None,
+        archive_first: false,
         state: "leader".to_owned(),
         term: 4,
         last_log_index: Some(9),

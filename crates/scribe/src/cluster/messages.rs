@@ -164,6 +164,12 @@ pub struct StatusAnswer {
     /// The highest format level that it knows. Read it with [`StatusAnswer::level_known`].
     #[prost(uint32, tag = "17")]
     pub level_max: u32,
+    /// Its setting `archive`, as in [`ArchiveMessage::place`]. Older versions do not send it.
+    #[prost(fixed64, optional, tag = "18")]
+    pub archive_place: Option<u64>,
+    /// Its setting `archive_first`.
+    #[prost(bool, tag = "19")]
+    pub archive_first: bool,
 }
 
 impl StatusAnswer {
@@ -370,6 +376,8 @@ pub mod admin {
     pub const ROTATE_KEY: u32 = 7;
     /// Raise the ledger's format level.
     pub const RAISE_LEVEL: u32 = 8;
+    /// Record the voters' archive settings as facts of the ledger.
+    pub const RECORD_ARCHIVE: u32 = 9;
 
     /// Outcome: done.
     pub const DONE: u32 = 0;
@@ -389,6 +397,7 @@ pub mod admin {
             ADMIT => "admit",
             ROTATE_KEY => "rotate the ledger key",
             RAISE_LEVEL => "raise the format level",
+            RECORD_ARCHIVE => "record the archive",
             _ => "unknown",
         }
     }

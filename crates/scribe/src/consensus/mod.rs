@@ -39,6 +39,7 @@ use tokio::sync::{Mutex, oneshot, watch};
 use self::raft::acknowledged::Acknowledged;
 
 pub use self::peers::fetch::CatchUp;
+pub(crate) use self::peers::fetch::DiskBound;
 pub use self::peers::judge::AnswerError;
 use self::peers::judge::HandOver;
 pub use self::peers::resync::others_can_lead;

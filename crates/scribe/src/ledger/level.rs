@@ -17,7 +17,8 @@ impl FormatLevel {
     pub const FIRST: Self = Self(1);
     /// Adds access entries, state entries and the archive. A ledger that records no level has this one.
     pub const BASE: Self = Self(2);
-    /// Adds the record of the level itself: in a frame, in footers, in the MANIFEST, in archives and exports.
+    /// Adds the archive's facts, and the record of the level itself: in a frame, in footers, in the MANIFEST, in archives
+    /// and exports.
     pub const RECORDED: Self = Self(3);
     /// The highest level that this program knows.
     pub const KNOWN: Self = Self::RECORDED;
@@ -108,6 +109,10 @@ impl<'a> Feature<'a> {
     pub const ACCESS: Feature<'static> = Feature::new("a change of access", FormatLevel::BASE);
     /// State entries, which proved answers rest on.
     pub const STATES: Feature<'static> = Feature::new("a proved answer", FormatLevel::BASE);
+
+    /// The archive's place and `archive_first`, as facts of the ledger.
+    pub const ARCHIVE_FACTS: Feature<'static> =
+        Feature::new("the record of the archive", FormatLevel::RECORDED);
 
     /// A feature that needs this level.
     pub const fn new(name: &'a str, level: FormatLevel) -> Self {

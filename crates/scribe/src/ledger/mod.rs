@@ -3,6 +3,7 @@
 //! Pure: no clock, disk, socket, randomness or await. So replicas that apply the same frames reach the same state.
 
 pub mod apply;
+pub mod archive;
 pub mod batch;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;

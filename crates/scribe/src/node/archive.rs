@@ -36,13 +36,23 @@ impl Node {
 
     /// The state of the archive; `None` without one.
     pub fn archive_status(&self) -> Option<ArchiveStatus> {
-        let archive = self.inner.archive.as_ref()?;
+        let differs = self.differs_from_facts();
+        let Some(archive) = &self.inner.archive else {
+            return Some(ArchiveStatus {
+                url: self.archive_facts()?.url.clone(),
+                size: TreeSize::EMPTY,
+                behind_ms: 0,
+                problem: Some(differs?),
+                taken: false,
+                incomplete: false,
+            });
+        };
         let waits = archive.waits_since().map_or(Duration::ZERO, |since| since.elapsed());
         Some(ArchiveStatus {
             url: archive.options.bucket.url().to_owned(),
             size: archive.size(),
             behind_ms: waits.as_millis() as u64,
-            problem: archive.problem(),
+            problem: differs.or_else(|| archive.problem()),
             taken: archive.is_taken(),
             incomplete: archive.has_gap(),
         })
@@ -67,7 +77,11 @@ impl Node {
             return;
         }
         let size = self.applied_size();
-        let wait_ms = if archive.is_stuck() { 0 } else { limits::ARCHIVE_STOP_WAIT_MS };
+        let wait_ms = if archive.is_stuck() || self.differs_from_facts().is_some() {
+            0
+        } else {
+            limits::ARCHIVE_STOP_WAIT_MS
+        };
         let no_leader = |now: &Leadership| {
             matches!(now, Leadership::Waiting { leader: None } | Leadership::Stopped)
         };
@@ -92,6 +106,10 @@ impl Node {
     /// There is no archive, or not in time.
     pub async fn wait_archived(&self, size: TreeSize) -> Result<(), ArchiveError> {
         let archive = self.inner.archive.as_ref().ok_or(ArchiveError::None)?;
-        archive.wait(size, Duration::from_millis(limits::ARCHIVE_WAIT_MS)).await
+        let waited = archive.wait(size, Duration::from_millis(limits::ARCHIVE_WAIT_MS)).await;
+        waited.map_err(|error| match self.differs_from_facts() {
+            None => error,
+            reason => ArchiveError::NotArchived { reason },
+        })
     }
 }

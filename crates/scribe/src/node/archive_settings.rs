@@ -1,4 +1,5 @@
-//! Members compare their archive settings, because only the leader keeps the archive.
+//! Members compare their archive settings, because only the leader keeps the archive. Once the ledger has recorded them,
+//! [`super::archive_facts`] decides who leads.
 //!
 //! Each follower with an archive tells the leader its settings when it asks how far the archive is. A leader whose
 //! settings differ hands over. Until then, a voter with `archive_first` cosigns nothing that the archive lacks.
@@ -27,8 +28,13 @@ fn must_hand_over(own: Settings, theirs: Option<Settings>, alike: usize, voters:
 }
 
 impl Node {
-    fn archive_settings(&self) -> Settings {
+    /// This node's own settings.
+    pub(super) fn archive_settings(&self) -> Settings {
         self.inner.archive.as_ref().map_or(Settings::NONE, |archive| Settings::of(&archive.options))
+    }
+
+    fn settings_in_force(&self) -> Settings {
+        self.archive_settings().in_force(self.archive_facts().as_deref())
     }
 
     /// As the leader: tells a follower how far the archive is.
@@ -41,8 +47,10 @@ impl Node {
             return Err("this node does not keep the archive now".to_owned());
         }
         let theirs = request.place.map(|place| Settings { place, first: request.first });
-        self.compare_settings(sender, theirs).await;
-        let own = self.archive_settings();
+        if self.archive_facts().is_none() {
+            self.compare_settings(sender, theirs).await;
+        }
+        let own = self.settings_in_force();
         let mut answer = ArchiveMessage {
             place: Some(own.place),
             first: own.first,
@@ -90,13 +98,10 @@ impl Node {
         leader: NodeId,
         size: TreeSize,
     ) -> Result<(), String> {
-        let archive = self.inner.archive.as_ref();
-        let Some(archive) =
-            archive.filter(|archive| archive.options.first && archive.size() < size)
-        else {
+        let (archive, own) = (self.inner.archive.as_ref(), self.settings_in_force());
+        let Some(archive) = archive.filter(|archive| own.first && archive.size() < size) else {
             return Ok(());
         };
-        let own = self.archive_settings();
         let request = ArchiveMessage {
             size: size.get(),
             place: Some(own.place),

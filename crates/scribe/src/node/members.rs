@@ -302,6 +302,7 @@ impl Node {
                 Err(error) => Err(error),
             },
             admin::ROTATE_KEY => return self.rotate_here().await,
+            admin::RECORD_ARCHIVE => return self.record_archive_here().await,
             admin::RAISE_LEVEL => return self.raise_here(&request).await,
             other => Err(ConsensusError::Refused(format!("unknown request {other}"))),
         };

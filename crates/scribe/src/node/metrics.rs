@@ -133,9 +133,36 @@ fn repairs(out: &mut String, node: &Node) {
 
 /// Metrics of the archive; none without one.
 fn archive(out: &mut String, node: &Node) {
-    let (Some(status), Some(stats), Some((evicted, reads))) =
-        (node.archive_status(), node.archive_stats(), node.evicted())
-    else {
+    if node.archive_facts().is_some() {
+        metric(
+            out,
+            "scribe_archive_setting_differs 1 while this node's `archive` is not the place that the ledger has recorded",
+            u64::from(node.differs_from_facts().is_some()),
+        );
+    }
+    if let Some((evicted, reads)) = node.evicted() {
+        for (head, value) in [
+            (
+                "scribe_evicted_segments Sealed segments whose entries are read from the archive",
+                evicted as u64,
+            ),
+            ("scribe_evicted_reads_total Reads of evicted segments", load(&reads.reads)),
+            (
+                "scribe_evicted_read_microseconds_total Time that reads of evicted segments took",
+                load(&reads.reads_us),
+            ),
+        ] {
+            metric(out, head, value);
+        }
+    }
+    if let Some(age) = node.follow_age() {
+        metric(
+            out,
+            "scribe_copy_age_seconds How long ago this copy for reading last had all of the archive",
+            age.as_secs(),
+        );
+    }
+    let (Some(status), Some(stats)) = (node.archive_status(), node.archive_stats()) else {
         return;
     };
     for (head, value) in [
@@ -155,15 +182,6 @@ fn archive(out: &mut String, node: &Node) {
         (
             "scribe_archive_incomplete 1 while the archive lacks objects that no member can create again",
             u64::from(status.incomplete),
-        ),
-        (
-            "scribe_evicted_segments Sealed segments whose entries are read from the archive",
-            evicted as u64,
-        ),
-        ("scribe_evicted_reads_total Reads of evicted segments", load(&reads.reads)),
-        (
-            "scribe_evicted_read_microseconds_total Time that reads of evicted segments took",
-            load(&reads.reads_us),
         ),
         (
             "scribe_archive_failures_total Requests to the object store that failed",

@@ -7,6 +7,7 @@ mod access;
 mod admission;
 mod answers;
 mod archive;
+mod archive_facts;
 mod archive_settings;
 mod beginning;
 pub mod duties;
@@ -88,6 +89,7 @@ pub use self::error::ReadError;
 pub use crate::access::rules::Writer;
 pub use crate::archive::progress::ArchiveError;
 pub use crate::consensus::HealthStatus;
+pub use crate::ledger::archive::ArchiveFacts;
 pub use crate::ledger::level::{Feature, FormatLevel};
 pub use crate::publisher::error::PublishError;
 pub use crate::publisher::{OutsideStats, Published};
@@ -148,10 +150,14 @@ pub(crate) struct Inner {
     archive: Option<Arc<Archive>>,
     /// The archive settings that other members have told this node while it led.
     told_settings: archive_settings::Told,
+    /// Whether this process began the ledger, and no member is too old for the archive's facts.
+    began_ledger: AtomicBool,
     /// Reads evicted segments.
     remote: Option<Arc<Remote>>,
     /// Why the archive that this node follows does not go on, if so.
     follow_problem: Mutex<Option<String>>,
+    /// When this node last had all of the archive that it follows.
+    followed_at: Mutex<tokio::time::Instant>,
     disk_room: Arc<DiskRoom>,
     /// Whether the disk has finished no write for [`limits::DISK_STALL_MS`].
     disk_stalled: AtomicBool,

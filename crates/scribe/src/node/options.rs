@@ -122,6 +122,11 @@ impl NodeOptions {
         kept.or(self.follow.as_ref().map(|follow| &follow.bucket))
     }
 
+    /// The settings of the archive, if they name this place.
+    pub(super) fn archive_at(&self, bucket: &Bucket) -> Option<&ArchiveOptions> {
+        self.archive.as_ref().filter(|own| own.bucket.url() == bucket.url())
+    }
+
     /// An error of the disk, with the data directory as its path. `action` says what failed, such as `read the log in`.
     pub(super) fn disk_error(&self, action: &'static str, error: std::io::Error) -> StartError {
         StoreError::io(action, &self.data_dir, error).into()

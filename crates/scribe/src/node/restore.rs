@@ -8,6 +8,7 @@
 mod error;
 mod fetch;
 mod first_start;
+mod room;
 
 use std::io;
 use std::path::Path;
@@ -17,6 +18,7 @@ use scribe_proof::index::TreeSize;
 
 use self::fetch::{Fetched, append, expect_same_job, fetch, on_disk};
 use self::first_start::{BEGINS, CUT, FOLLOWS, UNFINISHED, mark};
+use self::room::Room;
 use super::opening::open_stopped;
 use super::options::{NodeOptions, StartError};
 use super::restriction::Restriction;
@@ -77,13 +79,15 @@ pub async fn restore(
     until: Until,
     progress: impl FnMut(u64, u64),
 ) -> Result<Restored, RestoreError> {
-    restore_at_least(options, bucket, until, TreeSize::EMPTY, progress).await
+    restore_at_least(options, bucket, None, until, TreeSize::EMPTY, progress).await
 }
 
 /// As [`restore`], for a ledger that is known to have signed `signed` entries. If fewer are restored, only new keys may sign.
+/// The sealed segments are copied to `new_archive`, where the ledger is to go on.
 pub(crate) async fn restore_at_least(
     options: &NodeOptions,
     bucket: &Bucket,
+    new_archive: Option<&Bucket>,
     until: Until,
     signed: TreeSize,
     mut progress: impl FnMut(u64, u64),
@@ -99,10 +103,13 @@ pub(crate) async fn restore_at_least(
     let address =
         PeerAddress { raft_addr: options.raft_addr.clone(), http_addr: options.http_addr.clone() };
     let filled = async {
-        // A ledger that is cut goes on in another archive, so it needs all its segments on the disk.
-        let same = options.archive.as_ref().filter(|own| own.bucket.url() == bucket.url());
-        let keep_bytes = same.and_then(|own| own.keep_bytes).filter(|_| until == Until::END);
-        let Fetched { cut, .. } = fetch(&store, bucket, until, keep_bytes, &mut progress).await?;
+        let room = match new_archive {
+            Some(new) => Room::in_new_archive(options, &store, new, &owner).await?,
+            // A ledger that is cut goes on in another archive, so it evicts nothing to this one.
+            None if until != Until::END => Room::default(),
+            None => Room::in_archive(options, bucket),
+        };
+        let Fetched { cut, .. } = fetch(&store, bucket, until, &room, &mut progress).await?;
         let end = on_disk(&store, move |store| finish(store, address)).await?;
         let rules = CurrentRules::new(store.clone()).get().await;
         Ok::<_, RestoreError>((cut, end, rules.context("read the access rules in", data_dir)?))
@@ -131,7 +138,8 @@ pub async fn follow(
 ) -> Result<Cursor, RestoreError> {
     let owner = bucket.owner().await?.ok_or_else(|| no_archive(bucket))?;
     let store = open(options, bucket, &owner, Until::END, FOLLOWS).await?;
-    let fetched = fetch(&store, bucket, Until::END, None, &mut progress).await;
+    let room = Room::in_archive(options, bucket);
+    let fetched = fetch(&store, bucket, Until::END, &room, &mut progress).await;
     close(&store).await?;
     // Keys of its own: it shows what the ledger's keys signed, and signs nothing that leaves it.
     KeyDir::open_or_create(&options.key_dir, Some(&owner.origin), FOLLOWER)

@@ -20,7 +20,10 @@ use super::duties::{self, clock, repair, rotation, upkeep};
 use super::opening::{OpenStore, open_store};
 use super::options::{NodeOptions, StartError};
 use super::serving::Service;
-use super::{Inner, Node, RECOVERY_TIMEOUT, ScrubStats, admission, evicted_to, restore, waiting};
+use super::{
+    Inner, Node, RECOVERY_TIMEOUT, ScrubStats, admission, archive_facts, evicted_to, restore,
+    waiting,
+};
 use crate::archive::bucket::Owner;
 use crate::archive::progress::Archive;
 use crate::archive::remote::Remote;
@@ -32,6 +35,7 @@ use crate::consensus::{
 };
 use crate::keys::{Keys, LastSigned};
 use crate::publisher::Publisher;
+use crate::publisher::archive_rule::ArchiveRule;
 use crate::sequencer::clock::LedgerTime;
 use crate::sequencer::current_rules::CurrentRules;
 use crate::sequencer::forward::Forwarder;
@@ -118,6 +122,8 @@ impl Node {
         let owner =
             Owner { origin: keys.origin.clone(), cluster_id: store.log().identity().cluster_id };
         let follow = options.follow.clone();
+        let is_new = store.log().last().is_none() && store.applied().last_log_id.is_none();
+        let began_ledger = is_new && files.as_ref().is_none_or(|files| !files.joined);
         if alone && follow.is_none() {
             if !consensus.is_initialized().await? {
                 let members = BTreeMap::from([(node_id, own_address.clone())]);
@@ -162,6 +168,10 @@ impl Node {
         // An offline command, and a restored node that may not write yet, only read the archive.
         let keeps_archive = |_: &_| !options.importing && !restore::is_pending(&options);
         let archive = options.archive.clone().filter(keeps_archive).map(new_archive);
+        // A copy for reading evicts, too. All that it has came from the archive.
+        let followed = follow.as_ref().and_then(|follow| options.archive_at(&follow.bucket));
+        let followed = followed.cloned().map(new_archive);
+        followed.iter().for_each(|archive| archive.reached(TreeSize::new(u64::MAX)));
         let (publisher, publisher_task) = Publisher::start(
             consensus.clone(),
             store.clone(),
@@ -171,7 +181,7 @@ impl Node {
             Duration::from_millis(options.publish_interval_ms),
             options.witnesses.clone(),
             LastSigned::load(&options.key_dir)?.map_or(TreeSize::EMPTY, |last| last.size),
-            archive.clone(),
+            ArchiveRule::new(archive.clone(), options.importing),
             background,
         );
         let disk_task = watch_disk(store.clone(), Arc::clone(&disk_room));
@@ -180,16 +190,9 @@ impl Node {
         tasks.extend(archive.clone().map(|archive| {
             tokio::spawn(duties::archive::run(archive, store.clone(), consensus.clone(), owner))
         }));
-        if let (Some(archive), Some(remote)) = (&archive, &remote) {
+        if let (Some(archive), Some(remote)) = (archive.clone().or(followed), remote.clone()) {
             let reserve = options.disk_reserve_bytes;
-            let evict = duties::evict::run(
-                archive.clone(),
-                remote.clone(),
-                store.clone(),
-                consensus.clone(),
-                reserve,
-            );
-            tasks.push(tokio::spawn(evict));
+            tasks.push(duties::evict::start(archive, remote, store.clone(), &consensus, reserve));
         }
         let scrub = Arc::new(ScrubStats::default());
         let scrubber = start_scrubber(&store, options.scrub_bytes_per_second, Arc::clone(&scrub));
@@ -215,7 +218,9 @@ impl Node {
                 open_report,
                 archive: archive.clone(),
                 told_settings: Mutex::default(),
+                began_ledger: AtomicBool::new(began_ledger),
                 follow_problem: Mutex::default(),
+                followed_at: Mutex::new(tokio::time::Instant::now()),
                 remote,
                 disk_room,
                 disk_stalled: AtomicBool::new(false),
@@ -252,6 +257,7 @@ impl Node {
         } else if follow.is_none() {
             clock::update(&node).await;
             upkeep::lead(&node).await?;
+            node.keep_archive_facts().await;
         }
         match follow {
             Some(follow) => node.spawn(duties::follow::run(Arc::downgrade(&node.inner), follow)),
@@ -261,6 +267,7 @@ impl Node {
             node.spawn(duties::mirror::run(Arc::downgrade(&node.inner), archive));
         }
         node.spawn(admission::catch_up(Arc::downgrade(&node.inner)));
+        node.spawn(archive_facts::run(Arc::downgrade(&node.inner)));
         node.spawn(clock::run(Arc::downgrade(&node.inner)));
         node.spawn(background::watch_writes(Arc::downgrade(&node.inner)));
         node.spawn(repair::run(Arc::downgrade(&node.inner)));

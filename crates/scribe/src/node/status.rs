@@ -37,6 +37,8 @@ pub(crate) async fn status(node: &Node) -> StatusAnswer {
         wants_vote: node.wants_vote(),
         system_kind_max: SystemKind::Access as u32,
         level_max: FormatLevel::KNOWN.get(),
+        archive_place: Some(node.archive_settings().place),
+        archive_first: node.archive_settings().first,
         // Last, because the answer is sent right after.
         clock_ms: Some(node.inner.options.world.now_ms()),
     }

@@ -16,6 +16,7 @@
 
 mod agree;
 pub mod announced;
+pub(crate) mod archive_rule;
 pub mod error;
 mod late;
 mod record;
@@ -50,8 +51,8 @@ use state_entries::Ending;
 use tokio::sync::{Notify, watch};
 use witnesses::Outside;
 
+use self::archive_rule::ArchiveRule;
 use self::error::PublishError;
-use crate::archive::progress::Archive;
 use crate::cluster::messages::{CheckpointMessage, PublishRequest, kind, parts};
 use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::{
@@ -59,8 +60,8 @@ use crate::consensus::{
 };
 use crate::keys::{KeyError, Keys};
 use crate::limits;
+use crate::store::Store;
 use crate::store::damage::is_damage;
-use crate::store::{Applied, Store};
 use crate::world::World;
 use crate::world::background::Background;
 
@@ -116,8 +117,7 @@ struct Shared {
     witnessed: Witnessed,
     /// No smaller checkpoint is shown: this node may have shown this size before it was started.
     floor: TreeSize,
-    /// Holds each tree head before it is signed, if the operator wants that.
-    archive: Option<Arc<Archive>>,
+    archive: ArchiveRule,
     /// Held while a head is recorded as signed: one at a time, in order.
     signing: tokio::sync::Mutex<Recorded>,
     /// Held while the record is written: a cancelled caller has released `signing` by then.
@@ -200,7 +200,7 @@ impl Publisher {
         interval: Duration,
         outside: Vec<WitnessAddress>,
         floor: TreeSize,
-        archive: Option<Arc<Archive>>,
+        archive: ArchiveRule,
         background: Arc<Background>,
     ) -> (Self, tokio::task::JoinHandle<()>) {
         let (newest_sender, newest) = watch::channel(None);
@@ -219,7 +219,7 @@ impl Publisher {
             newest_state: Mutex::default(),
             state_behind: Mutex::default(),
             floor,
-            archive: archive.filter(|archive| archive.options.first),
+            archive,
             outside: open_witnesses(outside),
             witnessed: Witnessed::default(),
             signing: tokio::sync::Mutex::default(),
@@ -548,20 +548,6 @@ impl Shared {
         }
     }
 
-    /// The largest tree size that may be signed now. With an archive that comes first, it is the size that the archive
-    /// holds: a frame ends there, too.
-    fn may_publish(&self, applied: &Applied) -> TreeSize {
-        let Some(archive) = &self.archive else {
-            return applied.tree_size;
-        };
-        if applied.user_entries_since_published || self.is_wanted() {
-            archive.ask(applied.tree_size);
-        }
-        let held = archive.size().min(applied.tree_size);
-        // An agreed tree head is never followed by a smaller one.
-        if held < applied.published.0 { TreeSize::EMPTY } else { held }
-    }
-
     /// Whether a caller waits for a larger checkpoint than is shown, or none is shown.
     fn is_wanted(&self) -> bool {
         let shown = self.newest.borrow().as_ref().map(|shown| shown.size.get());
@@ -645,7 +631,8 @@ impl Task {
     async fn publish(&mut self, term: u64, asked: bool) -> Result<(), SignError> {
         let shared = Arc::clone(&self.shared);
         let applied = shared.store.applied();
-        let mut size = shared.may_publish(&applied);
+        let hurry = applied.user_entries_since_published || shared.is_wanted();
+        let mut size = shared.archive.may_sign(&applied, hurry);
         let newest = shared.newest.borrow().as_ref().map(|shown| shown.size);
         let exact = shared.store.system_size();
         let is_state = shared.state_behind.lock().is_some_and(|behind| behind < exact);

@@ -96,7 +96,7 @@ fn valid_frame(data: &[u8]) -> Option<Vec<u8>> {
     bytes.truncate(end);
     bytes.resize(end.next_multiple_of(8), 0);
     bytes[4] = FRAME_VERSION;
-    bytes[5] = FrameKind::Blank as u8 + bytes[5] % 5;
+    bytes[5] = FrameKind::Blank as u8 + bytes[5] % 6;
     if bytes[5] == FrameKind::Level as u8 && public >= 4 {
         put32(&mut bytes, HEADER_LENGTH, FormatLevel::KNOWN.get());
     }
@@ -273,6 +273,7 @@ pub(crate) fn summary_of(fields: &[u8]) -> Option<SealedSegment> {
             last_log_id,
             membership: Bytes::new(),
             level: FormatLevel::BASE,
+            archive: None,
             last_timestamp_ms: number(10)?,
             published: (TreeSize::EMPTY, hash(3)),
         },

@@ -227,7 +227,10 @@ fn folder_archive(folder: &Path) -> (String, Option<ArchiveOptions>) {
 async fn level_survives_restart_rebuild_archive_and_export() {
     let folder = tempfile::tempdir().unwrap();
     let (archive_url, archive) = folder_archive(folder.path());
-    let mut ledger = TestLedger::start_with(|options| options.archive = archive).await;
+    // Not from its first start: a new ledger would record its archive, and raise its level for that.
+    let mut ledger = TestLedger::start().await;
+    ledger.options.archive = archive;
+    ledger.restart().await;
     let home = ledger.directory.path().to_owned();
     let run = |arguments: &[&str]| ok(&mut command(&home, arguments));
     let begins = |path: PathBuf, text: &str| fs::read(path).unwrap().starts_with(text.as_bytes());

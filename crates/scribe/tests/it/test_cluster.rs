@@ -140,9 +140,15 @@ impl TestCluster {
 
     /// Starts a new node that joins by a token of node `through`. Returns its id.
     pub async fn join(&mut self, through: u64) -> u64 {
+        self.join_with(through, |_| {}).await
+    }
+
+    /// As [`Self::join`], with changed options.
+    pub async fn join_with(&mut self, through: u64, change: impl FnOnce(&mut NodeOptions)) -> u64 {
         let token = self.node(through).join_token(PATIENCE).unwrap();
         let home = self.directory.path().join(format!("joined-{}", token.expires_ms));
-        let options = self.options_for(home, &free_address());
+        let mut options = self.options_for(home, &free_address());
+        change(&mut options);
         let address = PeerAddress {
             raft_addr: options.raft_addr.clone(),
             http_addr: "127.0.0.1:1".to_owned(),

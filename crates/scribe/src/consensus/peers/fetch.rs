@@ -3,10 +3,10 @@
 //! A snapshot is a list of sealed segments ([`crate::consensus::SnapshotManifest`]). The receiver compares it with
 //! its own list, fetches the missing files piece by piece, checks each, and only then lets the Raft core install the
 //! list. An interrupted fetch goes on where it ended, also after a restart. The store writes and checks the files
-//! ([`crate::store::incoming`]).
+//! ([`crate::store::incoming`]). A node with `archive_keep` installs each segment by itself, and evicts in between.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,6 +19,7 @@ use crate::cluster::peer::{Lane, ProgressHandle};
 use crate::consensus::{ConsensusNode, NodeId, SnapshotManifest};
 use crate::limits;
 use crate::store::Missing;
+use crate::store::segment::format::SealedSegment;
 
 /// Pieces asked for at once: one is on the wire while another is written.
 pub(crate) const PIECES_IN_FLIGHT: usize = 2;
@@ -29,6 +30,52 @@ const LOG_EVERY: Duration = Duration::from_secs(5);
 
 fn failed(error: impl std::fmt::Display) -> AnswerError {
     AnswerError::Failed(error.to_string())
+}
+
+/// Keeps the disk within `archive_keep` while this node catches up.
+#[async_trait::async_trait]
+pub(crate) trait DiskBound: Send + Sync {
+    /// Fetches and checks a segment from the archive. After `false` the leader sends what is still missing.
+    async fn fetch(&self, wanted: &Missing) -> bool;
+
+    /// Evicts what may be evicted.
+    async fn evict(&self);
+}
+
+/// The fetch of one snapshot.
+struct Fetching<'a> {
+    leader: NodeId,
+    address: String,
+    progress: &'a ProgressHandle,
+    started: Instant,
+    /// When the progress was logged last.
+    said: Instant,
+    total: u64,
+    /// Only these bytes are paced: the limit protects the leader.
+    from_leader: u64,
+}
+
+impl<'a> Fetching<'a> {
+    fn new(leader: NodeId, address: String, progress: &'a ProgressHandle) -> Self {
+        let now = Instant::now();
+        Self { leader, address, progress, started: now, said: now, total: 0, from_leader: 0 }
+    }
+}
+
+fn bytes_left(missing: &[Missing]) -> u64 {
+    missing.iter().map(|piece| piece.file_length.saturating_sub(piece.have)).sum()
+}
+
+/// Tells the leader that this node is still working, until `work` is done.
+async fn ticking<T>(progress: &ProgressHandle, work: impl Future<Output = T>) -> T {
+    tokio::pin!(work);
+    let mut tick = tokio::time::interval(TICK);
+    loop {
+        tokio::select! {
+            done = &mut work => return done,
+            _ = tick.tick() => progress.tick(),
+        }
+    }
 }
 
 impl ConsensusNode {
@@ -51,107 +98,141 @@ impl ConsensusNode {
         // One at a time: a leader that timed out and offers again waits here for its first offer.
         let _receiving = self.receiving.lock().await;
         // Also compares the list with this node's own segments, so it is called even if nothing is missing.
-        let missing = {
-            let (staging, list) = (self.store.staging(), segments.clone());
-            blocking(move || staging.missing(&list)).await?
-        };
-        let last = segments.last().map(|segment| segment.last_log_id);
-        // A log that has the snapshot's last entry has everything before it.
-        let has_all = last.is_none_or(|last| self.store.log().id_at(last.index) == Some(last));
-        if !has_all {
-            self.fetch_segments(sender, &address, missing, progress).await?;
+        let missing = self.missing(&segments).await?;
+        let mut fetching = Fetching::new(sender, address, progress);
+        if !self.has_end_of(&segments) {
+            fetching.total = bytes_left(&missing);
         }
-        // More may have been committed during the fetch, and openraft stops the node for a snapshot older than that.
-        judge.snapshot(&vote, &segments, self.metrics().local_committed)?;
-        let manifest = SnapshotManifest { segments: Arc::new(segments) };
-        let snapshot =
-            openraft::Snapshot { meta: manifest.meta().map_err(failed)?, snapshot: manifest };
-        let installed = self.raft.install_full_snapshot(vote, snapshot);
-        tokio::pin!(installed);
-        let mut tick = tokio::time::interval(TICK);
-        let answer = loop {
-            tokio::select! {
-                answer = &mut installed => break answer,
-                // Building tree files and key index of many segments takes minutes.
-                _ = tick.tick() => progress.tick(),
-            }
+        if fetching.total > 0 {
+            self.catch_up.begin(fetching.total);
+            tracing::info!(
+                leader = sender,
+                segments = missing.len(),
+                bytes = fetching.total,
+                "fetching the segments this node lacks"
+            );
+        }
+        let bound = self.catch_up.bound.get().and_then(Weak::upgrade);
+        // Each beginning of the list is a snapshot, too. So a node with a bound installs one segment after the other.
+        let first_end = match (&bound, missing.first()) {
+            (Some(_), Some(first)) => first.segment.number as usize + 1,
+            _ => segments.len(),
         };
-        Ok(messages::encode_snapshot_answer(&answer.map_err(failed)?.vote))
+        let mut answer = own;
+        for end in first_end..=segments.len() {
+            let list = &segments[..end];
+            if !self.has_end_of(list) {
+                self.fetch_segments(&mut fetching, list, bound.as_deref()).await?;
+            } else if end < segments.len() {
+                continue;
+            }
+            // More may have been committed during the fetch, and openraft stops the node for a snapshot older than that.
+            judge.snapshot(&vote, list, self.metrics().local_committed)?;
+            let manifest = SnapshotManifest { segments: Arc::new(list.to_vec()) };
+            let snapshot =
+                openraft::Snapshot { meta: manifest.meta().map_err(failed)?, snapshot: manifest };
+            // Building tree files and key index of many segments takes minutes.
+            let installed = ticking(progress, self.raft.install_full_snapshot(vote, snapshot));
+            answer = installed.await.map_err(failed)?.vote;
+            if answer != vote {
+                break;
+            }
+            if let Some(bound) = &bound {
+                ticking(progress, bound.evict()).await;
+            }
+        }
+        if fetching.total > 0 && answer == vote {
+            self.catch_up.end();
+            tracing::info!(
+                leader = sender,
+                bytes = fetching.total,
+                seconds = fetching.started.elapsed().as_secs_f64(),
+                "segments fetched and checked"
+            );
+        }
+        Ok(messages::encode_snapshot_answer(&answer))
     }
 
-    /// Fetches and checks every missing segment.
+    /// A log that has the last entry of a snapshot has everything before it.
+    fn has_end_of(&self, list: &[SealedSegment]) -> bool {
+        let last = list.last().map(|segment| segment.last_log_id);
+        last.is_none_or(|last| self.store.log().id_at(last.index) == Some(last))
+    }
+
+    async fn missing(&self, list: &[SealedSegment]) -> Result<Vec<Missing>, AnswerError> {
+        let (staging, list) = (self.store.staging(), list.to_vec());
+        blocking(move || staging.missing(&list)).await
+    }
+
+    /// Fetches and checks every missing segment of a list: from the archive what it gives, the rest from the leader.
     async fn fetch_segments(
         &self,
-        leader: NodeId,
-        address: &str,
-        missing: Vec<Missing>,
-        progress: &ProgressHandle,
+        fetching: &mut Fetching<'_>,
+        list: &[SealedSegment],
+        bound: Option<&dyn DiskBound>,
     ) -> Result<(), AnswerError> {
-        let staging = self.store.staging();
-        let total: u64 =
-            missing.iter().map(|piece| piece.file_length.saturating_sub(piece.have)).sum();
-        if missing.is_empty() {
-            return Ok(());
-        }
-        let free = self.store.log().free_bytes();
-        if free < total.saturating_add(limits::DISK_RESERVE_BYTES) {
-            let list = Vec::new();
-            let staging = staging.clone();
+        let mut missing = self.missing(list).await?;
+        let (needed, free) = (bytes_left(&missing), self.store.log().free_bytes());
+        if needed > 0 && free < needed.saturating_add(limits::DISK_RESERVE_BYTES) {
             // Deletes what was fetched before: the log needs the room.
-            blocking(move || staging.missing(&list)).await?;
+            self.missing(&[]).await?;
             return Err(failed(format!(
-                "{total} bytes of segments do not fit: {free} are free, {} of them are kept back",
+                "{needed} bytes of segments do not fit: {free} are free, {} of them are kept back",
                 limits::DISK_RESERVE_BYTES
             )));
         }
-        tracing::info!(
-            leader,
-            segments = missing.len(),
-            bytes = total,
-            "fetching the segments this node lacks"
-        );
-        let started = Instant::now();
-        let mut said = started;
-        let mut done = 0;
-        self.catch_up.begin(total);
-        for wanted in missing {
-            let number = wanted.segment.number;
-            let offsets = (wanted.have..wanted.file_length).step_by(limits::SEGMENT_PIECE_LENGTH);
-            let mut pieces = stream::iter(offsets)
-                .map(|offset| self.fetch_piece(leader, address, number, offset, false))
-                .buffered(PIECES_IN_FLIGHT);
-            while let Some(piece) = pieces.next().await {
-                let (offset, bytes) = piece?;
-                done += bytes.len() as u64;
-                self.catch_up.fetched(bytes.len() as u64);
-                {
-                    let staging = staging.clone();
-                    blocking(move || staging.write(number, offset, &bytes)).await?;
+        if let Some(bound) = bound {
+            for wanted in &missing {
+                if !ticking(fetching.progress, bound.fetch(wanted)).await {
+                    break;
                 }
-                progress.tick();
-                if said.elapsed() >= LOG_EVERY {
-                    said = Instant::now();
-                    tracing::info!(leader, done, total, "fetching segments");
-                }
-                self.pace(started, done).await;
             }
-            drop(pieces);
-            let (staging, ticking) = (staging.clone(), progress.clone());
-            let segment = wanted.segment;
-            let finished = blocking(move || staging.finish(&segment, |_, _| ticking.tick())).await;
-            if finished.is_err() {
-                // The leader may not know that its copy is damaged, and would offer it for ever.
-                self.report_damaged(leader, number).await;
-            }
-            finished?;
+            missing = self.missing(list).await?;
+            self.note_fetched(fetching, needed.saturating_sub(bytes_left(&missing)));
         }
-        tracing::info!(
-            leader,
-            bytes = done,
-            seconds = started.elapsed().as_secs_f64(),
-            "segments fetched and checked"
-        );
+        for wanted in missing {
+            self.fetch_from_leader(fetching, wanted).await?;
+        }
         Ok(())
+    }
+
+    async fn fetch_from_leader(
+        &self,
+        fetching: &mut Fetching<'_>,
+        wanted: Missing,
+    ) -> Result<(), AnswerError> {
+        let (staging, number) = (self.store.staging(), wanted.segment.number);
+        let (leader, address) = (fetching.leader, fetching.address.clone());
+        let offsets = (wanted.have..wanted.file_length).step_by(limits::SEGMENT_PIECE_LENGTH);
+        let mut pieces = stream::iter(offsets)
+            .map(|offset| self.fetch_piece(leader, &address, number, offset, false))
+            .buffered(PIECES_IN_FLIGHT);
+        while let Some(piece) = pieces.next().await {
+            let (offset, bytes) = piece?;
+            let (staging, length) = (staging.clone(), bytes.len() as u64);
+            blocking(move || staging.write(number, offset, &bytes)).await?;
+            self.note_fetched(fetching, length);
+            fetching.from_leader += length;
+            self.pace(fetching.started, fetching.from_leader).await;
+        }
+        drop(pieces);
+        let (progress, segment) = (fetching.progress.clone(), wanted.segment);
+        let finished = blocking(move || staging.finish(&segment, |_, _| progress.tick())).await;
+        if finished.is_err() {
+            // The leader may not know that its copy is damaged, and would offer it for ever.
+            self.report_damaged(leader, number).await;
+        }
+        finished
+    }
+
+    fn note_fetched(&self, fetching: &mut Fetching<'_>, bytes: u64) {
+        self.catch_up.fetched(bytes);
+        fetching.progress.tick();
+        if fetching.said.elapsed() >= LOG_EVERY {
+            fetching.said = Instant::now();
+            let (done, total) = self.catch_up.bytes();
+            tracing::info!(leader = fetching.leader, done, total, "fetching segments");
+        }
     }
 
     pub(crate) async fn fetch_piece(
@@ -226,12 +307,22 @@ pub struct CatchUp {
     pub bytes_per_second: u64,
     total: AtomicU64,
     done: AtomicU64,
+    bound: OnceLock<Weak<dyn DiskBound>>,
 }
 
 impl CatchUp {
     /// With a limit of bytes a second; 0 means no limit.
     pub fn new(bytes_per_second: u64) -> Self {
         Self { bytes_per_second, ..Self::default() }
+    }
+
+    /// Call it before the node listens to its peers.
+    pub(crate) fn bound_by(&self, bound: Weak<dyn DiskBound>) {
+        self.bound.get_or_init(|| bound);
+    }
+
+    fn end(&self) {
+        self.done.store(self.total.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 
     fn begin(&self, total: u64) {

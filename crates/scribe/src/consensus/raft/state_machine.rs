@@ -128,6 +128,9 @@ impl StateMachine {
             EntryPayload::Normal(Proposal::Level(level)) => {
                 (Effects::Level(*level), AppliedOutcome::Nothing)
             }
+            EntryPayload::Normal(Proposal::Archive(facts)) => {
+                (Effects::Archive(facts.clone().map(Arc::new)), AppliedOutcome::Nothing)
+            }
             EntryPayload::Normal(Proposal::Entries(entries)) => {
                 let state = LedgerState {
                     tree_size: applied.tree_size,

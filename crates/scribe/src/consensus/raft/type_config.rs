@@ -14,6 +14,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 
 use crate::cluster::address::PeerAddress;
 use crate::ledger::EntriesFrame;
+use crate::ledger::archive::ArchiveFacts;
 use crate::ledger::level::FormatLevel;
 use crate::ledger::system::NodeId;
 
@@ -59,6 +60,8 @@ pub enum Proposal {
     },
     /// A higher format level. Every member must know it.
     Level(FormatLevel),
+    /// The archive's facts; `None`: the ledger has no archive. Needs format level 3.
+    Archive(Option<ArchiveFacts>),
 }
 
 impl fmt::Display for Proposal {
@@ -70,6 +73,7 @@ impl fmt::Display for Proposal {
             ),
             Self::Publish { size, .. } => write!(formatter, "publish({size})"),
             Self::Level(level) => write!(formatter, "level({level})"),
+            Self::Archive(_) => write!(formatter, "archive"),
         }
     }
 }

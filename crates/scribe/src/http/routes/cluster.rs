@@ -36,6 +36,7 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
         Some(MemberFormat::new(status.member.node_id, known.get()))
     });
     let formats = formats.collect();
+    let of_archive = app.node.archive_warnings(&statuses);
     let (mut members, waiting) = members_of(&app, statuses);
     let node = health::now(&app);
     let removed = app.node.consensus().removed().is_some();
@@ -51,7 +52,10 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
         failures_tolerated: failures_tolerated(voters, answering),
         warning: match removed {
             true => Some(REMOVED.to_owned()),
-            false => warning(voters, &members, &waiting),
+            false => {
+                let all = warning(voters, &members, &waiting).into_iter().chain(of_archive);
+                all.reduce(|text, next| format!("{text}; {next}"))
+            }
         },
         members,
     };
@@ -146,6 +150,18 @@ pub(crate) async fn rotate_key(
         verifier_key: rotated.verifier_key,
         index: rotated.index.get(),
     })))
+}
+
+/// `POST /v1/archive/record`
+pub(crate) async fn record_archive(
+    State(app): State<App>,
+    operator: Operator,
+    request: Request,
+) -> Reply {
+    let Nothing {} = parse_json(&app, request).await?;
+    operator.confirm(&app).await?;
+    let facts = app.node.record_archive().await?;
+    Ok(fresh(json_reply(&super::ledger::record_of(facts.as_deref()))))
 }
 
 /// An empty JSON object.

@@ -5,13 +5,15 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use axum::extract::State;
 use scribe_client::wire::{
-    ArchiveState, KeyAnnouncement, LedgerInfo, WithFormat, WitnessState, Witnesses,
+    ArchiveRecord, ArchiveReport, ArchiveState, KeyAnnouncement, LedgerInfo, WithFormat,
+    WitnessState, Witnesses,
 };
 use scribe_proof::index::TreeSize;
 use scribe_proof::note::Note;
 
 use crate::http::app::App;
 use crate::http::reply::error::{ApiError, Reply, json_reply};
+use crate::node::ArchiveFacts;
 
 pub(crate) async fn ledger(State(app): State<App>) -> Reply {
     let ledger = app.node.ledger();
@@ -47,14 +49,19 @@ fn cosigned_ms(note: &str) -> Option<u64> {
 
 pub(crate) async fn archive(State(app): State<App>) -> Reply {
     let status = app.node.archive_status().ok_or_else(ApiError::no_archive)?;
-    Ok(json_reply(&ArchiveState {
+    let state = ArchiveState {
         url: status.url,
         size: status.size.get(),
         tree_size: app.node.applied_size().get(),
         behind_ms: status.behind_ms,
         problem: status.problem,
         taken: status.taken,
-    }))
+    };
+    Ok(json_reply(&ArchiveReport::new(state, record_of(app.node.archive_facts().as_deref()))))
+}
+
+pub(super) fn record_of(facts: Option<&ArchiveFacts>) -> ArchiveRecord {
+    facts.map_or_else(ArchiveRecord::default, |facts| ArchiveRecord::new(&facts.url, facts.first))
 }
 
 pub(crate) async fn witnesses(State(app): State<App>) -> Reply {

@@ -44,6 +44,7 @@ use crate::http::request::query::Query;
         wire::AccessSelf,
         wire::AccessToken,
         wire::Appended,
+        wire::ArchiveRecord,
         wire::ArchiveState,
         wire::AuthoredHistory,
         wire::AuthoredVersion,
@@ -205,6 +206,9 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
     RouteSpec { method: HttpMethod::Get, path: "/v1/archive", id: "archive", summary: "How far the archive is",
         needs: Needs::Status, serve: Some(|| get(ledger::archive)),
         query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "ArchiveState") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/archive/record", id: "record_archive", summary: "Make the voters' archive settings facts of the ledger; from the node's own machine alone",
+        needs: Needs::Operator, serve: Some(|| post(cluster::record_archive)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "ArchiveRecord") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/cluster", id: "cluster", summary: "Every member of the cluster and how it is",
         needs: Needs::Status, serve: Some(|| get(cluster::cluster)),
         query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "Cluster") },
@@ -308,10 +312,15 @@ pub(crate) async fn openapi() -> Reply {
 
 fn document() -> OpenApi {
     let mut document = Schemas::openapi();
-    // These two are sent inside `wire::WithFormat`.
+    // These are sent inside `wire::WithFormat` or `wire::ArchiveReport`.
     for (name, schema) in document.components.iter_mut().flat_map(|all| &mut all.schemas) {
-        if let ("Cluster" | "LedgerInfo", RefOr::T(Schema::Object(object))) = (&**name, schema) {
-            object.properties.insert("format".to_owned(), Ref::from_schema_name("Format").into());
+        let (field, of) = match &**name {
+            "Cluster" | "LedgerInfo" => ("format", "Format"),
+            "ArchiveState" => ("recorded", "ArchiveRecord"),
+            _ => continue,
+        };
+        if let RefOr::T(Schema::Object(object)) = schema {
+            object.properties.insert(field.to_owned(), Ref::from_schema_name(of).into());
         }
     }
     for route in ROUTES {

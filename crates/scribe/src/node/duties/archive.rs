@@ -18,6 +18,7 @@ use crate::ledger::level::FormatLevel;
 use crate::limits;
 use crate::node::evicted_to;
 use crate::store::Store;
+use crate::store::view::types::Applied;
 
 /// First pause after a failure; each further one is twice as long, up to the longest.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -68,6 +69,14 @@ async fn keep(archive: &Arc<Archive>, store: &Store, consensus: &ConsensusNode, 
             *archive.listed.lock() = None;
         }
         let work = async {
+            if let Leadership::Leading { .. } = now {
+                // Entries in another place than the recorded one would not be archived. The store keeps the sender.
+                let url = archive.options.bucket.url();
+                let is_recorded = |applied: &Applied| {
+                    applied.archive.as_ref().is_none_or(|facts| facts.url == url)
+                };
+                let _ = store.watch_applied().wait_for(is_recorded).await;
+            }
             archive.options.bucket.claim(owner).await?;
             match now {
                 Leadership::Leading { .. } => {
@@ -75,7 +84,7 @@ async fn keep(archive: &Arc<Archive>, store: &Store, consensus: &ConsensusNode, 
                     archive.background.run(lead).await.map_err(std::io::Error::other)?
                 }
                 Leadership::Waiting { leader: Some(leader) } => {
-                    follow(archive, consensus, leader).await
+                    follow(archive, store, consensus, leader).await
                 }
                 Leadership::Waiting { leader: None } | Leadership::Stopped => {
                     std::future::pending().await
@@ -202,14 +211,21 @@ async fn append(
     }
 }
 
+/// With recorded facts only the place counts: a member may be stricter, or lag behind the record.
+fn differs(theirs: Settings, own: Settings, is_recorded: bool) -> bool {
+    theirs.place != own.place || (!is_recorded && theirs.first != own.first)
+}
+
 /// Asks the leader how far the archive is, and passes on what clients of this node wait for. Never returns.
 async fn follow(
     archive: &Archive,
+    store: &Store,
     consensus: &ConsensusNode,
     leader: NodeId,
 ) -> Result<(), UploadError> {
-    let own = Settings::of(&archive.options);
     loop {
+        let facts = store.applied().archive;
+        let own = Settings::of(&archive.options).in_force(facts.as_deref());
         let wanted = archive.wanted();
         let unmet = wanted > archive.size();
         let request = ArchiveMessage {
@@ -231,7 +247,7 @@ async fn follow(
                 let theirs = answer.place.map(|place| Settings { place, first: answer.first });
                 if answer.taken {
                     archive.taken_from_leader();
-                } else if theirs.is_some_and(|theirs| theirs != own) {
+                } else if theirs.is_some_and(|theirs| differs(theirs, own, facts.is_some())) {
                     archive.differs_from_leader(format!(
                         "node {leader} leads, and has other archive settings than this node"
                     ));

@@ -5,15 +5,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use scribe_proof::index::TreeSize;
+use tokio::sync::Mutex;
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::archive::fetch::FetchError;
 use crate::archive::progress::Archive;
 use crate::archive::remote::Remote;
-use crate::consensus::ConsensusNode;
+use crate::consensus::{ConsensusNode, DiskBound};
+use crate::limits;
 use crate::node::evicted_to;
 use crate::store::segment::format::SealedSegment;
-use crate::store::{Repair, Store};
+use crate::store::{Missing, Repair, Store};
 use crate::world::blocking;
 
 /// How often the size of the log is looked at.
@@ -24,6 +28,13 @@ const PAUSE: Duration = Duration::from_secs(60);
 const DAMAGED_PAUSE: Duration = Duration::from_secs(60 * 60);
 /// A fetched segment needs room beside the newest two, which always stay. With less it would be evicted again at once.
 const SEGMENTS_KEPT_MIN: u64 = 3;
+/// A segment that a catch-up has read from the archive this recently is evicted without a second reading.
+const JUST_READ: Duration = Duration::from_secs(10 * 60);
+/// How long a node that has just started waits to hear how far the archive is.
+const FIRST_ANSWER: Duration = Duration::from_secs(3);
+
+/// The eviction of one node. Its own task and a catch-up take turns.
+struct Eviction(Mutex<Evictor>);
 
 struct Evictor {
     archive: Arc<Archive>,
@@ -34,30 +45,91 @@ struct Evictor {
     reserve_bytes: u64,
     /// Segments whose copy in the archive is damaged, and when that was found.
     damaged: BTreeMap<u32, Instant>,
+    /// Segments that a catch-up has read whole from the archive, and when.
+    just_read: BTreeMap<u32, Instant>,
+    /// When the store or the disk failed last.
+    failed: Option<Instant>,
 }
 
-pub(crate) async fn run(
+/// Starts the eviction. With `archive_keep`, it also bounds each catch-up.
+pub(crate) fn start(
     archive: Arc<Archive>,
     remote: Arc<Remote>,
     store: Store,
-    consensus: ConsensusNode,
+    consensus: &ConsensusNode,
     reserve_bytes: u64,
-) {
-    let mut evictor =
-        Evictor { archive, remote, store, consensus, reserve_bytes, damaged: BTreeMap::new() };
-    loop {
-        tokio::select! {
-            () = tokio::time::sleep(INTERVAL) => {}
-            () = evictor.remote.asked.notified() => {}
+) -> JoinHandle<()> {
+    let is_bounded = archive.options.keep_bytes.is_some();
+    let eviction = Arc::new(Eviction(Mutex::new(Evictor {
+        archive,
+        remote: Arc::clone(&remote),
+        store,
+        consensus: consensus.clone(),
+        reserve_bytes,
+        damaged: BTreeMap::new(),
+        just_read: BTreeMap::new(),
+        failed: None,
+    })));
+    if is_bounded {
+        consensus.catch_up().bound_by(Arc::<Eviction>::downgrade(&eviction));
+    }
+    tokio::spawn(async move {
+        loop {
+            tokio::select! {
+                () = tokio::time::sleep(INTERVAL) => {}
+                () = remote.asked.notified() => {}
+            }
+            let mut evictor = eviction.0.lock().await;
+            evictor.damaged.retain(|_, found| found.elapsed() < DAMAGED_PAUSE);
+            evictor.just_read.retain(|_, read| read.elapsed() < JUST_READ);
+            evictor.fetch_lacking().await;
+            evictor.make_room(0).await;
+            evictor.fetch_one().await;
         }
-        evictor.damaged.retain(|_, found| found.elapsed() < DAMAGED_PAUSE);
-        evictor.fetch_lacking().await;
+    })
+}
+
+#[async_trait::async_trait]
+impl DiskBound for Eviction {
+    async fn fetch(&self, wanted: &Missing) -> bool {
+        let mut evictor = self.0.lock().await;
+        if evictor.pauses() || evictor.archive.is_stuck() {
+            return false;
+        }
+        let (remote, staging) = (Arc::clone(&evictor.remote), evictor.store.staging());
+        let (number, moved) = (wanted.segment.number, wanted.clone());
+        let staged =
+            evictor.archive.background.run(async move { remote.stage(staging, moved).await });
+        let Ok(staged) = staged.await else { return false };
+        match &staged {
+            Ok(()) if wanted.have == 0 => drop(evictor.just_read.insert(number, Instant::now())),
+            Ok(()) => {}
+            Err(error) => {
+                // Usual for the newest segment. A second reading, before the eviction, reports damage.
+                tracing::info!(segment = number, %error, "a segment comes from the leader, not from the archive");
+                if let FetchError::Bucket(_) = error {
+                    evictor.failed = Some(Instant::now());
+                }
+            }
+        }
+        staged.is_ok()
+    }
+
+    async fn evict(&self) {
+        let mut evictor = self.0.lock().await;
+        if !evictor.archive.is_stuck() {
+            // If it is late, a later step evicts.
+            let _ = evictor.archive.wait(TreeSize::new(1), FIRST_ANSWER).await;
+        }
         evictor.make_room(0).await;
-        evictor.fetch_one().await;
     }
 }
 
 impl Evictor {
+    fn pauses(&self) -> bool {
+        self.failed.is_some_and(|failed| failed.elapsed() < PAUSE)
+    }
+
     /// Evicts segments until `more_bytes` fit within `archive_keep`. Returns whether they do.
     async fn make_room(&mut self, more_bytes: u64) -> bool {
         let Some(keep_bytes) = self.archive.options.keep_bytes else { return true };
@@ -65,7 +137,8 @@ impl Evictor {
         for segment in self.due(keep_bytes) {
             // An archive that another copy has taken may be replaced by an empty one. One that loses objects gets no more
             // only copies.
-            if self.archive.is_taken() || self.archive.has_gap() || !self.evict(segment).await {
+            let unsafe_now = self.archive.is_taken() || self.archive.has_gap();
+            if unsafe_now || self.pauses() || !self.evict(segment).await {
                 break;
             }
         }
@@ -81,11 +154,15 @@ impl Evictor {
             return due;
         }
         let archived = self.archive.size();
+        // A snapshot purges the newest ones, too. A start and a new leader read them, also while the store is away.
+        let newest = log.sealed().len().saturating_sub(limits::SEGMENTS_KEPT_AS_LOG);
         for segment in log.evictable() {
             if bytes <= keep_bytes {
                 break;
             }
-            if segment.footer.end_size <= archived && !self.damaged.contains_key(&segment.number) {
+            let stays =
+                segment.number as usize >= newest || self.damaged.contains_key(&segment.number);
+            if segment.footer.end_size <= archived && !stays {
                 bytes -= segment.file_length;
                 due.push(segment);
             }
@@ -96,13 +173,16 @@ impl Evictor {
     /// Reads a segment back from the archive, then deletes its file. Returns whether that worked.
     async fn evict(&mut self, segment: SealedSegment) -> bool {
         let (number, remote) = (segment.number, Arc::clone(&self.remote));
-        let confirm = self.archive.background.run(async move { remote.confirm(&segment).await });
-        // An error of the task means that the node stops.
-        let Ok(confirmed) = confirm.await else { return false };
-        if let Err(error) = confirmed {
-            tracing::error!(segment = number, %error, "a segment stays on the disk: the archive does not give it back");
-            self.pause_after(number, &error).await;
-            return false;
+        if self.just_read.remove(&number).is_none() {
+            let confirm =
+                self.archive.background.run(async move { remote.confirm(&segment).await });
+            // An error of the task means that the node stops.
+            let Ok(confirmed) = confirm.await else { return false };
+            if let Err(error) = confirmed {
+                tracing::error!(segment = number, %error, "a segment stays on the disk: the archive does not give it back");
+                self.pause_after(number, &error);
+                return false;
+            }
         }
         let (store, url) = (self.store.clone(), self.archive.options.bucket.url().to_owned());
         let evicted = blocking::io(move || evicted_to::evict(&store, &url, number)).await;
@@ -111,15 +191,15 @@ impl Evictor {
             Err(error) => {
                 tracing::error!(segment = number, %error, "cannot evict a segment");
                 // Each attempt reads the whole segment from the store.
-                tokio::time::sleep(PAUSE).await;
+                self.failed = Some(Instant::now());
             }
         }
         evicted.is_ok()
     }
 
-    async fn pause_after(&mut self, number: u32, error: &FetchError) {
+    fn pause_after(&mut self, number: u32, error: &FetchError) {
         match error {
-            FetchError::Bucket(_) => tokio::time::sleep(PAUSE).await,
+            FetchError::Bucket(_) => self.failed = Some(Instant::now()),
             _ => drop(self.damaged.insert(number, Instant::now())),
         }
     }
@@ -128,7 +208,7 @@ impl Evictor {
     async fn fetch_one(&mut self) {
         let keep_bytes = self.archive.options.keep_bytes.unwrap_or(u64::MAX);
         let (log, wanted) = (self.store.log().clone(), self.remote.next_wanted());
-        if log.evicted_segments() == 0 {
+        if log.evicted_segments() == 0 || self.pauses() {
             return;
         }
         let sealed = log.sealed();
@@ -155,7 +235,7 @@ impl Evictor {
             Err(error) => {
                 // Its entries are still read from the archive.
                 tracing::warn!(segment = number, %error, "an evicted segment cannot be fetched now");
-                self.pause_after(number, &error).await;
+                self.pause_after(number, &error);
             }
         }
     }

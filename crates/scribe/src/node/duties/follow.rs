@@ -4,6 +4,8 @@
 use std::sync::Weak;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use crate::archive::bucket::{BucketError, CHECKPOINT};
 use crate::archive::cursor::Unit;
 use crate::archive::fetch::FetchError;
@@ -20,6 +22,9 @@ pub(crate) async fn run(inner: Weak<Inner>, mut follow: FollowOptions) {
             continue;
         }
         let problem = took.err();
+        if problem.is_none() {
+            *node.inner.followed_at.lock() = Instant::now();
+        }
         if let Some(problem) = &problem {
             tracing::warn!(problem, "the archive cannot be followed now");
         }
@@ -81,6 +86,11 @@ impl Node {
         consensus.take_committed(&frames).await.map_err(|error| text(&error))?;
         follow.cursor = cursor;
         Ok(true)
+    }
+
+    /// How long ago a copy for reading last had all of its archive; `None` on other nodes.
+    pub fn follow_age(&self) -> Option<Duration> {
+        self.follows_archive().then(|| self.inner.followed_at.lock().elapsed())
     }
 
     /// Whether this node follows an archive: it takes no writes, and answers each read as of what it has.

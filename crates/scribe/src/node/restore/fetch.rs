@@ -7,11 +7,11 @@ use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::Leaf;
 
 use super::error::RestoreError;
+use super::room::Room;
 use crate::archive::Bucket;
 use crate::archive::cursor::{Cursor, Place, Unit, find_footer};
 use crate::archive::fetch::{FetchError, Pieces};
 use crate::ledger::batch::Batch;
-use crate::node::evicted_to;
 use crate::store::Store;
 use crate::store::error::IoContext as _;
 use crate::store::log::{Flushed, Log};
@@ -94,12 +94,12 @@ pub(super) async fn expect_same_job(
     }
 }
 
-/// Fetches everything that the store lacks. Evicts older segments on the way, down to `keep_bytes`.
+/// Fetches everything that the store lacks. Evicts older segments on the way, if `room` says so.
 pub(super) async fn fetch(
     store: &Store,
     bucket: &Bucket,
     until: Until,
-    keep_bytes: Option<u64>,
+    room: &Room,
     progress: &mut impl FnMut(u64, u64),
 ) -> Result<Fetched, RestoreError> {
     // Frames behind the sealed segments may be those of an earlier restore, which the archive does not have.
@@ -109,6 +109,9 @@ pub(super) async fn fetch(
     let (pieces, gap) = Pieces::list_to_gap(bucket, first).await?;
     let mut done: u64 = sealed.iter().map(|segment| segment.file_length).sum();
     let total = done + pieces.bytes_from(first);
+    if until == Until::END && !room.evicts() {
+        room.expect_free(store, total - done)?;
+    }
     let mut read = pieces.read(bucket, first);
     let mut segment: Vec<(Place, Bytes)> = Vec::new();
     let mut cursor = Cursor::behind(sealed.last(), store.log().identity().cluster_id);
@@ -132,10 +135,13 @@ pub(super) async fn fetch(
             break stop;
         }
         if let Some(footer) = footer {
-            let (whole, url) = (std::mem::take(&mut segment), bucket.url().to_owned());
+            let (whole, room) = (std::mem::take(&mut segment), room.clone());
+            room.expect_free(store, footer.file_length)?;
+            // Crash after the copy: the next restore finds the same objects there.
+            room.copy(&whole).await?;
             on_disk(store, move |store| {
                 install(store, &footer, &whole)?;
-                keep_bytes.map_or(Ok(()), |keep_bytes| evict_down_to(store, &url, keep_bytes))
+                room.evict(store)
             })
             .await?;
         }
@@ -200,23 +206,6 @@ fn install(store: &Store, footer: &SealedSegment, pieces: &[(Place, Bytes)]) -> 
         staging.finish(&missing.segment, |_, _| {})?;
     }
     store.install(&list)
-}
-
-/// Evicts the oldest segments. They were read from the archive at `url` and checked.
-fn evict_down_to(store: &Store, url: &str, keep_bytes: u64) -> io::Result<()> {
-    let log = store.log();
-    if let Some(due) = log.purge_due() {
-        log.purge(due)?;
-    }
-    let mut bytes = log.sealed_bytes_here();
-    for segment in log.evictable() {
-        if bytes <= keep_bytes {
-            break;
-        }
-        evicted_to::evict(store, url, segment.number)?;
-        bytes -= segment.file_length;
-    }
-    Ok(())
 }
 
 /// Appends the frames of the segment that was not sealed yet. The caller has checked the pieces.

@@ -234,6 +234,7 @@ fn next_footer(log: &Log, frames: &[Frame], leaves: &[Bytes]) -> Option<(u32, Fo
         last_log_id: last?,
         membership: Bytes::from_static(b"members"),
         level: FormatLevel::BASE,
+        archive: None,
         last_timestamp_ms: state.2,
         published,
     };

@@ -10,6 +10,7 @@ use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 
 use super::frame::{Frame, LogId, LogIndex};
+use crate::ledger::archive::ArchiveFacts;
 use crate::ledger::level::FormatLevel;
 use crate::limits::MIB;
 use crate::store::paths::file_name;
@@ -133,6 +134,8 @@ pub struct FooterState {
     pub published: (TreeSize, Hash),
     /// The ledger's format level at the end of the segment.
     pub level: FormatLevel,
+    /// The archive's facts at the end of the segment. Only a ledger that records its level has them.
+    pub archive: Option<Arc<ArchiveFacts>>,
 }
 
 /// One entry of the sparse table, which finds a frame without reading the whole segment.
@@ -222,7 +225,9 @@ impl SealedSegment {
     fn encode(&self, sparse: &[SparseEntry]) -> Bytes {
         let state = &self.footer;
         let variable = state.membership.len().next_multiple_of(8) + sparse.len() * SPARSE_LENGTH;
-        let level_length = if state.level.is_recorded() { LEVEL_LENGTH } else { 0 };
+        let archive = ArchiveFacts::encode(state.archive.as_deref());
+        let padded = archive.len().next_multiple_of(8);
+        let level_length = if state.level.is_recorded() { LEVEL_LENGTH + padded } else { 0 };
         let length = FOOTER_FIXED + level_length + variable + TRAILER_LENGTH;
         let mut out = BytesMut::with_capacity(length);
         out.put_slice(&FOOTER_MAGIC[..7]);
@@ -249,7 +254,9 @@ impl SealedSegment {
         debug_assert_eq!(out.len(), FOOTER_FIXED);
         if state.level.is_recorded() {
             out.put_u32(state.level.get());
-            out.put_u32(0);
+            out.put_u32(archive.len() as u32);
+            out.put_slice(&archive);
+            out.put_bytes(0, padded - archive.len());
         }
         out.put_slice(&state.membership);
         out.put_bytes(0, state.membership.len().next_multiple_of(8) - state.membership.len());
@@ -303,12 +310,15 @@ impl SealedSegment {
         let membership_length = reader.u32()? as usize;
         let sparse_count = reader.u32()? as usize;
         let cluster_id = reader.array()?;
+        let mut archive = None;
         if level.is_recorded() {
             let found = reader.u32()?;
             if found != level.get() {
                 return Err(damaged(format!("footer has level {found}, its magic {level}")));
             }
-            reader.skip(4)?;
+            let length = reader.u32()? as usize;
+            archive = ArchiveFacts::parse(reader.take(length)?).map_err(damaged)?.map(Arc::new);
+            reader.skip(length.next_multiple_of(8) - length)?;
         }
         if membership_length > MEMBERSHIP_LENGTH_MAX {
             return Err(damaged(format!(
@@ -353,6 +363,7 @@ impl SealedSegment {
                 last_timestamp_ms,
                 published,
                 level,
+                archive,
             },
             sparse: sparse.into(),
         })
@@ -515,6 +526,7 @@ mod tests {
                 last_log_id: LogId::new(3, 99),
                 membership: vec![5; membership].into(),
                 level: FormatLevel::BASE,
+                archive: None,
                 last_timestamp_ms: 1_234,
                 published: (TreeSize::new(50), Hash([3; 32])),
             },

@@ -86,6 +86,8 @@ pub enum FrameKind {
     Publish = 0x13,
     /// Raises the format level; takes no leaves.
     Level = 0x14,
+    /// The archive's facts; takes no leaves.
+    Archive = 0x15,
 }
 
 impl FrameKind {
@@ -97,6 +99,7 @@ impl FrameKind {
             0x12 => Some(Self::Entries),
             0x13 => Some(Self::Publish),
             0x14 => Some(Self::Level),
+            0x15 => Some(Self::Archive),
             _ => None,
         }
     }
@@ -183,7 +186,7 @@ pub enum FrameError {
         found: u8,
     },
     /// Unknown kind.
-    #[error("frame kind is {found:#04x}, allowed 0x10 to 0x14")]
+    #[error("frame kind is {found:#04x}, allowed 0x10 to 0x15")]
     Kind {
         /// Kind found.
         found: u8,

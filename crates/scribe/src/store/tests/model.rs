@@ -269,7 +269,7 @@ impl Model {
         match effects_of(frame, TreeSize::new(first)) {
             Effects::Nothing | Effects::Void => {}
             Effects::Membership(membership) => self.membership = membership,
-            Effects::Level(_) => {}
+            Effects::Level(_) | Effects::Archive(_) => {}
             Effects::Publish { size, root } => self.published = Some((size.get(), root)),
             Effects::Entries(_, digests) => {
                 let batch = batch_of(frame);
@@ -466,6 +466,7 @@ fn batch_of(frame: &Frame) -> Batch {
 pub fn effects_of(frame: &Frame, tree_size: TreeSize) -> Effects {
     match frame.kind {
         FrameKind::Blank => Effects::Nothing,
+        FrameKind::Archive => Effects::Archive(None),
         FrameKind::Level => Effects::Level(frame.level().unwrap()),
         FrameKind::Membership => Effects::Membership(frame.public.clone()),
         FrameKind::Publish => Effects::Publish {

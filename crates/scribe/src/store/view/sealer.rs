@@ -96,6 +96,7 @@ impl View {
                 last_timestamp_ms: job.state.last_timestamp_ms,
                 published: job.state.published,
                 level: job.state.level,
+                archive: job.state.archive.clone(),
             },
         )?;
         // Crash here: a footer, but no record in the MANIFEST. The next start applies and seals the segment again.

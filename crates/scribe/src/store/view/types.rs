@@ -2,12 +2,15 @@
 
 use std::io;
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use scribe_proof::hash::{Hash, empty_root, leaf_hash};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind, Metadata};
 
 use crate::ledger::AppliedLeaf;
+use crate::ledger::archive::ArchiveFacts;
 use crate::ledger::batch::{IdempotencyDigest, PrivateRecord};
 use crate::ledger::level::FormatLevel;
 use crate::ledger::opening::Opened;
@@ -32,6 +35,8 @@ pub struct Applied {
     pub user_entries_since_published: bool,
     /// The ledger's format level.
     pub level: FormatLevel,
+    /// What the ledger has recorded about its archive.
+    pub archive: Option<Arc<ArchiveFacts>>,
 }
 
 impl Default for Applied {
@@ -44,6 +49,7 @@ impl Default for Applied {
             published: (TreeSize::EMPTY, empty_root()),
             user_entries_since_published: false,
             level: FormatLevel::BASE,
+            archive: None,
         }
     }
 }
@@ -70,6 +76,8 @@ pub enum Effects {
     Refusals(Vec<IdempotencyDigest>),
     /// The format level rises to this one, unless it is higher.
     Level(FormatLevel),
+    /// New facts of the archive; `None`: the ledger has none.
+    Archive(Option<Arc<ArchiveFacts>>),
 }
 
 /// The result of applying a frame.
@@ -211,6 +219,7 @@ pub(crate) fn applied_at_end(sealed: &SealedSegment) -> Applied {
         published: footer.published,
         user_entries_since_published: footer.published.0 < footer.end_size,
         level: footer.level,
+        archive: footer.archive.clone(),
     }
 }
 

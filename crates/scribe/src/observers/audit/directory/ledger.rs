@@ -7,6 +7,7 @@ use scribe_proof::tree::{LEVEL_MAX, TreeBuilder, level_length, root_at};
 
 use super::derived::TreeReader;
 use super::segment::{Head, Job, Shared};
+use crate::ledger::archive::ArchiveFacts;
 use crate::ledger::level::FormatLevel;
 use crate::observers::audit::authors::Authors;
 use crate::observers::audit::checkpoint::Announced;
@@ -25,6 +26,7 @@ pub(crate) struct Ledger {
     /// As a footer stores it.
     membership: Bytes,
     level: FormatLevel,
+    archive: Option<ArchiveFacts>,
     published: (TreeSize, Hash),
     pub(crate) values: u64,
     pub(crate) system_entries: u64,
@@ -47,6 +49,7 @@ impl Ledger {
             previous: None,
             membership: Bytes::new(),
             level: FormatLevel::BASE,
+            archive: None,
             published: (TreeSize::EMPTY, empty_root()),
             values: 0,
             system_entries: 0,
@@ -139,6 +142,9 @@ impl Ledger {
             self.membership = membership;
         }
         self.level = self.level.max(facts.level);
+        if let Some(archive) = facts.archive {
+            self.archive = archive;
+        }
         self.values += facts.entries.values;
         self.system_entries += facts.entries.system_entries;
         self.announced.append(facts.entries.announced);
@@ -168,6 +174,7 @@ impl Ledger {
                 last_timestamp_ms: self.last_timestamp_ms,
                 published: self.published,
                 level: self.level,
+                archive: self.archive.clone().map(Into::into),
             },
             sparse: facts.sparse,
             ..sealed.clone()

@@ -16,6 +16,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::derived::{IndexCopy, TreeReader, record_fingerprint};
 use super::frames::{Found, locate};
+use crate::ledger::archive::ArchiveFacts;
 use crate::ledger::batch::Batch;
 use crate::ledger::level::FormatLevel;
 use crate::ledger::rules::indexed_key;
@@ -58,6 +59,8 @@ pub(crate) struct FrameRules<'a> {
     pub(crate) membership: Option<Bytes>,
     /// The highest level that a frame names.
     pub(crate) level: FormatLevel,
+    /// What the last frame about the archive says; `None` without such a frame.
+    pub(crate) archive: Option<Option<ArchiveFacts>>,
     pub(crate) frames: u32,
     /// In a sealed segment: its number, and the hasher for [`record_fingerprint`].
     pub(crate) in_index: Option<(u32, &'a RandomState)>,
@@ -123,6 +126,10 @@ impl<'a> FrameRules<'a> {
             FrameKind::Level => {
                 let level = frame.level().ok_or_else(|| wrong("a level has 4 bytes".into()))?;
                 self.level = self.level.max(level);
+                Ok(None)
+            }
+            FrameKind::Archive => {
+                self.archive = Some(ArchiveFacts::parse(&frame.public).map_err(wrong)?);
                 Ok(None)
             }
             FrameKind::Membership => {
@@ -266,6 +273,7 @@ pub(crate) struct Facts {
     pub(crate) heads: Vec<Head>,
     pub(crate) membership: Option<Bytes>,
     pub(crate) level: FormatLevel,
+    pub(crate) archive: Option<Option<ArchiveFacts>>,
     pub(crate) entries: EntryRules,
     pub(crate) last: Option<(LogId, u32)>,
     pub(crate) frames: u32,
@@ -338,6 +346,7 @@ impl Job {
             heads: Vec::new(),
             membership: None,
             level: FormatLevel::BASE,
+            archive: None,
             frames: 0,
             in_index: shared.index.map(|_| (sealed.number, shared.hasher)),
             sum: 0,
@@ -387,6 +396,7 @@ impl Job {
             heads: rules.heads,
             membership: rules.membership,
             level: rules.level,
+            archive: rules.archive,
             entries: rules.entries,
             last: rules.last,
             frames: rules.frames,

@@ -101,6 +101,7 @@ impl OpenJob {
             heads: Vec::new(),
             membership: None,
             level: FormatLevel::BASE,
+            archive: None,
             frames: 0,
             in_index: None,
             sum: 0,

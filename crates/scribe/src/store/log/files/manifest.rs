@@ -446,6 +446,7 @@ mod tests {
                 last_log_id: LogId::new(3, u64::from(number) * 10 + 9),
                 membership: Bytes::from_static(b"members"),
                 level: FormatLevel::BASE,
+                archive: None,
                 last_timestamp_ms: 1_234,
                 published: (TreeSize::new(50), Hash([3; 32])),
             },

@@ -141,6 +141,7 @@ fn next_footer(log: &Log) -> Option<(u32, FooterState)> {
         last_log_id,
         membership: Bytes::from_static(b"members"),
         level: FormatLevel::BASE,
+        archive: None,
         last_timestamp_ms: end,
         published: (TreeSize::new(start), Hash([start as u8; 32])),
     };

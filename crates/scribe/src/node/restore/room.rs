@@ -1,0 +1,113 @@
+//! Keeps a restore within its disk: it evicts to the archive in which the ledger goes on.
+
+use std::io;
+
+use bytes::Bytes;
+
+use super::error::RestoreError;
+use crate::archive::Bucket;
+use crate::archive::bucket::Owner;
+use crate::archive::cursor::Place;
+use crate::node::evicted_to;
+use crate::node::options::{NodeOptions, StartError};
+use crate::store::Store;
+
+/// Where the older segments of a restore stay. The default keeps all on the disk.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Room {
+    /// `archive_keep`, and the URL of the archive that has the rest.
+    keep: Option<(u64, String)>,
+    /// An archive that gets a copy of each sealed segment.
+    new_archive: Option<Bucket>,
+}
+
+impl Room {
+    /// For a ledger that goes on in the archive that is read.
+    pub(super) fn in_archive(options: &NodeOptions, bucket: &Bucket) -> Self {
+        let keep_bytes = options.archive_at(bucket).and_then(|own| own.keep_bytes);
+        Self { keep: keep_bytes.map(|bytes| (bytes, bucket.url().to_owned())), new_archive: None }
+    }
+
+    /// For a ledger that goes on in another place. It must hold what this restore has copied there so far, and no more.
+    pub(super) async fn in_new_archive(
+        options: &NodeOptions,
+        store: &Store,
+        new: &Bucket,
+        owner: &Owner,
+    ) -> Result<Self, RestoreError> {
+        let sealed = store.log().sealed();
+        let pieces = new.pieces_from(0).await?;
+        let (before, after): (Vec<_>, Vec<_>) =
+            pieces.iter().partition(|(place, _)| (place.segment as usize) < sealed.len());
+        // An interrupted restore may have copied one segment more.
+        if after.iter().any(|(place, _)| place.segment as usize > sealed.len()) {
+            return Err(not_empty(new));
+        }
+        let copied: u64 = before.iter().map(|(_, length)| length).sum();
+        if copied != sealed.iter().map(|segment| segment.file_length).sum::<u64>() {
+            return Err(RestoreError::OtherRestore {
+                path: store.directory().display().to_string(),
+                reason: format!("{} does not have its {} segments", new.url(), sealed.len()),
+            });
+        }
+        new.claim(owner).await?;
+        Ok(Self { new_archive: Some(new.clone()), ..Self::in_archive(options, new) })
+    }
+
+    pub(super) fn evicts(&self) -> bool {
+        self.keep.is_some()
+    }
+
+    /// Refuses to go on if the disk has no room for `bytes` more.
+    pub(super) fn expect_free(&self, store: &Store, bytes: u64) -> Result<(), RestoreError> {
+        let free = store.log().free_bytes();
+        if free >= bytes {
+            return Ok(());
+        }
+        let hint = match self.evicts() {
+            true => "free some space or lower `archive_keep`, then repeat this command",
+            false => {
+                "with the settings `archive` and `archive_keep`, older segments stay in the archive; --at also needs \
+                 --new-archive then. Repeat this command: it goes on where it stopped"
+            }
+        };
+        let path = store.directory().display();
+        let rule = format!("the restore needs {bytes} more bytes in `{path}`, {free} are free");
+        Err(StartError::Identity { rule, hint: hint.to_owned() }.into())
+    }
+
+    /// Creates the pieces of a sealed segment in the new archive, if there is one, and reads them back.
+    pub(super) async fn copy(&self, pieces: &[(Place, Bytes)]) -> Result<(), RestoreError> {
+        let Some(new) = &self.new_archive else { return Ok(()) };
+        for (place, bytes) in pieces {
+            new.create(&place.name(), bytes.clone()).await?;
+            if !new.holds(&place.name(), bytes.clone()).await? {
+                return Err(not_empty(new));
+            }
+        }
+        Ok(())
+    }
+
+    /// Evicts the oldest segments. They were read from the archive and checked. Blocks.
+    pub(super) fn evict(&self, store: &Store) -> io::Result<()> {
+        let Some((keep_bytes, url)) = &self.keep else { return Ok(()) };
+        let log = store.log();
+        if let Some(due) = log.purge_due() {
+            log.purge(due)?;
+        }
+        let mut bytes = log.sealed_bytes_here();
+        for segment in log.evictable() {
+            if bytes <= *keep_bytes {
+                break;
+            }
+            evicted_to::evict(store, url, segment.number)?;
+            bytes -= segment.file_length;
+        }
+        Ok(())
+    }
+}
+
+fn not_empty(new: &Bucket) -> RestoreError {
+    let rule = format!("{} holds other objects than this restore has put there", new.url());
+    StartError::Identity { rule, hint: "--new-archive names an empty place".to_owned() }.into()
+}
