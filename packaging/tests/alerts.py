@@ -38,11 +38,11 @@ def kill(*names):
         processes[name].wait()
 
 
-def start(*nodes, **variables):
+def start(*nodes, archive="archive", **variables):
     for node in nodes:
         spawn(node, SCRIBE, "serve", "--member", f"--data-dir=disk-{node}/data", f"--key-dir=cluster/node-{node}/keys",
               f"--raft-addr=10.0.0.{node}:9001", f"--http-addr=10.0.0.{node}:8001", "--http-tls-cert=auto",
-              f"--archive=file://{os.getcwd()}/archive", "--archive-interval=1s", "--scrub-rate=16MiB", env=os.environ | variables)
+              f"--archive=file://{os.getcwd()}/{archive}", "--archive-interval=1s", "--scrub-rate=16MiB", env=os.environ | variables)
 
 
 def operator(*words):
@@ -170,6 +170,9 @@ with fault("one node killed again and again", "NodeRestarts"):
 with fault("one clock is a minute fast", "ClockWrong"):
     kill(3)
     start(3, **clock("+60"))
+with fault("one node has another archive", "ArchiveSettingDiffers"):
+    kill(3)
+    start(3, archive="elsewhere")
 with fault("one node lost the record of what it signed", "NodeNotReady"):
     kill(3)
     os.rename("cluster/node-3/keys/last-signed", "last-signed")

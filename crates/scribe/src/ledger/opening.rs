@@ -4,7 +4,7 @@ use scribe_proof::hash::Hash;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::{Leaf, LeafKind};
 
-use super::batch::PrivateRecord;
+use super::batch::{Opening, PrivateRecord};
 
 /// How an opening compares with its leaf.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,12 +23,18 @@ pub(crate) enum Opened {
 }
 
 impl Opened {
-    pub(crate) fn of(leaf: &Leaf<'_>, opening: Option<&PrivateRecord>) -> Self {
+    pub(crate) fn of(leaf: &Leaf<'_>, record: Option<&PrivateRecord>) -> Self {
+        let opening =
+            record.map(|PrivateRecord { salt, metadata, value }| Opening { salt, metadata, value });
+        Self::of_borrowed(leaf, opening)
+    }
+
+    pub(crate) fn of_borrowed(leaf: &Leaf<'_>, opening: Option<Opening<'_>>) -> Self {
         match (leaf.kind, opening) {
             (LeafKind::System, None) => Self::System,
             (LeafKind::System, Some(_)) => Self::Unexpected,
             (_, None) => Self::Missing,
-            (_, Some(PrivateRecord { salt, metadata, value })) => {
+            (_, Some(Opening { salt, metadata, value })) => {
                 match scribe_proof::commitment(salt, metadata, value) {
                     found if found == leaf.commitment => Self::Value,
                     found => Self::Wrong { found, committed: leaf.commitment },

@@ -124,8 +124,8 @@ fn failed(error: PolicyUpdateError) -> Failure {
     match (hint, &error) {
         (Some(hint), _) => failure.hint(hint),
         (None, PolicyUpdateError::OldNotSatisfied(_)) => failure.hint(
-            "a replaced key signs for 30 days beside the new one; if that is longer ago, get the new policy over a \
-             connection you trust: `scribe policy show`",
+            "a replaced key signs for 30 days beside the new one; if that is longer ago, or if the ledger was \
+             restored on new nodes, get the new policy over a connection you trust: `scribe policy show`",
         ),
         (None, PolicyUpdateError::NewMajority { .. }) => failure.hint(
             "a server can offer the keys of removed nodes, which stay announced. If these nodes are members, get the new \

@@ -1,10 +1,11 @@
 //! The rules that entries must keep in order, whatever their source. Pure.
 
-use scribe_proof::leaf::{Leaf, LeafKind};
+use scribe_proof::leaf::Leaf;
 
 use super::authors::Authors;
 use super::checkpoint::Announced;
 use crate::ledger::batch::Opening;
+use crate::ledger::opening::Opened;
 use crate::observers::later::unknown_body;
 
 #[derive(Debug, Default, Clone)]
@@ -70,28 +71,20 @@ impl EntryRules {
         private: Option<Opening<'_>>,
     ) -> Result<(), Broken> {
         let broken = |reason: String| Broken { key: leaf.key.to_vec(), reason };
-        match (leaf.kind, private) {
-            (LeafKind::System, None) => {
-                self.system_entries += 1;
-                Ok(())
+        match Opened::of_borrowed(leaf, private) {
+            Opened::System => self.system_entries += 1,
+            Opened::Value => self.values += 1,
+            Opened::Unexpected => {
+                return Err(broken("a system entry has no value, found one".into()));
             }
-            (LeafKind::System, Some(_)) => {
-                Err(broken("a system entry has no value, found one".into()))
-            }
-            (_, None) => Err(broken("salt, metadata and value are missing".into())),
-            (_, Some(private)) => {
-                let computed =
-                    scribe_proof::commitment(private.salt, private.metadata, private.value);
-                if computed != leaf.commitment {
-                    return Err(broken(format!(
-                        "salt, metadata and value hash to {computed}, the leaf commits to {}",
-                        leaf.commitment
-                    )));
-                }
-                self.values += 1;
-                Ok(())
+            Opened::Missing => return Err(broken("salt, metadata and value are missing".into())),
+            Opened::Wrong { found, committed } => {
+                return Err(broken(format!(
+                    "salt, metadata and value hash to {found}, the leaf commits to {committed}"
+                )));
             }
         }
+        Ok(())
     }
 
     /// As [`EntryRules::opening`], for a record as a batch stores it: empty, or an opening.

@@ -6,11 +6,12 @@ use std::io;
 use bytes::Bytes;
 use scribe_proof::TreeSize;
 use scribe_proof::hash::leaf_hash;
-use scribe_proof::leaf::{Leaf, LeafKind};
+use scribe_proof::leaf::Leaf;
 use scribe_proof::tree::HashReader as _;
 
 use super::derived::TreeReader;
 use crate::ledger::batch::Batch;
+use crate::ledger::opening::Opened;
 use crate::observers::audit::{AuditError, Finding};
 use crate::store::segment::frame::{
     FrameError, FrameHeader, FrameKind, HEADER_LENGTH, ParsedFrame,
@@ -108,11 +109,7 @@ pub(crate) fn locate(
         }
         let Some(parsed) = &parsed else { continue };
         let private = batch.opening(slot);
-        let opens = private.map(|private| {
-            scribe_proof::commitment(private.salt, private.metadata, private.value)
-                == parsed.commitment
-        });
-        if opens != (parsed.kind != LeafKind::System).then_some(true) {
+        if !matches!(Opened::of_borrowed(parsed, private), Opened::Value | Opened::System) {
             let at =
                 private.map_or(found.offset + public_end as u64, |private| within(private.salt));
             let reason = format!("salt, metadata or value is not what was appended: {error}");
