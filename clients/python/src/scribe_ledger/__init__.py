@@ -2,7 +2,7 @@
 
 import scribe_ledger as scribe
 
-ledger = scribe.connect("http://127.0.0.1:8001", first_use="ledger.key")
+ledger = scribe.connect("http://127.0.0.1:8001", first_use="ledger.vkey")
 ledger.put("invoice/42", "100 EUR")
 """
 
