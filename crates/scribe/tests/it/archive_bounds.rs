@@ -70,11 +70,11 @@ async fn leader_of_many_segments(store: &Arc<dyn ObjectStore>) -> TestCluster {
 
 /// Lets a learner join and catch up. Returns its id.
 async fn join(cluster: &mut TestCluster, home: &Path, archive: Option<ArchiveOptions>) -> u64 {
-    let data_dir = home.to_owned();
+    let (data_dir, size) = (home.to_owned(), cluster.node(1).applied_size());
     let id = cluster
         .join_with(1, |options| *options = NodeOptions { archive, data_dir, ..options.clone() })
         .await;
-    let is_announced = || cluster.node(id).ledger().verifier_keys.len() == 3;
+    let is_announced = || cluster.node(id).applied_size() > size;
     eventually("it has announced its key", async || is_announced()).await;
     cluster.same_everywhere().await;
     id
