@@ -49,9 +49,9 @@ pub struct Arguments {
     /// history: the ledger needs new keys and another archive then. To only read the past, `scribe get --at` is enough
     #[arg(long, value_name = "SIZE|TIME", value_parser = parse_at)]
     at: Option<At>,
-    /// Copy the restored log to this empty place, where the ledger goes on. With the setting archive_keep, a restore with
-    /// --at then needs no disk for the whole log
-    #[arg(long, value_name = "URL")]
+    /// With --at: copy the sealed segments to this empty place, where the ledger goes on under new keys. With the setting
+    /// archive_keep, the restore then needs no disk for the whole log
+    #[arg(long, value_name = "URL", requires = "at")]
     new_archive: Option<String>,
     /// The largest checkpoint that any client has, as a file; `archive` if none is larger than the archive, as with the
     /// setting archive_first

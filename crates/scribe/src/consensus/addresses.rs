@@ -30,6 +30,17 @@ pub(crate) struct Addresses {
     believed: Arc<RwLock<BTreeMap<NodeId, Believed>>>,
     /// Has the newest membership, even before it is committed: a new address is needed to commit it.
     metrics: Arc<OnceLock<Metrics>>,
+    /// The leader whose snapshot this node installs. The memberships on the way may be older than that leader.
+    sender: Arc<RwLock<Option<(NodeId, PeerAddress)>>>,
+}
+
+/// Forgets the sender of a snapshot when it is dropped.
+pub(super) struct Sender<'a>(&'a Addresses);
+
+impl Drop for Sender<'_> {
+    fn drop(&mut self) {
+        *self.0.sender.write() = None;
+    }
 }
 
 impl Addresses {
@@ -53,7 +64,17 @@ impl Addresses {
     pub(super) fn get(&self, id: NodeId) -> Option<PeerAddress> {
         let (replicated, begun) = self.replicated(id);
         let believed = self.believed.read().get(&id).cloned();
-        choose(believed, replicated, begun)
+        choose(believed, replicated, begun).or_else(|| self.of_sender(id))
+    }
+
+    /// Knows a leader while this node receives its snapshot.
+    pub(super) fn receive_from(&self, id: NodeId, raft_addr: String) -> Sender<'_> {
+        *self.sender.write() = Some((id, PeerAddress { raft_addr, http_addr: String::new() }));
+        Sender(self)
+    }
+
+    pub(super) fn of_sender(&self, id: NodeId) -> Option<PeerAddress> {
+        self.sender.read().clone().filter(|(sender, _)| *sender == id).map(|(_, address)| address)
     }
 
     /// Uses an address until the replicated one changes.
@@ -75,6 +96,7 @@ impl Addresses {
     pub(super) fn unreplicated(&self) -> BTreeMap<NodeId, PeerAddress> {
         let ids: Vec<NodeId> = self.believed.read().keys().copied().collect();
         ids.into_iter()
+            .filter(|id| self.of_sender(*id).is_none())
             .filter_map(|id| Some((id, self.get(id)?)))
             .filter(|(id, address)| self.replicated(*id).0.as_ref() != Some(address))
             .collect()

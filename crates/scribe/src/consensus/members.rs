@@ -104,7 +104,9 @@ impl ConsensusNode {
     pub fn knows(&self, id: NodeId) -> bool {
         let metrics = self.metrics();
         let membership = &metrics.membership_config;
-        membership.nodes().next().is_none() || membership.get_node(&id).is_some()
+        membership.nodes().next().is_none()
+            || membership.get_node(&id).is_some()
+            || self.addresses.of_sender(id).is_some()
     }
 
     /// Every member, with what this node knows of it.

@@ -1,8 +1,8 @@
 //! The archive's place and `archive_first` are facts of the ledger. Members with another place do not lead.
 //!
-//! The leader records by itself what weakens no promise: a first archive, a place that every voter has moved to, and
-//! `archive_first`. To drop the archive or `archive_first`, or to raise the format level of an older ledger, takes the
-//! operator's `scribe archive record`.
+//! The leader records by itself what weakens no promise: a first archive, `archive_first`, and without it a place that
+//! every voter has moved to. Any other change takes the operator's `scribe archive record`. So does raising the format
+//! level of an older ledger.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -21,6 +21,7 @@ pub(super) async fn run(inner: Weak<Inner>) {
     loop {
         tokio::time::sleep(INTERVAL).await;
         let Some(node) = Node::of(&inner) else { return };
+        node.notice_older_members().await;
         node.keep_archive_facts().await;
         // A node that catches up passes facts of the past.
         let differs = node.differs_from_facts().filter(|_| node.ready().is_ok());
@@ -33,7 +34,12 @@ pub(super) async fn run(inner: Weak<Inner>) {
 
 /// The `archive_first` to record with the leader's own place, if the voters' settings are to be recorded without an operator.
 /// A voter that does not say has `None`.
-fn due(recorded: Option<Settings>, own: Settings, voters: &[Option<Settings>]) -> Option<bool> {
+fn due(
+    recorded: Option<Settings>,
+    own: Settings,
+    voters: &[Option<Settings>],
+    was_restored: bool,
+) -> Option<bool> {
     if own == Settings::NONE {
         return None;
     }
@@ -45,7 +51,9 @@ fn due(recorded: Option<Settings>, own: Settings, voters: &[Option<Settings>]) -
         |holds: &dyn Fn(Settings) -> bool| voters.iter().all(|voter| voter.is_some_and(holds));
     let first = recorded.first || all(&|voter| voter.first);
     let is_new = Settings { first, ..own } != recorded;
-    (is_new && all(&|voter| voter.place == own.place)).then_some(first)
+    // The old place would look complete, and a restore from there would sign a second history.
+    let may_move = !recorded.first || own.place == recorded.place || was_restored;
+    (is_new && may_move && all(&|voter| voter.place == own.place)).then_some(first)
 }
 
 /// `None` if the member does not answer, or is too old to say.
@@ -128,6 +136,19 @@ impl Node {
         }
     }
 
+    /// In a new ledger: notes a member that is too old for the facts. Its later upgrade must not raise the level.
+    async fn notice_older_members(&self) {
+        let began_ledger = &self.inner.began_ledger;
+        let may_raise = self.inner.archive.is_some() && !self.format_level().is_recorded();
+        if !may_raise || !began_ledger.load(Ordering::Relaxed) {
+            return;
+        }
+        let mut answers = self.cluster_status().await.into_iter().flat_map(|member| member.status);
+        if answers.any(|said| said.level_known() < Feature::ARCHIVE_FACTS.level) {
+            began_ledger.store(false, Ordering::Relaxed);
+        }
+    }
+
     /// As leader: records what is due, or hands over if this node's place is not the recorded one.
     pub(super) async fn keep_archive_facts(&self) {
         let inner = &self.inner;
@@ -147,16 +168,12 @@ impl Node {
             return;
         }
         let members = self.cluster_status().await;
-        let feature = Feature::ARCHIVE_FACTS;
-        let mut answers = members.iter().filter_map(|member| member.status.as_ref().ok());
-        if answers.any(|said| said.level_known() < feature.level) {
-            // That member's upgrade must not raise the level.
-            inner.began_ledger.store(false, Ordering::Relaxed);
-        }
         let voters = || members.iter().filter(|member| member.member.voter);
-        if let Some(first) = due(recorded, own, &voters().map(settings_of).collect::<Vec<_>>()) {
+        if let Some(first) =
+            due(recorded, own, &voters().map(settings_of).collect::<Vec<_>>(), inner.was_restored)
+        {
             // After a failure, the next round is the next attempt.
-            if self.require_level(feature).await.is_ok() {
+            if self.require_level(Feature::ARCHIVE_FACTS).await.is_ok() {
                 self.propose_facts(first).await;
             }
         } else if let Some(recorded) = recorded.filter(|recorded| recorded.place != own.place) {
@@ -219,14 +236,18 @@ mod tests {
     #[test]
     fn leader_records_by_itself_only_what_weakens_no_promise() {
         let at = |place, first| Some(Settings { place, first });
-        let due =
-            |recorded, voters: [Option<Settings>; 3]| due(recorded, voters[0].unwrap(), &voters);
+        let due = |recorded, voters: [Option<Settings>; 3]| {
+            due(recorded, voters[0].unwrap(), &voters, false)
+        };
         let none = Some(Settings::NONE);
         assert_eq!(due(None, [at(1, true), at(1, true), none]), Some(true));
         assert_eq!(due(None, [at(1, true), at(1, false), None]), None);
-        // A move keeps `archive_first`, and needs every voter.
-        assert_eq!(due(at(1, true), [at(2, false); 3]), Some(true));
-        assert_eq!(due(at(1, true), [at(2, true), at(2, true), None]), None);
+        // A move needs every voter, and with `archive_first` an operator or a restore.
+        assert_eq!(due(at(1, false), [at(2, false); 3]), Some(false));
+        assert_eq!(due(at(1, false), [at(2, false), at(2, false), None]), None);
+        assert_eq!(due(at(1, true), [at(2, true); 3]), None);
+        let other = Settings { place: 2, first: false };
+        assert_eq!(super::due(at(1, true), other, &[Some(other)], true), Some(true));
         assert_eq!(due(at(1, false), [at(1, true); 3]), Some(true));
         assert_eq!(due(at(1, false), [at(1, true), at(1, true), at(1, false)]), None);
         assert_eq!(due(at(1, true), [at(1, false); 3]), None);

@@ -18,8 +18,8 @@ use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::{Leadership, NodeId};
 use crate::limits;
 
-/// The settings that each member has told last.
-pub(super) type Told = Mutex<BTreeMap<NodeId, Settings>>;
+/// A term, and the settings that each member has told last in it.
+pub(super) type Told = Mutex<(u64, BTreeMap<NodeId, Settings>)>;
 
 /// Whether a leader must leave leadership to a voter with an archive and these settings, which `alike` of all `voters`
 /// have. A leader without an archive does not wait for a majority: it cannot tell a member that is away from one like itself.
@@ -70,7 +70,11 @@ impl Node {
         let consensus = &self.inner.consensus;
         let voters = consensus.voters();
         let alike = {
-            let mut told = self.inner.told_settings.lock();
+            let term = self.health().current_term;
+            let (told_in, told) = &mut *self.inner.told_settings.lock();
+            if std::mem::replace(told_in, term) != term {
+                told.clear();
+            }
             told.extend(theirs.map(|theirs| (sender, theirs)));
             told.retain(|id, _| voters.contains(id));
             told.values().filter(|told| Some(**told) == theirs).count()
@@ -111,10 +115,19 @@ impl Node {
         let wait = Wait::Deadline(Duration::from_millis(limits::ARCHIVE_WAIT_MS));
         let answer =
             self.inner.consensus.call(leader, Lane::Control, kind::ARCHIVE, parts(&request), wait);
+        let mut held = archive.size();
         if let Ok(Ok(answer)) = answer.await.map(ArchiveMessage::decode) {
-            archive.reached(TreeSize::new(answer.size));
+            let (place, size) = (answer.place.unwrap_or(own.place), TreeSize::new(answer.size));
+            if place == own.place {
+                archive.reached(size);
+            }
+            // During a move, the recorded place still counts.
+            let recorded = self.archive_facts().map(|facts| Settings::recorded(&facts).place);
+            if place == own.place || Some(place) == recorded {
+                held = held.max(size);
+            }
         }
-        match archive.size() {
+        match held {
             held if held >= size => Ok(()),
             held => Err(format!(
                 "`archive_first` is set, and the archive holds {held} of {size} entries"

@@ -152,6 +152,8 @@ pub(crate) struct Inner {
     told_settings: archive_settings::Told,
     /// Whether this process began the ledger, and no member is too old for the archive's facts.
     began_ledger: AtomicBool,
+    /// Whether this is the first start after a restore.
+    was_restored: bool,
     /// Reads evicted segments.
     remote: Option<Arc<Remote>>,
     /// Why the archive that this node follows does not go on, if so.

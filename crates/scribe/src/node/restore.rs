@@ -83,7 +83,7 @@ pub async fn restore(
 }
 
 /// As [`restore`], for a ledger that is known to have signed `signed` entries. If fewer are restored, only new keys may sign.
-/// The sealed segments are copied to `new_archive`, where the ledger is to go on.
+/// The sealed segments are copied to `new_archive`, where the ledger is to go on under new keys.
 pub(crate) async fn restore_at_least(
     options: &NodeOptions,
     bucket: &Bucket,
@@ -104,12 +104,14 @@ pub(crate) async fn restore_at_least(
         PeerAddress { raft_addr: options.raft_addr.clone(), http_addr: options.http_addr.clone() };
     let filled = async {
         let room = match new_archive {
-            Some(new) => Room::in_new_archive(options, &store, new, &owner).await?,
+            Some(new) => Room::in_new_archive(options, &store, bucket, new, &owner).await?,
             // A ledger that is cut goes on in another archive, so it evicts nothing to this one.
-            None if until != Until::END => Room::default(),
+            None if until != Until::END => Room::on_disk(&store)?,
             None => Room::in_archive(options, bucket),
         };
         let Fetched { cut, .. } = fetch(&store, bucket, until, &room, &mut progress).await?;
+        // The old archive would not keep the old nodes from going on.
+        let cut = cut || new_archive.is_some();
         let end = on_disk(&store, move |store| finish(store, address)).await?;
         let rules = CurrentRules::new(store.clone()).get().await;
         Ok::<_, RestoreError>((cut, end, rules.context("read the access rules in", data_dir)?))

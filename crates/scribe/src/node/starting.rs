@@ -123,6 +123,7 @@ impl Node {
             Owner { origin: keys.origin.clone(), cluster_id: store.log().identity().cluster_id };
         let follow = options.follow.clone();
         let is_new = store.log().last().is_none() && store.applied().last_log_id.is_none();
+        let was_restored = restore::is_pending(&options);
         let began_ledger = is_new && files.as_ref().is_none_or(|files| !files.joined);
         if alone && follow.is_none() {
             if !consensus.is_initialized().await? {
@@ -219,6 +220,7 @@ impl Node {
                 archive: archive.clone(),
                 told_settings: Mutex::default(),
                 began_ledger: AtomicBool::new(began_ledger),
+                was_restored,
                 follow_problem: Mutex::default(),
                 followed_at: Mutex::new(tokio::time::Instant::now()),
                 remote,

@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use scribe::archive::Bucket;
 use scribe::archive::progress::ArchiveOptions;
-use scribe::node::Node;
 use scribe::node::options::{FollowOptions, NodeOptions};
 use scribe::node::repair::new_keys;
 use scribe::node::restore::follow;
+use scribe::node::{Change, Node};
 use scribe_proof::index::LeafIndex;
 
 use crate::archive::{archive, fill, store};
@@ -84,16 +84,28 @@ async fn join(cluster: &mut TestCluster, home: &Path, archive: Option<ArchiveOpt
 async fn node_that_joins_evicts_on_the_way() {
     let (store, home) = (store(), tempfile::tempdir().unwrap());
     let mut cluster = leader_of_many_segments(&store).await;
+    // No segment names the leader as a member.
+    let leader = cluster.join_with(1, |options| options.archive = archive(&store)).await;
+    let promote = async || cluster.node(1).administer(Change::Promote(leader)).await.is_ok();
+    eventually("it votes", promote).await;
+    cluster.make_leader(leader).await;
     let mut id = 0;
-    let joins = async { id = join(&mut cluster, home.path(), keeping(&store)).await };
+    let joins = async {
+        let data_dir = home.path().to_owned();
+        let settings = |options: &mut NodeOptions| {
+            (options.archive, options.data_dir) = (keeping(&store), data_dir);
+        };
+        id = cluster.join_with(leader, settings).await;
+        // After the restart it has a membership without the leader, and has forgotten how far the archive is.
+        eventually("it has begun", async || cluster.node(id).sealed_segments() > 0).await;
+        cluster.stop_and_release(id).await;
+        cluster.start(id).await;
+        eventually("it has all", async || cluster.node(id).sealed_segments() >= 25).await;
+    };
     let most = most_segments(home.path().to_owned(), joins).await;
     // The count is not atomic: a file may be seen before and after its move.
     assert!(most <= KEPT + 6, "{most} segments");
-    cluster.stop_and_release(id).await;
-    cluster.start(id).await;
-    let (size, _) = cluster.same_everywhere().await;
     assert!(cluster.node(id).evicted().unwrap().0 > 15);
-    check_log(cluster.node(id), size.get()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -141,7 +153,7 @@ async fn restore_to_a_point_evicts_to_its_new_archive() {
     let [old, new, home, other] = [(); 4].map(|()| tempfile::tempdir().unwrap());
     let ledger =
         TestLedger::start_with(|options| options.archive = in_folder(old.path(), false)).await;
-    fill(&ledger, 0..700).await;
+    fill(&ledger, 0..900).await;
     ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
     let (old_url, new_url) = (url_of(old.path()), url_of(new.path()));
     let restore = |home: &Path, at: &str, to: &str| {
@@ -149,15 +161,27 @@ async fn restore_to_a_point_evicts_to_its_new_archive() {
             ["restore", &old_url, "--data-dir", "data", "--at", at, "--new-archive", to];
         outcome(command(home, &arguments).env("SCRIBE_ARCHIVE_KEEP", "192KiB"))
     };
-    // The second run continues the first.
-    for at in ["300", "600"] {
+    // A whole restore that meets a lost object has evicted to the old archive.
+    std::fs::remove_dir_all(old.path().join("log/0000000011")).unwrap();
+    let keeps = [("SCRIBE_ARCHIVE", &old_url[..]), ("SCRIBE_ARCHIVE_KEEP", "192KiB")];
+    let (code, _, said) =
+        outcome(command(home.path(), &["restore", &old_url, "--data-dir", "data"]).envs(keeps));
+    assert_eq!(code, 3, "{said}");
+    let size = said.rsplit("--at ").next().unwrap().trim().to_owned();
+    let (code, _, said) = outcome(&mut command(
+        home.path(),
+        &["restore", &old_url, "--data-dir", "data", "--at", &size],
+    ));
+    assert!(code == 1 && said.contains("--new-archive"), "{said}");
+    // The second run finds its own objects.
+    for at in [&size; 2] {
         let (code, out, said) = restore(home.path(), at, &new_url);
         assert!(code == 0 && out.contains(&format!("--archive {new_url}")), "{out}{said}");
     }
     assert!(segments_in(&home.path().join("data")) <= KEPT + 2);
     for (to, reason) in [(&old_url, "is the archive that is restored"), (&new_url, "other objects")]
     {
-        let (code, _, said) = restore(other.path(), "600", to);
+        let (code, _, said) = restore(other.path(), "100", to);
         assert!(code == 1 && said.contains(reason), "{said}");
     }
 

@@ -57,16 +57,23 @@ async fn node_that_lost_its_setting_signs_nothing_new_until_the_operator_says_so
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn archive_first_holds_without_the_setting_and_across_a_move() {
+async fn archive_first_holds_without_the_setting_and_moves_only_by_the_operator() {
     let [old, new] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let mut ledger =
         TestLedger::start_with(|options| options.archive = in_folder(old.path(), true)).await;
-    ledger.options.archive = in_folder(new.path(), false);
+    ledger.options.archive = in_folder(old.path(), false);
     ledger.restart().await;
-    assert_eq!(facts(&ledger.node), Some((url_of(new.path()), true)));
     // Only `archive_first` makes it upload: its interval is an hour.
     let size = publish(&ledger.node, "key").await.size;
     assert_eq!(ledger.node.archived_size(), Some(size));
+
+    // This may be a typing error.
+    ledger.options.archive = in_folder(new.path(), true);
+    ledger.restart().await;
+    assert_eq!(facts(&ledger.node), Some((url_of(old.path()), true)));
+    ledger.node.record_archive().await.unwrap();
+    publish(&ledger.node, "more").await;
+    assert!(new.path().join("log").exists());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

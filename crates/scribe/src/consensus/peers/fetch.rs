@@ -97,6 +97,7 @@ impl ConsensusNode {
         }
         // One at a time: a leader that timed out and offers again waits here for its first offer.
         let _receiving = self.receiving.lock().await;
+        let _known = self.addresses.receive_from(sender, address.clone());
         // Also compares the list with this node's own segments, so it is called even if nothing is missing.
         let missing = self.missing(&segments).await?;
         let mut fetching = Fetching::new(sender, address, progress);

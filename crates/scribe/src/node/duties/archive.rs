@@ -238,7 +238,10 @@ async fn follow(
         let answer = consensus.call(leader, Lane::Control, kind::ARCHIVE, parts(&request), wait);
         match answer.await.map(ArchiveMessage::decode) {
             Ok(Ok(answer)) => {
-                archive.reached(TreeSize::new(answer.size));
+                // An older leader does not name its place.
+                if answer.place.is_none_or(|place| place == own.place) {
+                    archive.reached(TreeSize::new(answer.size));
+                }
                 // A leader that says 0 has just started, and has not listed the archive yet.
                 if answer.gap || answer.size > 0 {
                     let gap = "the leader has found that objects are lost: its log names them";

@@ -101,8 +101,10 @@ impl DiskBound for Eviction {
         let staged =
             evictor.archive.background.run(async move { remote.stage(staging, moved).await });
         let Ok(staged) = staged.await else { return false };
+        // Nothing is checked of a segment that this node has sealed meanwhile.
+        let is_checked = wanted.have == 0 && evictor.store.log().sealed().len() <= number as usize;
         match &staged {
-            Ok(()) if wanted.have == 0 => drop(evictor.just_read.insert(number, Instant::now())),
+            Ok(()) if is_checked => drop(evictor.just_read.insert(number, Instant::now())),
             Ok(()) => {}
             Err(error) => {
                 // Usual for the newest segment. A second reading, before the eviction, reports damage.

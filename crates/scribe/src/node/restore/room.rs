@@ -1,16 +1,20 @@
 //! Keeps a restore within its disk: it evicts to the archive in which the ledger goes on.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
+use scribe_proof::hash::sha256;
 
 use super::error::RestoreError;
 use crate::archive::Bucket;
 use crate::archive::bucket::Owner;
 use crate::archive::cursor::Place;
+use crate::archive::fetch::FetchError;
 use crate::node::evicted_to;
 use crate::node::options::{NodeOptions, StartError};
 use crate::store::Store;
+use crate::store::segment::format::SealedSegment;
 
 /// Where the older segments of a restore stay. The default keeps all on the disk.
 #[derive(Debug, Clone, Default)]
@@ -28,30 +32,44 @@ impl Room {
         Self { keep: keep_bytes.map(|bytes| (bytes, bucket.url().to_owned())), new_archive: None }
     }
 
-    /// For a ledger that goes on in another place. It must hold what this restore has copied there so far, and no more.
+    /// For a ledger that goes on in an archive that is not known yet.
+    pub(super) fn on_disk(store: &Store) -> Result<Self, RestoreError> {
+        let (path, count) = (store.directory().display(), store.log().evicted_segments());
+        if count == 0 {
+            return Ok(Self::default());
+        }
+        let rule = format!(
+            "{count} segments of `{path}` are evicted, and --at needs another archive for them"
+        );
+        let hint = "repeat this command with --new-archive URL, an empty place".to_owned();
+        Err(StartError::Identity { rule, hint }.into())
+    }
+
+    /// For a ledger that goes on in another place, which must hold no more than this restore has copied there. Copies the
+    /// segments that an earlier run has fetched.
     pub(super) async fn in_new_archive(
         options: &NodeOptions,
         store: &Store,
+        old: &Bucket,
         new: &Bucket,
         owner: &Owner,
     ) -> Result<Self, RestoreError> {
-        let sealed = store.log().sealed();
-        let pieces = new.pieces_from(0).await?;
-        let (before, after): (Vec<_>, Vec<_>) =
-            pieces.iter().partition(|(place, _)| (place.segment as usize) < sealed.len());
+        let (sealed, mut copied) = (store.log().sealed(), BTreeMap::<u32, u64>::new());
+        for (place, length) in new.pieces_from(0).await? {
+            *copied.entry(place.segment).or_default() += length;
+        }
         // An interrupted restore may have copied one segment more.
-        if after.iter().any(|(place, _)| place.segment as usize > sealed.len()) {
+        if copied.keys().any(|number| *number as usize > sealed.len()) {
             return Err(not_empty(new));
         }
-        let copied: u64 = before.iter().map(|(_, length)| length).sum();
-        if copied != sealed.iter().map(|segment| segment.file_length).sum::<u64>() {
-            return Err(RestoreError::OtherRestore {
-                path: store.directory().display().to_string(),
-                reason: format!("{} does not have its {} segments", new.url(), sealed.len()),
-            });
-        }
         new.claim(owner).await?;
-        Ok(Self { new_archive: Some(new.clone()), ..Self::in_archive(options, new) })
+        let room = Self { new_archive: Some(new.clone()), ..Self::in_archive(options, new) };
+        for segment in sealed.iter() {
+            if copied.get(&segment.number) != Some(&segment.file_length) {
+                room.copy(&read_again(old, segment).await?).await?;
+            }
+        }
+        Ok(room)
     }
 
     pub(super) fn evicts(&self) -> bool {
@@ -110,4 +128,28 @@ impl Room {
 fn not_empty(new: &Bucket) -> RestoreError {
     let rule = format!("{} holds other objects than this restore has put there", new.url());
     StartError::Identity { rule, hint: "--new-archive names an empty place".to_owned() }.into()
+}
+
+/// The pieces of a segment that the directory has already, compared with its record.
+async fn read_again(
+    bucket: &Bucket,
+    segment: &SealedSegment,
+) -> Result<Vec<(Place, Bytes)>, FetchError> {
+    let (name, mut pieces, mut file) = (Place::folder(segment.number), Vec::new(), Vec::new());
+    for (place, _) in bucket.pieces(&name).await? {
+        let bytes = bucket.read(&place.name()).await?.ok_or_else(|| FetchError::missing(place))?;
+        file.extend_from_slice(&bytes);
+        pieces.push((place, bytes));
+    }
+    match file.split_at_checked(segment.body_length as usize) {
+        Some((body, footer))
+            if sha256(body) == segment.body_sha256 && footer == segment.encode_footer() =>
+        {
+            Ok(pieces)
+        }
+        _ => Err(FetchError::Incomplete {
+            name,
+            reason: "has changed since it was restored".to_owned(),
+        }),
+    }
 }
