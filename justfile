@@ -85,6 +85,12 @@ bad-days work *arguments:
     cargo build --release
     benches/archive/bad-days target/release/scribe {{work}} {{arguments}}
 
+# Ledgers through whole lives: grown, archived, evicted, lost, restored (life/README.md)
+[positional-arguments]
+life *arguments="--lives=100":
+    cargo build --release -p scribe-ledger -p scribe-life
+    target/release/scribe-life "$@"
+
 # Documentation of the three crates, opened in a browser
 docs:
     cargo doc --workspace --no-deps --open

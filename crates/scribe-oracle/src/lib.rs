@@ -10,6 +10,8 @@
 //! has come. In the end, heal all faults, wait until every node has caught up, and call `whole_ledger` for each,
 //! `finish`, and [`Checked::at_least`]: a run in which nothing was checked has not passed. An operation takes 1 kB.
 //!
+//! A [`Chronicle`] judges the whole life of a ledger, across the loss of all disks and restores.
+//!
 //! # What it must be told, and in which order
 //!
 //! Events come in the order in which they were observed; moments never go back.
@@ -46,6 +48,7 @@
 
 mod book;
 mod checked;
+mod chronicle;
 mod entries;
 mod event;
 mod floor;
@@ -57,6 +60,7 @@ mod places;
 mod violation;
 
 pub use checked::Checked;
+pub use chronicle::{Breach, Chronicle, Rule, root_of};
 pub use event::{
     Answer, Appended, Change, ClientId, Condition, Consistency, Entry, Filter, Moment, NodeId,
     NodeState, OperationId, Outcome, Proved, Read, Request, Seen, Step, Version, WatchId, Write,

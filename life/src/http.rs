@@ -1,0 +1,120 @@
+//! HTTP/1.0 on a blocking socket: one request a connection, and no chunks. Enough for nodes and stores on this machine.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use serde_json::Value;
+
+/// A request or a response.
+#[derive(Clone, Debug, Default)]
+pub struct Message {
+    /// The first line, without the version: `GET /path` or `200 OK`.
+    pub line: String,
+    /// Names are in lower case.
+    pub headers: Vec<(String, String)>,
+    pub body: Vec<u8>,
+}
+
+impl Message {
+    pub fn new(line: impl Into<String>) -> Self {
+        Self { line: line.into(), ..Self::default() }
+    }
+
+    pub fn with(mut self, name: &str, value: impl ToString) -> Self {
+        self.headers.push((name.to_owned(), value.to_string()));
+        self
+    }
+
+    pub fn with_body(self, body: impl Into<Vec<u8>>) -> Self {
+        let body = body.into();
+        let length = body.len();
+        Self { body, ..self.with("content-length", length) }
+    }
+
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|(found, _)| found == name).map(|(_, value)| &value[..])
+    }
+
+    /// 0 if no response came.
+    pub fn status(&self) -> u16 {
+        self.line.split(' ').next().and_then(|status| status.parse().ok()).unwrap_or(0)
+    }
+
+    pub fn text(&self) -> String {
+        format!("{} {}", self.line, String::from_utf8_lossy(&self.body))
+    }
+
+    /// The body of a success, or else the whole response as text.
+    pub fn json(&self) -> Result<Value, String> {
+        let success = (200..300).contains(&self.status());
+        serde_json::from_slice(&self.body).ok().filter(|_| success).ok_or_else(|| self.text())
+    }
+
+    /// Reads the first line and the headers.
+    pub fn read_head(from: &mut impl BufRead) -> io::Result<Self> {
+        let mut lines = from.lines();
+        let first = lines.next().ok_or(io::ErrorKind::UnexpectedEof)??;
+        let words: Vec<_> = first.split(' ').filter(|word| !word.starts_with("HTTP/")).collect();
+        let mut message = Self::new(words.join(" "));
+        while let Some((name, value)) =
+            lines.next().transpose()?.unwrap_or_default().split_once(':')
+        {
+            message = message.with(&name.to_lowercase(), value.trim());
+        }
+        Ok(message)
+    }
+
+    /// Writes headers and body after `first`.
+    pub fn write(&self, first: String, to: &mut impl Write) -> io::Result<()> {
+        let mut head = first + "\r\n";
+        for (name, value) in &self.headers {
+            head.extend([name, ": ", value, "\r\n"]);
+        }
+        to.write_all((head + "\r\n").as_bytes())?;
+        to.write_all(&self.body)
+    }
+
+    pub fn send(&self, address: SocketAddr, wait: Duration) -> Self {
+        let stream = TcpStream::connect(address);
+        self.exchange(
+            stream.and_then(|stream| stream.set_read_timeout(Some(wait)).map(|()| stream)),
+        )
+    }
+
+    pub fn send_to_socket(&self, path: &Path, wait: Duration) -> Self {
+        let stream = UnixStream::connect(path);
+        self.exchange(
+            stream.and_then(|stream| stream.set_read_timeout(Some(wait)).map(|()| stream)),
+        )
+    }
+
+    fn exchange(&self, stream: io::Result<impl Read + Write>) -> Self {
+        let response = stream.and_then(|mut stream| {
+            self.write(format!("{} HTTP/1.0\r\nhost: localhost", self.line), &mut stream)?;
+            let mut stream = BufReader::new(stream);
+            let mut response = Self::read_head(&mut stream)?;
+            stream.read_to_end(&mut response.body)?;
+            Ok(response)
+        });
+        response.unwrap_or_else(|error| Self::new(format!("no response: {error}")))
+    }
+}
+
+/// A loopback address that nothing else uses. So a port that is free on it stays free while a node restarts.
+pub fn own_host() -> Ipv4Addr {
+    static COUNT: AtomicU32 = AtomicU32::new(0);
+    let count = COUNT.fetch_add(1, Ordering::Relaxed);
+    let byte = |number: u32| (number % 250 + 1) as u8;
+    Ipv4Addr::new(127, byte(std::process::id()), byte(count / 250), byte(count))
+}
+
+/// Two free ports on an address of their own.
+pub fn free_addresses() -> io::Result<[SocketAddr; 2]> {
+    let host = own_host();
+    let (one, other) = (TcpListener::bind((host, 0))?, TcpListener::bind((host, 0))?);
+    Ok([one.local_addr()?, other.local_addr()?])
+}

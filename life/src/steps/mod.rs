@@ -1,0 +1,90 @@
+//! Everything that can happen to a ledger. A new step is one function, and one line in [`STEPS`].
+
+mod archive;
+mod cluster;
+pub mod ledger;
+mod restore;
+mod transfer;
+
+use crate::life::{Done, Life};
+use crate::states::State::{self, *};
+use crate::store::Outage;
+
+pub struct Step {
+    pub name: &'static str,
+    /// How often it is drawn, beside the others that are possible.
+    pub weight: u32,
+    /// States that must all be true.
+    pub needs: &'static [State],
+    /// States of which none may be true.
+    pub barred: &'static [State],
+    pub run: fn(&mut Life<'_>) -> Done,
+}
+
+const fn step(
+    name: &'static str,
+    weight: u32,
+    needs: &'static [State],
+    barred: &'static [State],
+    run: fn(&mut Life<'_>) -> Done,
+) -> Step {
+    Step { name, weight, needs, barred, run }
+}
+
+#[rustfmt::skip]
+pub static STEPS: &[Step] = &[
+    step("write", 12, &[], &[AllLost], ledger::write),
+    step("read", 2, &[], &[AllLost], ledger::read),
+    step("close", 6, &[Open], &[AllLost], ledger::close),
+    step("revoke", 4, &[Closed], &[AllLost], ledger::revoke),
+    step("rotate-key", 2, &[], &[AllLost, Lagging, DiskLost], ledger::rotate_key),
+    step("restart", 5, &[], &[AllLost], ledger::restart),
+    step("upgrade", 20, &[Release], &[], ledger::upgrade),
+    step("delete-derived", 1, &[], &[AllLost], ledger::delete_derived),
+    step("check-stopped", 2, &[], &[AllLost], ledger::check_stopped),
+    step("grow", 6, &[One], &[], cluster::grow),
+    step("transfer", 2, &[Three], &[], cluster::transfer),
+    step("stop-member", 5, &[Three], &[Lagging, DiskLost], cluster::stop_member),
+    step("start-member", 5, &[Lagging], &[], cluster::start_member),
+    step("cut-off", 3, &[Three], &[], cluster::cut_off),
+    step("lose-disk", 4, &[Three], &[Lagging, DiskLost], cluster::lose_disk),
+    step("replace", 4, &[Three], &[], cluster::replace),
+    step("odd-setting", 5, &[Three, Archived], &[OddSettings, Release], cluster::odd_setting),
+    step("archive", 20, &[NoArchive], &[], archive::begin),
+    step("archive-first", 1, &[Archived], &[ArchiveFirst, AllLost], archive::first),
+    step("record", 1, &[Archived], &[AllLost, Lagging, DiskLost, OddSettings, Release], archive::record),
+    step("evict", 5, &[Archived], &[AllLost, Release], archive::evict),
+    step("copy", 2, &[Archived], &[ReadCopy], archive::copy),
+    step("drill", 4, &[Archived], &[], archive::drill),
+    step("store-flaky", 3, &[Archived, S3], &[StoreFlaky, StoreAway, Release], |life| archive::outage(life, Outage::Flaky)),
+    step("store-5xx", 1, &[Archived, S3], &[StoreAway, Release], |life| archive::outage(life, Outage::Refusing)),
+    step("store-silent", 1, &[Archived, S3], &[StoreAway, Release], |life| archive::outage(life, Outage::Silent)),
+    step("store-expired", 1, &[Archived, S3], &[StoreAway, Release], |life| archive::outage(life, Outage::Expired)),
+    step("unmount", 3, &[Archived, Folder], &[StoreAway, Release], |life| archive::outage(life, Outage::Unmounted)),
+    step("store-back", 8, &[StoreAway], &[], |life| life.store_back()),
+    step("lose-object", 3, &[Archived], &[StoreDamaged, Release], archive::lose_object),
+    step("change-object", 1, &[Archived], &[StoreDamaged, Release], archive::change_object),
+    step("empty-bucket", 1, &[Archived], &[StoreDamaged, Release], archive::empty_bucket),
+    step("repair-archive", 6, &[StoreDamaged], &[], |life| life.make_store_whole()),
+    step("export", 2, &[], &[AllLost], transfer::export),
+    step("import", 1, &[], &[AllLost], transfer::import),
+    step("import-damaged", 1, &[], &[AllLost], transfer::import_damaged),
+    step("lose-all", 8, &[Archived], &[AllLost], restore::lose_all),
+    step("restore", 8, &[AllLost], &[], restore::plain),
+    step("restore-at", 8, &[AllLost], &[], restore::at),
+    step("restore-old-keys", 6, &[AllLost], &[], restore::with_old_keys),
+    step("restore-twice", 4, &[AllLost], &[], restore::twice),
+    step("restore-init", 4, &[AllLost], &[], restore::then_init),
+    step("restore-beside", 2, &[Archived], &[AllLost, Release], restore::beside),
+];
+
+impl Step {
+    pub fn named(name: &str) -> Option<&'static Self> {
+        STEPS.iter().find(|step| step.name == name)
+    }
+
+    pub fn is_possible(&self, states: &[State]) -> bool {
+        self.needs.iter().all(|state| states.contains(state))
+            && !self.barred.iter().any(|state| states.contains(state))
+    }
+}

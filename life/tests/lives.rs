@@ -1,0 +1,49 @@
+//! A few lives for each change, and the proof that the test notices a program that breaks a promise.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Command;
+
+const LIFE: &str = env!("CARGO_BIN_EXE_scribe-life");
+
+fn run(command: &mut Command) -> (Option<i32>, String) {
+    let scribe = Path::new(LIFE).with_file_name("scribe");
+    assert!(scribe.exists(), "these tests need `scribe`: run them with `cargo test --workspace`");
+    let output = command.output().unwrap();
+    (
+        output.status.code(),
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
+    )
+}
+
+#[test]
+fn drawn_lives_keep_every_promise() {
+    let (code, said) = run(Command::new(LIFE).args(["--seed=1", "--lives=4", "--steps=10"]));
+    assert!(code == Some(0) && said.contains("\n4 lives, 4"), "{said}");
+}
+
+/// Only the first node is told the size of the segments. The others evict, so they have it from the ledger.
+#[test]
+fn evicted_ledger_grows_is_lost_and_comes_back() {
+    let life = "s3+archive close revoke evict grow store-flaky lose-all restore evict drill";
+    let (code, said) = run(Command::new(LIFE).args(["--replay", life]));
+    assert!(code == Some(0) && said.contains("1 lives, 9 steps, 0 violations"), "{said}");
+}
+
+#[test]
+fn command_that_lies_is_found_and_the_life_is_shrunk() {
+    let dir = tempfile::tempdir().unwrap();
+    let (liar, scribe) = (dir.path().join("liar"), Path::new(LIFE).with_file_name("scribe"));
+    let script =
+        format!("#!/bin/sh\n[ \"$1\" = import ] && exit 0\nexec '{}' \"$@\"\n", scribe.display());
+    fs::write(&liar, script).unwrap();
+    fs::set_permissions(&liar, fs::Permissions::from_mode(0o755)).unwrap();
+    let mut command = Command::new(LIFE);
+    command.env("TMPDIR", dir.path()).arg("--bin").arg(liar);
+    let (code, said) =
+        run(command.args(["--shrink", "--replay", "folder write close import-damaged:3 write"]));
+    assert!(code == Some(1) && said.contains("VIOLATION honest: `import` ends with 0"), "{said}");
+    assert!(said.contains("--replay 'folder import-damaged:3'"), "{said}");
+    assert!(said.contains("$ scribe import ../export.ndjson"), "{said}");
+}
