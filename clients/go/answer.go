@@ -101,6 +101,47 @@ func (l *Ledger) Keys(ctx context.Context, prefix string, options ...ReadOption)
 	}
 }
 
+// Versions are the indexes of all versions of a key, newest first, proved complete as of a number of entries.
+type Versions struct {
+	AsOf    uint64
+	Indexes []uint64
+	// Answers prove the same to anyone, offline: `scribe verify` checks each. A long history has several.
+	Answers []string
+}
+
+// Versions returns the versions of a key, with proof that none is missing. Of the options, it takes [At].
+func (l *Ledger) Versions(ctx context.Context, key string, options ...ReadOption) (*Versions, error) {
+	at, err := sizeOf(options)
+	if err != nil {
+		return nil, err
+	}
+	for result := (&Versions{}); ; {
+		found, text, err := l.answer(ctx, question{claim: claimHistory, key: key}, at)
+		if err != nil {
+			return nil, err
+		}
+		if result.Answers == nil {
+			result.AsOf, at = found.at, &found.at
+		}
+		// A page may end inside a transaction: no answer speaks of that transaction's first entries.
+		for end := *at; end > found.at; end-- {
+			leaf, err := l.leaf(ctx, end-1)
+			if err != nil {
+				return nil, err
+			}
+			if version, later, err := parseLeaf(leaf); err == nil && later == nil && version.Key == key {
+				result.Indexes = append(result.Indexes, end-1)
+			}
+		}
+		for _, version := range slices.Backward(found.versions) {
+			result.Indexes = append(result.Indexes, version.index)
+		}
+		if result.Answers, at = append(result.Answers, text), &found.since; found.since == 0 {
+			return result, nil
+		}
+	}
+}
+
 // sizeOf returns the size that [At] asks for, or nil.
 func sizeOf(options []ReadOption) (*uint64, error) {
 	wanted := &reading{}
@@ -171,6 +212,9 @@ func (l *Ledger) answer(ctx context.Context, asked question, at *uint64) (*answe
 		}
 	} else {
 		call.query.Set("proves", "latest")
+		if asked.claim == claimHistory {
+			call.query.Set("proves", "history")
+		}
 		call.query.Set("key", asked.key)
 	}
 	if at != nil {
@@ -244,6 +288,8 @@ func compareRecords(a, b record) int {
 type answer struct {
 	// The number of entries that it speaks of.
 	at uint64
+	// Where a history begins.
+	since uint64
 	// Where a list ends.
 	end        string
 	versions   []record
@@ -252,7 +298,7 @@ type answer struct {
 }
 
 // verifyAnswer verifies in the order of docs/format-proof.md. The answer must be as of size `at`, or else of all that its state
-// covers. A list may end earlier than asked if `early`.
+// covers. A list may end earlier than asked, and a history begin later, if `early`.
 func verifyAnswer(text string, check func(*Checkpoint) error, asked question, at *uint64, early bool) (*answer, error) {
 	malformed := func(reason string) error { return failed("receipt", errors.New(reason), text) }
 	if err := checkVersion(text); err != nil {
@@ -282,6 +328,9 @@ func verifyAnswer(text string, check func(*Checkpoint) error, asked question, at
 	if early && found.end != "" && (asked.end == "" || found.end < asked.end) {
 		same.end = asked.end
 	}
+	if early && asked.since < found.since && found.since < size {
+		same.since = asked.since
+	}
 	if same != asked {
 		return nil, failed("question", errors.New("the answer is about something else"), text)
 	}
@@ -309,7 +358,7 @@ func verifyAnswer(text string, check func(*Checkpoint) error, asked question, at
 		return nil, failed("question", fmt.Errorf("the answer is as of %d entries", size), text)
 	}
 
-	result := &answer{at: size, end: found.end, checkpoint: checkpoint}
+	result := &answer{at: size, since: found.since, end: found.end, checkpoint: checkpoint}
 	cuts, seen := cutsOf(covered), map[string]bool{}
 	for run := len(cuts) - 2; run >= 0 && result.latest == nil; run-- {
 		start, end := cuts[run], cuts[run+1]

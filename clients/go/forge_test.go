@@ -195,6 +195,50 @@ func TestOrderOfMany(t *testing.T) { // [WRITE-4] a line that was refused does n
 	}
 }
 
+func TestOrderAfterLostRefusal(t *testing.T) { // [WRITE-4] the node refuses a line, appends the others, and its response is lost
+	node, ctx, attempts := startNode(t), context.Background(), 0
+	url := forge(t, node.urls[0], func(request *http.Request) {
+		if request.URL.Path == "/v1/entries" {
+			if attempts++; attempts == 1 {
+				replaceBody(&request.Body, request.Header, &request.ContentLength, func(text string) string {
+					return strings.SplitAfterN(text, "\n", 2)[1]
+				})
+			}
+		}
+	}, func(response *http.Response) {
+		if response.Request.URL.Path == "/v1/entries" && attempts == 1 {
+			replaceBody(&response.Body, response.Header, &response.ContentLength, func(string) string { return "" })
+		}
+	})
+	ledger := must(Connect(url, VKey(node.vkey)))(t)
+	var last *Entry
+	for entry, err := range ledger.PutMany(ctx, slices.Values([]Write{{Key: "a", Value: []byte("old")}, {Key: "b"}, {Key: "a", Value: []byte("new")}})) {
+		last = must(entry, err)(t)
+	}
+	if newest := must(ledger.Get(ctx, "a"))(t); newest.Index != last.Index || string(newest.Value) != "new" {
+		t.Errorf("the newest is %q", newest.Value)
+	}
+}
+
+func TestCompleteHistory(t *testing.T) { // [READ-12] also where the first answer begins inside a transaction
+	node, ctx := startNode(t), context.Background()
+	ledger := must(Connect(node.urls[0], VKey(node.vkey)))(t)
+	var written []uint64
+	for range 2 {
+		transaction := ledger.Transaction().Put("beside", nil)
+		for range 520 {
+			transaction.Put("long", nil)
+		}
+		for _, entry := range must(transaction.Commit(ctx))(t)[1:] {
+			written = append(written, entry.Index)
+		}
+	}
+	slices.Reverse(written)
+	if found := must(ledger.Versions(ctx, "long"))(t); !slices.Equal(found.Indexes, written) || len(found.Answers) != 2 {
+		t.Errorf("found %d versions in %d answers", len(found.Indexes), len(found.Answers))
+	}
+}
+
 func TestUploadEnds(t *testing.T) { // [WRITE-4] a code that ends the upload: what has no result was not sent
 	ledger := serve(t, func(w http.ResponseWriter, _ *http.Request) {
 		io.WriteString(w, `{"line":1,"error":{"type":"urn:scribe-ledger:problem:disk_full","code":"disk_full","status":507}}

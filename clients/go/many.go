@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"math"
 	"net/http"
 	"slices"
 )
@@ -64,6 +65,9 @@ func (l *Ledger) PutMany(ctx context.Context, writes iter.Seq[Write], options ..
 				line.write.known = l.client.known.Load()
 			}
 			uploaded := l.upload(ctx, part)
+			if uploaded && reopenOvertaken(part) {
+				uploaded = l.upload(ctx, part)
+			}
 			goOn := l.proveLines(ctx, part) && uploaded
 			for _, line := range part {
 				if line.entry == nil && line.err == nil {
@@ -89,6 +93,8 @@ type line struct {
 	appended *Listed
 	// An attempt may have appended it.
 	unknown bool
+	// How often it was sent.
+	attempts int
 
 	entry *Entry
 	err   error
@@ -113,6 +119,26 @@ func newLine(write Write) *line {
 	text, err := json.Marshal(members)
 	made.text, made.err = append(text, '\n'), err
 	return made
+}
+
+// reopenOvertaken finds the lines that must be appended once more, so that the last version of each key stays the latest.
+// A node may refuse a line, append later ones, and lose its response. The next attempt appends the refused line after them.
+func reopenOvertaken(part []*line) (found bool) {
+	if !slices.ContainsFunc(part, func(line *line) bool { return line.attempts > 1 }) {
+		return false
+	}
+	newest := map[string]uint64{}
+	for at, line := range part {
+		switch write := *line.write; {
+		case line.appended == nil || !write.isNew:
+		case line.appended.Index < newest[write.Key]:
+			write.IdempotencyKey = ""
+			part[at], newest[write.Key], found = newLine(write), math.MaxUint64, true
+		default:
+			newest[write.Key] = line.appended.Index
+		}
+	}
+	return found
 }
 
 // upload sends lines until each has a result. It returns false if it had to give up; lines that were not sent then have
@@ -180,6 +206,7 @@ func (c *client) uploadOnce(ctx context.Context, open []*line) *failure {
 	call.header.Set("Content-Type", "application/x-ndjson")
 	for _, line := range open {
 		call.body = append(call.body, line.text...)
+		line.attempts++
 	}
 	answered := false
 	failed := c.attempt(ctx, call, func(response *http.Response) *failure {

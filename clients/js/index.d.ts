@@ -181,6 +181,8 @@ export class Ledger {
   latest(key: Data, options?: CallOptions & { at?: number }): Promise<Latest>;
   /** All keys with a value that begin so, in byte order, proved complete. `scribe verify` checks each of the `answers` offline. */
   keys(prefix?: Data, options?: CallOptions & { at?: number }): Promise<Keys & { readonly answers: string[] }>;
+  /** The indexes of all versions of a key, newest first, proved complete. */
+  versions(key: Data, options?: CallOptions & { at?: number }): Promise<{ asOf: number; indexes: number[]; readonly answers: string[] }>;
   /** Writes that take effect together or not at all. */
   transaction(): Transaction;
   put(key: Data, value: Data, options: PutOptions & { wait: 'appended' }): Promise<Appended>;

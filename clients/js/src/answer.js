@@ -101,7 +101,8 @@ export async function verifyAnswer(text, trust, { claim, key, end = NOTHING, sin
   need(found.claim >= 1 && found.claim <= 3 && found.since <= size && (found.claim === HISTORY || !found.since)
     && (!found.end.length || compareBytes(found.end, found.key) > 0), 'receipt', 'the answer has no possible question');
   const shorter = mayEndEarly && found.end.length && (!end.length || compareBytes(found.end, end) < 0);
-  need(found.claim === claim && found.since === since && found.subtype === subtype && !compareBytes(found.key, key)
+  const isLate = mayEndEarly && since < found.since && found.since < size;
+  need(found.claim === claim && (isLate || found.since === since) && found.subtype === subtype && !compareBytes(found.key, key)
     && (shorter || !compareBytes(found.end, end)), 'question', 'the answer is about something else');
 
   const receipt = [header, `extra ${receiptExtra(leaf)}`, ...rest].join('\n');
@@ -117,7 +118,7 @@ export async function verifyAnswer(text, trust, { claim, key, end = NOTHING, sin
   const versions = [], seen = new Set();
   let latest = null;
   for (let i = runs.length - 1; i >= 0 && !latest; i--) {
-    if (runs[i].start >= size || runs[i].end <= since) continue;
+    if (runs[i].start >= size || runs[i].end <= found.since) continue;
     const root = body.subarray(9 + 32 * i, 41 + 32 * i);
     for (const record of shownOf(reader, runs[i], root, found, size).reverse()) {
       // Of several versions the newest comes first, and counts, but in a history.
@@ -130,7 +131,7 @@ export async function verifyAnswer(text, trust, { claim, key, end = NOTHING, sin
   need(!reader.rest().length, 'receipt', 'something follows the answer');
   versions.sort((a, b) => compareBytes(a.key, b.key) || a.index - b.index);
   const { origin, treeSize, rootHash, cosigners, checkpoint } = state;
-  return { at: size, end: found.end, versions, latest, origin, treeSize, rootHash, cosigners, checkpoint };
+  return { at: size, end: found.end, since: found.since, versions, latest, origin, treeSize, rootHash, cosigners, checkpoint };
 }
 
 /** The records of a run that answer the question. None of them can have been left out. */

@@ -1,5 +1,5 @@
 // A client that returns only what it verified.
-import { compareBytes, endOf, LATEST, LIST, verifyAnswer } from './answer.js';
+import { compareBytes, endOf, HISTORY, LATEST, LIST, verifyAnswer } from './answer.js';
 import { fromMember, keyTarget, readable, target, toBytes, toFields, toHeader, toKey, toMember } from './bytes.js';
 import { stoppable } from './ending.js';
 import { exact, InvalidArgument, listOf, OutcomeUnknown, parse, show, UnexpectedAnswer, Unreachable, VerificationFailed } from './errors.js';
@@ -92,9 +92,28 @@ function toLine(write) {
   if (value?.length > VALUE_LENGTH_MAX) {
     throw new InvalidArgument(`the value of ${showKey(key)} has ${value.length} bytes, a ledger takes ${VALUE_LENGTH_MAX} at most`);
   }
-  const text = JSON.stringify({ ...toFields(key, value, contentType, metadata), ...isDelete && { delete: true }, idempotency_key: idempotencyKey });
   const sent = { isDelete, contentType, metadata, isNew: idempotencyKey !== write.idempotencyKey };
-  return { key, value, idempotencyKey, sent, bytes: new TextEncoder().encode(`${text}\n`) };
+  return keyed({ key, value, sent, fields: { ...toFields(key, value, contentType, metadata), ...isDelete && { delete: true } } }, idempotencyKey);
+}
+
+/** Makes a line ready to be sent under this idempotency key. */
+function keyed(line, idempotencyKey) {
+  const bytes = new TextEncoder().encode(`${JSON.stringify({ ...line.fields, idempotency_key: idempotencyKey })}\n`);
+  return Object.assign(line, { idempotencyKey, bytes, told: undefined, refused: undefined });
+}
+
+/**
+ * A node may refuse a line, append later ones, and lose its response. The next attempt appends the refused line after them.
+ * Returns the lines that must be appended once more, so that the last version of each key stays the latest.
+ */
+function reopenOvertaken(part) {
+  const newest = new Map();
+  return part.filter(({ key, sent, told }) => {
+    if (!sent.isNew || told.error) return false;
+    const isOvertaken = told.index < newest.get(toHex(key));
+    newest.set(toHex(key), isOvertaken ? Infinity : told.index);
+    return isOvertaken;
+  }).map((line) => keyed(line, crypto.randomUUID()));
 }
 
 export class Ledger {
@@ -165,6 +184,24 @@ export class Ledger {
       if (!compareBytes(found.end, end)) return Object.defineProperty({ asOf: found.at, keys }, 'answers', { value: answers });
       // All pages speak of the same entries.
       [start, at] = [found.end, found.at];
+    }
+  }
+
+  /** The indexes of all versions of a key, newest first, proved complete as of a number of entries, as in `latest`. */
+  async versions(key, options) {
+    const { at: asked, signal } = checkOptions(options, 'read', 'versions', ['at', 'signal']), requests = this.#requests.until(signal);
+    const name = toKey(key), indexes = [], answers = [];
+    for (let at = asked, asOf; ;) {
+      const { found, text } = await this.#answer(requests, { claim: HISTORY, key: name }, { proves: 'history', key: name }, at);
+      // A page may end inside a transaction: no answer speaks of that transaction's first entries.
+      for (let index = at - 1; answers.length && index >= found.at; index--) {
+        const leaf = parseLeaf(await this.#leaf(requests, index));
+        if (leaf && !compareBytes(leaf.key, name)) indexes.push(index);
+      }
+      for (const { index } of found.versions.toReversed()) indexes.push(index);
+      answers.push(text);
+      [asOf, at] = [asOf ?? found.at, found.since];
+      if (!at) return Object.defineProperty({ asOf, indexes }, 'answers', { value: answers });
     }
   }
 
@@ -382,8 +419,11 @@ export class Ledger {
 
   /** Sends lines until each has a result, and verifies what was appended. After an error come the results before it. */
   async #upload(requests, part) {
-    let open = part, error;
-    const body = () => concat(...(open = open.filter(({ told }) => !told)).map(({ bytes }) => bytes));
+    let open = part, error, attempts = 0;
+    const body = () => {
+      attempts++;
+      return concat(...(open = open.filter(({ told }) => !told)).map(({ bytes }) => bytes));
+    };
     const readLines = async (answer) => {
       let at = 0, failure;
       for await (const found of lines(answer.pieces())) {
@@ -416,7 +456,9 @@ export class Ledger {
     const { idempotencyKey } = part[0], known = this.#known();
     try {
       await this.#meet(requests);
-      await requests.call('/v1/entries', { method: 'POST', headers, body, idempotencyKey, read });
+      const send = () => requests.call('/v1/entries', { method: 'POST', headers, body, idempotencyKey, read });
+      await send();
+      if (attempts > 1 && (open = reopenOvertaken(part)).length) await send();
     } catch (failure) {
       error = failure;
       if (error instanceof OutcomeUnknown) error.idempotencyKey = part.find(({ told }) => !told).idempotencyKey;

@@ -53,6 +53,17 @@ describe('with a real node', { skip: !SCRIBE && 'SCRIBE does not name the binary
     rmSync(directory, { recursive: true, force: true });
   });
 
+  test('[READ-12] a history is complete, also where the first answer begins inside a transaction', async () => {
+    const written = [];
+    for (let round = 0; round < 2; round++) {
+      const transaction = ledger.transaction();
+      for (let number = 0; number < 520; number++) transaction.put(number === 3 ? 'beside' : 'long', '');
+      written.push(...(await transaction.commit()).filter(({ key }) => key === 'long').map(({ index }) => index));
+    }
+    const { indexes, answers } = await ledger.versions('long');
+    assert.deepEqual([indexes, answers.length], [written.reverse(), 2]);
+  });
+
   test('[WRITE-6] [FRESH-2] a transaction is verified, names the operation that failed, and is appended once', async () => {
     const old = await ledger.put('t/old', '1');
     const transaction = ledger.transaction().put('t/new', new Uint8Array([255]), { metadata: { m: '1' } }).check('t/none', { ifAbsent: true })

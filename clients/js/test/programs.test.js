@@ -95,6 +95,23 @@ test('[PROOF-4] one node with fewer entries is behind; if all have fewer, the le
   await assert.rejects(ledger.checkpoint(), { step: 'consistency' });
 });
 
+test('[WRITE-4] the last version stays the latest if the node refused an earlier one, and its response was lost', async (t) => {
+  const [fake, ledger] = await start(t), taken = new Map(), results = [];
+  fake.upload = (lines) => {
+    const isFirst = !taken.size;
+    const told = lines.slice(isFirst ? 1 : 0).map(({ key, value, idempotency_key: name }) => {
+      if (!taken.has(name)) taken.set(name, fake.append(toBytes(key), toBytes(value)));
+      return { index: taken.get(name), leaf_hash: Buffer.from(fake.entries[taken.get(name)].hash).toString('hex') };
+    });
+    return isFirst ? [{ error: problem(504, 'unknown_outcome').body }] : told;
+  };
+  for await (const result of ledger.putMany([{ key: 'a', value: 'old' }, { key: 'b', value: 'other' }, { key: 'a', value: 'new' }])) {
+    results.push(result.index);
+  }
+  const [other, , old, again] = taken.values();
+  assert.deepEqual([results, (await ledger.get('a')).text()], [[old, other, again], 'new']);
+});
+
 test('[WRITE-4] versions of a key travel together, and a refused line is not sent again after a later one of its key', async (t) => {
   const [fake, ledger] = await start(t), parts = [];
   fake.upload = (lines) => lines.map(({ key, value }, at) => {

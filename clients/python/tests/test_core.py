@@ -344,6 +344,30 @@ def test_order_of_versions(monkeypatch: pytest.MonkeyPatch) -> None:
     assert (refused.code, results, ledger) == ("overloaded", ["other", "new"], ["new", "other"])
 
 
+def test_order_after_a_lost_refusal(monkeypatch: pytest.MonkeyPatch) -> None:
+    """[WRITE-4] the last version stays the latest if the node refused an earlier one, and its response was lost"""
+    ledger: dict[str, str] = {}
+
+    def answer(send: Send) -> Any:
+        lines, is_first = [json.loads(line) for line in (send.call.body or b"").splitlines()], len(network.asked) == 1
+        ledger.update((line["idempotency_key"], line["value"]) for line in lines[is_first:])
+        if is_first:
+            return Lost("broken", "")
+        indexes = [list(ledger).index(line["idempotency_key"]) for line in lines]
+        results = [{"line": n, "index": index, "timestamp_ms": 1, "leaf_hash": ""} for n, index in enumerate(indexes, 1)]
+        return Answer(200, {}, b"\n".join(json.dumps(result).encode() for result in results))
+
+    def confirm(sent: Any) -> Any:
+        yield from ()
+        return [write.index for write in sent]
+
+    core, network = new(), Network(monkeypatch, answer)
+    monkeypatch.setattr(core, "meet", lambda: ())
+    monkeypatch.setattr(core, "confirm", confirm)
+    _, indexes = network.run(core.put_many(None, None), [("a", "old"), ("b", "other"), ("a", "new")])
+    assert (indexes, list(ledger.values())) == ([2, 0, 3], ["other", "new", "old", "new"])
+
+
 def test_second_opinion(monkeypatch: pytest.MonkeyPatch) -> None:
     """[RETRY-6] a node that does not know a token does not decide alone"""
     network = Network(monkeypatch, lambda send: APPENDED if send.server else problem(401, "unauthorized"))

@@ -43,6 +43,19 @@ def test_transaction(ledger):
     assert inside.as_of == new.index and len(inside.answers) == 1
 
 
+def test_complete_history(node):
+    """[READ-12] also where the first answer begins inside a transaction"""
+    with scribe.connect(node.url, vkey=node.vkey) as ledger:
+        written = []
+        for _ in range(2):
+            transaction = ledger.transaction()
+            for number in range(520):
+                transaction.put("beside" if number == 3 else "long", "")
+            written += [entry.index for entry in transaction.commit() if entry.key == "long"]
+        found = ledger.versions("long")
+        assert (found.indexes, len(found.answers)) == (tuple(reversed(written)), 2)
+
+
 def test_largest_transaction(node):
     """[WRITE-6] [READ-11] it has more entries than one request has receipts, and a watch passes its bundles"""
     with scribe.connect(node.url, vkey=node.vkey) as ledger:

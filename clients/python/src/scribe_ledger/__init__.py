@@ -9,7 +9,7 @@ ledger.put("invoice/42", "100 EUR")
 from .arrow import export_parquet
 from .asynchronous import AsyncLedger, connect_async
 from .blocking import Ledger, connect
-from .entries import Appended, Checkpoint, Included, IncludedValue, Keys, Latest, Unverified, Write, verify_receipt
+from .entries import Appended, Checkpoint, Included, IncludedValue, Keys, Latest, Unverified, Versions, Write, verify_receipt
 from .errors import (
     InvalidArgument,
     NeedsNewerVersion,
@@ -41,6 +41,7 @@ __all__ = [
     "Unreachable",
     "Unverified",
     "VerificationFailed",
+    "Versions",
     "Write",
     "connect",
     "connect_async",

@@ -95,6 +95,8 @@ def verify_answer(text: str, trust: Trust, asked: Question, at: int | None = Non
         raise VerificationFailed("receipt", f"the answer is malformed: {visible(error)}", text) from None
     question = Question(claim, key, end, since, subtype)
     shorter = may_end_early and claim == LIST and end and (not asked.end or end < asked.end)
+    if may_end_early and claim == HISTORY and asked.since < since < size:  # a long history begins late
+        asked = asked._replace(since=since)
     need("question", question == (asked._replace(end=end) if shorter else asked), "the answer is about something else")
 
     state = verify(f"{header}\nextra {_extra(leaf)}\n{rest}", trust)

@@ -21,6 +21,7 @@ from .entries import (
     Latest,
     PutOptions,
     Unverified,
+    Versions,
     Write,
 )
 from .errors import ScribeError
@@ -81,6 +82,10 @@ class AsyncLedger:
     async def keys(self, prefix: Key = "", *, at: int | None = None) -> Keys:
         """See `Ledger.keys`."""
         return await self._run(self._core.proved_keys(prefix, at))
+
+    async def versions(self, key: Key, *, at: int | None = None) -> Versions:
+        """See `Ledger.versions`."""
+        return await self._run(self._core.versions(key, at))
 
     def history(self, key: Key) -> AsyncIterator[Included]:
         """See `Ledger.history`."""

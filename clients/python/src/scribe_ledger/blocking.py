@@ -20,6 +20,7 @@ from .entries import (
     Latest,
     PutOptions,
     Unverified,
+    Versions,
     Write,
 )
 from .errors import ScribeError
@@ -103,8 +104,12 @@ class Ledger:
         """All keys with a value that begin so, proved complete as of a number of entries: the newest, or `at`."""
         return self._run(self._core.proved_keys(prefix, at))
 
+    def versions(self, key: Key, *, at: int | None = None) -> Versions:
+        """The indexes of all versions of a key, proved complete as of a number of entries, as in `latest`."""
+        return self._run(self._core.versions(key, at))
+
     def history(self, key: Key) -> Iterator[Included]:
-        """The versions of a key, newest first. Each is proved; that none is missing is not.
+        """The versions of a key, newest first. Each is proved; `versions` proves that none is missing.
 
         They have no values: `get(key, index=version.index)` reads one.
         """

@@ -19,7 +19,7 @@ from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
 from .address import Address
-from .answer import ANSWER_MAX, LATEST, LIST, Found, Question, verify_answer
+from .answer import ANSWER_MAX, HISTORY, LATEST, LIST, Found, Question, verify_answer
 from .answers import (
     Events,
     Failure,
@@ -46,6 +46,7 @@ from .entries import (
     Keys,
     Latest,
     Unverified,
+    Versions,
     check_receipt,
     included,
     included_value,
@@ -64,7 +65,7 @@ from .errors import (
 )
 from .files import FileStore, Pin, Store
 from .leaves import BUNDLE_MAX, WIDTH, bundle_path, verify_bundle
-from .sent import Sent
+from .sent import Sent, reopen_overtaken
 from .steps import END, Answer, Call, Emit, Next, Pause, Read, Run, Send, Steps
 from .verify import RECEIPT_MAX, Note, Proof, Trust, check, check_consistency, parse_leaf, verify
 
@@ -400,6 +401,23 @@ class Core:
             # All pages speak of the same entries.
             start, at = found.question.end, found.at
 
+    def versions(self, key: Key, at: int | None) -> Steps[Versions]:
+        name, as_of = key_bytes(key), None
+        indexes: list[int] = []
+        texts: list[str] = []
+        while at != 0 or as_of is None:
+            found, text = yield from self._answer(Question(HISTORY, name), {"proves": "history", "key": name}, at)
+            if as_of is None:
+                as_of = found.at
+            else:  # a page may end inside a transaction: no answer speaks of that transaction's first entries
+                for index in reversed(range(found.at, at or 0)):
+                    leaf = parse_leaf((yield from self.leaf(index)))
+                    indexes += [index] if leaf and leaf.key == name else []
+            indexes += [index for _, index, _ in reversed(found.versions)]
+            texts.append(text)
+            at = found.question.since
+        return Versions(as_of, tuple(indexes), tuple(texts))
+
     def _answer(self, question: Question, query: Json, at: int | None) -> Steps[tuple[Found, str]]:
         trust = yield from self.trust()
         call = get("/v1/answer", {**query, "at": at}, limit=ANSWER_MAX)
@@ -653,6 +671,8 @@ class Core:
             for sent, _ in part:
                 sent.known = self.known()
             failed = yield from self._upload(part)
+            if not failed and any(sent.attempts > 1 for sent, _ in part):
+                failed = yield from self._upload(reopen_overtaken([sent for sent, _ in part]))
             known = [sent for sent, _ in part if sent.index >= 0]
             proved = iter((yield from self.confirm(known)) if known else ())
             for sent, _ in part:
@@ -673,6 +693,8 @@ class Core:
             return None
 
         def call() -> Call:
+            for sent, _ in pending:
+                sent.attempts += 1
             return post("/v1/entries", b"".join(line for _, line in pending), "application/x-ndjson")
 
         def read(answer: Answer) -> None:

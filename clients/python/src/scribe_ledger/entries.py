@@ -186,6 +186,16 @@ class Keys:
 
 
 @dataclass(frozen=True)
+class Versions:
+    """The indexes of all versions of a key, newest first, proved complete as of a number of entries."""
+
+    as_of: int
+    indexes: tuple[int, ...]
+    answers: tuple[str, ...] = field(default=(), repr=False, compare=False)
+    """Keep them: `scribe verify` checks each offline. A long history has several."""
+
+
+@dataclass(frozen=True)
 class Checkpoint:
     """A verified state of the ledger: its name, number of entries and root hash."""
 

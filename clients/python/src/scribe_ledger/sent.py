@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import secrets
 from base64 import b64encode
 from collections.abc import Mapping
@@ -50,6 +51,8 @@ class Sent:
     known: int = 0
     """How many entries the client knew of before the first attempt."""
     replayed: bool = False
+    attempts: int = 0
+    """How often an upload sent it."""
 
     @staticmethod
     def put(key: Key, value: str | bytes | None, if_absent: bool = False, if_index: int | None = None, **more: Any) -> Sent:
@@ -131,3 +134,21 @@ class Sent:
         """The write as a line of a bulk upload."""
         line = self.fields() | {"idempotency_key": self.idempotency_key} | ({"delete": True} if self.delete else {})
         return json.dumps(line, ensure_ascii=False, separators=(",", ":")).encode() + b"\n"
+
+
+def reopen_overtaken(writes: list[Sent]) -> list[tuple[Sent, bytes]]:
+    """The lines that must be appended once more, so that the last version of each key stays the latest.
+
+    A node may refuse a line, append later ones, and lose its response. The next attempt appends the refused line after them.
+    """
+    newest: dict[bytes, float] = {}
+    lines = []
+    for sent in writes:
+        if not sent.is_new or sent.index < 0:
+            continue
+        if sent.index < newest.get(sent.key, 0):
+            newest[sent.key], sent.index, sent.idempotency_key = math.inf, -1, check_idempotency_key(None)
+            lines.append((sent, sent.line()))
+        else:
+            newest[sent.key] = sent.index
+    return lines
