@@ -3,7 +3,7 @@ import { compareBytes, endOf, LATEST, LIST, verifyAnswer } from "../answer.js";
 import { concat, VerificationError } from "../verify.js";
 import { send } from "./api.js";
 import { keyOf, shown, toBase64Url, toBytes } from "./keys.js";
-import { doubt, rememberProof, trust, trusted } from "./trust.js";
+import { doubt, provedLeaf, rememberProof, trust, trusted } from "./trust.js";
 
 const SLASH = 47;
 
@@ -36,10 +36,19 @@ export function behind(page) {
   return index === undefined ? endOf(bytes) : concat(bytes, [0]);
 }
 
+/** Whether a read at a size or time sees this many entries. A size inside a transaction sees none of it. */
+async function isSizeAt(size, at) {
+  if (size === Number(at)) return true;
+  // Without a later entry, it is a list of now.
+  const next = size < trust.record.size ? await provedLeaf(size) : { timeMs: Infinity };
+  if (/^\d+$/.test(at)) return size < at && next.position === 0 && at < size + next.length;
+  return next.timeMs > Date.parse(at) && (!size || (await provedLeaf(size - 1)).timeMs <= Date.parse(at));
+}
+
 /**
  * Compares a page of a folder with what the ledger proves between its bounds. Returns up to which key it did, and what differs.
  */
-export async function compareList(app, { folder, start, end, tree_size: size, ...page }, signal) {
+export async function compareList(app, { folder, start, end, at, known, tree_size: size, ...page }, signal) {
   const query = { proves: "list", start: toBase64Url(start), end: toBase64Url(end) };
   const answer = await ask(app, { claim: LIST, key: start, end }, query, signal, size).catch(async (error) => {
     if (error.code !== "rate_limited") throw error;
@@ -48,6 +57,9 @@ export async function compareList(app, { folder, start, end, tree_size: size, ..
     if (earlier.treeSize !== size) throw error;
     return earlier;
   });
+  if (!at && size < known) throw new VerificationError("stale", `it is as of ${size} entries, and this browser has seen ${known}`);
+  const fits = !at || await isSizeAt(size, at);
+  if (!fits) throw new VerificationError("question", `the list is as of ${size} entries, not of ${at}`);
   const proved = new Map();
   for (const { key, kind, index } of answer.versions) {
     const slash = key.indexOf(SLASH, toBytes(folder).length);

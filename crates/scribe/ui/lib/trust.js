@@ -42,6 +42,14 @@ export function forget(ledger) {
   remember(ledger);
 }
 
+/** The leaf at an index, proved under a checkpoint: the remembered one, unless another is given. */
+export async function provedLeaf(index, size = trust.record.size, rootHash = fromHex(trust.record.root)) {
+  const leaf = fromBase64((await json(`v1/entries/${index}`, { query: { raw: true } })).leaf_base64);
+  const { hashes } = await get("v1/proofs/inclusion", { query: { index, tree_size: size } });
+  verifyInclusion(hashLeaf(leaf), BigInt(index), BigInt(size), rootHash, hashes.map(fromHex));
+  return parseLeaf(leaf);
+}
+
 /**
  * Follows the ledger to its newest key: the trusted key must have signed for the next one, in an entry that is in the ledger.
  */
@@ -52,10 +60,8 @@ async function followRotations(ledger, { size, rootHash }) {
     // A new replacement counts at the next visit, under a checkpoint that covers it.
     if (old !== trust.record.vkey || index >= size) continue;
     const signed = await new Key(old, 1).find(note) !== null && await new Key(next, 1).find(note) !== null;
-    const leaf = fromBase64((await json(`v1/entries/${index}`, { query: { raw: true } })).leaf_base64);
-    const { hashes } = await get("v1/proofs/inclusion", { query: { index, tree_size: size } });
-    verifyInclusion(hashLeaf(leaf), BigInt(index), BigInt(size), rootHash, hashes.map(fromHex));
-    if (!signed || textOf(parseLeaf(leaf).body) !== text) throw new Error("the new key is not signed for by the old one");
+    const { body } = await provedLeaf(index, size, rootHash);
+    if (!signed || textOf(body) !== text) throw new Error("the new key is not signed for by the old one");
     newKey(next, false);
   }
 }

@@ -6,6 +6,7 @@ import { json } from "../lib/api.js";
 import { count, entries, field, moment, size } from "../lib/format.js";
 import { folderLink, folders, given, keyLink, keyOf, routeKey, shown, toBase64Url, toBytes, within } from "../lib/keys.js";
 import { button, note, Page, pager, problem, search, table, Task, when } from "../lib/parts.js";
+import { trust } from "../lib/trust.js";
 
 const ROWS = 100;
 
@@ -32,12 +33,14 @@ export class Keys extends Page {
     const prefix = Uint8Array.of(...toBytes(folder), ...toBytes(this.filter));
     const [cursor, start = prefix] = pages.at(-1);
     this.proof.value = this.proof.error = null;
-    this.found.run(async (signal) => {
+    // Later pages are of the same entries as the first.
+    const known = cursor ? this.found.value.known : trust.record?.size ?? 0;
+    return this.found.run(async (signal) => {
       const { keys, prefixes = [], ...found } = await json("v1/keys", { signal, query: {
         prefix: toBase64Url(prefix), key_encoding: "base64url", delimiter: toBase64Url("/"), details: true, limit: ROWS, at, cursor,
       } });
       const page = {
-        ...found, folder, pages, start, keys: keys.map((row) => ({ ...row, bytes: toBytes(given(row)) })),
+        ...found, folder, pages, start, at, known, keys: keys.map((row) => ({ ...row, bytes: toBytes(given(row)) })),
         prefixes: prefixes.map((row) => ({ bytes: toBytes(given(row, "prefix")) })),
       };
       return { ...page, end: found.next ? behind(page) : endOf(prefix) };
