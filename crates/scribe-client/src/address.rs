@@ -226,6 +226,7 @@ impl ServerCertVerifier for Trusted {
 mod tests {
     use super::*;
 
+    // [TRUST-4]
     #[test]
     fn one_line_has_url_token_and_fingerprint() {
         let token = Token::from_random(&[7; 64]).unwrap();

@@ -8,6 +8,8 @@ mod cluster;
 #[doc(hidden)]
 pub mod fuzzing;
 mod ndjson;
+mod opinion;
+mod part;
 mod read;
 mod receipts;
 mod sse;
@@ -17,18 +19,19 @@ mod write;
 use std::borrow::Cow;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::{Bytes, BytesMut};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
-use reqwest::header::{HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
+use reqwest::header::{CONNECTION, HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
 use reqwest::{Method, StatusCode};
 use scribe_proof::hash::Hash;
 use serde::de::DeserializeOwned;
 
+pub(crate) use part::Line;
 pub use read::{AnswerRequest, Get, Head, KeysGet, Read, ReceiptRequest, Value, ValueHead};
 pub use read::{HistoryRequest, List, ReadEntries, ReadEntry};
 pub use receipts::ReceiptBatch;
@@ -38,7 +41,7 @@ pub use write::{Delete, Put, Transact, Wait};
 
 use crate::address::{Address, is_local, proxy_note, trusting, trusting_pem};
 use crate::error::{Error, TransportError, with_causes};
-use crate::retry::{self, Effect, Failure, RetryPolicy, Safety};
+use crate::retry::{Effect, Failure, RetryPolicy, Safety};
 use crate::token::Token;
 use crate::wire::{HEADER_ERROR, Problem};
 
@@ -69,6 +72,10 @@ struct Inner {
     servers: Vec<String>,
     /// Index of the server that is asked.
     current: AtomicUsize,
+    /// The last failure may be the fault of the node behind a connection.
+    is_leaving: AtomicBool,
+    /// The size up to the newest write that returned without a proof.
+    acknowledged: AtomicU64,
     token: Option<Token>,
     retry: RetryPolicy,
     answer_length_max: usize,
@@ -188,6 +195,8 @@ impl ClientBuilder {
                 local,
                 servers: servers.into_iter().map(|server| server.url).collect(),
                 current: AtomicUsize::new(0),
+                is_leaving: AtomicBool::new(false),
+                acknowledged: AtomicU64::new(0),
                 token,
                 retry: self.retry,
                 answer_length_max: self.answer_length_max,
@@ -303,12 +312,18 @@ impl Client {
         if let Some(token) = &self.inner.token {
             request = request.bearer_auth(token.reveal());
         }
+        // The pool cannot be emptied, so each of its connections ends with its next request. Behind a balancer, a new
+        // one leads to another node.
+        if self.inner.is_leaving.load(Ordering::Relaxed) {
+            request = request.header(CONNECTION, "close");
+        }
         (request.headers(call.headers.clone()), server)
     }
 
     /// Moves to the next server if another node may do better. The failure is then retryable if nothing was written.
     fn leave_server(&self, server: usize, mut failure: Failure) -> Failure {
         let servers = self.inner.servers.len();
+        self.inner.is_leaving.fetch_or(failure.elsewhere, Ordering::Relaxed);
         if failure.elsewhere && servers > 1 {
             // Another node has another certificate.
             failure.retryable |= failure.effect == Effect::None
@@ -326,8 +341,7 @@ impl Client {
 
     /// Sends a call, repeats it as the policy allows, and reads the whole answer.
     async fn call(&self, call: &Call, safety: Safety<'_>) -> Result<Answer, Error> {
-        let (policy, nodes) = (&self.inner.retry, self.inner.servers.len());
-        retry::run(policy, nodes, safety, || self.attempt(call)).await
+        self.repeat(call, safety, || self.attempt(call)).await
     }
 
     /// As [`Client::call`], for JSON.
@@ -372,6 +386,7 @@ impl Client {
         timeout: Duration,
     ) -> Result<reqwest::Response, Failure> {
         let opened = send(request, timeout).await;
+        self.inner.is_leaving.store(false, Ordering::Relaxed);
         opened.map_err(|failure| self.leave_server(server, failure))
     }
 }
@@ -415,6 +430,8 @@ struct Call {
     body: Option<Bytes>,
     /// How long an attempt may wait; as the policy says if `None`.
     timeout: Option<Duration>,
+    /// Whether the code `future` may only mean that this node is behind.
+    may_lag: bool,
 }
 
 impl Call {
@@ -426,6 +443,7 @@ impl Call {
             headers: HeaderMap::new(),
             body: None,
             timeout: None,
+            may_lag: false,
         }
     }
 
@@ -590,7 +608,7 @@ fn seconds(value: Option<&HeaderValue>) -> Option<Duration> {
     value?.to_str().ok()?.parse().ok().map(Duration::from_secs)
 }
 
-fn random_key() -> String {
+pub(crate) fn random_key() -> String {
     format!("{:032x}", rand::random::<u128>())
 }
 

@@ -86,9 +86,41 @@ impl Error {
     pub fn is_not_found(&self) -> bool {
         matches!(self.code(), Some(ErrorCode::NotFound | ErrorCode::Deleted))
     }
+
+    /// Whether the same read may succeed later: no node answered, or it was busy.
+    #[must_use]
+    pub fn is_retryable(&self) -> bool {
+        match self {
+            Error::Transport(error) => !matches!(error, TransportError::Certificate(_)),
+            Error::Server(problem) => problem.is_retryable(),
+            _ => false,
+        }
+    }
 }
 
 impl VerificationError {
+    /// Which step of the verification failed. All clients use these names.
+    #[must_use]
+    pub fn step(&self) -> &'static str {
+        match self {
+            VerificationError::Receipt(error) => error.step(),
+            VerificationError::Answer(error) => error.step(),
+            VerificationError::Checkpoint(PolicyError::UnknownOrigin { .. }) => "origin",
+            VerificationError::Checkpoint(_) => "signature",
+            VerificationError::UnknownLedger { .. } => "origin",
+            VerificationError::OtherIndex { .. } => "key",
+            VerificationError::NotAPut { .. } => "value",
+            VerificationError::NotAsSent { .. } | VerificationError::NotNew { .. } => "sent",
+            VerificationError::PinOutsidePolicy { .. } => "trust",
+            VerificationError::OtherLedger { .. } | VerificationError::Inconsistent { .. } => {
+                "consistency"
+            }
+            VerificationError::NotAskedFor { .. } => "question",
+            VerificationError::Stale { .. } => "stale",
+            VerificationError::LeftOut { .. } => "complete",
+        }
+    }
+
     /// Whether the proof is of a later format. That is no sign of a forgery, and no proof either.
     #[must_use]
     pub fn needs_newer_version(&self) -> bool {
@@ -180,5 +212,48 @@ pub enum VerificationError {
         found_note: String,
         /// What does not hold.
         source: ProofError,
+    },
+    /// The node names no trusted key as its ledger's. It was sent no write.
+    #[error("the node's ledger {origin:?} has no key that is trusted; it was sent no write")]
+    #[non_exhaustive]
+    UnknownLedger {
+        /// The name that the node gives.
+        origin: String,
+    },
+    /// The entry is in the ledger, but the call asked for something else.
+    #[error("the node sent entry {index}, which was not asked for: {why}")]
+    #[non_exhaustive]
+    NotAskedFor {
+        /// Its index.
+        index: u64,
+        /// What does not fit.
+        why: &'static str,
+    },
+    /// The answer is true, but older than what the client knows.
+    #[error("the answer is as of {as_of} entries, and the ledger has {known} or more")]
+    #[non_exhaustive]
+    Stale {
+        /// The size that the answer speaks of.
+        as_of: u64,
+        /// How many entries the client knew of.
+        known: u64,
+    },
+    /// The node names an entry as the write that was in the ledger before the write.
+    #[error(
+        "the node names entry {index} as the write, and the ledger had {known} entries before it"
+    )]
+    #[non_exhaustive]
+    NotNew {
+        /// The entry's index.
+        index: u64,
+        /// How many entries came before the write.
+        known: u64,
+    },
+    /// The node passed over an entry, and no proof shows that it is one of the ledger's own.
+    #[error("the node left entry {index} out")]
+    #[non_exhaustive]
+    LeftOut {
+        /// Its index.
+        index: u64,
     },
 }

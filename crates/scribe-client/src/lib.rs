@@ -56,4 +56,4 @@ pub use retry::RetryPolicy;
 #[doc(no_inline)]
 pub use scribe_proof::{AsOf, Included, Policy, VerifierKey};
 pub use token::Token;
-pub use verify::{FilePin, IncludedValue, Latest, MemoryPin, PinStore, VerifyingClient};
+pub use verify::{FilePin, IncludedValue, Latest, MemoryPin, PinStore, VerifyingClient, Written};

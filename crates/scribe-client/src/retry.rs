@@ -292,6 +292,7 @@ mod tests {
     const SAFE: Safety<'_> = Safety::Write(Some("k"));
     const UNSAFE: Safety<'_> = Safety::Write(None);
 
+    // [RETRY-3]
     #[tokio::test(start_paused = true)]
     async fn the_retry_table() {
         let ok = || Ok(());
@@ -365,6 +366,7 @@ mod tests {
         assert_eq!(start.elapsed().as_secs(), 9);
     }
 
+    // [RETRY-1]
     #[tokio::test(start_paused = true)]
     async fn other_nodes_are_asked_before_any_pause() {
         let policy = RetryPolicy { deadline: Duration::from_millis(350), ..RetryPolicy::default() };
@@ -409,6 +411,7 @@ mod tests {
     }
 
     /// What other clients test their judgement with. Proxies send no code.
+    // [RETRY-4] [ERROR-2]
     #[test]
     fn answers_are_judged_as_the_clients_vectors_say() {
         let from_node = ErrorCode::ALL.iter().map(|code| (code.status(), Some(code.as_str())));

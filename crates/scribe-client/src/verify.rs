@@ -6,36 +6,51 @@
 //! - Every version it returns, with its key and value, is in a tree whose checkpoint satisfies the policy.
 //! - Every checkpoint is consistent with the remembered one: one ledger cannot show it two histories. Checkpoints of
 //!   equal size must have equal roots. A smaller checkpoint must be consistent, too.
+//! - Every result answers the question that was asked. Nothing older than what the client knows is *latest* or its write.
 //!
-//! [`VerifyingClient::latest`] and [`VerifyingClient::keys`] prove that a version is the key's latest, that a key is
-//! absent, or that a list is complete, as of a number of entries: hence the name [`AsOf`](scribe_proof::AsOf). All other
-//! reads show only that a version is in the ledger: hence [`Included`]. The first checkpoint has nothing to be consistent
-//! with: it is trusted as far as the policy goes.
+//! | Proves that | Calls |
+//! |---|---|
+//! | a version is in the ledger ([`Included`]) | `get_verified`, `get_version_verified`, `get_at_verified`, `history_verified`, `watch_verified` |
+//! | nothing is newer or missing, as of a number of entries ([`AsOf`](scribe_proof::AsOf)) | `latest`, `latest_at`, `keys`, `keys_with_value`, `keys_between`, `complete_history` |
+//! | the ledger has what was sent | `put_verified`, `delete_verified`, `transaction_verified`, `bulk_verified` |
+//!
+//! The first checkpoint has nothing to be consistent with: it is trusted as far as the policy goes. So a client without
+//! a [`FilePin`] takes an old answer after each start. `clients/SPEC.md` has the rules, and what stays the node's word.
 
 mod answers;
+mod complete;
 mod entry;
+mod leaves;
+mod many;
 mod pin;
+mod reads;
+mod watch;
+mod writes;
 
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use scribe_proof::{
-    Checkpoint, Entry, Hash, Included, LeafKind, Metadata, Policy, Prev, Receipt, ReceiptError,
-    SignedCheckpoint, VerifierKey, consistency,
+    Checkpoint, Entry, Hash, Included, Metadata, Policy, Receipt, ReceiptError, SignedCheckpoint,
+    VerifierKey, consistency,
 };
 use tokio::sync::Mutex;
 
-pub use answers::Latest;
+pub use answers::{Latest, question_answered};
+pub use complete::{Complete, CompleteRequest};
 pub use entry::{EntryError, check_entry};
+pub use many::LineOutcome;
 pub use pin::{FilePin, MemoryPin, PinStore};
+pub use watch::VerifiedWatch;
+pub use writes::Written;
 
-use crate::client::{Client, Put, Wait};
+use crate::client::Client;
 use crate::code::ErrorCode;
 use crate::error::Error;
 #[doc(hidden)]
 pub use crate::error::VerificationError;
-use crate::wire::HexHash;
 
 /// A version that is in the ledger, with its value and receipt. It need not be the key's latest version.
 #[derive(Clone, Debug)]
@@ -70,6 +85,8 @@ struct Inner {
     store: Arc<dyn PinStore>,
     /// The largest checkpoint verified so far. Locked while another one is compared with it.
     pinned: Arc<Mutex<Option<SignedCheckpoint>>>,
+    /// A checkpoint was verified since the start.
+    has_met: AtomicBool,
 }
 
 impl std::fmt::Debug for VerifyingClient {
@@ -105,7 +122,8 @@ impl VerifyingClient {
                 return Err(VerificationError::PinOutsidePolicy { pinned }.into());
             }
         }
-        let inner = Inner { policy, store: Arc::new(store), pinned: Arc::new(Mutex::new(pinned)) };
+        let (store, pinned) = (Arc::new(store), Arc::new(Mutex::new(pinned)));
+        let inner = Inner { policy, store, pinned, has_met: AtomicBool::new(false) };
         Ok(VerifyingClient { client, inner: Arc::new(inner) })
     }
 
@@ -140,89 +158,31 @@ impl VerifyingClient {
         self.inner.pinned.lock().await.clone()
     }
 
-    /// Reads the version of `key` that the node calls current, and verifies that `key` has it. `None` is not proved.
-    ///
-    /// # Errors
-    /// [`Error::Verification`], or why the call failed.
-    pub async fn get_verified(
-        &self,
-        key: impl AsRef<[u8]>,
-    ) -> Result<Option<IncludedValue>, Error> {
-        self.get_inner(key.as_ref(), None).await
+    /// How many entries the ledger has at least. Nothing older is "latest", "now" or a new write.
+    async fn known(&self) -> u64 {
+        let pinned = self.inner.pinned.lock().await;
+        let size = pinned.as_ref().map_or(0, |pinned| pinned.checkpoint().size.get());
+        size.max(self.client.acknowledged())
     }
 
-    /// Reads and verifies the version of `key` at `index`. `None` is not proved.
-    ///
-    /// # Errors
-    /// [`Error::Verification`], or why the call failed.
-    pub async fn get_version_verified(
-        &self,
-        key: impl AsRef<[u8]>,
-        index: u64,
-    ) -> Result<Option<IncludedValue>, Error> {
-        self.get_inner(key.as_ref(), Some(index)).await
-    }
-
-    async fn get_inner(
-        &self,
-        key: &[u8],
-        index: Option<u64>,
-    ) -> Result<Option<IncludedValue>, Error> {
-        let mut get = self.client.get(key);
-        if let Some(index) = index {
-            get = get.index(index);
+    /// Finds a wrong address or key before the first write: another ledger would keep the write for ever. Returns how
+    /// many entries come before the write at least.
+    async fn meet(&self) -> Result<u64, Error> {
+        // A checkpoint from the store says nothing about this address.
+        if !self.inner.has_met.load(Ordering::Relaxed) {
+            match self.checkpoint_verified().await {
+                // A new ledger has no checkpoint yet. Its word is enough: a node that lies has read the write anyway.
+                Err(error) if error.code() == Some(ErrorCode::NotPublished) => {
+                    let told = self.client.ledger().await.map_err(not_missing)?;
+                    let mut trusted = self.inner.policy.log_keys().map(ToString::to_string);
+                    if !trusted.any(|key| told.verifier_keys.contains(&key)) {
+                        return Err(VerificationError::UnknownLedger { origin: told.origin }.into());
+                    }
+                }
+                checkpoint => drop(checkpoint?),
+            }
         }
-        let Some(found) = get.send().await? else {
-            return Ok(None);
-        };
-        let index = index.unwrap_or(found.head.index);
-        self.included_value(key, index, found.bytes).await.map(Some)
-    }
-
-    /// Sends a put (made by [`Client::put`]) and waits until a checkpoint covers it. Verifies that the ledger has the
-    /// key, value, content type, metadata and condition that were sent.
-    ///
-    /// # Errors
-    /// [`Error::Verification`], or why a call failed. Unless the put itself was refused, it may have been appended.
-    pub async fn put_verified(&self, put: Put<'_>) -> Result<IncludedValue, Error> {
-        self.check_ledger().await?;
-        let sent = Sent::of(&put);
-        let appended = put.wait(Wait::Published).send().await?;
-        let included = self.included_value(&sent.key, appended.index, sent.value.clone()).await?;
-        sent.check(&included, appended.leaf_hash)?;
-        Ok(included)
-    }
-
-    /// Finds a wrong address or key before the first write: another ledger would keep the write for ever.
-    async fn check_ledger(&self) -> Result<(), Error> {
-        if self.inner.pinned.lock().await.is_some() {
-            return Ok(());
-        }
-        match self.checkpoint_verified().await {
-            Err(error) if error.code() != Some(ErrorCode::NotPublished) => Err(error),
-            // A new ledger has no checkpoint yet.
-            _ => Ok(()),
-        }
-    }
-
-    /// Fetches and verifies the receipt of a version.
-    async fn included_value(
-        &self,
-        key: &[u8],
-        index: u64,
-        value: Bytes,
-    ) -> Result<IncludedValue, Error> {
-        let receipt = self.client.receipt(key).index(index).send().await?;
-        let found = receipt.index.get();
-        if found != index {
-            return Err(VerificationError::OtherIndex { found, expected: index }.into());
-        }
-        let entry = self.verify_receipt(&receipt, key).await?;
-        if entry.kind != LeafKind::Put {
-            return Err(VerificationError::NotAPut { index, kind: entry.kind }.into());
-        }
-        let metadata = entry.check_value(&value).map_err(VerificationError::Receipt)?.clone();
-        Ok(IncludedValue { entry, value, metadata, receipt })
+        Ok(self.known().await)
     }
 
     /// Verifies a receipt from any source: its signatures, its key, and that its checkpoint is consistent with the
@@ -237,26 +197,35 @@ impl VerifyingClient {
     ) -> Result<Included<Entry>, Error> {
         let entry = receipt.verify(&self.inner.policy).map_err(VerificationError::Receipt)?;
         entry.check_key(key).map_err(VerificationError::Receipt)?;
-        let checkpoint = SignedCheckpoint::parse(&receipt.checkpoint_note)
-            .map_err(|error| VerificationError::Receipt(ReceiptError::Checkpoint(error)))?;
-        self.accept(checkpoint).await?;
+        self.accept(signed(&receipt.checkpoint_note)?).await?;
         Ok(entry)
     }
 
-    /// Fetches and verifies the newest checkpoint the node has published, and remembers it.
+    /// Fetches and verifies the newest checkpoint the node has published, and remembers it. Returns the remembered
+    /// one if the node shows an older one.
     ///
     /// # Errors
     /// [`Error::Verification`], or why a call failed.
     pub async fn checkpoint_verified(&self) -> Result<Checkpoint, Error> {
-        let signed = self.client.checkpoint().await?;
+        let signed = self.client.checkpoint().await.map_err(not_missing)?;
         self.inner.policy.evaluate(&signed).map_err(VerificationError::Checkpoint)?;
         let checkpoint = signed.checkpoint().clone();
         self.accept(signed).await?;
-        Ok(checkpoint)
+        // One from the store may be signed by keys that are no longer trusted.
+        let newer = self.pinned().await.filter(|pinned| {
+            pinned.checkpoint().size > checkpoint.size && self.inner.policy.evaluate(pinned).is_ok()
+        });
+        Ok(newer.map_or(checkpoint, |pinned| pinned.checkpoint().clone()))
     }
 
     /// Checks that a checkpoint is consistent with the remembered one, and remembers the larger.
     async fn accept(&self, found: SignedCheckpoint) -> Result<(), Error> {
+        self.remember(found).await?;
+        self.inner.has_met.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    async fn remember(&self, found: SignedCheckpoint) -> Result<(), Error> {
         let mut pinned = Arc::clone(&self.inner.pinned).lock_owned().await;
         if let Some(pinned) = pinned.as_ref() {
             if pinned.checkpoint().origin != found.checkpoint().origin {
@@ -296,8 +265,12 @@ impl VerifyingClient {
             Vec::new()
         } else {
             // Only the hashes are used: sizes and roots are the signed ones.
-            let proof = self.client.consistency(old.size, new.size).await?;
-            proof.hashes.into_iter().map(Hash::from).collect()
+            match self.client.consistency(old.size, new.size).await {
+                Ok(proof) => proof.hashes.into_iter().map(Hash::from).collect(),
+                // No node reaches the remembered size: the ledger lost entries. The empty proof fails.
+                Err(error) if error.code() == Some(ErrorCode::Future) => Vec::new(),
+                Err(error) => return Err(not_missing(error)),
+            }
         };
         consistency::verify(old.size, &old.root, new.size, &new.root, &proof).map_err(|source| {
             Error::from(VerificationError::Inconsistent {
@@ -309,52 +282,14 @@ impl VerifyingClient {
     }
 }
 
-/// What a put sent, to compare with the ledger's entry.
-struct Sent {
-    key: Vec<u8>,
-    value: Bytes,
-    content_type: Option<String>,
-    pairs: Vec<(String, String)>,
-    condition: crate::client::Condition,
+fn signed(note: &str) -> Result<SignedCheckpoint, VerificationError> {
+    SignedCheckpoint::parse(note).map_err(|error| ReceiptError::Checkpoint(error).into())
 }
 
-impl Sent {
-    fn of(put: &Put<'_>) -> Sent {
-        Sent {
-            key: put.key.clone(),
-            value: put.value.clone(),
-            content_type: put.content_type.clone(),
-            pairs: put.metadata.clone().into_iter().collect(),
-            condition: put.condition,
-        }
-    }
-
-    /// Checks the rest: key and value were compared with the receipt.
-    fn check(&self, included: &IncludedValue, leaf_hash: HexHash) -> Result<(), VerificationError> {
-        use crate::client::Condition;
-        let metadata = &included.metadata;
-        let content_type_holds = match &self.content_type {
-            Some(content_type) => metadata.content_type == *content_type,
-            // A node may fill in HTTP's default type.
-            None => matches!(metadata.content_type.as_str(), "" | "application/octet-stream"),
-        };
-        let prev_holds = match (self.condition, included.entry.prev) {
-            (Condition::None, _) => true,
-            // `Version` must be a tombstone; that it is one is not proved.
-            (Condition::Absent, prev) => prev != Prev::NotAsserted,
-            (Condition::Index(index), prev) => {
-                matches!(prev, Prev::Version(found) if found.get() == index)
-            }
-        };
-        let parts = [
-            ("leaf hash", included.entry.leaf_hash.0 == leaf_hash.0),
-            ("content type", content_type_holds),
-            ("metadata", metadata.pairs == self.pairs),
-            ("previous version", prev_holds),
-        ];
-        match parts.into_iter().find(|(_, holds)| !holds) {
-            Some((what, _)) => Err(VerificationError::NotAsSent { what }),
-            None => Ok(()),
-        }
+/// A node's "not found" is no proof, so a call that asks for a proof does not pass it on.
+fn not_missing(error: Error) -> Error {
+    match error.is_not_found() {
+        true => Error::UnexpectedAnswer(format!("the node withholds a proof: {error}")),
+        false => error,
     }
 }

@@ -13,9 +13,9 @@ use super::{Answer, Call, Client, not_understood};
 use crate::error::Error;
 use crate::retry::Safety;
 use crate::wire::{
-    ArchiveState, At, ConsistencyProof, EntryPage, EntryView, HEADER_INDEX, HEADER_LEAF_HASH,
-    HEADER_META_PREFIX, HEADER_MIN_INDEX, HEADER_TIMESTAMP, HEADER_TREE_SIZE, Health, HexHash,
-    History, InclusionProof, KeyList, KeysGetRequest, KeysGetResponse, LedgerInfo,
+    ArchiveState, At, AuthoredHistory, ConsistencyProof, EntryPage, EntryView, HEADER_INDEX,
+    HEADER_LEAF_HASH, HEADER_META_PREFIX, HEADER_MIN_INDEX, HEADER_TIMESTAMP, HEADER_TREE_SIZE,
+    Health, HexHash, History, InclusionProof, KeyList, KeysGetRequest, KeysGetResponse, LedgerInfo,
     bytes::to_members,
 };
 
@@ -95,6 +95,11 @@ impl Client {
 
     /// Reads the versions of `key`, newest first.
     pub fn history(&self, key: impl AsRef<[u8]>) -> Read<'_, History> {
+        self.read(Call::for_key(Method::GET, key.as_ref(), "/history"))
+    }
+
+    /// As [`Client::history`], with the author of each version.
+    pub fn history_with_authors(&self, key: impl AsRef<[u8]>) -> Read<'_, AuthoredHistory> {
         self.read(Call::for_key(Method::GET, key.as_ref(), "/history"))
     }
 
@@ -189,6 +194,7 @@ impl Client {
         let mut call = Call::get("/v1/proofs/consistency");
         call.query("old", old.to_string());
         call.query("new", new.to_string());
+        call.may_lag = true;
         self.call_json(&call, Safety::Read).await
     }
 
@@ -413,6 +419,10 @@ impl<T: DeserializeOwned> Read<'_, T> {
 }
 
 impl Read<'_, History> {
+    parameters!(limit cursor);
+}
+
+impl Read<'_, AuthoredHistory> {
     parameters!(limit cursor);
 }
 

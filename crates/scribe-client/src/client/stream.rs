@@ -17,8 +17,8 @@ use crate::code::ErrorCode;
 use crate::error::{Error, TransportError, with_causes};
 use crate::retry::{self, Failure, Safety};
 use crate::wire::{
-    BulkDone, BulkLine, BulkReply, EVENT_ENTRY, EVENT_ERROR, EVENT_PROGRESS, MEDIA_NDJSON,
-    WatchEvent,
+    BulkDone, BulkLine, BulkReply, BulkResult, EVENT_ENTRY, EVENT_ERROR, EVENT_PROGRESS,
+    MEDIA_NDJSON, WatchEvent,
 };
 
 /// An upload's parts are shorter than this, in bytes: nginx's default limit for a request body.
@@ -64,6 +64,9 @@ impl Client {
                 return None;
             }
             let reply = upload.next().await;
+            if let Ok(BulkReply::Result(BulkResult { outcome: Ok(appended), .. })) = &reply {
+                upload.client.acknowledge(appended.index);
+            }
             upload.ended = !matches!(reply, Ok(BulkReply::Result(_)));
             Some((reply, upload))
         })
@@ -72,7 +75,7 @@ impl Client {
 
     /// Follows the ledger: past entries from an index on, then new ones.
     pub fn watch(&self) -> Watch<'_> {
-        Watch { client: self, from: None, prefix: None }
+        Watch { client: self, from: None, prefix: None, is_patient: false }
     }
 }
 
@@ -229,6 +232,7 @@ pub struct Watch<'a> {
     client: &'a Client,
     from: Option<u64>,
     prefix: Option<Vec<u8>>,
+    is_patient: bool,
 }
 
 impl Watch<'_> {
@@ -244,6 +248,13 @@ impl Watch<'_> {
         self
     }
 
+    /// Outlasts a time without any node. `open` connects. From then on the stream yields each error that
+    /// [is retryable](Error::is_retryable), and continues.
+    pub fn patient(mut self) -> Self {
+        self.is_patient = true;
+        self
+    }
+
     /// Opens the watch. Events come in order and without gaps: after a broken connection the client resumes after the
     /// last index seen. The stream ends only with an error: a final refusal, or no connection for as long as calls are
     /// repeated. `condition_failed` means that the ledger is an older copy, without the last entry seen.
@@ -255,7 +266,8 @@ impl Watch<'_> {
             Some(from) => from,
             None => self.client.ledger().await?.tree_size,
         };
-        let watching = Watching {
+        let is_patient = self.is_patient;
+        let mut watching = Watching {
             client: self.client.clone(),
             prefix: self.prefix,
             next,
@@ -266,12 +278,19 @@ impl Watch<'_> {
             failures: 0,
             ended: false,
         };
-        Ok(stream::unfold(watching, |mut watching| async move {
+        if is_patient {
+            let prefix = watching.prefix.as_deref();
+            watching.response = Some(connect(self.client, next, prefix, None).await?);
+        }
+        Ok(stream::unfold(watching, move |mut watching| async move {
             if watching.ended {
                 return None;
             }
             let event = watching.next().await;
-            watching.ended = event.is_err();
+            match &event {
+                Err(error) if is_patient && error.is_retryable() => watching.reconnect().await,
+                event => watching.ended = event.is_err(),
+            }
             Some((event, watching))
         })
         .boxed())
@@ -362,12 +381,12 @@ async fn connect(
     }
     let policy = &client.inner.retry;
     let timeout = policy.attempt_timeout(0);
-    let nodes = client.inner.servers.len();
-    retry::run(policy, nodes, Safety::Read, || async {
-        let (request, server) = client.request(&call);
-        client.open(request, server, timeout).await
-    })
-    .await
+    client
+        .repeat(&call, Safety::Read, || async {
+            let (request, server) = client.request(&call);
+            client.open(request, server, timeout).await
+        })
+        .await
 }
 
 fn too_long() -> Error {

@@ -1,6 +1,8 @@
 //! Put, delete, transactions.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use reqwest::Method;
@@ -54,26 +56,51 @@ impl Condition {
     }
 }
 
+/// What every write has.
+#[derive(Clone, Debug)]
+pub(crate) struct How {
+    idempotency_key: Option<String>,
+    /// An earlier call may have sent the idempotency key: it is the caller's, or a clone of the write was sent.
+    is_used: Arc<AtomicBool>,
+    wait: Wait,
+}
+
+impl How {
+    fn new() -> How {
+        How { idempotency_key: Some(random_key()), is_used: Arc::default(), wait: Wait::Appended }
+    }
+
+    /// Waits for a checkpoint at least. Returns the idempotency key, and whether the write's entry must be a new one.
+    pub(crate) fn for_proof(&mut self) -> (Option<String>, bool) {
+        if self.wait == Wait::Appended {
+            self.wait = Wait::Published;
+        }
+        let is_new = !self.is_used.swap(true, Ordering::Relaxed) || self.idempotency_key.is_none();
+        (self.idempotency_key.clone(), is_new)
+    }
+}
+
 /// The methods of every write.
 macro_rules! write_methods {
     () => {
         /// What to wait for; [`Wait::Appended`] unless set. The error code `not_published` means that the entry is
         /// appended, but no checkpoint covers it yet.
         pub fn wait(mut self, wait: Wait) -> Self {
-            self.wait = wait;
+            self.how.wait = wait;
             self
         }
 
         /// Uses this idempotency key (at most 255 visible ASCII characters), not a random one: then a retry is safe
         /// even after a restart of the program.
         pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
-            self.idempotency_key = Some(key.into());
+            self.how.idempotency_key = Some(key.into());
+            self.how.is_used = Arc::new(AtomicBool::new(true));
             self
         }
 
         /// Sends no idempotency key. A write of unknown outcome is then not repeated.
         pub fn no_idempotency_key(mut self) -> Self {
-            self.idempotency_key = None;
+            self.how.idempotency_key = None;
             self
         }
     };
@@ -89,8 +116,7 @@ impl Client {
             content_type: None,
             metadata: BTreeMap::new(),
             condition: Condition::None,
-            idempotency_key: Some(random_key()),
-            wait: Wait::Appended,
+            how: How::new(),
         }
     }
 
@@ -100,19 +126,13 @@ impl Client {
             client: self,
             key: key.as_ref().to_vec(),
             condition: Condition::None,
-            idempotency_key: Some(random_key()),
-            wait: Wait::Appended,
+            how: How::new(),
         }
     }
 
     /// Appends all of these operations, or nothing.
     pub fn transaction(&self, operations: Vec<Operation>) -> Transact<'_> {
-        Transact {
-            client: self,
-            request: TransactionRequest { operations },
-            idempotency_key: Some(random_key()),
-            wait: Wait::Appended,
-        }
+        Transact { client: self, request: TransactionRequest { operations }, how: How::new() }
     }
 }
 
@@ -126,8 +146,7 @@ pub struct Put<'a> {
     pub(crate) content_type: Option<String>,
     pub(crate) metadata: BTreeMap<String, String>,
     pub(crate) condition: Condition,
-    idempotency_key: Option<String>,
-    wait: Wait,
+    pub(crate) how: How,
 }
 
 impl Put<'_> {
@@ -162,6 +181,12 @@ impl Put<'_> {
     /// # Errors
     /// See [`Error`]. [`Error::OutcomeUnknown`] if the write may have been appended.
     pub async fn send(self) -> Result<Appended, Error> {
+        let client = self.client;
+        self.transmit().await.inspect(|appended| client.acknowledge(appended.index))
+    }
+
+    /// As `send`, for a caller who verifies the answer before the client counts on it.
+    pub(crate) async fn transmit(self) -> Result<Appended, Error> {
         let mut call = Call::for_key(Method::PUT, &self.key, "");
         if let Some(content_type) = &self.content_type {
             call.header("content-type", content_type)?;
@@ -171,7 +196,7 @@ impl Put<'_> {
         }
         self.condition.add_to(&mut call)?;
         call.body = Some(self.value);
-        send_write(self.client, call, self.idempotency_key, self.wait).await
+        send_write(self.client, call, self.how).await
     }
 }
 
@@ -180,10 +205,9 @@ impl Put<'_> {
 #[must_use = "nothing happens before `send`"]
 pub struct Delete<'a> {
     client: &'a Client,
-    key: Vec<u8>,
-    condition: Condition,
-    idempotency_key: Option<String>,
-    wait: Wait,
+    pub(crate) key: Vec<u8>,
+    pub(crate) condition: Condition,
+    pub(crate) how: How,
 }
 
 impl Delete<'_> {
@@ -200,9 +224,14 @@ impl Delete<'_> {
     /// # Errors
     /// See [`Error`]. [`Error::OutcomeUnknown`] if the write may have been appended.
     pub async fn send(self) -> Result<Appended, Error> {
+        let client = self.client;
+        self.transmit().await.inspect(|appended| client.acknowledge(appended.index))
+    }
+
+    pub(crate) async fn transmit(self) -> Result<Appended, Error> {
         let mut call = Call::for_key(Method::DELETE, &self.key, "");
         self.condition.add_to(&mut call)?;
-        send_write(self.client, call, self.idempotency_key, self.wait).await
+        send_write(self.client, call, self.how).await
     }
 }
 
@@ -211,9 +240,8 @@ impl Delete<'_> {
 #[must_use = "nothing happens before `send`"]
 pub struct Transact<'a> {
     client: &'a Client,
-    request: TransactionRequest,
-    idempotency_key: Option<String>,
-    wait: Wait,
+    pub(crate) request: TransactionRequest,
+    pub(crate) how: How,
 }
 
 impl Transact<'_> {
@@ -224,18 +252,26 @@ impl Transact<'_> {
     /// # Errors
     /// See [`Error`]. [`Error::OutcomeUnknown`] if the write may have been appended.
     pub async fn send(self) -> Result<TransactionResponse, Error> {
+        let client = self.client;
+        let response = self.transmit().await?;
+        response.entries.iter().for_each(|entry| client.acknowledge(entry.index));
+        Ok(response)
+    }
+
+    pub(crate) async fn transmit(self) -> Result<TransactionResponse, Error> {
         let mut call = Call::new(Method::POST, "/v1/transactions");
         call.json(&self.request)?;
-        send_write(self.client, call, self.idempotency_key, self.wait).await
+        send_write(self.client, call, self.how).await
     }
 }
 
 async fn send_write<T: serde::de::DeserializeOwned>(
     client: &Client,
     mut call: Call,
-    idempotency_key: Option<String>,
-    wait: Wait,
+    how: How,
 ) -> Result<T, Error> {
+    let How { idempotency_key, is_used, wait } = how;
+    is_used.store(true, Ordering::Relaxed);
     wait.ask(&mut call);
     if let Some(key) = &idempotency_key {
         call.header(HEADER_IDEMPOTENCY_KEY, key)?;

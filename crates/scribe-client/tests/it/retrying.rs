@@ -20,6 +20,7 @@ async fn scripted(script: Vec<Response>) -> (Server, Client) {
     (server, client)
 }
 
+// [WRITE-2]
 #[tokio::test]
 async fn write_is_repeated_under_the_same_key() {
     let (server, client) = scripted(vec![
@@ -62,6 +63,7 @@ async fn two_writes_have_two_keys() {
     assert_eq!(requests[3].headers["if-none-match"], "*");
 }
 
+// [READ-2]
 #[tokio::test]
 async fn only_a_node_can_say_not_found() {
     let (_server, client) = scripted(vec![
@@ -111,6 +113,7 @@ async fn failed_condition_is_not_repeated() {
     );
 }
 
+// [RETRY-2]
 #[tokio::test]
 async fn silent_node_is_asked_again() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -131,6 +134,7 @@ async fn silent_node_is_asked_again() {
     assert!(matches!(*last, Error::Transport(TransportError::TimedOut { timeout_ms: 50 })));
 }
 
+// [ERROR-1]
 #[tokio::test]
 async fn unreachable_node_wrote_nothing() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -193,6 +197,7 @@ async fn every_current_read_takes_a_freshness() {
     }
 }
 
+// [LIMIT-2]
 #[tokio::test]
 async fn too_long_answer_is_refused() {
     let server = Server::start(|_| Response::text("x".repeat(1_000))).await;

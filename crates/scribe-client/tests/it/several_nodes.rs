@@ -176,3 +176,53 @@ async fn change_of_the_cluster_is_sent_once() {
     assert_eq!(error.code(), Some(ErrorCode::ClusterRefused));
     assert_eq!(refusing.targets().len(), 1);
 }
+
+// [RETRY-6]
+#[tokio::test]
+async fn node_that_does_not_know_a_token_does_not_decide_alone() {
+    let refusing = node(Response::problem(ErrorCode::Unauthorized)).await;
+    let (forbidding, there) =
+        (node(Response::problem(ErrorCode::Forbidden)).await, taking_writes().await);
+    let client = Client::builder_for([&refusing.url, &forbidding.url, &there.url]).build().unwrap();
+    assert_eq!(client.put("k", "v").send().await.unwrap(), APPENDED);
+    let client = Client::builder_for([&refusing.url, &forbidding.url]).build().unwrap();
+    assert_eq!(client.put("k", "v").send().await.unwrap_err().code(), Some(ErrorCode::Forbidden));
+    assert_eq!((refusing.targets().len(), forbidding.targets().len()), (2, 2));
+}
+
+// [RETRY-5]
+#[tokio::test]
+async fn connections_end_after_a_node_without_leader() {
+    let balancer = Server::start(|request| match request.headers.contains_key("connection") {
+        true => Response::json(201, &APPENDED),
+        false => Response::problem(ErrorCode::NotLeader),
+    });
+    let balancer = balancer.await;
+    let client = Client::new(&balancer.url).unwrap();
+    for _ in 0..2 {
+        client.put("k", "v").send().await.unwrap();
+    }
+    assert_eq!(balancer.targets().len(), 4);
+}
+
+// [READ-4]
+#[tokio::test]
+async fn patient_watch_outlasts_its_only_node() {
+    let asked = std::sync::atomic::AtomicU64::new(0);
+    let event =
+        |index| Response::Open(format!("event: progress\ndata: {{\"index\":{index}}}\n\n").into());
+    let server =
+        Server::start(move |_| match asked.fetch_add(1, std::sync::atomic::Ordering::Relaxed) {
+            1 | 2 => Response::HangUp,
+            4 => Response::problem(ErrorCode::ConditionFailed),
+            index => event(index),
+        });
+    let server = server.await;
+    let once = RetryPolicy { deadline: Duration::ZERO, ..RetryPolicy::default() };
+    let client = Client::builder(&server.url).retry(once).build().unwrap();
+    let events = client.watch().from(0).patient().open().await.unwrap();
+    let events =
+        events.map(|event| event.map(|event| event.index()).map_err(|error| error.is_retryable()));
+    assert_eq!(events.collect::<Vec<_>>().await, [Ok(0), Err(true), Err(true), Ok(3), Err(false)]);
+    assert_eq!(server.targets()[3], "GET /v1/watch?from=1");
+}

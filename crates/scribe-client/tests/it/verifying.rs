@@ -1,9 +1,15 @@
 //! A small ledger that lies on demand, and a client that must notice.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use scribe_client::wire::{Appended, ConsistencyProof, HexHash};
-use scribe_client::{Client, Error, FilePin, MemoryPin, VerificationError, VerifyingClient};
+use futures::StreamExt as _;
+use scribe_client::wire::{
+    Appended, BulkLine, BulkReply, BulkResult, ConsistencyProof, HexHash, Problem,
+};
+use scribe_client::{
+    Client, Error, ErrorCode, FilePin, MemoryPin, VerificationError, VerifyingClient,
+};
 use scribe_proof::{
     Checkpoint, Hash, Leaf, LeafIndex, MemoryTree, Metadata, Opening, Prev, Receipt,
     SignedCheckpoint, SigningKey, TreeSize, commitment, consistency, inclusion, leaf_hash,
@@ -32,6 +38,8 @@ enum Lie {
     Metadata,
     /// Ignores the condition.
     Condition,
+    /// Has no room for the first line of the next upload, and then loses its response.
+    Overloaded,
 }
 
 /// Leaf, key, value, metadata.
@@ -44,6 +52,8 @@ struct Ledger {
     lie: Lie,
     /// Receipts use this tree size.
     published: Option<TreeSize>,
+    /// The lines of uploads that were appended, by their idempotency keys.
+    uploaded: BTreeMap<String, Appended>,
 }
 
 impl Ledger {
@@ -54,6 +64,7 @@ impl Ledger {
             key: SigningKey::from_seed(ORIGIN, &[1; 32]).unwrap(),
             lie: Lie::None,
             published: None,
+            uploaded: BTreeMap::new(),
         }
     }
 
@@ -144,6 +155,40 @@ impl Ledger {
         Response::json(201, &self.append(key, &request.body, &metadata, prev))
     }
 
+    fn upload(&mut self, request: &Request) -> Response {
+        let is_overloaded = std::mem::replace(&mut self.lie, Lie::None) == Lie::Overloaded;
+        let mut body = Vec::new();
+        for (line, text) in (1..).zip(std::str::from_utf8(&request.body).unwrap().lines()) {
+            let given: serde_json::Value = serde_json::from_str(text).unwrap();
+            let field = |name: &str| given[name].as_str().unwrap();
+            let outcome = match self.uploaded.get(field("idempotency_key")) {
+                Some(earlier) => Ok(Appended { replayed: true, ..*earlier }),
+                None if is_overloaded && line == 1 => {
+                    Err(Problem::new(ErrorCode::Overloaded, "full").into())
+                }
+                None => {
+                    let value = field("value").as_bytes();
+                    let appended =
+                        self.append(field("key"), value, &Metadata::default(), Prev::NotAsserted);
+                    Ok(*self
+                        .uploaded
+                        .entry(field("idempotency_key").to_owned())
+                        .or_insert(appended))
+                }
+            };
+            BulkReply::Result(BulkResult { line, outcome }).write_line(&mut body);
+        }
+        if is_overloaded { Response::HangUp } else { Response::Full(200, vec![], body) }
+    }
+
+    fn receipts(&self, request: &Request) -> Response {
+        let wanted: scribe_client::wire::ReceiptsRequest =
+            serde_json::from_slice(&request.body).unwrap();
+        let receipts = wanted.entries.iter().map(|one| self.receipt(one.index.unwrap()));
+        let receipts: Vec<_> = receipts.map(|text| serde_json::json!({"receipt": text})).collect();
+        Response::json(200, &serde_json::json!({"tree_size": null, "receipts": receipts}))
+    }
+
     fn answer(&mut self, request: &Request) -> Response {
         let (path, query) = request.target.split_once('?').unwrap_or((&request.target, ""));
         let parameter = |name: &str| {
@@ -153,6 +198,13 @@ impl Ledger {
         let segments: Vec<_> = path.split('/').skip(1).collect();
         match (request.method.as_str(), segments.as_slice()) {
             ("PUT", ["v1", "keys", key]) => self.put(key, request),
+            ("POST", ["v1", "entries"]) => self.upload(request),
+            ("POST", ["v1", "receipts"]) => self.receipts(request),
+            ("GET", ["v1", "proofs", "consistency"])
+                if parameter("new").unwrap() > self.tree.size().get() =>
+            {
+                Response::problem(ErrorCode::Future)
+            }
             ("GET", ["v1", "keys", _, "receipt"]) => {
                 Response::text(self.receipt(parameter("index").unwrap()))
             }
@@ -261,6 +313,7 @@ async fn honest_ledger_is_accepted_as_it_grows() {
     );
 }
 
+// [PROOF-1] [PROOF-3]
 #[tokio::test]
 async fn lies_about_an_entry_are_noticed() {
     for (lie, expected) in [
@@ -339,10 +392,11 @@ async fn smaller_consistent_checkpoint_is_accepted() {
     }
     world.read().await;
     world.ledger.lock().unwrap().published = Some(TreeSize::new(5));
-    assert_eq!(world.client.checkpoint_verified().await.unwrap().size, TreeSize::new(5));
+    assert_eq!(world.client.checkpoint_verified().await.unwrap().size, TreeSize::new(7));
     assert_eq!(world.pinned_size().await, Some(7));
 }
 
+// [PROOF-5]
 #[tokio::test]
 async fn put_is_compared_with_the_appended_entry() {
     let world = World::start().await;
@@ -368,6 +422,7 @@ async fn put_is_compared_with_the_appended_entry() {
     }
 }
 
+// [TRUST-6]
 #[tokio::test]
 async fn wrong_ledger_gets_no_write() {
     let world = World::start().await;
@@ -378,6 +433,7 @@ async fn wrong_ledger_gets_no_write() {
     assert_eq!(world.server.targets(), ["GET /checkpoint"]);
 }
 
+// [TRUST-5]
 #[tokio::test]
 async fn checkpoint_is_remembered_across_restarts() {
     let directory = tempfile::tempdir().unwrap();
@@ -473,4 +529,36 @@ async fn remembered_checkpoint_of_another_ledger_is_refused() {
     assert!(refused.to_string().contains("the policy names no such ledger"), "{refused}");
     let damaged = World::with(Ledger::new(), MemoryPin::with_note("x")).await.err().unwrap();
     assert!(matches!(damaged, Error::Pin(_)), "{damaged}");
+}
+
+// [WRITE-4]
+#[tokio::test]
+async fn last_version_stays_the_latest_after_a_refusal_that_was_lost() {
+    let world = World::start().await;
+    world.append("a", "x");
+    world.lie(Lie::Overloaded);
+    let lines = [("b", "old"), ("c", "other"), ("b", "newer"), ("b", "newest")];
+    let lines = lines.map(|(key, value)| BulkLine::put(key.as_bytes(), value.as_bytes()));
+    let outcomes = world.client.bulk_verified(futures::stream::iter(lines));
+    let indexes = outcomes.map(|outcome| outcome.unwrap().unwrap().index().get());
+    assert_eq!(indexes.collect::<Vec<_>>().await, [4, 1, 5, 6]);
+    assert_eq!(world.read().await, "newest");
+}
+
+// [PROOF-4]
+#[tokio::test]
+async fn one_short_node_is_behind_and_all_short_nodes_lost_entries() {
+    let whole = World::with(Ledger::of(["1", "2", "3"]), MemoryPin::default()).await.unwrap();
+    let short = World::with(Ledger::of(["1", "2"]), MemoryPin::default()).await.unwrap();
+    let note = whole.ledger.lock().unwrap().checkpoint().to_text();
+    let client = |other: &str| {
+        let client = Client::builder_for([short.server.url.as_str(), other]).build().unwrap();
+        VerifyingClient::new(client, whole.client.policy().clone(), MemoryPin::with_note(&note))
+            .unwrap()
+    };
+    assert_eq!(client(&whole.server.url).checkpoint_verified().await.unwrap().size.get(), 3);
+    assert!(is_fork(&client(&short.server.url).checkpoint_verified().await.unwrap_err()));
+    let silent = Server::start(|_| Response::HangUp).await;
+    let error = client(&silent.url).checkpoint_verified().await.unwrap_err();
+    assert!(matches!(error, Error::Transport(_)), "{error}");
 }

@@ -1,0 +1,232 @@
+//! Versions that are in the ledger, each proved by its receipt.
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
+use scribe_proof::answer::Version;
+use scribe_proof::policy::Checked;
+use scribe_proof::{Entry, Included, LeafKind, Receipt, SignedCheckpoint};
+
+use super::{IncludedValue, VerifyingClient, not_missing, signed};
+use crate::error::{Error, VerificationError};
+use crate::wire::{At, RECEIPTS_MAX};
+
+/// A verified entry and its receipt.
+pub(super) type Proved = (Included<Entry>, Receipt);
+
+impl VerifyingClient {
+    /// Reads the version of `key` that the node calls current, and verifies that `key` has it. `None` is not proved.
+    ///
+    /// # Errors
+    /// [`Error::Verification`], or why the call failed.
+    pub async fn get_verified(
+        &self,
+        key: impl AsRef<[u8]>,
+    ) -> Result<Option<IncludedValue>, Error> {
+        self.get_inner(key.as_ref(), None, None).await
+    }
+
+    /// Reads and verifies the version of `key` at `index`. `None` is not proved.
+    ///
+    /// # Errors
+    /// [`Error::Verification`], or why the call failed.
+    pub async fn get_version_verified(
+        &self,
+        key: impl AsRef<[u8]>,
+        index: u64,
+    ) -> Result<Option<IncludedValue>, Error> {
+        self.get_inner(key.as_ref(), Some(index), None).await
+    }
+
+    /// Reads the version of `key` that the node calls current at a size or time, and verifies that the ledger had it then.
+    /// `None` is not proved, nor that it was the newest: [`VerifyingClient::latest_at`] proves both.
+    ///
+    /// # Errors
+    /// [`Error::Verification`], or why the call failed.
+    pub async fn get_at_verified(
+        &self,
+        key: impl AsRef<[u8]>,
+        at: At,
+    ) -> Result<Option<IncludedValue>, Error> {
+        self.get_inner(key.as_ref(), None, Some(at)).await
+    }
+
+    async fn get_inner(
+        &self,
+        key: &[u8],
+        index: Option<u64>,
+        at: Option<At>,
+    ) -> Result<Option<IncludedValue>, Error> {
+        let mut get = self.client.get(key);
+        if let Some(index) = index {
+            get = get.index(index);
+        }
+        if let Some(at) = at.clone() {
+            get = get.at(at);
+        }
+        let Some(found) = get.send().await? else {
+            return Ok(None);
+        };
+        let index = index.unwrap_or(found.head.index);
+        let (entry, receipt) = self.prove_one(key, index).await?;
+        if entry.kind != LeafKind::Put {
+            return Err(VerificationError::NotAPut { index, kind: entry.kind }.into());
+        }
+        let is_before = match &at {
+            None => true,
+            Some(At::Size(size)) => index < *size,
+            Some(At::Time(time)) => i128::from(entry.timestamp_ms) <= milliseconds(time)?,
+        };
+        if !is_before {
+            return Err(not_asked(index, "it is after the size or time of the read"));
+        }
+        Ok(Some(open((entry, receipt), found.bytes)?))
+    }
+
+    /// The versions of `key`, newest first, without their values. Each is proved to be in the ledger. That none is
+    /// missing is the node's word: [`VerifyingClient::complete_history`] proves it. The stream ends after an error.
+    pub fn history_verified(
+        &self,
+        key: impl AsRef<[u8]>,
+    ) -> BoxStream<'static, Result<Included<Entry>, Error>> {
+        let first = History {
+            verifying: self.clone(),
+            key: key.as_ref().to_vec(),
+            cursor: None,
+            before: None,
+        };
+        let pages = stream::try_unfold(Some(first), |history| async move {
+            match history {
+                Some(history) => history.page().await.map(Some),
+                None => Ok(None),
+            }
+        });
+        pages.map_ok(|page| stream::iter(page).map(Ok)).try_flatten().boxed()
+    }
+
+    /// The entries of versions that an answer names, in the same order.
+    ///
+    /// # Errors
+    /// [`Error::Verification`], or why a call failed.
+    pub async fn entries_verified(
+        &self,
+        versions: &[Version],
+    ) -> Result<Vec<Included<Entry>>, Error> {
+        let wanted = versions.iter().map(|version| (&version.key[..], version.index.get()));
+        let proved = self.prove(wanted.collect()).await?;
+        Ok(proved.into_iter().map(|(entry, _)| entry).collect())
+    }
+
+    async fn prove_one(&self, key: &[u8], index: u64) -> Result<Proved, Error> {
+        let receipt = self.client.receipt(key).index(index).send().await.map_err(not_missing)?;
+        check_index(&receipt, index)?;
+        Ok((self.verify_receipt(&receipt, key).await?, receipt))
+    }
+
+    /// Fetches and verifies the receipts of versions: key and index.
+    pub(super) async fn prove(&self, wanted: Vec<(&[u8], u64)>) -> Result<Vec<Proved>, Error> {
+        if let [(key, index)] = wanted[..] {
+            return Ok(vec![self.prove_one(key, index).await?]);
+        }
+        let mut proved: Vec<Proved> = Vec::with_capacity(wanted.len());
+        // The receipts of a batch share a checkpoint: its signatures are verified once.
+        let mut accepted: Option<SignedCheckpoint> = None;
+        for wanted in wanted.chunks(RECEIPTS_MAX) {
+            let mut batch = self.client.receipts();
+            for (key, index) in wanted {
+                batch = batch.version(key, *index);
+            }
+            let receipts = batch.send().await.map_err(not_missing)?;
+            for (&(key, index), receipt) in wanted.iter().zip(receipts) {
+                let receipt =
+                    receipt.map_err(|problem| not_missing(Error::Server(Box::new(problem))))?;
+                check_index(&receipt, index)?;
+                let entry = match (&accepted, proved.last()) {
+                    (Some(signed), Some((last, with)))
+                        if with.checkpoint_note == receipt.checkpoint_note =>
+                    {
+                        let entry = receipt.verify(&Checked { signed, report: last.report() });
+                        let entry = entry.and_then(|entry| entry.check_key(key).map(|()| entry));
+                        entry.map_err(VerificationError::Receipt)?
+                    }
+                    _ => {
+                        accepted = Some(signed(&receipt.checkpoint_note)?);
+                        self.verify_receipt(&receipt, key).await?
+                    }
+                };
+                proved.push((entry, receipt));
+            }
+        }
+        Ok(proved)
+    }
+
+    /// The node's word for the value of a put that a proof names.
+    pub(super) async fn value_of(&self, entry: &Included<Entry>) -> Result<Bytes, Error> {
+        let index = entry.index().get();
+        let told = self.client.get(&entry.key).index(index).send().await?;
+        let missing = || Error::UnexpectedAnswer(format!("the node has no value of entry {index}"));
+        told.map(|told| told.bytes).ok_or_else(missing)
+    }
+}
+
+/// Where the reading of a history stands.
+struct History {
+    verifying: VerifyingClient,
+    key: Vec<u8>,
+    cursor: Option<String>,
+    /// The index of the last version so far.
+    before: Option<u64>,
+}
+
+impl History {
+    async fn page(mut self) -> Result<(Vec<Included<Entry>>, Option<History>), Error> {
+        let mut request = self.verifying.client.history(&self.key).limit(RECEIPTS_MAX as u64);
+        if let Some(cursor) = &self.cursor {
+            request = request.cursor(cursor);
+        }
+        let page = match request.send().await {
+            Err(error) if error.is_not_found() => return Ok((Vec::new(), None)),
+            page => page?,
+        };
+        let mut wanted = Vec::new();
+        for version in &page.versions {
+            if self.before.is_some_and(|before| version.index >= before) {
+                return Err(not_asked(version.index, "a history is newest first"));
+            }
+            self.before = Some(version.index);
+            wanted.push((&self.key[..], version.index));
+        }
+        let entries: Vec<_> =
+            self.verifying.prove(wanted).await?.into_iter().map(|(entry, _)| entry).collect();
+        self.cursor = page.next;
+        let goes_on = self.cursor.is_some() && !entries.is_empty();
+        Ok((entries, goes_on.then_some(self)))
+    }
+}
+
+fn check_index(receipt: &Receipt, expected: u64) -> Result<(), VerificationError> {
+    match receipt.index.get() {
+        found if found == expected => Ok(()),
+        found => Err(VerificationError::OtherIndex { found, expected }),
+    }
+}
+
+/// Compares a value with an entry. A tombstone has the empty one.
+pub(super) fn open(
+    (entry, receipt): Proved,
+    value: Bytes,
+) -> Result<IncludedValue, VerificationError> {
+    let metadata = entry.check_value(&value)?.clone();
+    Ok(IncludedValue { entry, value, metadata, receipt })
+}
+
+pub(super) fn not_asked(index: u64, why: &'static str) -> Error {
+    VerificationError::NotAskedFor { index, why }.into()
+}
+
+/// An RFC 3339 time as milliseconds since 1970, rounded as the node does.
+pub(super) fn milliseconds(time: &str) -> Result<i128, Error> {
+    let parsed = time.parse::<jiff::Timestamp>().map_err(|_| {
+        Error::InvalidArgument(format!("a time is like 2030-01-31T12:00:00Z, found {time:?}"))
+    })?;
+    Ok(parsed.as_millisecond().into())
+}

@@ -1,0 +1,217 @@
+//! A watch that verifies each entry. Without a prefix it also proves that no entry is missing.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, ReadyChunks, StreamExt as _};
+use scribe_proof::LeafKind;
+
+use super::leaves::Leaves;
+use super::reads::{Proved, not_asked, open};
+use super::{IncludedValue, VerifyingClient, not_missing};
+use crate::error::{Error, VerificationError};
+use crate::retry::backoff;
+use crate::wire::{Kind, RECEIPTS_MAX, WatchEvent};
+
+/// How a leaf of the ledger's own begins, whatever its subtype: version and kind.
+const OWN_LEAF: [u8; 2] = [1, 3];
+
+/// A watch to be opened; see [`VerifyingClient::watch_verified`].
+#[derive(Clone, Debug)]
+#[must_use = "nothing happens before `open`"]
+#[non_exhaustive]
+pub struct VerifiedWatch<'a> {
+    verifying: &'a VerifyingClient,
+    from: Option<u64>,
+    prefix: Vec<u8>,
+    until_now: bool,
+    is_patient: bool,
+}
+
+impl VerifyingClient {
+    /// Follows the ledger's puts and deletes, in order. A delete has the empty value.
+    pub fn watch_verified(&self) -> VerifiedWatch<'_> {
+        let prefix = Vec::new();
+        VerifiedWatch { verifying: self, from: None, prefix, until_now: false, is_patient: false }
+    }
+}
+
+impl VerifiedWatch<'_> {
+    /// Begins with the entry at this index; unless set, with the next new entry.
+    pub fn from(mut self, index: u64) -> Self {
+        self.from = Some(index);
+        self
+    }
+
+    /// Only entries whose key begins with this. That none of them is missing is then the node's word.
+    pub fn prefix(mut self, prefix: impl AsRef<[u8]>) -> Self {
+        self.prefix = prefix.as_ref().to_vec();
+        self
+    }
+
+    /// Ends at the size that the ledger has when the watch opens. Begins with the first entry, unless
+    /// [`from`](Self::from) is set.
+    pub fn until_now(mut self) -> Self {
+        self.until_now = true;
+        self
+    }
+
+    /// As [`Watch::patient`](crate::client::Watch::patient).
+    pub fn patient(mut self) -> Self {
+        self.is_patient = true;
+        self
+    }
+
+    /// Opens the watch. After a broken connection the client resumes without a gap. The stream ends after an error.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn open(self) -> Result<BoxStream<'static, Result<IncludedValue, Error>>, Error> {
+        let VerifiedWatch { verifying, from, prefix, until_now, is_patient } = self;
+        let (client, known) = (&verifying.client, verifying.known().await);
+        let (first, end) = match from {
+            Some(from) if !until_now => (from, u64::MAX),
+            _ => match client.size_now(&prefix, known).await.map_err(not_missing)? {
+                now if until_now => (from.unwrap_or(0), now),
+                now => (now, u64::MAX),
+            },
+        };
+        if first >= end {
+            return Ok(stream::empty().boxed());
+        }
+        let mut watch = client.watch().from(first);
+        if !prefix.is_empty() {
+            watch = watch.prefix(&prefix);
+        }
+        if is_patient {
+            watch = watch.patient();
+        }
+        let following = Following {
+            verifying: verifying.clone(),
+            events: watch.open().await.map_err(not_missing)?.ready_chunks(RECEIPTS_MAX),
+            prefix,
+            end,
+            known,
+            seen: first,
+            accounted: first,
+            told: VecDeque::new(),
+            proved: VecDeque::new(),
+            failure: None,
+            leaves: Leaves::default(),
+        };
+        let entries = stream::unfold(Some(following), move |following| async move {
+            let mut following = following?;
+            match following.next().await.map_err(not_missing).transpose()? {
+                Err(error) if is_patient && error.is_retryable() => {
+                    tokio::time::sleep(backoff(1)).await;
+                    Some((Err(error), Some(following)))
+                }
+                Err(error) => Some((Err(error), None)),
+                entry => Some((entry, Some(following))),
+            }
+        });
+        Ok(entries.boxed())
+    }
+}
+
+/// An entry by the node's word. An event leaves a large value out.
+struct Told {
+    key: Vec<u8>,
+    index: u64,
+    value: Option<Bytes>,
+}
+
+struct Following {
+    verifying: VerifyingClient,
+    events: ReadyChunks<BoxStream<'static, Result<WatchEvent, Error>>>,
+    prefix: Vec<u8>,
+    /// The index before which the watch ends.
+    end: u64,
+    /// How many entries the client knew of at the beginning.
+    known: u64,
+    /// The index after the last event.
+    seen: u64,
+    /// Each index before this one was yielded, or is proved to be one of the ledger's own entries.
+    accounted: u64,
+    /// Entries that were not yielded yet, and their proofs once those are fetched.
+    told: VecDeque<Told>,
+    proved: VecDeque<Proved>,
+    /// What comes after them.
+    failure: Option<Error>,
+    leaves: Leaves,
+}
+
+impl Following {
+    /// After an error another call goes on at the same place.
+    async fn next(&mut self) -> Result<Option<IncludedValue>, Error> {
+        loop {
+            if self.proved.is_empty() {
+                let wanted = self.told.iter().map(|told| (&told.key[..], told.index)).collect();
+                self.proved = self.verifying.prove(wanted).await?.into();
+            }
+            if let Some(proved) = self.proved.front().cloned() {
+                return self.hand_over(proved).await.map(Some);
+            }
+            if self.seen >= self.end {
+                if self.prefix.is_empty() && self.accounted < self.end {
+                    // Beyond all that is signed or known, even the size was the node's word.
+                    let signed = self.verifying.checkpoint_verified().await?.size.get();
+                    self.account(self.end.min(signed.max(self.known))).await?;
+                }
+                return Ok(None);
+            }
+            if let Some(error) = self.failure.take() {
+                return Err(error);
+            }
+            let ended = || Error::UnexpectedAnswer("the node ended the watch".to_owned());
+            for event in self.events.next().await.ok_or_else(ended)? {
+                match event {
+                    Ok(event) => self.take(event),
+                    Err(error) => self.failure = Some(error),
+                }
+            }
+        }
+    }
+
+    fn take(&mut self, event: WatchEvent) {
+        self.seen = event.index().saturating_add(1);
+        if let WatchEvent::Entry(view) = event
+            && view.index < self.end
+            && view.kind != Kind::System
+        {
+            let (key, value) = (view.key_bytes().unwrap_or_default(), view.value_bytes().ok());
+            self.told.push_back(Told { key, index: view.index, value: value.map(Bytes::from) });
+        }
+    }
+
+    async fn hand_over(&mut self, proved: Proved) -> Result<IncludedValue, Error> {
+        let (entry, index) = (&proved.0, proved.0.index().get());
+        if !entry.key.starts_with(&self.prefix) {
+            return Err(not_asked(index, "its key has another prefix"));
+        }
+        if self.prefix.is_empty() {
+            self.account(index).await?;
+        }
+        let value = match self.told.front().and_then(|told| told.value.clone()) {
+            _ if entry.kind == LeafKind::Delete => Bytes::new(),
+            Some(value) => value,
+            None => self.verifying.value_of(entry).await?,
+        };
+        self.told.pop_front();
+        self.proved.pop_front();
+        self.accounted = index + 1;
+        Ok(open(proved, value)?)
+    }
+
+    /// Proves that the watch passed over only the ledger's own entries before `end`.
+    async fn account(&mut self, end: u64) -> Result<(), Error> {
+        for index in self.accounted..end {
+            if !self.leaves.bytes(&self.verifying, index).await?.starts_with(&OWN_LEAF) {
+                // A leaf of a later format has its own error.
+                self.leaves.leaf(&self.verifying, index).await?;
+                return Err(VerificationError::LeftOut { index }.into());
+            }
+        }
+        Ok(())
+    }
+}
