@@ -2,12 +2,15 @@
 
 use super::args::{ClientArgs, KeyArgs};
 use super::output::Failure;
-use super::put::show_appended;
+use super::proved::ProofArgs;
+use super::put::{WaitArgs, print_written, show_appended};
 
 /// Delete a key, but keep its earlier versions
 ///
 /// Appends a tombstone: the key has no value from then on. `scribe get --index` still reads earlier versions, and
 /// `scribe prove --index` proves them.
+///
+/// With --proved, the command waits for a signed checkpoint, and verifies that the ledger has the tombstone.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
   $ scribe delete config/limits --if-index 41")]
@@ -22,6 +25,10 @@ pub struct Arguments {
     #[arg(long, value_name = "TEXT")]
     idempotency_key: Option<String>,
     #[command(flatten)]
+    wait: WaitArgs,
+    #[command(flatten)]
+    proof: ProofArgs,
+    #[command(flatten)]
     client: ClientArgs,
 }
 
@@ -30,12 +37,16 @@ pub struct Arguments {
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let key = arguments.key.bytes()?;
     let client = arguments.client.connect()?;
-    let mut delete = client.delete(&key);
+    let mut delete = client.delete(&key).wait(arguments.wait.wait());
     if let Some(index) = arguments.if_index {
         delete = delete.if_index(index);
     }
     if let Some(key) = arguments.idempotency_key {
         delete = delete.idempotency_key(key);
+    }
+    if let Some(verifying) = arguments.proof.verifying(&client)? {
+        let written = verifying.delete_verified(delete).await?;
+        return print_written(arguments.client.output(), &[written]);
     }
     let appended = delete.send().await?;
     arguments.client.output().print(show_appended(&appended), &appended)

@@ -2,29 +2,30 @@
 
 use std::path::PathBuf;
 
-use scribe_client::client::{Value, ValueHead};
+use bytes::Bytes;
 use scribe_client::wire::{At, Kind};
-use scribe_client::{Client, MemoryPin, VerifyingClient};
+use scribe_client::{Client, VerifyingClient};
+use scribe_proof::{Entry, Included};
 use serde::Serialize;
 
 use super::args::{ClientArgs, KeyArgs, parse_at};
 use super::output::{Failure, print_raw, say, shell_word, show_key, show_time};
-use super::verify::{nothing_trusted, trusted_policy};
+use super::proved::{ProofArgs, show_as_of, show_checkpoint};
 
 /// Read a value
 ///
 /// The value goes to stdout byte for byte, or to the file of --out; a terminal gets control characters as escapes. With --output json, stdout gets a line about the
 /// version instead: use --out for the value.
 ///
-/// With --proved, the command believes the node nothing: it verifies that this is the value, and that the key has no newer
-/// version, or none at all. It prints as of how many entries that is true. Newer ones may follow at any time. Exit 3 means
-/// that the verification failed.
+/// With --proved, the command verifies that this is the value, and that the key has no newer version, or none at all. It
+/// prints as of how many entries that is true. The node chooses that number: --pin keeps it from choosing an old one.
+/// With --index or --included, the command verifies only that the version is in the ledger.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: the value as it was a year ago
   $ scribe get config/limits --at 2025-06-01T00:00:00Z --out limits.json
 
 Example: the latest value, proved
-  $ scribe get config/limits --proved --vkey \"$VKEY\"")]
+  $ scribe get config/limits --proved --vkey \"$VKEY\" --pin ledger.pin")]
 pub struct Arguments {
     #[command(flatten)]
     key: KeyArgs,
@@ -34,15 +35,11 @@ pub struct Arguments {
     /// Read the version that was current at this tree size or time, such as 1000 or 2030-01-31T12:00:00Z
     #[arg(long, value_name = "SIZE|TIME", value_parser = parse_at)]
     at: Option<At>,
-    /// Verify that this is the latest version, with --vkey or --policy
-    #[arg(long, conflicts_with = "index")]
-    proved: bool,
-    /// Public key of the ledger, or a file that holds it
-    #[arg(long, value_name = "VKEY", requires = "proved", conflicts_with = "policy")]
-    vkey: Option<String>,
-    /// Policy file that says whose signatures are required (c2sp.org/tlog-policy)
-    #[arg(long, value_name = "FILE", requires = "proved")]
-    policy: Option<PathBuf>,
+    #[command(flatten)]
+    proof: ProofArgs,
+    /// With --proved: verify only that the version is in the ledger. That needs only the right to read this key
+    #[arg(long, requires = "proved")]
+    included: bool,
     /// Write the value to this file
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -61,6 +58,30 @@ struct Got {
     /// With `--proved`: the number of entries of which it is the latest version.
     #[serde(skip_serializing_if = "Option::is_none")]
     as_of: Option<u64>,
+    /// With `--proved`: who wrote it, if the leaf says so.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    author: Option<String>,
+    /// With `--proved`: the size of the checkpoint that it was verified against.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    checkpoint_size: Option<u64>,
+}
+
+impl Got {
+    fn proved(entry: &Included<Entry>, value: &[u8]) -> Result<Got, Failure> {
+        let metadata =
+            entry.check_value(value).map_err(|error| Failure::verification(error.to_string()))?;
+        Ok(Got {
+            index: entry.index().get(),
+            timestamp_ms: entry.timestamp_ms,
+            leaf_hash: entry.leaf_hash.to_hex(),
+            content_type: Some(metadata.content_type.clone()).filter(|found| !found.is_empty()),
+            metadata: metadata.pairs.iter().cloned().collect(),
+            value_length: value.len(),
+            as_of: None,
+            author: (!entry.author.is_empty()).then(|| show_key(&entry.author)),
+            checkpoint_size: Some(entry.tree_size().get()),
+        })
+    }
 }
 
 /// # Errors
@@ -68,37 +89,28 @@ struct Got {
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let key = arguments.key.bytes()?;
     let client = arguments.client.connect()?;
-    let (value, as_of) = match arguments.proved {
-        true => {
-            let (value, as_of) = proved(client, &key, &arguments).await?;
-            (value, Some(as_of))
+    let (value, got) = match arguments.proof.verifying(&client)? {
+        None => read(&client, &key, &arguments).await?,
+        Some(verifying) if arguments.included || arguments.index.is_some() => {
+            included(&verifying, &key, &arguments).await?
         }
-        false => (read(&client, &key, &arguments).await?, None),
+        Some(verifying) => latest(&verifying, &key, arguments.at.clone()).await?,
     };
     if let Some(path) = &arguments.out {
-        std::fs::write(path, &value.bytes).map_err(|error| Failure::file("write", path, &error))?;
-        say(format_args!("{} bytes written to {}", value.bytes.len(), path.display()));
+        std::fs::write(path, &value).map_err(|error| Failure::file("write", path, &error))?;
+        say(format_args!("{} bytes written to {}", value.len(), path.display()));
     }
     let output = arguments.client.output();
     if output.is_json() {
-        let got = Got {
-            index: value.head.index,
-            timestamp_ms: value.head.timestamp_ms,
-            leaf_hash: value.head.leaf_hash.to_string(),
-            content_type: value.head.content_type,
-            metadata: value.head.metadata,
-            value_length: value.bytes.len(),
-            as_of,
-        };
         return output.print("", &got);
     }
     match arguments.out {
         Some(_) => Ok(()),
-        None => print_raw(&value.bytes),
+        None => print_raw(&value),
     }
 }
 
-async fn read(client: &Client, key: &[u8], arguments: &Arguments) -> Result<Value, Failure> {
+async fn read(client: &Client, key: &[u8], arguments: &Arguments) -> Result<(Bytes, Got), Failure> {
     let mut get = client.get(key);
     if let Some(index) = arguments.index {
         get = get.index(index);
@@ -113,27 +125,30 @@ async fn read(client: &Client, key: &[u8], arguments: &Arguments) -> Result<Valu
     if arguments.client.output().is_json() && !value.head.metadata.is_empty() {
         value.head.metadata = client.entry(value.head.index).send().await?.metadata;
     }
-    Ok(value)
+    let got = Got {
+        index: value.head.index,
+        timestamp_ms: value.head.timestamp_ms,
+        leaf_hash: value.head.leaf_hash.to_string(),
+        content_type: value.head.content_type,
+        metadata: value.head.metadata,
+        value_length: value.bytes.len(),
+        as_of: None,
+        author: None,
+        checkpoint_size: None,
+    };
+    Ok((value.bytes, got))
 }
 
-/// The latest version, verified, and the number of entries of which it is the latest.
-async fn proved(
-    client: Client,
+/// The latest version, verified.
+async fn latest(
+    verifying: &VerifyingClient,
     key: &[u8],
-    arguments: &Arguments,
-) -> Result<(Value, u64), Failure> {
-    let at = match &arguments.at {
-        None => None,
-        Some(At::Size(size)) => Some(*size),
-        Some(_) => {
-            return Err(Failure::user("with --proved, --at takes a tree size")
-                .hint("no proof says at which size the ledger was at a time"));
-        }
+    at: Option<At>,
+) -> Result<(Bytes, Got), Failure> {
+    let latest = match at {
+        Some(at) => verifying.latest_at(key, at).await?,
+        None => verifying.latest(key, None).await?,
     };
-    let policy = trusted_policy(arguments.vkey.as_deref(), arguments.policy.as_deref())?;
-    let policy = policy.ok_or_else(|| nothing_trusted("a proof"))?;
-    let verifying = VerifyingClient::new(client, policy, MemoryPin::default())?;
-    let latest = verifying.latest(key, at).await?;
     let as_of = latest.at().get();
     let key_text = show_key(key);
     let Some(entry) = &latest.entry else {
@@ -148,26 +163,28 @@ async fn proved(
             show_time(entry.timestamp_ms)
         )));
     };
-    let metadata =
-        entry.check_value(&bytes).map_err(|error| Failure::verification(error.to_string()))?;
-    let cosigners = match latest.state().cosigners() {
-        [] => String::new(),
-        cosigners => format!(", cosigned by {}", cosigners.len()),
+    let got = Got { as_of: Some(as_of), ..Got::proved(entry, &bytes)? };
+    say(format_args!("entry {index} is the latest version {}", show_as_of(&latest)));
+    Ok((bytes, got))
+}
+
+/// A version that is verified to be in the ledger.
+async fn included(
+    verifying: &VerifyingClient,
+    key: &[u8],
+    arguments: &Arguments,
+) -> Result<(Bytes, Got), Failure> {
+    let found = match (arguments.index, arguments.at.clone()) {
+        (Some(index), _) => verifying.get_version_verified(key, index).await?,
+        (_, Some(at)) => verifying.get_at_verified(key, at).await?,
+        (None, None) => verifying.get_verified(key).await?,
     };
-    say(format_args!(
-        "entry {index} is the latest version as of the first {as_of} entries (checkpoint of {}{cosigners})",
-        latest.state().tree_size()
-    ));
-    let head = ValueHead {
-        index: index.get(),
-        timestamp_ms: entry.timestamp_ms,
-        leaf_hash: entry.leaf_hash.into(),
-        content_type: Some(metadata.content_type.clone()).filter(|found| !found.is_empty()),
-        metadata: metadata.pairs.iter().cloned().collect(),
-        length: Some(bytes.len() as u64),
-        tree_size: Some(as_of),
+    let Some(found) = found else {
+        let failure = missing(verifying.client(), key, arguments).await;
+        return Err(failure.hint("that is the node's word, not proved"));
     };
-    Ok((Value { head, bytes }, as_of))
+    say(format_args!("entry {} is in the ledger ({})", found.index(), show_checkpoint(&found)));
+    Ok((found.value.clone(), Got::proved(&found, &found.value)?))
 }
 
 /// The reason why there is no value: no such key, no such version, or deleted.

@@ -1,17 +1,33 @@
 //! `scribe history`: the versions of a key.
 
-use super::args::{ClientArgs, KeyArgs};
-use super::output::{Failure, say, show_kind, show_time};
+use futures::TryStreamExt as _;
+use scribe_client::VerifyingClient;
+use scribe_client::wire::At;
+use scribe_client::wire::bytes::from_members;
+use scribe_proof::{Entry, Included};
+
+use super::args::{ClientArgs, KeyArgs, parse_at};
+use super::output::{Failure, Output, say, show_key, show_kind, show_time};
+use super::proved::{ProofArgs, ProvedEntry, show_as_of, show_author};
 use crate::limits::PAGE_LIMIT_MAX;
+
+const MORE: &str = "there are older versions: --all lists them";
 
 /// List the versions of a key, newest first
 ///
-/// Each line has the version's index, time, kind, length and leaf hash. A deletion is a version too. With --output
-/// json, each line is a JSON object.
+/// Each line has the version's index, time, kind, length and leaf hash, and its author if it was written with a
+/// token: `scribe access list` has the principals' names. A deletion is a version too. With --output json, each line is a
+/// JSON object.
+///
+/// With --proved, the command verifies each version and that none is missing. It prints as of how many entries that is
+/// true. Only a value proves its length, so that column is `-`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: read the previous version
   $ scribe history config/limits --limit 2
-  $ scribe get config/limits --index 41")]
+  $ scribe get config/limits --index 41
+
+Example: all versions, proved complete
+  $ scribe history config/limits --all --proved --vkey \"$VKEY\" --pin ledger.pin")]
 pub struct Arguments {
     #[command(flatten)]
     key: KeyArgs,
@@ -22,6 +38,14 @@ pub struct Arguments {
     #[arg(long)]
     all: bool,
     #[command(flatten)]
+    proof: ProofArgs,
+    /// With --proved: verify only that each version is in the ledger. That needs only the right to read this key
+    #[arg(long, requires = "proved")]
+    included: bool,
+    /// With --proved: the versions as of this tree size or time, such as 1000 or 2030-01-31T12:00:00Z
+    #[arg(long, value_name = "SIZE|TIME", value_parser = parse_at, requires = "proved", conflicts_with = "included")]
+    at: Option<At>,
+    #[command(flatten)]
     client: ClientArgs,
 }
 
@@ -31,27 +55,107 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.client.connect()?;
     let output = arguments.client.output();
     let mut left = if arguments.all { u64::MAX } else { arguments.limit };
-    let mut request = client.history(arguments.key.bytes()?);
+    let key = arguments.key.bytes()?;
+    match arguments.proof.verifying(&client)? {
+        Some(verifying) if arguments.included => {
+            return included(&verifying, &key, left, output).await;
+        }
+        Some(verifying) => return complete(&verifying, &key, arguments.at, left, output).await,
+        None => (),
+    }
+    let mut request = client.history_with_authors(key);
     while left > 0 {
         request = request.limit(left.min(PAGE_LIMIT_MAX as u64));
         let page = request.clone().send().await?;
         left = left.saturating_sub(page.versions.len() as u64);
-        for version in &page.versions {
+        for authored in &page.versions {
+            let (version, author) = (&authored.version, authored.author.as_deref());
+            let author = from_members("author", author, authored.author_base64.as_deref());
+            let length = match authored.redacted {
+                true => "-".to_owned(),
+                false => format!("{} bytes", version.value_length),
+            };
             let text = format!(
-                "{}\t{}\t{}\t{} bytes\t{}",
+                "{}\t{}\t{}\t{length}\t{}{}",
                 version.index,
                 show_time(version.timestamp_ms),
                 show_kind(version.kind),
-                version.value_length,
-                version.leaf_hash
+                version.leaf_hash,
+                show_author(&author.unwrap_or_default())
             );
-            output.print(text, version)?;
+            output.print(text, authored)?;
         }
         request = match page.next {
             Some(next) if !page.versions.is_empty() => request.cursor(next),
             _ => return Ok(()),
         };
     }
-    say("there are older versions: --all lists them");
+    say(MORE);
     Ok(())
+}
+
+async fn complete(
+    verifying: &VerifyingClient,
+    key: &[u8],
+    at: Option<At>,
+    limit: u64,
+    output: Output,
+) -> Result<(), Failure> {
+    let mut request = verifying.complete_history(key).limit(limit);
+    if let Some(at) = at {
+        request = request.at(at);
+    }
+    let found = request.send().await?;
+    if found.versions.is_empty() && !found.has_more {
+        let (key, as_of) = (show_key(key), found.at());
+        return Err(Failure::user(format!(
+            "no such key: `{key}`; that is proved as of the first {as_of} entries"
+        )));
+    }
+    for versions in found.versions.chunks(PAGE_LIMIT_MAX) {
+        for entry in verifying.entries_verified(versions).await? {
+            print_proved(&entry, output)?;
+        }
+    }
+    let which = if found.has_more { "the newest" } else { "all" };
+    say(format_args!("these are {which} versions {}", show_as_of(&found)));
+    if found.has_more {
+        say(MORE);
+    }
+    Ok(())
+}
+
+async fn included(
+    verifying: &VerifyingClient,
+    key: &[u8],
+    limit: u64,
+    output: Output,
+) -> Result<(), Failure> {
+    let (mut versions, mut count) = (verifying.history_verified(key), 0);
+    while let Some(entry) = versions.try_next().await? {
+        if count == limit {
+            say(MORE);
+            return Ok(());
+        }
+        print_proved(&entry, output)?;
+        count += 1;
+    }
+    if count == 0 {
+        let failure = Failure::user(format!("no such key: `{}`", show_key(key)));
+        return Err(failure.hint("that is the node's word, not proved"));
+    }
+    say("these versions are in the ledger; that none is missing is the node's word");
+    Ok(())
+}
+
+fn print_proved(entry: &Included<Entry>, output: Output) -> Result<(), Failure> {
+    let text = format!(
+        "{}\t{}\t{}\t-\t{}{}",
+        entry.index(),
+        show_time(entry.timestamp_ms),
+        show_kind(entry.kind.into()),
+        entry.leaf_hash.to_hex(),
+        show_author(&entry.author)
+    );
+    output.print(text, &ProvedEntry::new(entry))
 }

@@ -9,6 +9,7 @@ mod offline;
 mod online;
 mod preview;
 mod repeat;
+mod uploader;
 mod whole;
 
 use std::fs::File;
@@ -22,8 +23,10 @@ use scribe_client::token::without_tokens;
 use scribe_convert::Checker;
 use scribe_convert::input::{Encoding, Text};
 
+use self::uploader::Uploader;
 use super::args::{ClientArgs, DirectoryArgs};
 use super::output::{Failure, ProgressUnit, progress, say};
+use super::proved::ProofArgs;
 use crate::limits::IDEMPOTENCY_KEY_LENGTH_MAX;
 
 /// Refused lines that are reported one by one.
@@ -38,6 +41,9 @@ const REPORTED_MAX: u64 = 10;
 ///
 /// The output of `scribe convert` needs neither --format nor --idempotency-key. It is checked to its end before the
 /// first entry is appended, and it is not imported twice (docs/importing.md).
+///
+/// With --proved, the command verifies that the ledger has each line as it was sent. With --output json it then also
+/// prints each entry.
 ///
 /// With --data-dir, an export is copied byte for byte into the directory of a stopped node: same indexes, times and
 /// salts, and so the same root hash, which is checked at the end. The directory must be new, or hold the first
@@ -55,6 +61,7 @@ Example: copy a ledger to another machine
 
 Example: import the keys of Consul
   $ consul kv export | scribe convert consul - | scribe import -")]
+#[command(mut_arg("proved", |proved| proved.conflicts_with_all(["data_dir", "dry_run"])))]
 pub struct Arguments {
     /// File to read; `-` is stdin
     file: PathBuf,
@@ -86,6 +93,8 @@ pub struct Arguments {
     /// appended twice
     #[arg(long, value_name = "TEXT", conflicts_with = "data_dir")]
     idempotency_key: Option<String>,
+    #[command(flatten)]
+    proof: ProofArgs,
     #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]
@@ -161,6 +170,8 @@ async fn dry_run(arguments: &Arguments) -> Result<(), Failure> {
 
 async fn append(arguments: &Arguments) -> Result<(), Failure> {
     let (client, output) = (arguments.client.connect()?, arguments.client.output());
+    let verifying = arguments.proof.verifying(&client)?;
+    let uploader = Uploader { client: client.clone(), verifying, output };
     // Fails early, with a clear message, if the node is absent.
     client.ledger().await?;
     let mut source = Source::open(arguments)?;
@@ -168,7 +179,7 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
     let name = arguments.idempotency_key.clone();
     if source.checker.is_none() && terminal.is_none() {
         source = source.checked(arguments)?;
-        return online::run(&client, source.input, source.reader, name, source.bar, output).await;
+        return online::run(&uploader, source.input, source.reader, name, source.bar, output).await;
     }
     let Source { input, bar, reader, mut checker, .. } = source;
 
@@ -200,12 +211,12 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
         confirm(terminal, lines, &arguments.client.server)?;
     }
     if checker.is_some() {
-        return converted::upload(&client, Box::new(BufReader::new(copy)), lines)
+        return converted::upload(&uploader, Box::new(BufReader::new(copy)), lines)
             .await?
             .report(output);
     }
     let bar = progress(Some(length), ProgressUnit::Bytes);
-    online::run(&client, Box::new(BufReader::new(bar.wrap_read(copy))), reader, name, bar, output)
+    online::run(&uploader, Box::new(BufReader::new(bar.wrap_read(copy))), reader, name, bar, output)
         .await
 }
 

@@ -2,20 +2,32 @@
 
 use std::ffi::OsString;
 
-use scribe_client::wire::At;
+use scribe_client::VerifyingClient;
+use scribe_client::wire::bytes::to_members;
+use scribe_client::wire::{At, KeyVersion};
+use scribe_proof::Question;
 
 use super::args::{ClientArgs, parse_at, read_key};
 use super::output::{Failure, say, show_key};
+use super::proved::{ProofArgs, show_as_of};
 use crate::limits::PAGE_LIMIT_MAX;
+
+const MORE: &str = "there are more keys: --all lists them";
 
 /// List keys that have a value, in byte order
 ///
 /// Each line has the index of the key's newest version, a tab, and the key. A key with invisible characters is
 /// printed in quotes with escapes, a key that is not text as base64:…; every command reads these forms. The list is
 /// one consistent view. With --output json, each line is a JSON object.
+///
+/// With --proved, the command verifies that these are the keys and their newest indexes, and that none is missing. It
+/// prints as of how many entries that is true. `scribe prove --prefix` writes such a proof to a file.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: the keys below config/ when the ledger had 1000 entries
-  $ scribe list --prefix config/ --at 1000 --all")]
+  $ scribe list --prefix config/ --at 1000 --all
+
+Example: proved complete
+  $ scribe list --prefix config/ --all --proved --vkey \"$VKEY\" --pin ledger.pin")]
 pub struct Arguments {
     /// List only keys that begin with this text
     #[arg(long, value_name = "TEXT")]
@@ -36,6 +48,8 @@ pub struct Arguments {
     #[arg(long)]
     all: bool,
     #[command(flatten)]
+    proof: ProofArgs,
+    #[command(flatten)]
     client: ClientArgs,
 }
 
@@ -45,6 +59,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.client.connect()?;
     let output = arguments.client.output();
     let mut left = if arguments.all { u64::MAX } else { arguments.limit };
+    if let Some(verifying) = arguments.proof.verifying(&client)? {
+        return complete(&verifying, &arguments, left).await;
+    }
     let mut request = client.list();
     if let Some(prefix) = &arguments.prefix {
         request = request.prefix(read_key(prefix)?);
@@ -74,6 +91,41 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             None => return Ok(()),
         };
     }
-    say("there are more keys: --all lists them");
+    say(MORE);
+    Ok(())
+}
+
+async fn complete(
+    verifying: &VerifyingClient,
+    arguments: &Arguments,
+    limit: u64,
+) -> Result<(), Failure> {
+    let given = |part: &Option<OsString>| part.as_deref().map(read_key).transpose();
+    let prefix = Question::prefix(&given(&arguments.prefix)?.unwrap_or_default());
+    let start = given(&arguments.start)?.unwrap_or_default().max(prefix.key().to_vec());
+    let end = given(&arguments.end)?.filter(|end| !end.is_empty());
+    let end = [end.as_deref(), prefix.end()].into_iter().flatten().min();
+    if end.is_some_and(|end| *end <= *start) {
+        say("no key can be in this range");
+        return Ok(());
+    }
+    let mut request = verifying.keys_between(&start, end).limit(limit);
+    if let Some(at) = arguments.at.clone() {
+        request = request.at(at);
+    }
+    let found = request.send().await?;
+    for version in &found.versions {
+        let (index, (key, key_base64)) = (version.index.get(), to_members(&version.key));
+        let json = KeyVersion { key, key_base64, index, ..KeyVersion::default() };
+        arguments
+            .client
+            .output()
+            .print(format_args!("{index}\t{}", show_key(&version.key)), &json)?;
+    }
+    let which = if found.has_more { "the first" } else { "all" };
+    say(format_args!("these are {which} keys {}", show_as_of(&found)));
+    if found.has_more {
+        say(MORE);
+    }
     Ok(())
 }

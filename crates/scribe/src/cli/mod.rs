@@ -30,6 +30,7 @@ mod monitor;
 mod output;
 mod policy;
 mod prove;
+mod proved;
 mod put;
 mod repair;
 mod restore;
@@ -37,6 +38,7 @@ mod serve;
 pub mod settings;
 mod terminal;
 mod top;
+mod transaction;
 mod transfer;
 mod verify;
 mod watch;
@@ -81,6 +83,7 @@ enum Verb {
     Put(put::Arguments),
     Get(get::Arguments),
     Delete(delete::Arguments),
+    Transaction(transaction::Arguments),
     History(history::Arguments),
     List(list::Arguments),
     Watch(watch::Arguments),
@@ -156,6 +159,7 @@ async fn run(verb: Verb) -> Result<(), Failure> {
         Verb::Put(arguments) => put::run(arguments).await,
         Verb::Get(arguments) => get::run(arguments).await,
         Verb::Delete(arguments) => delete::run(arguments).await,
+        Verb::Transaction(arguments) => transaction::run(arguments).await,
         Verb::History(arguments) => history::run(arguments).await,
         Verb::List(arguments) => list::run(arguments).await,
         Verb::Watch(arguments) => watch::run(arguments).await,

@@ -6,10 +6,13 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use scribe_client::Client;
+use scribe_client::verify::question_answered;
 use scribe_client::wire::At;
 use scribe_client::wire::bytes::to_members;
 use scribe_convert::input::{Document, without_mark};
-use scribe_proof::{Leaf, LeafIndex, Question, Receipt};
+use scribe_proof::tile::parse_bundle;
+use scribe_proof::tree::TILE_WIDTH;
+use scribe_proof::{Answer, Leaf, LeafIndex, Question, Receipt, Tile, TilePath};
 use serde::Serialize;
 
 use super::args::{ClientArgs, key_bytes, parse_at};
@@ -146,11 +149,12 @@ async fn prove_answer(arguments: &Arguments, question: Question) -> Result<(), F
     // clap requires it.
     let path = arguments.out.as_deref().unwrap_or(Path::new("-"));
     let client = arguments.client.connect()?;
-    let mut request = client.answer(question);
+    let mut request = client.answer(question.clone());
     if let Some(at) = arguments.at.clone() {
         request = request.at(at);
     }
     let answer = request.send().await?;
+    expect_answer(&client, &answer, &question, arguments.at.as_ref()).await?;
     if path.as_os_str() == "-" {
         return print_document(&answer.to_text());
     }
@@ -165,6 +169,53 @@ async fn prove_answer(arguments: &Arguments, question: Question) -> Result<(), F
         path.display()
     ));
     Ok(())
+}
+
+/// Fails unless the answer says that it is to this question. `scribe verify` checks the rest.
+async fn expect_answer(
+    client: &Client,
+    answer: &Answer,
+    asked: &Question,
+    at: Option<&At>,
+) -> Result<(), Failure> {
+    let told = answer.question();
+    if *told != question_answered(asked, answer) {
+        return Err(Failure::verification(format!(
+            "the node's answer is to another question: {} of `{}`, expected {} of `{}`",
+            told.claim().name(),
+            show_key(told.key()),
+            asked.claim().name(),
+            show_key(asked.key())
+        )));
+    }
+    let as_of = answer.at().get();
+    if let Some(&At::Size(size)) = at
+        && size != as_of
+        && (size < as_of || transaction_length_at(client, as_of).await? <= size - as_of)
+    {
+        return Err(Failure::verification(format!(
+            "the node's answer is as of {as_of} entries, expected {size}"
+        )));
+    }
+    match told.end() {
+        _ if told == asked => (),
+        Some(end) => say(format_args!("the answer ends before the key `{}`", show_key(end))),
+        None => say(format_args!("the answer begins at index {}", told.since())),
+    }
+    Ok(())
+}
+
+/// The length of the transaction that begins at `index`, or 0. An answer about a size inside it is as of its beginning.
+async fn transaction_length_at(client: &Client, index: u64) -> Result<u64, Failure> {
+    let (place, width) = (index / TILE_WIDTH as u64, (index % TILE_WIDTH as u64) as u16 + 1);
+    let Ok(tile) = Tile::new(0, place, width) else {
+        return Ok(0);
+    };
+    let bundle = client.tile(&TilePath::Entries(tile)).await?;
+    let leaves = parse_bundle(&bundle, width).unwrap_or_default();
+    let first = leaves.last().and_then(|leaf| Leaf::parse(leaf).ok());
+    let first = first.filter(|leaf| leaf.transaction_position == 0);
+    Ok(first.map_or(0, |leaf| leaf.transaction_length.into()))
 }
 
 fn keys_of(arguments: &Arguments) -> Result<Vec<Vec<u8>>, Failure> {

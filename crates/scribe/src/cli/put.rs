@@ -5,10 +5,12 @@ use std::io::Read as _;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 
+use scribe_client::Written;
 use scribe_client::client::Wait;
 
 use super::args::{ClientArgs, KeyArgs};
-use super::output::{Failure, show_time};
+use super::output::{Failure, Output, say};
+use super::proved::{ProofArgs, ProvedEntry, show_checkpoint, show_write};
 use crate::limits;
 
 /// Store a value as the newest version of a key
@@ -16,9 +18,15 @@ use crate::limits;
 /// Nothing is overwritten: `scribe get --index` still reads earlier versions. The command returns when the entry is
 /// on disk (in a cluster, on the disks of a majority) or, with --wait published, when a signed checkpoint covers it.
 /// It retries after a broken connection, and never stores the value twice.
+///
+/// With --proved, the command waits for a signed checkpoint. It verifies that the ledger has the key, the value, the
+/// metadata and the condition that were sent. With --pin it also verifies that the entry is a new one.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: replace a value only if its newest version still has index 41
-  $ scribe put config/limits --file limits.json --content-type application/json --if-index 41")]
+  $ scribe put config/limits --file limits.json --content-type application/json --if-index 41
+
+Example: a write that is verified
+  $ scribe put door locked --proved --vkey \"$VKEY\" --pin ledger.pin")]
 #[command(group(clap::ArgGroup::new("input").args(["value", "file"])))]
 pub struct Arguments {
     #[command(flatten)]
@@ -46,6 +54,8 @@ pub struct Arguments {
     idempotency_key: Option<String>,
     #[command(flatten)]
     wait: WaitArgs,
+    #[command(flatten)]
+    proof: ProofArgs,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -112,18 +122,29 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     if let Some(key) = arguments.idempotency_key {
         put = put.idempotency_key(key);
     }
+    if let Some(verifying) = arguments.proof.verifying(&client)? {
+        let written = verifying.put_or_replay_verified(put).await?;
+        return print_written(arguments.client.output(), &[written]);
+    }
     let appended = put.send().await?;
     arguments.client.output().print(show_appended(&appended), &appended)
 }
 
 pub(super) fn show_appended(appended: &scribe_client::wire::Appended) -> String {
-    let replayed = if appended.replayed { "  (appended earlier, not again)" } else { "" };
-    format!(
-        "index {}  {}  leaf {}{replayed}",
-        appended.index,
-        show_time(appended.timestamp_ms),
-        appended.leaf_hash
-    )
+    show_write(appended.index, appended.timestamp_ms, appended.leaf_hash, appended.replayed)
+}
+
+/// Prints verified writes as it prints others, and says that they are verified.
+pub(super) fn print_written(output: Output, written: &[Written]) -> Result<(), Failure> {
+    for one in written {
+        let text =
+            show_write(one.index().get(), one.timestamp_ms, one.leaf_hash.into(), one.replayed);
+        output.print(text, &ProvedEntry::written(one))?;
+    }
+    if let Some(last) = written.last() {
+        say(format_args!("verified: the ledger has what was sent ({})", show_checkpoint(last)));
+    }
+    Ok(())
 }
 
 /// Reads a value. Refuses one that is longer than any node accepts.

@@ -3,19 +3,28 @@
 use std::ffi::OsString;
 
 use futures::StreamExt as _;
+use futures::stream::BoxStream;
+use scribe_client::Error;
 use scribe_client::wire::{EntryView, Kind, WatchEvent};
 
 use super::args::{ClientArgs, read_key};
-use super::output::{Failure, show_key, show_kind, show_time};
+use super::output::{Failure, say, show_key, show_kind, show_time};
+use super::proved::{ProofArgs, ProvedEntry};
 
 /// Print entries as they are appended
 ///
-/// Prints every entry in ledger order until you stop it, and reconnects without a gap. It starts at --from, or with
-/// the next new entry. To continue later, pass the last printed index plus one. With --output json, each line is a
+/// Prints every entry in ledger order until you stop it, and reconnects without a gap, however long the node is away. It
+/// starts at --from, or with the next new entry. To continue later, pass the last printed index plus one. With --output json, each line is a
 /// JSON object with the value, if that has at most 64 KiB.
+///
+/// With --proved, the command verifies each put and delete before it prints it, with its whole value. It leaves out the
+/// ledger's own entries. Without --prefix it also verifies that no entry is missing.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: all entries below config/, old and new
-  $ scribe watch --from 0 --prefix config/ --output json")]
+  $ scribe watch --from 0 --prefix config/ --output json
+
+Example: all that was ever written, proved complete
+  $ scribe watch --until-now --proved --vkey \"$VKEY\" --pin ledger.pin")]
 pub struct Arguments {
     /// Start with the entry at this index; 0 is the first entry
     #[arg(long, value_name = "INDEX")]
@@ -26,52 +35,100 @@ pub struct Arguments {
     /// Stop after this many entries
     #[arg(long, value_name = "N")]
     limit: Option<u64>,
+    /// Stop at the entries that the ledger has now; start with the first, unless --from is given
+    #[arg(long)]
+    until_now: bool,
+    #[command(flatten)]
+    proof: ProofArgs,
     #[command(flatten)]
     client: ClientArgs,
 }
 
 /// # Errors
-/// A node that cannot be reached, or that ends the watch.
+/// A node that cannot be reached at the start, or that ends the watch.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.client.connect()?;
     let output = arguments.client.output();
-    let mut watch = client.watch();
-    if let Some(from) = arguments.from {
+    let prefix = arguments.prefix.as_deref().map(read_key).transpose()?.unwrap_or_default();
+    let mut left = arguments.limit.unwrap_or(u64::MAX);
+    if let Some(verifying) = arguments.proof.verifying(&client)? {
+        let mut watch = verifying.watch_verified().prefix(prefix);
+        if let Some(from) = arguments.from {
+            watch = watch.from(from);
+        }
+        let watch = if arguments.until_now { watch.until_now() } else { watch.patient() };
+        let mut entries = watch.open().await?;
+        while left > 0
+            && let Some(entry) = next(&mut entries, &arguments).await?
+        {
+            let (index, length) = (entry.index().get(), entry.value.len() as u64);
+            let text = line(index, entry.timestamp_ms, entry.kind.into(), length, &entry.key);
+            output.print(text, &ProvedEntry::with_value(&entry))?;
+            left -= 1;
+        }
+        return Ok(());
+    }
+    let (mut watch, mut size) = (client.watch(), client.list().limit(1));
+    if !prefix.is_empty() {
+        (watch, size) = (watch.prefix(&prefix), size.prefix(&prefix));
+    }
+    if let Some(from) = arguments.from.or(arguments.until_now.then_some(0)) {
         watch = watch.from(from);
     }
-    if let Some(prefix) = &arguments.prefix {
-        watch = watch.prefix(read_key(prefix)?);
-    }
-    let mut left = arguments.limit.unwrap_or(u64::MAX);
-    let mut events = watch.open().await?;
-    while left > 0 {
-        match events.next().await {
-            Some(Ok(WatchEvent::Entry(entry))) => {
-                output.print(show_entry(&entry)?, entry.as_ref())?;
-                left -= 1;
-            }
-            Some(Ok(WatchEvent::Progress(_))) => {}
-            Some(Err(error)) => return Err(error.into()),
-            None => return Err(Failure::unexpected("the node ended the watch")),
+    let (watch, end) = match arguments.until_now {
+        true => (watch, size.send().await?.tree_size),
+        false => (watch.patient(), u64::MAX),
+    };
+    let (mut events, mut seen) = (watch.open().await?, arguments.from.unwrap_or(0));
+    while left > 0 && seen < end {
+        let event = next(&mut events, &arguments).await?;
+        let event = event.ok_or_else(|| Failure::unexpected("the node ended the watch"))?;
+        seen = event.index().saturating_add(1);
+        if let WatchEvent::Entry(entry) = event
+            && entry.index < end
+        {
+            output.print(show_entry(&entry)?, entry.as_ref())?;
+            left -= 1;
         }
     }
     Ok(())
 }
 
+/// The next item. An endless watch outlasts a node that is away, and says so once.
+async fn next<T>(
+    items: &mut BoxStream<'static, Result<T, Error>>,
+    arguments: &Arguments,
+) -> Result<Option<T>, Failure> {
+    let mut is_away = false;
+    loop {
+        match items.next().await.transpose() {
+            Err(error) if error.is_retryable() && !arguments.until_now => {
+                if !std::mem::replace(&mut is_away, true) {
+                    say(format_args!(
+                        "warning: {error}; the watch continues when the node is back"
+                    ));
+                }
+            }
+            item => return Ok(item?),
+        }
+    }
+}
+
 fn show_entry(entry: &EntryView) -> Result<String, Failure> {
     let key = match entry.kind {
-        Kind::System => String::new(),
-        _ => show_key(
-            &entry
-                .key_bytes()
-                .map_err(|error| Failure::unexpected(format!("unexpected answer: {error}")))?,
-        ),
+        Kind::System => Vec::new(),
+        _ => entry
+            .key_bytes()
+            .map_err(|error| Failure::unexpected(format!("unexpected answer: {error}")))?,
     };
-    Ok(format!(
-        "{}\t{}\t{}\t{} bytes\t{key}",
-        entry.index,
-        show_time(entry.timestamp_ms),
-        show_kind(entry.kind),
-        entry.value_length
-    ))
+    Ok(line(entry.index, entry.timestamp_ms, entry.kind, entry.value_length, &key))
+}
+
+fn line(index: u64, timestamp_ms: u64, kind: Kind, value_length: u64, key: &[u8]) -> String {
+    let key = if kind == Kind::System { String::new() } else { show_key(key) };
+    format!(
+        "{index}\t{}\t{}\t{value_length} bytes\t{key}",
+        show_time(timestamp_ms),
+        show_kind(kind)
+    )
 }

@@ -19,7 +19,7 @@ fn help_of_every_verb() {
     let verbs = names(&command);
     assert_eq!(
         verbs.join(" "),
-        "serve put get delete history list watch prove verify audit monitor checkpoint policy convert import export repair archive \
+        "serve put get delete transaction history list watch prove verify audit monitor checkpoint policy convert import export repair archive \
          restore access cluster top diagnose witness keygen bench check-config completions man"
     );
     insta::assert_snapshot!("help", help_of(&[]));

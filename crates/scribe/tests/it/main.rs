@@ -81,6 +81,7 @@ mod test_cluster;
 mod test_ledger;
 mod test_witness;
 mod tidy;
+mod verified;
 mod witness_cluster;
 mod witness_process;
 mod witness_server;

@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 
 use futures::StreamExt as _;
+use scribe_client::Client;
 use scribe_client::wire::{BulkLine, BulkReply};
-use scribe_client::{Client, Wait};
 use scribe_convert::{Checker, IMPORT_PREFIX};
 
 use super::super::output::{Failure, ProgressUnit, progress, show_key, show_time};
 use super::super::transfer::read_line;
 use super::Input;
 use super::online::Imported;
+use super::uploader::Uploader;
 use crate::limits::PAGE_LIMIT_MAX;
 
 /// Bytes sent before the importer waits for their results. A refused line stops the import after its batch.
@@ -59,7 +60,7 @@ pub(super) async fn find_earlier(
 
 /// Appends a conversion of `total` lines, all of them checked.
 pub(super) async fn upload(
-    client: &Client,
+    client: &Uploader,
     mut input: Input,
     total: u64,
 ) -> Result<Imported, Failure> {
@@ -88,11 +89,11 @@ pub(super) async fn upload(
 }
 
 async fn send(
-    client: &Client,
+    client: &Uploader,
     batch: Vec<BulkLine<'static>>,
     imported: &mut Imported,
 ) -> Result<(), Failure> {
-    let mut replies = client.bulk(futures::stream::iter(batch.clone()), Wait::Appended).await?;
+    let mut replies = client.bulk(futures::stream::iter(batch.clone())).await?;
     let mut refusal: Option<Failure> = None;
     let mut refused_keys = BTreeSet::new();
     for line in batch {

@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use futures::StreamExt as _;
 use indicatif::ProgressBar;
 use scribe_client::wire::{BulkLine, BulkReply};
-use scribe_client::{Client, Wait};
 use serde::Serialize;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
@@ -15,6 +14,7 @@ use super::super::output::{Failure, Output, say};
 use super::super::transfer::read_line;
 use super::lines::LineReader;
 use super::repeat::{Namer, Overtaken};
+use super::uploader::Uploader;
 use super::{Input, REPORTED_MAX};
 
 const LINES_AHEAD: usize = 4_096;
@@ -48,7 +48,7 @@ impl Imported {
 type Sent = Arc<Mutex<VecDeque<(u64, Option<BulkLine<'static>>)>>>;
 
 pub(super) async fn run(
-    client: &Client,
+    client: &Uploader,
     input: Input,
     reader: LineReader,
     name: Option<String>,
@@ -83,14 +83,14 @@ pub(super) async fn run(
 }
 
 async fn append_again(
-    client: &Client,
+    client: &Uploader,
     lines: Vec<BulkLine<'static>>,
     imported: &mut Imported,
 ) -> Result<(), Failure> {
     if lines.is_empty() {
         return Ok(());
     }
-    let mut replies = client.bulk(futures::stream::iter(lines), Wait::Appended).await?;
+    let mut replies = client.bulk(futures::stream::iter(lines)).await?;
     let mut count = 0;
     while let Some(reply) = replies.next().await {
         if let BulkReply::Result(result) = reply? {
@@ -137,14 +137,14 @@ fn read_all(
 }
 
 async fn upload(
-    client: &Client,
+    client: &Uploader,
     lines: mpsc::Receiver<BulkLine<'static>>,
     sent: &Sent,
     overtaken: &mut Overtaken,
     bar: &ProgressBar,
     is_named: bool,
 ) -> Result<Imported, Failure> {
-    let mut replies = client.bulk(ReceiverStream::new(lines), Wait::Appended).await?;
+    let mut replies = client.bulk(ReceiverStream::new(lines)).await?;
     let mut imported = Imported::default();
     while let Some(reply) = replies.next().await {
         match reply.map_err(|error| broken_off(error, sent, is_named))? {
@@ -188,6 +188,9 @@ fn broken_off(error: scribe_client::Error, sent: &Sent, is_named: bool) -> Failu
     let (Some((first, _)), Some((last, _))) = (sent.front(), sent.back()) else {
         return error.into();
     };
+    if matches!(error, scribe_client::Error::Verification(_) | scribe_client::Error::Pin(_)) {
+        return Failure::from(error).hint(format!("no line from line {first} on is verified"));
+    }
     let scribe_client::Error::OutcomeUnknown { last: cause, .. } = error else {
         return Failure::from(error).hint(format!("no line from line {first} on was appended"));
     };

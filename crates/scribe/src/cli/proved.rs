@@ -1,0 +1,165 @@
+//! `--proved`: the flags with which a command verifies its result, and how it prints a verified entry.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use scribe_client::wire::bytes::to_members;
+use scribe_client::wire::{HexHash, Kind, TransactionPlace};
+use scribe_client::{Client, FilePin, MemoryPin, VerifyingClient, Written};
+use scribe_proof::{AsOf, Entry, Included, LeafKind, Prev};
+use serde::Serialize;
+
+use super::output::{Failure, show_key, show_time};
+use super::verify::{nothing_trusted, trusted_policy};
+
+#[derive(Debug, clap::Args)]
+pub(super) struct ProofArgs {
+    /// Verify the result, with --vkey or --policy; exit 3 means that the verification failed
+    #[arg(long)]
+    proved: bool,
+    /// Public key of the ledger, or a file that holds it
+    #[arg(long, value_name = "VKEY", requires = "proved", conflicts_with = "policy")]
+    vkey: Option<String>,
+    /// Policy file that says whose signatures are required (c2sp.org/tlog-policy)
+    #[arg(long, value_name = "FILE", requires = "proved")]
+    policy: Option<PathBuf>,
+    /// Keep the newest verified checkpoint in this file, and refuse what is older or of another history. Without it, a
+    /// node can repeat its reply to an earlier command
+    #[arg(long, value_name = "FILE", requires = "proved")]
+    pin: Option<PathBuf>,
+}
+
+impl ProofArgs {
+    /// `None` without `--proved`. Sends nothing yet.
+    pub(super) fn verifying(&self, client: &Client) -> Result<Option<VerifyingClient>, Failure> {
+        if !self.proved {
+            return Ok(None);
+        }
+        let policy = trusted_policy(self.vkey.as_deref(), self.policy.as_deref())?;
+        let policy = policy.ok_or_else(|| nothing_trusted("a proof"))?;
+        let Some(path) = &self.pin else {
+            return Ok(Some(VerifyingClient::new(client.clone(), policy, MemoryPin::default())?));
+        };
+        if let Some(directory) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
+            directory
+                .metadata()
+                .map_err(|error| Failure::file("keep --pin in", directory, &error))?;
+        }
+        VerifyingClient::new(client.clone(), policy, FilePin::new(path)).map(Some).map_err(
+            |error| {
+                Failure::user(format!("cannot use --pin `{}`: {error}", path.display()))
+                    .hint("each ledger needs its own file; the first command makes it")
+            },
+        )
+    }
+}
+
+/// Of which entries an answer speaks, and who vouches for it.
+pub(super) fn show_as_of<T>(found: &AsOf<T>) -> String {
+    let state = found.state();
+    format!("as of the first {} entries ({})", found.at(), show_checkpoint(state))
+}
+
+pub(super) fn show_checkpoint(entry: &Included<Entry>) -> String {
+    let cosigners = match entry.cosigners() {
+        [] => String::new(),
+        cosigners => format!(", cosigned by {}", cosigners.len()),
+    };
+    format!("checkpoint of {}{cosigners}", entry.tree_size())
+}
+
+/// The last column of a history; nothing for a write without a token.
+pub(super) fn show_author(author: &[u8]) -> String {
+    if author.is_empty() { String::new() } else { format!("\t{}", show_key(author)) }
+}
+
+/// A verified entry as JSON. The fields have the names that the same command prints without `--proved`.
+#[derive(Serialize)]
+pub(super) struct ProvedEntry {
+    index: u64,
+    kind: Kind,
+    #[serde(flatten)]
+    texts: BTreeMap<&'static str, String>,
+    timestamp_ms: u64,
+    leaf_hash: HexHash,
+    /// `null` if the key had no version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    prev: Option<Option<u64>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    transaction: Option<TransactionPlace>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    metadata: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_length: Option<usize>,
+    /// Of a write: the smallest tree that has all of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tree_size: Option<u64>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    replayed: bool,
+    /// The size of the checkpoint that it was verified against.
+    checkpoint_size: u64,
+}
+
+impl ProvedEntry {
+    pub(super) fn new(entry: &Included<Entry>) -> ProvedEntry {
+        let (position, length) = (entry.transaction_position, entry.transaction_length);
+        let mut proved = ProvedEntry {
+            index: entry.index().get(),
+            kind: entry.kind.into(),
+            texts: BTreeMap::new(),
+            timestamp_ms: entry.timestamp_ms,
+            leaf_hash: entry.leaf_hash.into(),
+            prev: match entry.prev {
+                Prev::NotAsserted => None,
+                Prev::None => Some(None),
+                Prev::Version(index) => Some(Some(index.get())),
+            },
+            transaction: (length != 1).then_some(TransactionPlace { position, length }),
+            metadata: BTreeMap::new(),
+            value_length: None,
+            tree_size: None,
+            replayed: false,
+            checkpoint_size: entry.tree_size().get(),
+        };
+        proved.add(["key", "key_base64"], &entry.key);
+        if !entry.author.is_empty() {
+            proved.add(["author", "author_base64"], &entry.author);
+        }
+        proved
+    }
+
+    pub(super) fn with_value(version: &scribe_client::IncludedValue) -> ProvedEntry {
+        let mut proved = ProvedEntry::new(version);
+        if version.kind == LeafKind::Put {
+            proved.add(["value", "value_base64"], &version.value);
+        }
+        if !version.metadata.content_type.is_empty() {
+            proved.texts.insert("content_type", version.metadata.content_type.clone());
+        }
+        proved.metadata = version.metadata.pairs.iter().cloned().collect();
+        proved.value_length = Some(version.value.len());
+        proved
+    }
+
+    pub(super) fn written(written: &Written) -> ProvedEntry {
+        let rest = u64::from(written.transaction_length - written.transaction_position);
+        let tree_size = Some(written.index().get() + rest);
+        ProvedEntry { tree_size, replayed: written.replayed, ..ProvedEntry::new(written) }
+    }
+
+    fn add(&mut self, [name, name_base64]: [&'static str; 2], bytes: &[u8]) {
+        let (text, base64) = to_members(bytes);
+        self.texts.extend(text.map(|text| (name, text)).or(base64.map(|text| (name_base64, text))));
+    }
+}
+
+/// The line of a write.
+pub(super) fn show_write(
+    index: u64,
+    timestamp_ms: u64,
+    leaf_hash: HexHash,
+    replayed: bool,
+) -> String {
+    let replayed = if replayed { "  (appended earlier, not again)" } else { "" };
+    format!("index {index}  {}  leaf {leaf_hash}{replayed}", show_time(timestamp_ms))
+}
