@@ -18,15 +18,17 @@ FITTING = {
     "append": [],
     "checkpoint": ["repeat", "deny"],
     "history": LISTS,
+    "keys": [*ANY, "omit"],
     "put_many": [*LISTS, "reword"],
     "transaction": [*LISTS, "split", "split"],
     "watch": [*LISTS, "hide"],
 }
 
 
-def others_write(port: int, keys: list[str]) -> None:
+def others_write(port: int, keys: list[str], delete: bool = False) -> None:
     """Writes past the client."""
-    lines = "".join(json.dumps({"key": key, "value": f"other {at}"}) + "\n" for at, key in enumerate(keys))
+    writes = ({"key": key, "delete": True} if delete else {"key": key, "value": f"other {at}"} for at, key in enumerate(keys))
+    lines = "".join(json.dumps(write) + "\n" for write in writes)
     reply = ask(
         port, Request("POST", "/v1/entries", {"wait": "published"}, {"content-type": "application/x-ndjson"}, lines.encode())
     )
@@ -47,7 +49,7 @@ class Calls:
                 others_write(self.judge.port, [self.random.choice(KEYS)])
             self.judge.catch_up()
             if self.random.random() < 0.3:
-                yield {"call": "connect"}
+                yield {"call": "connect", "remembers": self.random.random() < 0.5}
             for _ in range(12):
                 yield self.write()
                 yield self.watch() if self.random.random() < 0.5 else self.get()
@@ -90,6 +92,8 @@ class Calls:
             case "put_many":
                 return {"call": "put_many", "writes": [self.operation(name, 0) for name in self.random.choices(KEYS[:2], k=3)]}
         writes = [self.operation(name, 0.15) for name in KEYS[: self.random.randint(2, 3)]]
+        if self.random.random() < 0.2:
+            writes = [self.operation(name, 0) for name in self.random.choices(KEYS[:2], k=3)]
         if self.random.random() < 0.3:
             writes.insert(1, {"key": self.random.choice(["never", "never", "other/1"]), "check": True, "if_absent": True})
         return {"call": "transaction", "writes": writes}
@@ -106,9 +110,9 @@ class Calls:
 
     def read(self) -> Json:
         at = {"at": self.size()} if self.random.random() < 0.35 else {}
-        match self.random.choice(
-            ["get", "get", "get", "latest", "latest", "latest", "keys", "keys", "history", "watch", "checkpoint"]
-        ):
+        if at and self.random.random() < 0.3:
+            at = {"time_ms": self.judge.entries[at["at"]]["timestamp_ms"]}
+        match self.random.choice([*["get", "latest"] * 3, "keys", "keys", "history", "versions", "watch", "checkpoint"]):
             case "get":
                 return self.get()
             case "latest":
@@ -117,6 +121,8 @@ class Calls:
                 return {"call": "keys", "prefix": self.random.choice(PREFIXES)} | at
             case "history":
                 return {"call": "history", "key": self.random.choice([*KEYS[2:], "never"])}
+            case "versions":
+                return {"call": "versions", "key": self.random.choice([*KEYS[2:], "never"])} | at
             case "watch":
                 return self.watch()
         return {"call": "checkpoint"}

@@ -21,6 +21,8 @@ def options(write: Json) -> Json:
 def run(ledger: scribe.Ledger, call: Json, result: Json) -> Iterator[scribe.Included | scribe.ScribeError | None]:
     key, at = call.get("key", ""), call.get("at")
     match call["call"]:
+        case "latest" | "keys" | "versions" if "time_ms" in call:
+            result["unsupported"] = True
         case "get":
             if "time_ms" in call:
                 at = datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=call["time_ms"])
@@ -31,7 +33,10 @@ def run(ledger: scribe.Ledger, call: Json, result: Json) -> Iterator[scribe.Incl
             yield latest.version or latest.deleted
         case "keys":
             keys = ledger.keys(call["prefix"], at=at)
-            result |= {"as_of": keys.as_of, "keys": keys.keys}
+            result |= {"as_of": keys.as_of, "keys": keys.keys, "answers": keys.answers}
+        case "versions":
+            versions = ledger.versions(key, at=at)
+            result |= {"as_of": versions.as_of, "indexes": versions.indexes}
         case "checkpoint":
             checkpoint = ledger.checkpoint()
             result |= {"as_of": checkpoint.size, "root": checkpoint.root}
@@ -71,7 +76,7 @@ def main() -> None:
         call = json.loads(line)
         result: Json = {"entries": []}
         if call["call"] == "connect":
-            ledger = scribe.connect(call["url"], vkey=call["vkey"], deadline=0)
+            ledger = scribe.connect(call["url"], vkey=call["vkey"], pin=call.get("pin"), token=call.get("token"), deadline=0)
         try:
             for entry in run(ledger, call, result):
                 if isinstance(entry, scribe.ScribeError):

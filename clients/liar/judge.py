@@ -31,6 +31,8 @@ class Judge:
         self.entries: list[Json] = []
         self.known = 0
         """How many entries the client must know of, by its own results."""
+        self.signed = 0
+        """How many of them it has seen a signature for."""
         self.before = 0
         """The ledger's size before the call."""
         self.honest = True
@@ -55,6 +57,9 @@ class Judge:
         """A size inside a transaction sees none of it."""
         return size - self.entries[size]["position"] if size < len(self.entries) else size
 
+    def size_at(self, time_ms: int) -> int:
+        return sum(entry["timestamp_ms"] <= time_ms for entry in self.entries)
+
     def judge(self, call: Json, result: Json, honest: bool) -> None:
         """Raises `FalseResult`."""
         self.honest, self.before = honest, len(self.entries)
@@ -71,21 +76,27 @@ class Judge:
             need(result.get("code") == "condition_failed" and not self.conditions_hold(call), "an honest reply was refused")
         elif not error or call["call"] in ("history", "watch", "put_many"):
             getattr(self, "check_" + call["call"])(call, result, found)
-        sizes = [entry["tree_size"] for entry in found] + [result.get("as_of", 0), result.get("appended", -1) + 1]
-        self.known = max(self.known, *sizes)
+        self.signed = max([self.signed, result.get("as_of", 0), *(entry.get("tree_size", 0) for entry in found)])
+        self.known = max(self.known, self.signed, result.get("appended", -1) + 1)
 
     def check_entry(self, entry: Json) -> None:
-        need(entry["index"] < entry["tree_size"] <= len(self.entries), "the entry is outside the ledger")
+        size = len(self.entries)
+        need(entry["index"] < entry.get("tree_size", size) <= size, "the entry is outside the ledger")
         true = self.entries[entry["index"]]
-        facts = (true.get("key"), true["kind"], true["timestamp_ms"], true.get("author", ""))
-        need((entry["key"], entry["kind"], entry["time_ms"], entry["author"]) == facts, "the entry has other facts")
+        facts = {
+            "key": true.get("key"),
+            "kind": true["kind"],
+            "time_ms": true["timestamp_ms"],
+            "author": true.get("author", ""),
+        }
+        need(all(entry.get(name, fact) == fact for name, fact in facts.items()), "the entry has other facts")
         if entry["value"] is not None:
             need((entry["value"], entry["by"]) == (true.get("value", ""), true.get("metadata", {}).get("by")), "another value")
 
     def check_get(self, call: Json, result: Json, found: list[Json]) -> None:
         size = self.whole(call.get("at", self.before))
         if "time_ms" in call:
-            size = sum(entry["timestamp_ms"] <= call["time_ms"] for entry in self.entries)
+            size = self.size_at(call["time_ms"])
         indexes = [index for index in self.versions(call["key"], size) if index == call.get("index", index)]
         if self.honest:
             true = [index for index in indexes[-1:] if self.entries[index]["kind"] == "put"]
@@ -97,6 +108,11 @@ class Judge:
     def check_as_of(self, call: Json, as_of: int) -> None:
         if "at" in call:
             need(as_of == self.whole(call["at"]), "the answer is as of another size")
+        elif "time_ms" in call:
+            size = self.size_at(call["time_ms"])
+            # Unless the client has seen an entry after the time, that the ledger ends is the node's word.
+            seen = size if self.honest else min(size, self.known)
+            need(as_of <= size and not self.written(as_of, seen), "the answer is as of another time")
         else:
             need(not self.written(as_of, self.before if self.honest else self.known), "the client knows newer entries")
 
@@ -108,14 +124,23 @@ class Judge:
         self.check_as_of(call, result["as_of"])
         kinds = {entry["key"]: entry["kind"] for entry in self.written(0, result["as_of"])}
         true = sorted(key for key, kind in kinds.items() if kind == "put" and key.startswith(call["prefix"]))
+        if "folders" in result:
+            below = {key: key[: end + 1] for key in true if (end := key.find("/", len(call["prefix"]))) >= 0}
+            need(sorted(result["folders"]) == sorted(set(below.values())), "these are not the folders")
+            # A page of the console claims no order.
+            true, result = [key for key in true if key not in below], {"keys": sorted(result["keys"])}
         need(result["keys"] == true, "these are not the keys")
+
+    def check_versions(self, call: Json, result: Json, found: list[Json]) -> None:
+        self.check_as_of(call, result["as_of"])
+        need(result["indexes"] == self.versions(call["key"], result["as_of"])[::-1], "these are not the versions")
 
     def check_checkpoint(self, call: Json, result: Json, found: list[Json]) -> None:
         query = {"old": str(result["as_of"]), "new": str(result["as_of"])}
         true = json.loads(ask(self.port, Request("GET", "/v1/proofs/consistency", query)).body)
         need(result["root"] == true.get("new_root_hash"), "it is not the root hash")
         # What was only appended may not be signed yet.
-        need(result["as_of"] >= call["signed"], "the client knows a newer checkpoint")
+        need(result["as_of"] >= self.signed, "the client knows a newer checkpoint")
 
     def check_history(self, call: Json, result: Json, found: list[Json]) -> None:
         indexes, true = [entry["index"] for entry in found], self.versions(call["key"], self.before)[::-1]

@@ -9,6 +9,7 @@ import re
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
@@ -71,7 +72,7 @@ def with_items(reply: Reply, change: Callable[[Items], Items]) -> Reply | None:
         text = "".join(json.dumps(item) + "\n" for item in [*(i | {"line": n} for n, i in enumerate(change(lines), 1)), done])
     else:
         page = json.loads(reply.body) if "/json" in kind and reply.body.startswith(b"{") else {}
-        name = next((name for name in ("versions", "receipts", "entries") if page.get(name)), None)
+        name = next((name for name in ("versions", "receipts", "entries", "keys") if page.get(name)), None)
         if name is None:
             return None
         text = json.dumps(page | {name: change(page[name])})
@@ -87,6 +88,8 @@ class Liar(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.node_port, self.random, self.lock = node_port, random.Random(seed), threading.Lock()
         self.kept: dict[str, list[tuple[str, Reply]]] = {}
+        self.seen: set[str] = set()
+        """The paths and the tokens of all requests."""
         self.plan([])
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -144,7 +147,7 @@ class Liar(ThreadingHTTPServer):
         return with_items(whole, matching) or whole
 
     def listed(self, request: Request, change: Callable[[Items], Items]) -> Reply | None:
-        if not request.path.endswith(("/watch", "/history", "/receipts", "/v1/entries", "/transactions")):
+        if not request.path.endswith(("/watch", "/history", "/receipts", "/v1/entries", "/transactions", "/v1/keys")):
             return None
         found = self.honest(request)
         return with_items(found, change) or found
@@ -172,6 +175,11 @@ class Liar(ThreadingHTTPServer):
             if query[name].isdigit():
                 number = max(0, int(query[name]) + self.random.choice([-9, -2, -1, 1, 2, 9]))
                 choices.append(replace(request, query=query | {name: str(number)}))
+        if "T" in query.get("at", ""):
+            earlier = datetime.fromisoformat(query["at"]) - timedelta(milliseconds=self.random.choice([1, 30, 900]))
+            choices.append(replace(request, query=query | {"at": earlier.isoformat()}))
+        if "since" in query:
+            choices.append(replace(request, query=query | {"since": str(self.random.randrange(400))}))
         for name in set(headers) & {"if-match", "if-none-match", "scribe-meta-by"}:
             choices.append(replace(request, headers={key: value for key, value in headers.items() if key != name}))
         other = self.random.choice(KEYS)
@@ -218,7 +226,8 @@ class Liar(ThreadingHTTPServer):
         if request.path == "/v1/keys":
             found = self.honest(request)
             page = json.loads(found.body)
-            return replace(found, body=json.dumps(page | {"tree_size": page["tree_size"] - self.random.randint(1, 9)}).encode())
+            size = page.get("tree_size", 0) - self.random.randint(1, 9)
+            return replace(found, body=json.dumps(page | {"tree_size": size}).encode())
         if request.route() not in ("GET /v1/keys/*", "GET /v1/answer"):
             return self.listed(request, change)
         found = self.honest(request)
@@ -274,6 +283,7 @@ class Handler(BaseHTTPRequestHandler):
         url, body = urlsplit(self.path), self.rfile.read(int(self.headers.get("content-length", 0)))
         own = ("host", "content-length", "connection", "transfer-encoding")
         headers = {name.lower(): value for name, value in self.headers.items() if name.lower() not in own}
+        self.server.seen.update([url.path, headers.pop("authorization", "")])
         reply = self.server.reply(Request(self.command, url.path, dict(parse_qsl(url.query)), headers, body))
         lines = [f"{name}: {value}\r\n" for name, value in reply.headers.items() if name not in own]
         head = f"HTTP/1.1 {reply.status} -\r\n{''.join(lines)}content-length: {len(reply.body)}\r\n\r\n"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 PYTHON, JS = "python/src/scribe_ledger/", "js/src/"
+RUST, CONSOLE = "../crates/scribe-client/src/", "../crates/scribe/ui/lib/"
 
 # For each client and rule: the file, a text that it has once, and what takes its place.
 RULES: dict[str, dict[str, tuple[str, str, str]]] = {
@@ -56,6 +57,28 @@ RULES: dict[str, dict[str, tuple[str, str, str]]] = {
             "if true {\nreturn leaves, nil\n}\nreturn nil, checkInclusion(",
         ),
         "WRITE-6": ("go/transaction.go", "if !isInPlace {", "if false && !isInPlace {"),
+    },
+    # The command line has no rules of its own: it calls this client.
+    "rust": {
+        "PROOF-7 size": (RUST + "verify/answers.rs", "if !fits {", "if !fits && false {"),
+        "PROOF-8 time": (RUST + "verify/answers.rs", "if is_wrong {", "if is_wrong && false {"),
+        "PROOF-8 at": (RUST + "verify/reads.rs", "if !is_before {", "if !is_before && false {"),
+        "PROOF-8 order": (RUST + "verify/reads.rs", "|before| version.index >= before", "|_| false"),
+        "PROOF-8 prefix": (RUST + "verify/watch.rs", "if !entry.key.starts_with(&self.prefix) {", "if false {"),
+        "PROOF-9": (RUST + "verify.rs", "match error.is_not_found() {", "match false {"),
+        "FRESH-1": (RUST + "verify/answers.rs", "if !is_fresh {", "if !is_fresh && false {"),
+        "FRESH-2 index": (RUST + "verify/writes.rs", ".or_insert(known);", ".or_insert(0);"),
+        "FRESH-2 order": (RUST + "verify/writes.rs", "*least = (*least).max(told.index + 1);", ""),
+        "FRESH-3 now": (RUST + "client/opinion.rs", "if size < known =>", "if false =>"),
+        "FRESH-3 checkpoint": (RUST + "verify.rs", "pinned.checkpoint().size > checkpoint.size", "false"),
+        "READ-11 gap": (RUST + "verify/watch.rs", "in self.accounted..end {", "in end..end {"),
+        "READ-11 bundle": (RUST + "verify/leaves.rs", "&checkpoint.root)?;", "&checkpoint.root).ok();"),
+        "WRITE-6": (RUST + "verify/writes.rs", "if place != (position, length) || !is_next {", "if !is_next {"),
+    },
+    "console": {
+        "PROOF-7 size": (CONSOLE + "answers.js", "if (!fits) throw", "if (false) throw"),
+        "FRESH-1 latest": (CONSOLE + "answers.js", "if (at === undefined && found.at < known", "if (false && found.at < known"),
+        "FRESH-1 keys": (CONSOLE + "answers.js", "if (!at && size < known)", "if (false)"),
     },
 }
 

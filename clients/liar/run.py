@@ -17,30 +17,72 @@ import sys
 import tempfile
 import threading
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from itertools import islice
+from dataclasses import dataclass, field
+from itertools import takewhile
 from pathlib import Path
 
-from calls import Calls
+from calls import Calls, others_write
 from judge import FalseResult, Json, Judge
 from proxy import LIES, Liar
 from rules import RULES, without
+from table import NAMES, PIN, is_current, tour
 
-CLIENTS = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
+BUILDING = threading.Lock()
 # A new ledger after so many calls keeps histories short.
 CALLS_OF_A_LEDGER = 2_000
 CALL_SECONDS_MAX = 120
 
 
-def driver(client: str, clients: Path, work: Path) -> list[str]:
-    """The command that starts a client's driver."""
-    if client == "python":
-        return ["env", f"PYTHONPATH={clients}/python/src", sys.executable, "-B", f"{clients}/liar/drive.py"]
-    if client == "js":
-        return ["node", f"{clients}/liar/tests/drive.mjs"]
-    subprocess.run(["go", "build", "-trimpath", "-o", work / "drive", "./cmd/drive"], cwd=clients / "go", check=True)
-    return [str(work / "drive")]
+def driver(client: str, scribe: str, root: Path, work: Path) -> list[str]:
+    """The command that starts a client's driver. `root` is the repository, or a copy."""
+    clients = root / "clients"
+    match client:
+        case "python":
+            return ["env", f"PYTHONPATH={clients}/python/src", sys.executable, "-B", f"{clients}/liar/drive.py"]
+        case "js":
+            return ["node", f"{clients}/liar/tests/drive.mjs"]
+        case "console":
+            return ["node", "--experimental-detect-module", "--no-warnings", f"{clients}/liar/tests/drive-console.mjs"]
+        case "cli":
+            return [sys.executable, "-B", f"{clients}/liar/drive_cli.py", scribe]
+        case "go":
+            subprocess.run(["go", "build", "-trimpath", "-o", work / "drive", "./cmd/drive"], cwd=clients / "go", check=True)
+            return [str(work / "drive")]
+        case "rust":
+            return [rust_driver(root, work)]
+    return shlex.split(client)
+
+
+def rust_driver(root: Path, work: Path) -> str:
+    """Builds as the workspace's tests do, so that no library is compiled again."""
+    if root == ROOT and (built := os.environ.get("LIAR_RUST_DRIVER")):
+        return built
+    if root != ROOT:
+        # Cargo names what it builds by the crate's path. The changed crate must not take the place of the true one.
+        (root / "crates/scribe-client").rename(root / "crates/without-rule")
+        manifest = root / "Cargo.toml"
+        manifest.write_text(manifest.read_text().replace("crates/scribe-client", "crates/without-rule"))
+    target = os.path.abspath(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
+    build = ["cargo", "test", "--locked", "--workspace", "--test=drive", "--no-run", "--quiet", f"--target-dir={target}"]
+    with BUILDING:
+        # Cargo compares times, and all copies build to the same place.
+        if root != ROOT:
+            (root / "crates/without-rule/src/lib.rs").touch()
+        said = subprocess.check_output([*build, "--message-format=json-render-diagnostics"], cwd=root, text=True)
+        [program] = [found for line in said.splitlines() if (found := json.loads(line).get("executable"))]
+        return str(shutil.copy(program, work))
+
+
+def copy_sources(work: Path) -> Path:
+    skipped = shutil.ignore_patterns("node_modules", "target", ".*")
+    for name in ("clients", "crates", "torture", "web"):
+        shutil.copytree(ROOT / name, work / "copy" / name, ignore=skipped)
+    for name in ("Cargo.toml", "Cargo.lock"):
+        shutil.copy2(ROOT / name, work / "copy")
+    return work / "copy"
 
 
 @contextlib.contextmanager
@@ -61,14 +103,28 @@ def real_node(scribe: str) -> Iterator[tuple[int, str]]:
             node.kill()
 
 
-def one_ledger(scribe: str, command: list[str], seed: int, count: int, counts: Counter[str]) -> str | None:
-    """Returns the first false result."""
-    pipe = subprocess.PIPE
-    with real_node(scribe) as (port, vkey), subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True) as client:
-        liar, judge = Liar(port, seed), Judge(port)
-        calls, signed = Calls(seed, judge), 0
+@dataclass
+class Outcome:
+    """What the runs of one client have shown."""
 
-        def run(call: Json) -> Json:
+    counts: Counter[str] = field(default_factory=Counter)
+    rows: set[str] = field(default_factory=set)
+    """The rows of the table that it has."""
+    false: str | None = None
+
+
+def one_ledger(scribe: str, command: list[str], seed: int, count: int, outcome: Outcome) -> None:
+    """Makes this many calls. Raises `FalseResult`."""
+    pipe = subprocess.PIPE
+    with (
+        real_node(scribe) as (port, vkey),
+        tempfile.TemporaryDirectory() as pins,
+        subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True, env=os.environ | {"TMPDIR": pins}) as client,
+    ):
+        liar, judge = Liar(port, seed), Judge(port)
+        calls, pin, end = Calls(seed, judge), Path(pins, "pin"), outcome.counts["calls"] + count
+
+        def send(call: Json) -> Json:
             assert client.stdin and client.stdout
             print(json.dumps(call), file=client.stdin, flush=True)
             patience = threading.Timer(CALL_SECONDS_MAX, client.kill)
@@ -77,72 +133,88 @@ def one_ledger(scribe: str, command: list[str], seed: int, count: int, counts: C
             patience.cancel()
             return result
 
-        connect = {"call": "connect", "url": f"http://127.0.0.1:{liar.server_port}", "vkey": vkey}
+        def connect(more: Json) -> None:
+            liar.plan([])
+            send({"call": "connect", "url": f"http://127.0.0.1:{liar.server_port}", "vkey": vkey, "pin": str(pin)} | more)
+            judge.known = judge.signed
+
+        def run(call: Json, lies: Sequence[str] = ()) -> Json | None:
+            liar.plan(list(lies))
+            result = send(call)
+            if result.get("unsupported"):
+                # A client that only reads still needs a ledger that changes.
+                if call["call"] in ("put", "delete", "append"):
+                    others_write(port, [call["key"]], call["call"] == "delete")
+                    judge.catch_up()
+                return None
+            try:
+                judge.judge(call, result, honest=not liar.told)
+            except FalseResult as why:
+                raise FalseResult(f"{why}: seed {seed}, call {call}, lies {liar.told}, result {str(result)[:600]}") from None
+            verdict = "failed" if "error" in result else "true"
+            outcome.counts.update(["calls", *(f"{lie} {verdict}" for lie in liar.told or ["honest"])])
+            return result
+
         try:
-            run(connect)
-            for number, call in enumerate(islice(calls, count)):
-                if call["call"] == "connect":
-                    run(connect)
-                    judge.known = signed = 0
+            connect({})
+            outcome.rows = outcome.rows or tour(run, connect, liar, judge)
+            for call in takewhile(lambda _: outcome.counts["calls"] < end, calls):
+                if call["call"] != "connect":
+                    run(call, calls.lies(call))
                     continue
-                liar.plan(calls.lies(call))
-                result = run(call)
-                if result.get("unsupported"):
-                    continue
-                try:
-                    judge.judge(call | {"signed": signed}, result, honest=not liar.told)
-                except FalseResult as why:
-                    return f"{why}: seed {seed}, call {number} {call}, lies {liar.told}, result {str(result)[:600]}"
-                signed = max(signed, result.get("as_of", 0), *(entry["tree_size"] for entry in result.get("entries", [])))
-                outcome = "failed" if "error" in result else "true"
-                counts.update(["calls", call["call"], *(f"{lie} {outcome}" for lie in liar.told or ["honest"])])
+                if not call["remembers"] or PIN not in outcome.rows:
+                    pin, judge.signed = pin.with_name(f"pin-{outcome.counts['calls']}"), 0
+                connect({})
         finally:
             client.kill()
             liar.shutdown()
             liar.server_close()
-    return None
 
 
-def try_client(scribe: str, command: list[str], seed: int, count: int) -> tuple[Counter[str], str | None]:
-    counts, false = Counter[str](), None
-    while counts["calls"] < count and not false:
-        before = counts["calls"]
-        # A few more, because `connect` is no call that is judged.
-        false = one_ledger(scribe, command, seed, min(CALLS_OF_A_LEDGER, count - before + 5), counts)
-        false = false or (None if counts["calls"] > before else "the driver supports no call")
-        seed += 1
-    return counts, false
+def try_client(scribe: str, command: list[str], seed: int, count: int) -> Outcome:
+    outcome = Outcome()
+    try:
+        while (left := count - outcome.counts["calls"]) > 0:
+            one_ledger(scribe, command, seed, min(CALLS_OF_A_LEDGER, left), outcome)
+            seed += 1
+    except FalseResult as why:
+        outcome.false = str(why)
+    return outcome
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("scribe", type=os.path.abspath, help="the program that runs the real node")
-    parser.add_argument("clients", nargs="*", default=list(RULES), help="python, js, go, or the command of another driver")
+    parser.add_argument("scribe", type=os.path.abspath, help="the program that runs the real node, and the client `cli`")
+    parser.add_argument("clients", nargs="*", default=list(NAMES), help=f"{', '.join(NAMES)}, or the command of another driver")
     parser.add_argument("--calls", type=int, default=500, help="for each client (default: %(default)s)")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--without-rules", action="store_true", help="take each rule out of each client, one at a time")
+    parser.add_argument("--rule", default="", help="with --without-rules: only the rules whose name begins so")
+    parser.add_argument("--write-table", action="store_true", help="write the table in clients/README.md")
     given = parser.parse_args()
-    jobs = [(client, rule) for client in given.clients for rule in (RULES[client] if given.without_rules else [""])]
-    for client in set(given.clients) & set(RULES):
-        for rule in RULES[client]:
-            without(CLIENTS, client, rule)
+    rules = [(client, rule) for client in given.clients for rule in RULES.get(client, ())]
+    for client, rule in rules:
+        without(ROOT / "clients", client, rule)
+    jobs = [job for job in rules if job[1].startswith(given.rule)] if given.without_rules else [(c, "") for c in given.clients]
+    passed: dict[str, set[str]] = {}
 
     def passes(job: tuple[str, str]) -> bool:
         client, rule = job
         with tempfile.TemporaryDirectory() as name:
-            work, clients = Path(name), CLIENTS
+            work, root = Path(name), ROOT
             if rule:
-                clients = shutil.copytree(CLIENTS, work / "clients", ignore=shutil.ignore_patterns("node_modules", ".*"))
-                file, text = without(clients, client, rule)
+                root = copy_sources(work)
+                file, text = without(root / "clients", client, rule)
                 file.write_text(text)
-            command = driver(client, clients, work) if client in RULES else shlex.split(client)
-            counts, false = try_client(given.scribe, command, given.seed, given.calls)
+            outcome = try_client(given.scribe, driver(client, given.scribe, root, work), given.seed, given.calls)
+        counts, false = outcome.counts, outcome.false
         if rule:
             # A lie must show it: a copy that is only broken fails honest calls, too.
             found = false and "lies []" not in false and "it crashed" not in false
             said = f"found after {counts['calls']} calls: {str(false).partition(':')[0]}" if found else f"NOT FOUND: {false}"
             print(f"{client} without {rule}: {said}", flush=True)
             return bool(found)
+        passed[client] = outcome.rows
         lies = ", ".join(f"{lie} {counts[f'{lie} failed']}/{counts[f'{lie} true']}" for lie in ["honest", *LIES])
         print(
             f"{client}: {counts['calls']} calls, {'FALSE: ' + false if false else '0 false results'}\n  failed/true: {lies}",
@@ -151,7 +223,12 @@ def main() -> int:
         return not false
 
     with ThreadPoolExecutor(3) as pool:
-        return 0 if all(list(pool.map(passes, jobs))) else 1
+        if not all(list(pool.map(passes, jobs))):
+            return 1
+    if not is_current(passed, given.write_table):
+        print("error: the table in clients/README.md is not current; hint: run this with --write-table", file=sys.stderr)
+        return 1
+    return 0
 
 
 if __name__ == "__main__":

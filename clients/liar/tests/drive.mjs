@@ -8,10 +8,11 @@ let ledger;
 
 async function* run(call, result) {
   const { key, value, prefix, index, at, writes } = call;
+  if (call.time_ms && call.call !== 'get') return Object.assign(result, { unsupported: true });
   switch (call.call) {
     case 'connect':
       ledger?.close();
-      ledger = await connect(call.url, { vkey: call.vkey, deadlineMs: 0 });
+      ledger = await connect(call.url, { vkey: call.vkey, pin: call.pin, token: call.token, deadlineMs: 0 });
       return;
     case 'get':
       return yield ledger.get(key, { index, at: call.time_ms ? new Date(call.time_ms) : at });
@@ -21,7 +22,10 @@ async function* run(call, result) {
       return yield version ?? deleted;
     }
     case 'keys':
-      ({ asOf: result.as_of, keys: result.keys } = await ledger.keys(prefix, { at }));
+      ({ asOf: result.as_of, keys: result.keys, answers: result.answers } = await ledger.keys(prefix, { at }));
+      return;
+    case 'versions':
+      ({ asOf: result.as_of, indexes: result.indexes } = await ledger.versions(key, { at }));
       return;
     case 'checkpoint': {
       const { size, rootHash } = await ledger.checkpoint();

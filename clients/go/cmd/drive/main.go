@@ -20,6 +20,7 @@ import (
 
 type call struct {
 	Call, URL, VKey, Key, Prefix, By string
+	Pin, Token                       string
 	Value                            *string
 	Index, At                        *uint64
 	From                             uint64
@@ -95,6 +96,10 @@ func (r result) addAll(entries iter.Seq2[*scribe.Entry, error]) error {
 }
 
 func read(ctx context.Context, ledger *scribe.Ledger, c call, r result) error {
+	if c.TimeMs != nil && c.Call != "get" {
+		r["unsupported"] = true
+		return nil
+	}
 	switch c.Call {
 	case "get":
 		if err := r.add(ledger.Get(ctx, c.Key, c.reading()...)); !errors.Is(err, scribe.ErrNotFound) {
@@ -115,6 +120,13 @@ func read(ctx context.Context, ledger *scribe.Ledger, c call, r result) error {
 			return err
 		}
 		r["as_of"], r["keys"] = found.AsOf, append([]string{}, found.Keys...)
+		r["answers"] = found.Answers
+	case "versions":
+		found, err := ledger.Versions(ctx, c.Key, c.reading()...)
+		if err != nil {
+			return err
+		}
+		r["as_of"], r["indexes"] = found.AsOf, append([]uint64{}, found.Indexes...)
 	case "checkpoint":
 		found, err := ledger.Checkpoint(ctx)
 		if err != nil {
@@ -185,7 +197,7 @@ func main() {
 			return
 		}
 		if err == nil && c.Call == "connect" {
-			ledger, err = scribe.Connect(c.URL, scribe.VKey(c.VKey), scribe.Deadline(0))
+			ledger, err = scribe.Connect(c.URL, scribe.VKey(c.VKey), scribe.Pin(c.Pin), scribe.Token(c.Token), scribe.Deadline(0))
 		}
 		if err != nil {
 			log.Fatal(err)
