@@ -16,6 +16,7 @@ import subprocess
 import sys
 import tempfile
 import threading
+import tomllib
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -78,7 +79,7 @@ def rust_driver(root: Path, work: Path) -> str:
 
 def copy_sources(work: Path) -> Path:
     skipped = shutil.ignore_patterns("node_modules", "target", ".*")
-    for name in ("clients", "crates", "torture", "web"):
+    for name in ["clients", *tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["members"]]:
         shutil.copytree(ROOT / name, work / "copy" / name, ignore=skipped)
     for name in ("Cargo.toml", "Cargo.lock"):
         shutil.copy2(ROOT / name, work / "copy")
