@@ -595,7 +595,8 @@ impl Task {
                 Leadership::Leading { term } => {
                     let unmet = self.shared.is_wanted();
                     let asked = tokio::select! {
-                        _ = tick.tick() => false,
+                        // With a short interval, each tick comes before the pause below ends.
+                        _ = tick.tick() => unmet,
                         () = self.shared.wanted.notified() => true,
                         // Try again for callers that still wait.
                         () = tokio::time::sleep(ASK_AGAIN), if unmet => true,

@@ -222,6 +222,21 @@ async fn with_archive_first_nothing_is_signed_that_the_archive_lacks() {
     }
 }
 
+/// A state entry is no reason for a checkpoint. Only the caller who waits is, and the archive has the entry later.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_archive_first_and_a_short_publish_interval_answers_are_proved() {
+    let store = store();
+    let ledger = TestLedger::start_with(|options| {
+        options.publish_interval_ms = 5;
+        options.archive = archive(&store).map(|archive| ArchiveOptions { first: true, ..archive });
+    })
+    .await;
+    let size = ledger.put("key", "value").await.tree_size;
+    ledger.node.publish(size).await.unwrap();
+    let answer = ledger.node.answer(scribe_proof::Question::latest(b"key"), None, size).await;
+    assert_eq!(answer.unwrap().found.versions.len(), 1);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn evicted_entries_are_read_from_the_archive_and_come_back_when_used() {
     let store = store();
