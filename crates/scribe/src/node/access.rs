@@ -102,6 +102,10 @@ impl Node {
             archive.ask(epoch);
         }
         let (in_force, unsure) = self.followers_of(epoch).await;
+        // A removed member is not asked, and may still have its lease on the old rules.
+        if let Some(departure) = self.inner.consensus.last_departure() {
+            tokio::time::sleep_until(departure + IN_FORCE_TIMEOUT).await;
+        }
         let first = appended.first.get();
         Ok(AccessChanged {
             indexes: (first..).take(asked).collect(),

@@ -88,6 +88,20 @@ async fn node_that_was_away_neither_admits_nor_refuses_by_old_rules() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_that_was_just_removed_admits_no_token_that_was_revoked_since() {
+    let mut cluster = TestCluster::new(1).await;
+    let leader = cluster.leader().await;
+    let (id, shop) = admit(cluster.node(leader), 1, below_orders("shop")).await;
+    let removed = cluster.join_with(leader, |options| options.stay_learner = true).await;
+    let (leader, token) = (cluster.node(leader), shop.hash());
+    let admits = async || cluster.node(removed).admit(Some(&token), Purpose::Read).await.is_ok();
+    eventually("the new node has a lease", admits).await;
+    leader.administer(scribe::node::Change::Remove(removed)).await.unwrap();
+    change(leader, vec![AccessChange::Remove { id }]).await;
+    assert!(!admits().await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_that_is_cut_off_refuses_nobody_for_good() {
     let mut cluster = TestCluster::new(3).await;
     let (leader, alone) = (cluster.leader().await, cluster.follower().await);
