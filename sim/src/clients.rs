@@ -11,22 +11,24 @@ use parking_lot::Mutex;
 use scribe::access::rules::Credential;
 use scribe::node::{AppendError, Appended, Condition, Write, WriteKind, Writer};
 use scribe_client::Token;
-use scribe_client::wire::{AccessChange, AccessToken, Principal};
+use scribe_client::wire::{AccessChange, AccessToken, Principal, Public};
 use scribe_oracle::{
     Answer, Change, ClientId, Consistency, Filter, NodeId, Outcome, Read, Request as Asked, Step,
     WatchId, Write as AskedWrite,
 };
 use scribe_proof::Question;
-use scribe_proof::index::LeafIndex;
+use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Metadata;
 use scribe_proof::sha256;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
+use crate::archive::store::Store;
 use crate::chance::Chance;
 use crate::court::{self, Court};
 use crate::machine::Machine;
 use crate::options::Options;
+use crate::outsiders::Outsiders;
 use crate::requests::Request;
 
 /// Longest wait for an answer.
@@ -38,6 +40,9 @@ pub struct Clients {
     pub options: Options,
     pub machines: Vec<Arc<Machine>>,
     pub court: Court,
+    pub store: Option<Store>,
+    /// If the seed closes the ledger.
+    pub outsiders: Option<Arc<Outsiders>>,
     /// Set when clients must begin nothing new.
     pub stopping: AtomicBool,
     pub running: AtomicU64,
@@ -59,6 +64,13 @@ impl Clients {
         let steward =
             tokio::spawn(Client::new(Arc::clone(&self), self.options.clients + 1).govern());
         let watch = tokio::spawn(Client::new(Arc::clone(&self), self.options.clients).watch());
+        if let Some(store) = self.store.clone() {
+            let client = Client::new(Arc::clone(&self), self.options.clients + 2);
+            tokio::spawn(client.wait_for_archive(store));
+        }
+        if let Some(outsiders) = self.outsiders.clone() {
+            tokio::spawn(outsiders.run(Arc::clone(&self)));
+        }
         for task in tasks {
             task.await?;
             self.running.fetch_sub(1, Relaxed);
@@ -96,11 +108,12 @@ impl Client {
         }
     }
 
-    /// Admits, changes and removes principals.
+    /// Admits and removes principals, and closes the ledger if the seed says so.
     async fn govern(mut self) {
         let mut admitted = 0_u8;
         while !self.all.stopping.load(Relaxed) {
-            sleep(self.chance.ms(500..=8_000)).await;
+            let outsiders = self.all.outsiders.clone();
+            sleep(self.chance.ms(500..=if outsiders.is_some() { 3_000 } else { 8_000 })).await;
             let known = self.all.credentials.lock().clone();
             let random = [admitted + 1; 64];
             let Some(token) = Token::from_random(&random) else { return };
@@ -108,23 +121,54 @@ impl Client {
             // About half of the keys.
             let write = (0..self.all.options.keys.min(16)).map(|number| format!("key-{number}"));
             let name = format!("p{admitted}");
+            let write = write.collect();
             let principal =
-                Principal { name, tokens, write: write.collect(), ..Principal::default() };
-            let change = match known.is_empty() || self.chance.percent(50) {
-                true => AccessChange::Add(principal),
-                false => AccessChange::Remove { id: self.chance.pick(&known).principal },
-            };
-            let adds = matches!(change, AccessChange::Add(_));
+                Principal { name, tokens, write, read_all: true, ..Principal::default() };
+            // The newest ones are most likely not removed yet.
+            let newest = &known[known.len().saturating_sub(3)..];
+            let removed =
+                (!known.is_empty() && self.chance.percent(50)).then(|| *self.chance.pick(newest));
+            let mut changes = vec![match removed {
+                None => AccessChange::Add(principal),
+                Some(credential) => AccessChange::Remove { id: credential.principal },
+            }];
+            let closes = outsiders.as_ref().is_some_and(|outsiders| !outsiders.is_closed());
+            changes.extend(
+                closes.then_some(AccessChange::Ledger { closed: true, public: Public::Nothing }),
+            );
             let machine = self.machine();
-            let reply = self.ask(&machine, |reply| Request::Access(change, reply)).await;
-            if adds {
+            let reply = self.ask(&machine, |reply| Request::Access(changes, reply)).await;
+            if removed.is_none() {
                 // Also if the answer was lost: the token may count.
                 admitted += 1;
             }
-            if let (true, Reply::Said(Ok(principal))) = (adds, reply) {
-                let credential = Credential { principal, token: token.hash() };
-                self.all.credentials.lock().push(credential);
+            let Reply::Said(Ok(index)) = reply else { continue };
+            match (removed, &outsiders) {
+                (None, _) => {
+                    let credential = Credential { principal: index, token: token.hash() };
+                    self.all.credentials.lock().push(credential);
+                }
+                (Some(credential), Some(outsiders)) => {
+                    outsiders.lock_out(Some(credential.token), index)
+                }
+                (Some(_), None) => {}
             }
+            if let Some(outsiders) = outsiders.filter(|_| closes) {
+                outsiders.lock_out(None, index + 1);
+            }
+        }
+    }
+
+    /// Asks nodes to wait until the archive holds all that was acknowledged.
+    async fn wait_for_archive(mut self, store: Store) {
+        while !self.all.stopping.load(Relaxed) {
+            let (machine, size) = (self.machine(), TreeSize::new(self.all.court.reached()));
+            let reply = self.ask(&machine, |reply| Request::Archived(size, reply)).await;
+            if let Reply::Said(Ok(())) = reply {
+                store.called_archived(&machine.name, size);
+                store.count("waits_for_archive");
+            }
+            sleep(self.chance.ms(100..=5_000)).await;
         }
     }
 
@@ -177,7 +221,7 @@ impl Client {
     fn writer(&mut self) -> Writer {
         let known = self.all.credentials.lock().clone();
         match known.is_empty() || self.chance.percent(50) {
-            true => Writer::Anyone,
+            true => self.all.options.writer(),
             false => Writer::Principal(*self.chance.pick(&known)),
         }
     }

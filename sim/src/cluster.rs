@@ -11,6 +11,7 @@ use scribe::world::disk::Disk as _;
 use scribe_oracle::NodeId;
 use turmoil::Sim;
 
+use crate::archive::store::Store;
 use crate::chance::Chance;
 use crate::court::Court;
 use crate::machine::{self, Machine, Presence, Process};
@@ -38,6 +39,8 @@ pub struct Cluster {
     /// By id, from 1.
     pub machines: Vec<Arc<Machine>>,
     pub counts: Counts,
+    /// The object store, if the ledger has an archive.
+    pub store: Option<Store>,
     trace: Trace,
     court: Court,
     chance: Chance,
@@ -72,16 +75,18 @@ impl Cluster {
             &machine::outside(options.seed, Arc::clone(world_ms)),
             |id| home.join(machine::name(id)),
         )?;
+        let store = options.archive.map(|shape| Store::new(options.seed, shape, &trace, &court));
         let machines = (1..=options.nodes + options.spares)
             .map(|id| {
-                let keys = home.join(machine::name(id));
-                Arc::new(Machine::new(id, options, keys, Arc::clone(world_ms), trace.clone()))
+                let (store, now) = (store.clone(), Arc::clone(world_ms));
+                Machine::new(id, options, home, store, now, trace.clone()).map(Arc::new)
             })
-            .collect();
+            .collect::<Result<_, _>>()?;
         Ok(Self {
             placed: BTreeSet::new(),
             machines,
             counts: Counts::new(),
+            store,
             trace,
             court,
             chance: Chance::new(options.seed, "cluster"),
@@ -233,7 +238,8 @@ impl Cluster {
     pub fn damage_sorted(&mut self, id: u64) {
         let machine = self.machine(id);
         let disk = machine.disk.lock().clone();
-        for path in disk.files().iter().filter(|path| path.starts_with("/data/order")) {
+        let folder = machine.options().data_dir.join("order");
+        for path in disk.files().iter().filter(|path| path.starts_with(&folder)) {
             let length = disk.bytes(path).unwrap_or_default().len() as u64;
             let gone = self.chance.percent(50) || length == 0;
             match gone {
@@ -310,12 +316,22 @@ impl Cluster {
         }
     }
 
+    /// Ends all processes, and starts none again.
+    pub fn lose_all(&mut self, sim: &mut Sim<'_>) {
+        for id in self.running() {
+            self.take_down(sim, id, 0, "is lost", |disk| disk.kill());
+        }
+        self.restarts.clear();
+    }
+
     /// FNV-1a over all files of a machine, to compare two runs of a seed.
     pub fn disk_digest(&self, id: u64) -> u64 {
-        let disk = self.machine(id).disk.lock().clone();
+        let machine = self.machine(id);
+        let disk = machine.disk.lock().clone();
         let mut hash = 0xcbf2_9ce4_8422_2325_u64;
         for path in disk.files() {
-            let name = path.to_string_lossy().into_owned().into_bytes();
+            let name = path.strip_prefix(&machine.options().data_dir).unwrap_or(&path);
+            let name = name.to_string_lossy().into_owned().into_bytes();
             for byte in name.into_iter().chain(disk.bytes(&path).unwrap_or_default()) {
                 hash = (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
             }

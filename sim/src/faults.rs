@@ -7,6 +7,7 @@ use std::time::Duration;
 use scribe::world::disk::simulated::{DiskFault, DiskOperation};
 use turmoil::Sim;
 
+use crate::archive::{self, store::Trouble};
 use crate::chance::Chance;
 use crate::cluster::Cluster;
 use crate::machine::{self, Machine, name};
@@ -34,6 +35,10 @@ enum Heal {
     Room(u64),
     /// Cuts the power after a sync went to the wrong place: what is only in memory is lost.
     PowerCut(u64),
+    /// The object store answers again.
+    Store,
+    /// The operator looks after lost and changed objects.
+    Objects,
 }
 
 pub struct Faults {
@@ -134,6 +139,8 @@ impl Faults {
                 }
             }
             Heal::Room(id) => cluster.machine(id).disk.lock().set_capacity(None),
+            Heal::Store => cluster.store.iter().for_each(|store| store.heal()),
+            Heal::Objects => archive::mend(sim, cluster, self.chance.percent(30)),
         }
     }
 
@@ -211,6 +218,19 @@ impl Faults {
             }
             Fault::Membership => self.operator.request_change(),
             Fault::Sorted => cluster.damage_sorted(victim),
+            Fault::StoreRefuses => {
+                let percent = *self.chance.pick(&[20, 20, 60, 100]);
+                self.trouble_store(cluster, Trouble::Refuses { percent });
+            }
+            Fault::StoreSilent => self.trouble_store(cluster, Trouble::Silent),
+            Fault::StoreLosesAnswers => self.trouble_store(cluster, Trouble::LosesAnswers),
+            Fault::StoreCredentials => self.trouble_store(cluster, Trouble::Expired { of: victim }),
+            Fault::StoreLosesObject | Fault::StoreChangesObject => {
+                if let Some(store) = &cluster.store {
+                    store.damage(fault == Fault::StoreChangesObject);
+                    self.later(500..=10_000, Heal::Objects);
+                }
+            }
             Fault::SlowDisk | Fault::DiskError | Fault::DiskFull => {
                 self.inject_disk_fault(cluster, fault, victim);
             }
@@ -254,6 +274,14 @@ impl Faults {
                 cluster.machine(victim).clock.jump(jump);
                 cluster.count("clock_jumps");
             }
+        }
+    }
+
+    fn trouble_store(&mut self, cluster: &Cluster, trouble: Trouble) {
+        if cluster.store.as_ref().is_some_and(|store| store.trouble(trouble)) {
+            // Sometimes for longer than a request waits.
+            let most = *self.chance.pick(&[3_000, 3_000, 8_000, 40_000]);
+            self.later(300..=most, Heal::Store);
         }
     }
 

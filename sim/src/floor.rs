@@ -142,6 +142,75 @@ impl fmt::Display for Happened {
     }
 }
 
+/// Something that only some seeds have, and what these seeds must have done.
+pub struct Feature {
+    /// Name of the count of these seeds, and its words.
+    seeds: (&'static str, &'static str),
+    /// Name of a count, its words, and its floor for ten such seeds.
+    floors: &'static [(&'static str, &'static str, u64)],
+    /// The same for counts that need the faults that seeds draw.
+    under_faults: &'static [(&'static str, &'static str, u64)],
+}
+
+/// Seeds with a feature from which on its floors apply.
+const FEATURE_SEEDS_MIN: u64 = 4;
+
+pub const FEATURES: [Feature; 2] = [
+    Feature {
+        seeds: ("archives", "seeds with an archive"),
+        floors: &[
+            ("pieces_stored", "pieces uploaded", 70),
+            ("waits_for_archive", "waits for the archive", 10),
+            ("evictions", "evictions", 50),
+            ("evicted_reads", "reads of evicted segments", 500),
+            ("starts_without_store", "starts while the store was away", 5),
+            ("drills", "restores beside the ledger", 1),
+            ("restores", "restores after the loss of all machines", 10),
+            ("restored_entries", "restored entries compared", 900),
+        ],
+        under_faults: &[("store_requests_failed", "failed requests to the store", 20)],
+    },
+    Feature {
+        seeds: ("closed_ledgers", "seeds with a closed ledger"),
+        floors: &[
+            ("refused_without_token", "refusals without a token", 100),
+            ("refused_with_revoked_token", "refusals of a revoked token", 100),
+        ],
+        under_faults: &[
+            ("outsiders_at_starting", "questions to a starting node", 50),
+            ("outsiders_at_cut_off", "questions to a node that is cut off", 50),
+            ("outsiders_at_joining", "questions to a joining node", 1),
+        ],
+    },
+];
+
+fn count(totals: &BTreeMap<String, u64>, name: &str) -> u64 {
+    totals.get(name).copied().unwrap_or_default()
+}
+
+impl Feature {
+    /// One line with all its counts.
+    pub fn sums(&self, totals: &BTreeMap<String, u64>) -> String {
+        let all = self.floors.iter().chain(self.under_faults);
+        let sums: Vec<_> =
+            all.map(|(name, words, _)| format!("{words} {}", count(totals, name))).collect();
+        format!("{} {}: {}", self.seeds.1, count(totals, self.seeds.0), sums.join(", "))
+    }
+
+    fn below(&self, totals: &BTreeMap<String, u64>, faults_are_drawn: bool) -> Vec<String> {
+        let seeds = count(totals, self.seeds.0);
+        let floors =
+            self.floors.iter().chain(self.under_faults.iter().filter(|_| faults_are_drawn));
+        floors
+            .map(|(name, words, in_ten_seeds)| {
+                (words, count(totals, name), in_ten_seeds * seeds / 10)
+            })
+            .filter(|(_, count, floor)| seeds >= FEATURE_SEEDS_MIN && count < floor)
+            .map(|(words, count, floor)| format!("too few {words}: {count}, at least {floor}"))
+            .collect()
+    }
+}
+
 /// Compares a run with the floors. `asked` are the faults named on the command line: `None` means all kinds. The error
 /// lists everything below its floor.
 pub fn check(
@@ -153,7 +222,9 @@ pub fn check(
     if simulated_ms < MINUTES_MIN * 60_000 {
         return Ok(());
     }
-    let grown = |in_ten_minutes: u64| in_ten_minutes * simulated_ms / 600_000;
+    // Clients rest while a run recovers, and with an archive that takes long.
+    let busy_ms = simulated_ms.saturating_sub(count(totals, "recovery_ms"));
+    let grown = |in_ten_minutes: u64| in_ten_minutes * busy_ms / 600_000;
     let checked = Checked::of(|name| totals.get(&format!("checked_{name}")).copied());
     let mut below: Vec<String> = Vec::new();
     below.extend(checked.at_least(&CHECKED.map(grown)).err());
@@ -165,6 +236,7 @@ pub fn check(
             below.push(format!("too few {name}: {count}, at least {floor}"));
         }
     }
+    below.extend(FEATURES.iter().flat_map(|feature| feature.below(totals, asked.is_none())));
     match below.is_empty() {
         true => Ok(()),
         false => Err(below.join("; ")),
@@ -231,6 +303,22 @@ mod tests {
         }
         totals.remove("checked_acknowledged");
         assert!(check(&totals, SEEDS, SIMULATED_MS, Some(&[])).is_err());
+    }
+
+    #[test]
+    fn seeds_with_a_feature_must_have_used_it() {
+        for feature in &FEATURES {
+            let mut totals = enough();
+            totals.insert(feature.seeds.0.to_owned(), 10);
+            let floors = feature.floors.iter().chain(feature.under_faults);
+            totals.extend(floors.clone().map(|(name, _, floor)| ((*name).to_owned(), *floor)));
+            assert_eq!(check(&totals, SEEDS, SIMULATED_MS, None), Ok(()));
+            for (name, words, floor) in floors {
+                let mut fewer = totals.clone();
+                fewer.remove(*name);
+                assert_eq!(said(&fewer), format!("too few {words}: 0, at least {floor}"));
+            }
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! One simulated machine: disk, clock, key directory, and the process that runs a node.
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
@@ -13,11 +13,14 @@ use scribe::consensus::{ConsensusOptions, PeerAddress};
 use scribe::node::Node;
 use scribe::node::options::NodeOptions;
 use scribe::store::view::index::IndexKind;
+use scribe::store::view::index::memory::MemoryIndex;
 use scribe::world::descriptors::Descriptors;
+use scribe::world::disk::Disk as _;
 use scribe::world::disk::simulated::SimDisk;
 use scribe::world::{Clock, Entropy, World};
 use tokio::sync::mpsc;
 
+use crate::archive::store::Store;
 use crate::chance::Chance;
 use crate::kept::Kept;
 use crate::options::Options;
@@ -123,7 +126,9 @@ pub struct Machine {
     forgot: Mutex<Option<String>>,
     /// Number of processes so far.
     lives: AtomicU64,
+    started_ms: AtomicU64,
     options: NodeOptions,
+    store: Option<Store>,
     trace: Trace,
 }
 
@@ -132,10 +137,11 @@ impl Machine {
     pub fn new(
         id: u64,
         options: &Options,
-        key_dir: PathBuf,
+        home: &Path,
+        store: Option<Store>,
         world_ms: Arc<AtomicU64>,
         trace: Trace,
-    ) -> Self {
+    ) -> std::io::Result<Self> {
         let mut chance = Chance::new(options.seed, &format!("machine {id}"));
         let off = chance.between(0..=2 * options.skew_ms_max) as i64 - options.skew_ms_max as i64;
         let clock = Arc::new(SimClock { world_ms, off_ms: AtomicI64::new(off) });
@@ -145,9 +151,21 @@ impl Machine {
         disk.set_files_open_max(FILES_OPEN_MAX);
         let name = name(id);
         let founder = id <= options.nodes;
+        // The directory is on both disks: a node keeps some small marks in real files.
+        let data_dir = home.join(format!("{name}-data"));
+        std::fs::create_dir(&data_dir)?;
+        disk.create_dir_all(home)?;
+        home.ancestors().try_for_each(|above| disk.sync_dir(above))?;
+        let archive = store.as_ref().map(|store| store.options_of(id));
+        if archive.is_some() {
+            MemoryIndex::keep_for(&data_dir);
+        }
+        let cache_bytes = options.archive.map(|shape| shape.entry_cache_bytes);
         let options = NodeOptions {
-            data_dir: "/data".into(),
-            key_dir,
+            data_dir,
+            key_dir: home.join(&name),
+            archive,
+            entry_cache_bytes: cache_bytes.unwrap_or(scribe::limits::ENTRY_CACHE_BYTES),
             raft_addr: address(id),
             raft_listen: format!("0.0.0.0:{RAFT_PORT}"),
             raft_plaintext: true,
@@ -173,7 +191,7 @@ impl Machine {
             world: World::new(clock.clone(), Arc::new(entropy)),
             ..NodeOptions::default()
         };
-        Self {
+        Ok(Self {
             id,
             name,
             clock,
@@ -191,19 +209,31 @@ impl Machine {
             kept: Mutex::default(),
             forgot: Mutex::default(),
             lives: AtomicU64::new(0),
+            started_ms: AtomicU64::new(0),
             options,
+            store,
             trace,
-        }
+        })
+    }
+
+    pub fn options(&self) -> &NodeOptions {
+        &self.options
     }
 
     /// Runs one process, from its start to its end.
     pub async fn run(self: Arc<Self>) -> turmoil::Result {
         let disk = self.disk.lock().clone();
         *self.process.lock() = Process::Starting;
-        self.lives.fetch_add(1, Ordering::Relaxed);
+        self.started_ms.store(self.trace.now_ms(), Ordering::Relaxed);
+        let life = self.lives.fetch_add(1, Ordering::Relaxed);
         self.trace.line(format_args!("{} starts", self.name));
         if let Err(error) = self.join().await {
             return self.end(format!("does not join: {error}")).await;
+        }
+        // A node without its key index needs the store to start.
+        if life % 4 == 3 && self.store.as_ref().is_some_and(Store::is_well) {
+            self.trace.line(format_args!("{} has lost its key index", self.name));
+            MemoryIndex::keep_for(&self.options.data_dir);
         }
         let started = Node::start_on(self.options.clone(), Arc::new(disk), IndexKind::Memory).await;
         let node = match started {
@@ -291,6 +321,11 @@ impl Machine {
         self.forgot.lock().clone()
     }
 
+    /// When its last process started, milliseconds.
+    pub fn started_ms(&self) -> u64 {
+        self.started_ms.load(Ordering::Relaxed)
+    }
+
     pub fn presence(&self) -> Presence {
         *self.presence.lock()
     }
@@ -307,6 +342,11 @@ impl Machine {
     /// Whether its node is a member and not being removed.
     pub fn is_member(&self) -> bool {
         self.presence() == Presence::Member
+    }
+
+    /// Whether it may run, and must work when the faults have ended.
+    pub fn is_healthy(&self) -> bool {
+        self.is_present() && !self.damaged.load(Ordering::Relaxed)
     }
 
     pub fn is_voter(&self) -> bool {

@@ -4,14 +4,15 @@
 //! network code. Sockets ([turmoil]), disks ([`scribe::world::disk::simulated`]), clocks and randomness (also libc's
 //! `getrandom`, by [mad_turmoil]) are simulated. A failure replays with one command.
 //!
-//! Not simulated: TLS between nodes, HTTP, the index database, and power cuts of the key directories, which are real
-//! files.
+//! Not simulated: TLS between nodes, HTTP, the index database, and power cuts of the key directories and of restored
+//! directories, which are real files.
 
 #[cfg(not(tokio_unstable))]
 compile_error!(
     "RUSTFLAGS in the environment replaces the flags of sim/.cargo/config.toml: unset it"
 );
 
+mod archive;
 mod chance;
 mod clients;
 mod cluster;
@@ -23,7 +24,9 @@ mod machine;
 mod many;
 mod operator;
 mod options;
+mod outsiders;
 mod planted;
+mod probes;
 mod real_time;
 mod requests;
 mod run;
@@ -84,6 +87,15 @@ struct Shape {
     /// Kinds of faults, instead of what the seed draws; `none` for no faults. Example: `--faults power-cut,partition`.
     #[arg(long, value_delimiter = ',')]
     faults: Vec<String>,
+    /// Gives every seed an archive. Without this flag, half of the seeds draw one.
+    #[arg(long)]
+    archive: bool,
+    /// Gives no seed an archive.
+    #[arg(long, conflicts_with = "archive")]
+    no_archive: bool,
+    /// Closes the ledger of every seed. Without this flag, half of the seeds close it.
+    #[arg(long)]
+    closed: bool,
 }
 
 #[derive(Args)]
@@ -168,7 +180,9 @@ impl Shape {
     fn options(&self, seed: u64) -> Result<Options, String> {
         let only = self.kinds()?;
         let none = self.faults.iter().any(|name| name == "none");
-        let mut options = Options::draw(seed, self.seconds, self.nodes, &only);
+        let archive = (self.archive || self.no_archive).then_some(self.archive);
+        let mut options = Options::draw(seed, self.seconds, self.nodes, &only, archive);
+        options.closed |= self.closed;
         if none {
             options.faults = only;
         }
@@ -183,6 +197,9 @@ impl Shape {
         if !self.faults.is_empty() {
             arguments.extend(["--faults".to_owned(), self.faults.join(",")]);
         }
+        arguments.extend(self.archive.then(|| "--archive".to_owned()));
+        arguments.extend(self.no_archive.then(|| "--no-archive".to_owned()));
+        arguments.extend(self.closed.then(|| "--closed".to_owned()));
         arguments
     }
 }
@@ -196,8 +213,8 @@ fn run_one(args: &RunArgs) -> Outcome {
             .without_time()
             .init();
     }
-    let trace = Trace::new(args.trace.as_deref(), args.show)?;
     let home = tempfile::Builder::new().prefix("scribe-sim-").tempdir_in(memory_dir())?;
+    let trace = Trace::new(args.trace.as_deref(), args.show, home.path())?;
     let began = RealTime::now();
     // From here on the seed decides the system's time and randomness. The run gets a new thread, without thread-locals
     // that the real system has seeded.
@@ -309,6 +326,9 @@ fn run_many(args: &ManyArgs) -> Outcome {
         Happened::of(&totals, done),
         acknowledged.copied().unwrap_or_default()
     );
+    for feature in &floor::FEATURES {
+        println!("{}", feature.sums(&totals));
+    }
     for (name, count) in &totals {
         println!("  {name} {count}");
     }

@@ -3,6 +3,8 @@
 
 use std::fmt;
 
+use scribe::node::Writer;
+
 use crate::chance::Chance;
 
 const SPARES: u64 = 6;
@@ -51,10 +53,22 @@ pub enum Fault {
     /// Files of the entries sorted by key are deleted or damaged, on any node, also while it runs. They are derived: the
     /// node must go on as if nothing had happened.
     Sorted,
+    /// The object store answers some or all requests with 5xx or 429.
+    StoreRefuses,
+    /// The object store answers nothing. Some puts arrive when it is back, also those of processes that have ended.
+    StoreSilent,
+    /// The object store takes puts, and their answers are lost.
+    StoreLosesAnswers,
+    /// The credentials of one machine have expired.
+    StoreCredentials,
+    /// The object store loses an object.
+    StoreLosesObject,
+    /// A bit of an object flips.
+    StoreChangesObject,
 }
 
 impl Fault {
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 27] = [
         Self::PowerCut,
         Self::PowerCutMany,
         Self::PowerCutInside,
@@ -76,7 +90,26 @@ impl Fault {
         Self::Membership,
         Self::Unreadable,
         Self::Sorted,
+        Self::StoreRefuses,
+        Self::StoreSilent,
+        Self::StoreLosesAnswers,
+        Self::StoreCredentials,
+        Self::StoreLosesObject,
+        Self::StoreChangesObject,
     ];
+
+    /// Whether it needs an archive.
+    pub const fn is_of_store(self) -> bool {
+        matches!(
+            self,
+            Self::StoreRefuses
+                | Self::StoreSilent
+                | Self::StoreLosesAnswers
+                | Self::StoreCredentials
+                | Self::StoreLosesObject
+                | Self::StoreChangesObject
+        )
+    }
 
     /// Whether seeds draw it. A sync to the wrong place may lose acknowledged writes without a trace. Surviving that is
     /// not promised, so no seed may fail by it.
@@ -108,6 +141,12 @@ impl Fault {
             Self::Transfer => "transfer",
             Self::Membership => "membership",
             Self::Sorted => "sorted",
+            Self::StoreRefuses => "store-refuses",
+            Self::StoreSilent => "store-silent",
+            Self::StoreLosesAnswers => "store-loses-answers",
+            Self::StoreCredentials => "store-credentials",
+            Self::StoreLosesObject => "store-loses-object",
+            Self::StoreChangesObject => "store-changes-object",
         }
     }
 
@@ -144,14 +183,65 @@ pub struct Options {
     pub skew_ms_max: u64,
     pub fault_every_ms: u64,
     pub faults: Vec<Fault>,
+    pub archive: Option<ArchiveShape>,
+    /// Whether the first principal closes the ledger.
+    pub closed: bool,
+}
+
+/// What a seed with an archive draws.
+#[derive(Debug, Clone, Copy)]
+pub struct ArchiveShape {
+    pub interval_ms: u64,
+    /// `archive_keep` of the nodes that evict.
+    pub keep_bytes: u64,
+    /// Of 100 nodes, those that evict nothing.
+    pub keep_all_percent: u64,
+    pub tiles: bool,
+    pub first: bool,
+    /// A small cache sends more reads to the store.
+    pub entry_cache_bytes: u64,
+    /// Longest way to the store or back, milliseconds.
+    pub store_ms_max: u64,
+    /// Whether all machines are lost before the store has their last entries.
+    pub sudden_loss: bool,
+}
+
+impl ArchiveShape {
+    fn draw(chance: &mut Chance) -> Self {
+        Self {
+            interval_ms: *chance.pick(&[200, 1_000, 3_000]),
+            keep_bytes: *chance.pick(&[16, 48, 200]) * 1_024,
+            keep_all_percent: *chance.pick(&[0, 30]),
+            tiles: chance.percent(50),
+            first: chance.percent(25),
+            entry_cache_bytes: *chance.pick(&[64, 8_192]) * 1_024,
+            store_ms_max: *chance.pick(&[2, 10, 40]),
+            sudden_loss: chance.percent(40),
+        }
+    }
 }
 
 impl Options {
-    pub fn draw(seed: u64, seconds: u64, nodes: Option<u64>, only: &[Fault]) -> Self {
+    /// `nodes`, `only` and `archive` replace what the seed draws.
+    pub fn draw(
+        seed: u64,
+        seconds: u64,
+        nodes: Option<u64>,
+        only: &[Fault],
+        archive: Option<bool>,
+    ) -> Self {
         let mut chance = Chance::new(seed, "options");
         let drawn_nodes = *chance.pick(&[3, 3, 3, 3, 5, 5, 5, 7]);
-        let faults =
-            Fault::ALL.into_iter().filter(|fault| fault.is_drawn() && chance.percent(50)).collect();
+        let kinds = Fault::ALL.into_iter().filter(|fault| fault.is_drawn());
+        let (of_store, others): (Vec<_>, Vec<_>) = kinds.partition(|fault| fault.is_of_store());
+        let mut faults: Vec<_> = others.into_iter().filter(|_| chance.percent(50)).collect();
+        // A stream of its own: a seed has the same cluster with an archive and without one.
+        let mut for_archive = Chance::new(seed, "archive");
+        let drawn_archive = for_archive.percent(50) || only.iter().any(|fault| fault.is_of_store());
+        let archive =
+            archive.unwrap_or(drawn_archive).then(|| ArchiveShape::draw(&mut for_archive));
+        faults
+            .extend(of_store.into_iter().filter(|_| archive.is_some() && for_archive.percent(50)));
         Self {
             seed,
             seconds,
@@ -171,7 +261,14 @@ impl Options {
             skew_ms_max: *chance.pick(&[0, 100, 60_000]),
             fault_every_ms: *chance.pick(&[700, 1_500, 4_000]),
             faults: if only.is_empty() { faults } else { only.to_vec() },
+            archive,
+            closed: Chance::new(seed, "closed").percent(50),
         }
+    }
+
+    /// In whose name clients write who have no token.
+    pub fn writer(&self) -> Writer {
+        if self.closed { Writer::Operator(1) } else { Writer::Anyone }
     }
 }
 

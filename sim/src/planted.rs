@@ -8,7 +8,7 @@ use crate::real_time::RealTime;
 use crate::{Outcome, PlantedArgs};
 
 /// Name and effect of each bug in `planted/bugs.patch`.
-const BUGS: [(&str, &str); 52] = [
+const BUGS: [(&str, &str); 54] = [
     ("vote-not-synced", "a vote is given before it is on disk"),
     ("ack-before-sync", "entries are acknowledged before they are on disk"),
     ("directory-not-synced", "the name of a new segment is not made durable"),
@@ -64,6 +64,8 @@ const BUGS: [(&str, &str); 52] = [
     ("merge-drops-equal-keys", "merging sorted runs keeps one version of each key"),
     ("answer-of-an-older-state", "an answer rests on a state from before the question"),
     ("state-cosigned-unseen", "a node cosigns a state that it did not compute"),
+    ("evicted-unread", "a segment is evicted before it was read back from the archive"),
+    ("archived-before-stored", "entries count as archived when they are applied"),
 ];
 /// Faults for bugs that few kinds bring out. They replace what seeds draw, unless the command names some.
 const FAULTS: [(&str, &[Fault]); 9] = [
@@ -77,6 +79,8 @@ const FAULTS: [(&str, &[Fault]); 9] = [
     ("manifest-before-data", CUTS),
     ("manifest-not-synced", CUTS),
 ];
+/// Bugs that need an archive. All others are looked for without one, which is faster.
+const OF_ARCHIVE: [&str; 2] = ["evicted-unread", "archived-before-stored"];
 const CUTS: &[Fault] = &[Fault::PowerCut, Fault::PowerCutMany, Fault::PowerCutInside];
 /// Bugs that runs find hardly ever or never, each with the test that finds it. `it` marks integration tests.
 const TESTS: [(&str, &str); 23] = [
@@ -196,6 +200,8 @@ fn hunt(
     if let (Some((_, kinds)), true) = (special, shape.faults.is_empty()) {
         shape.faults = kinds.iter().map(|kind| kind.name().to_owned()).collect();
     }
+    shape.archive |= OF_ARCHIVE.contains(&bug);
+    shape.no_archive = !shape.archive;
     let pass = shape.arguments();
     let mut command = format!("planted {bug}");
     if !shape.faults.is_empty() {

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use scribe::cluster::peer::JoinToken;
 use scribe::node::{
-    AccessError, AdminError, AppendError, Appended, Change, Entry, Node, ReadError, Write,
+    AccessError, AdminError, AppendError, Appended, ArchiveError, Change, Entry, Node, Purpose,
+    ReadError, Write,
 };
 use scribe_client::wire::{AccessChange, AccessRequest};
 use scribe_proof::answer::Found;
+use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::{AsOf, Question};
 use tokio::sync::oneshot;
@@ -28,11 +30,17 @@ pub enum Request {
     ReadStale(Vec<u8>, oneshot::Sender<Result<(TreeSize, Option<Entry>), ReadError>>),
     /// Asks for a proved answer.
     Prove(Question, oneshot::Sender<Result<AsOf<Found>, ReadError>>),
+    /// Waits for a checkpoint of at least this size.
+    Publish(TreeSize, oneshot::Sender<Result<(), String>>),
+    /// Waits until the archive holds so many entries.
+    Archived(TreeSize, oneshot::Sender<Result<(), ArchiveError>>),
     Transfer,
     /// Makes a token for one new machine.
     Token(oneshot::Sender<Result<JoinToken, AdminError>>),
-    /// Changes who may do what, for the rules that this node has; the index of the entry.
-    Access(AccessChange, oneshot::Sender<Result<u64, AccessError>>),
+    /// Asks for a value with the hash of a token, or without one. Says whether the HTTP server would send it.
+    Admit(Option<Hash>, Purpose, oneshot::Sender<bool>),
+    /// Makes changes of who may do what, for the rules that this node has; the index of the first entry.
+    Access(Vec<AccessChange>, oneshot::Sender<Result<u64, AccessError>>),
     Administer(Change, oneshot::Sender<Result<(), AdminError>>),
     Membership(oneshot::Sender<Result<Membership, ReadError>>),
 }
@@ -45,9 +53,9 @@ pub struct Membership {
     pub known: BTreeMap<String, u64>,
 }
 
-async fn change_access(node: &Node, change: AccessChange) -> Result<u64, AccessError> {
+async fn change_access(node: &Node, changes: Vec<AccessChange>) -> Result<u64, AccessError> {
     let if_epoch = node.access().await?.epoch().get();
-    let request = AccessRequest { if_epoch, changes: vec![change], keep_open: true };
+    let request = AccessRequest { if_epoch, changes, keep_open: true };
     let changed = node.change_access(request, 0).await?;
     Ok(changed.indexes.first().copied().unwrap_or_default())
 }
@@ -85,11 +93,21 @@ pub async fn serve(node: Node, request: Request) {
             };
             drop(reply.send(answer.await));
         }
+        Request::Publish(size, reply) => {
+            drop(reply.send(node.publish(size).await.map(drop).map_err(|error| error.to_string())));
+        }
+        Request::Archived(size, reply) => drop(reply.send(node.wait_archived(size).await)),
         Request::Transfer => {
             node.hand_over().await;
         }
         Request::Token(reply) => drop(reply.send(node.join_token(TOKEN_VALIDITY))),
-        Request::Access(change, reply) => drop(reply.send(change_access(&node, change).await)),
+        Request::Admit(token, purpose, reply) => {
+            // Each principal may read.
+            let admitted = node.admit(token.as_ref(), purpose).await;
+            let _ = reply
+                .send(admitted.is_ok_and(|who| who.credential.is_some() || !who.rules.is_closed()));
+        }
+        Request::Access(changes, reply) => drop(reply.send(change_access(&node, changes).await)),
         Request::Administer(change, reply) => drop(reply.send(node.administer(change).await)),
         Request::Membership(reply) => {
             let members = async {

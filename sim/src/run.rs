@@ -1,5 +1,6 @@
 //! One run of one seed: a phase with faults, a phase without faults in which everything must work again, and the
-//! comparison with what clients were told.
+//! comparison with what clients were told. With an archive, the store is away for a while before the comparison, and the
+//! ledger is restored after it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -10,37 +11,32 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use scribe::keys::LastSigned;
-use scribe::node::{
-    AppendError, Appended, Condition, Entry, Node, ReadError, Write, WriteKind, Writer,
-};
+use scribe::node::{Entry, Node};
 use scribe_client::wire::{AccessChange, AccessRecord, Principal};
-use scribe_oracle::{
-    Checked, ClientId, NodeId, NodeState, OperationId, Request as Asked, Write as AskedWrite,
-};
-use scribe_proof::answer::Found;
+use scribe_oracle::{Checked, NodeId, NodeState};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::{Leaf, Metadata, SystemKind};
+use scribe_proof::leaf::{Leaf, SystemKind};
 use scribe_proof::order::{MemoryRun, Record, State, runs};
-use scribe_proof::{AsOf, Question};
 use serde::{Deserialize, Serialize};
-use tokio::sync::oneshot;
 use turmoil::Sim;
 
-use crate::clients::{self, Clients};
+use crate::archive::Archive;
+use crate::clients::Clients;
 use crate::cluster::{Cluster, Counts};
 use crate::court::{self, Court};
 use crate::faults::Faults;
 use crate::machine::{EPOCH_MS, Machine};
 use crate::operator::Operator;
 use crate::options::Options;
-use crate::requests::Request;
+use crate::outsiders::Outsiders;
+use crate::probes::{Probes, Then};
 use crate::trace::Trace;
 
 /// Longest second phase, milliseconds: elections, reconnections, fetching segments.
 const RECOVERY_MS_MAX: u64 = 60_000;
+/// The same with an archive: after the store has failed, a node pauses for up to a minute.
+const RECOVERY_WITH_ARCHIVE_MS_MAX: u64 = 130_000;
 const OBSERVE_EVERY_MS: u64 = 250;
-/// Client id of the writes that test each node in the second phase.
-const PROBE: u64 = 1_000;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Report {
@@ -81,13 +77,20 @@ pub fn run(
     while trace.now_ms() < end_ms && world.court.violation().is_none() {
         world.step(&mut sim)?;
         faults.tick(&mut sim, &mut world.cluster);
+        if let Some(archive) = &mut world.archive {
+            archive.practise(&mut sim);
+        }
     }
     trace.line("faults end");
     faults.end(&mut sim, &mut world.cluster);
     sim.set_fail_rate(0.0);
     sim.set_max_message_latency(Duration::from_millis(options.message_ms_max));
-    world.recover(&mut sim)?;
-    let checked = world.compare();
+    world.clients.stopping.store(true, Relaxed);
+    world.recover(&mut sim, Then::Prove)?;
+    world.lose_store(&mut sim)?;
+    world.compare();
+    world.lose_machines(&mut sim)?;
+    let checked = world.court.finish();
     Ok(world.report(options.seed, checked))
 }
 
@@ -97,6 +100,7 @@ struct World {
     trace: Trace,
     clients: Arc<Clients>,
     operator: Operator,
+    archive: Option<Archive>,
     now: Arc<AtomicU64>,
     observed_ms: u64,
     led: (u64, u64),
@@ -121,13 +125,17 @@ impl World {
             options: options.clone(),
             machines: cluster.machines.clone(),
             court: court.clone(),
+            store: cluster.store.clone(),
+            outsiders: options.closed.then(|| Arc::new(Outsiders::new(trace.clone()))),
             stopping: AtomicBool::new(false),
             running: AtomicU64::new(options.clients),
             credentials: Mutex::default(),
         });
         let operator = Operator::new(cluster.machines.clone(), trace.clone());
+        let archive = Archive::new(options, home, &cluster, trace, &court)?;
         Ok(Self {
             operator,
+            archive,
             cluster,
             court,
             trace: trace.clone(),
@@ -146,6 +154,9 @@ impl World {
         self.cluster.place(sim);
         sim.client("clients", Arc::clone(&self.clients).run());
         sim.client("operator", self.operator.run(options));
+        if let Some(archive) = &self.archive {
+            archive.begin(sim);
+        }
     }
 
     fn step(&mut self, sim: &mut Sim<'_>) -> Result<(), Box<dyn std::error::Error>> {
@@ -215,8 +226,12 @@ impl World {
             self.published.insert(published.size);
             self.court.tell(|judge, at| judge.note_seen(at, id, &published.note));
         }
-        if let Ok(Some(last)) = LastSigned::load(&self.home.join(&machine.name)) {
+        let signed = LastSigned::load(&self.home.join(&machine.name)).ok().flatten();
+        if let Some(last) = &signed {
             self.court.tell(|judge, at| judge.signed(at, id, last.size, last.root));
+        }
+        if let Some(archive) = &mut self.archive {
+            archive.observe(machine, &node, signed.map(|last| last.size));
         }
         let sealed = node.sealed_list();
         let told = self.sealed.entry(machine.id).or_default();
@@ -234,34 +249,81 @@ impl World {
         let before = self.fetched.insert(id, bytes).unwrap_or_default();
         if bytes > before {
             self.cluster.count("segments_caught_up");
+            if self.archive.as_ref().is_some_and(Archive::has_evicted) {
+                self.cluster.count("caught_up_after_eviction");
+            }
         }
     }
 
     /// After the last fault each node must take a write, and all must get the same tree.
-    fn recover(&mut self, sim: &mut Sim<'_>) -> Result<(), Box<dyn std::error::Error>> {
-        self.clients.stopping.store(true, Relaxed);
+    fn recover(&mut self, sim: &mut Sim<'_>, then: Then) -> Result<(), Box<dyn std::error::Error>> {
         let from_ms = self.trace.now_ms();
-        let mut probes = Probes::default();
+        let mut probes = Probes::new(then, from_ms, self.clients.options.writer());
+        let (most_ms, since) = match &self.cluster.store {
+            Some(store) if store.answers() => {
+                (RECOVERY_WITH_ARCHIVE_MS_MAX, "all faults have ended")
+            }
+            Some(_) => (RECOVERY_MS_MAX, "the store went away"),
+            None => (RECOVERY_MS_MAX, "all faults have ended"),
+        };
         loop {
             if self.court.violation().is_some() {
                 return Ok(());
             }
             self.step(sim)?;
-            let waiting = self.waiting_for(&mut probes);
             let now = self.trace.now_ms();
+            if let Some(archive) = &mut self.archive {
+                archive.look_after(sim, &mut self.cluster);
+            }
+            let waiting = self.waiting_for(&mut probes);
             let Some(waiting) = waiting else {
                 let ms = now - from_ms;
                 self.trace.line(format_args!("all is well after {ms} ms"));
                 *self.cluster.counts.entry("recovery_ms").or_default() += ms;
                 return Ok(());
             };
-            if now > from_ms + RECOVERY_MS_MAX {
-                self.court.violated(format!(
-                    "liveness: {RECOVERY_MS_MAX} ms after all faults have ended, {waiting}"
-                ));
+            if now > from_ms + most_ms {
+                self.court.violated(format!("liveness: {most_ms} ms after {since}, {waiting}"));
                 return Ok(());
             }
         }
+    }
+
+    /// While the store is away, nodes must start, take writes and publish them.
+    fn lose_store(&mut self, sim: &mut Sim<'_>) -> Result<(), Box<dyn std::error::Error>> {
+        let Some(archive) = self.archive.as_mut().filter(|_| self.court.violation().is_none())
+        else {
+            return Ok(());
+        };
+        let (shape, store) = (archive.shape, archive.store.clone());
+        archive.begin_outage(sim, &mut self.cluster);
+        // With `archive_first`, nothing is signed that the store lacks.
+        self.recover(sim, if shape.first { Then::Nothing } else { Then::Publish })?;
+        for id in self.cluster.ids() {
+            self.observe(&self.cluster.machine(id));
+        }
+        store.heal();
+        if shape.sudden_loss { Ok(()) } else { self.recover(sim, Then::Nothing) }
+    }
+
+    /// All machines are lost, and the ledger is restored from the store.
+    fn lose_machines(&mut self, sim: &mut Sim<'_>) -> Result<(), Box<dyn std::error::Error>> {
+        let Some(archive) = self.archive.as_mut().filter(|_| self.court.violation().is_none())
+        else {
+            return Ok(());
+        };
+        archive.begin_restore(sim, &mut self.cluster);
+        let from_ms = self.trace.now_ms();
+        while self.archive.as_ref().is_some_and(Archive::is_restoring)
+            && self.court.violation().is_none()
+        {
+            self.step(sim)?;
+            if self.trace.now_ms() > from_ms + RECOVERY_MS_MAX {
+                self.court
+                    .violated(format!("liveness: the restore takes over {RECOVERY_MS_MAX} ms"));
+            }
+        }
+        Ok(())
     }
 
     /// What still keeps the second phase from ending.
@@ -269,14 +331,10 @@ impl World {
         if self.operator.is_busy() {
             return Some("it is not certain what became of a change of the membership".to_owned());
         }
-        let healthy =
-            |machine: &&Arc<Machine>| machine.is_present() && !machine.damaged.load(Relaxed);
+        let healthy = |machine: &&Arc<Machine>| machine.is_healthy();
         for machine in self.cluster.machines.iter().filter(healthy) {
-            if !probes.passed(machine, &self.court) {
-                return Some(match probes.proving.contains_key(&machine.id) {
-                    false => format!("{} has not taken a write", machine.name),
-                    true => format!("{} has not proved its write{}", machine.name, probes.refused),
-                });
+            if let Some(waiting) = probes.waiting_for(machine, &self.court) {
+                return Some(waiting);
             }
         }
         let running = self.clients.running.load(Relaxed);
@@ -304,11 +362,11 @@ impl World {
         if heads.values().any(|head| Some(*head) != first) {
             return Some(format!("the nodes have different heads: {heads:?}"));
         }
-        None
+        self.archive.as_ref()?.waiting_for(&self.cluster, first?.0)
     }
 
     /// Compares the whole ledger of every node with what clients were told and nodes showed.
-    fn compare(&mut self) -> Checked {
+    fn compare(&mut self) {
         for machine in &self.cluster.machines {
             let damaged = machine.damaged.load(Relaxed);
             let Some(node) = machine.node() else { continue };
@@ -354,7 +412,6 @@ impl World {
                 }
             }
         }
-        self.court.finish()
     }
 
     fn report(&self, seed: u64, checked: Checked) -> Report {
@@ -363,7 +420,11 @@ impl World {
             let digest = self.cluster.disk_digest(id);
             self.trace.line(format_args!("disk of n{id}: {digest:016x}"));
         }
-        let counts: [Counts; 2] = [self.cluster.counts.clone(), self.operator.counts()];
+        let of_store = self.cluster.store.as_ref().map(|store| store.counts()).unwrap_or_default();
+        let outsiders = self.clients.outsiders.as_ref();
+        let of_outsiders = outsiders.map(|outsiders| outsiders.counts()).unwrap_or_default();
+        let counts: [Counts; 4] =
+            [self.cluster.counts.clone(), self.operator.counts(), of_store, of_outsiders];
         let mut counts: BTreeMap<String, u64> =
             counts.into_iter().flatten().map(|(name, count)| (name.to_owned(), count)).collect();
         for (name, count) in checked.counts() {
@@ -408,13 +469,6 @@ impl Authors {
     }
 }
 
-type Proof = oneshot::Receiver<Result<AsOf<Found>, ReadError>>;
-
-/// The question about a machine's own write.
-fn probe(id: u64) -> Question {
-    Question::latest(format!("probe-{id}").as_bytes())
-}
-
 /// The entries so far, to sort them at each state entry that ends a checkpoint.
 struct States<'a> {
     published: &'a BTreeSet<TreeSize>,
@@ -444,89 +498,5 @@ impl States<'_> {
         });
         let is_true = roots.eq(state.roots.iter().copied());
         (!is_true).then(|| format!("a false state was published: entry {}", entry.index))
-    }
-}
-
-/// One write through each node, repeated until it is acknowledged. Then the node must prove that it is the latest.
-#[derive(Default)]
-struct Probes {
-    passed: BTreeSet<u64>,
-    /// The index of the acknowledged write, and the proof that is asked for.
-    proving: BTreeMap<u64, (LeafIndex, Option<Proof>)>,
-    /// Why the last proof was refused.
-    refused: String,
-    waiting: BTreeMap<u64, (OperationId, oneshot::Receiver<Result<Appended, AppendError>>)>,
-    tried: u64,
-}
-
-impl Probes {
-    fn passed(&mut self, machine: &Machine, court: &Court) -> bool {
-        if self.passed.contains(&machine.id) {
-            return true;
-        }
-        if let Some((index, proof)) = self.proving.get_mut(&machine.id) {
-            let asked = proof.take();
-            match asked.map(|mut receiver| (receiver.try_recv(), receiver)) {
-                Some((Err(oneshot::error::TryRecvError::Empty), receiver)) => {
-                    *proof = Some(receiver);
-                }
-                Some((Ok(Ok(found)), _)) => {
-                    court.proved(machine, &probe(machine.id), &found, index.tree_size().get());
-                    self.passed.insert(machine.id);
-                }
-                answered => {
-                    if let Some((Ok(Err(error)), _)) = answered {
-                        self.refused = format!(": {error}");
-                    }
-                    let Some(inbox) = machine.inbox() else { return false };
-                    let (sender, receiver) = oneshot::channel();
-                    drop(inbox.send(Request::Prove(probe(machine.id), sender)));
-                    *proof = Some(receiver);
-                }
-            }
-            return false;
-        }
-        let outcome = match self.waiting.get_mut(&machine.id) {
-            None => {
-                self.send(machine, court);
-                return false;
-            }
-            Some((operation, receiver)) => match receiver.try_recv() {
-                Ok(said) => (*operation, clients::outcome(said)),
-                Err(oneshot::error::TryRecvError::Empty) => return false,
-                Err(oneshot::error::TryRecvError::Closed) => {
-                    (*operation, scribe_oracle::Outcome::Unknown)
-                }
-            },
-        };
-        self.waiting.remove(&machine.id);
-        let (operation, outcome) = outcome;
-        if let scribe_oracle::Outcome::Acknowledged(entries) = &outcome {
-            let index = entries.first().map_or(LeafIndex::FIRST, |entry| entry.index);
-            self.proving.insert(machine.id, (index, None));
-        }
-        court.returned(operation, outcome);
-        false
-    }
-
-    fn send(&mut self, machine: &Machine, court: &Court) {
-        let Some(inbox) = machine.inbox() else { return };
-        self.tried += 1;
-        let (key, value) = (format!("probe-{}", machine.id), format!("probe {}", self.tried));
-        let asked = Asked::Write(AskedWrite::put(key.clone(), value.as_bytes()));
-        let node = Some(NodeId(machine.id));
-        let began = court.tell(|judge, at| Ok(judge.invoked(at, ClientId(PROBE), node, asked)));
-        let Some(operation) = began else { return };
-        let write = Write {
-            key: Bytes::from(key),
-            kind: WriteKind::Put { metadata: Metadata::default(), value: Bytes::from(value) },
-            condition: Condition::None,
-            idempotency_key: None,
-            writer: Writer::Anyone,
-        };
-        let (sender, receiver) = oneshot::channel();
-        // If the node is gone, the receiver reports it.
-        drop(inbox.send(Request::Write(write, sender)));
-        self.waiting.insert(machine.id, (operation, receiver));
     }
 }

@@ -19,6 +19,8 @@ pub struct Trace(Arc<Inner>);
 struct Inner {
     now_ms: AtomicU64,
     lines: Mutex<Lines>,
+    /// The run's directory. Its name differs from run to run, so lines leave it out.
+    home: String,
 }
 
 #[derive(Debug)]
@@ -33,10 +35,11 @@ struct Lines {
 
 impl Trace {
     /// A trace that also writes every line to a file, or to stderr.
-    pub fn new(path: Option<&Path>, echo: bool) -> std::io::Result<Self> {
+    pub fn new(path: Option<&Path>, echo: bool, home: &Path) -> std::io::Result<Self> {
         let file = path.map(File::create).transpose()?.map(BufWriter::new);
         Ok(Self(Arc::new(Inner {
             now_ms: AtomicU64::new(0),
+            home: format!("{}/", home.display()),
             lines: Mutex::new(Lines {
                 last: VecDeque::new(),
                 count: 0,
@@ -56,7 +59,7 @@ impl Trace {
     }
 
     pub fn line(&self, text: impl std::fmt::Display) {
-        let line = format!("{:>7} {text}", self.now_ms());
+        let line = format!("{:>7} {text}", self.now_ms()).replace(&self.0.home, "");
         let mut lines = self.0.lines.lock();
         lines.count += 1;
         for byte in line.bytes().chain([b'\n']) {

@@ -1,12 +1,12 @@
 //! Files whose reads are requests to the archive.
 //!
 //! The store reads on threads that may block. The requests run on a thread of their own, so that no worker of the node can
-//! wait for itself.
+//! wait for itself. The simulated world has one thread: there, the store answers such a request at once or not at all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak, mpsc};
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
@@ -58,19 +58,10 @@ impl Remote {
     ///
     /// # Errors
     /// The system starts no thread.
+    #[cfg(not(feature = "simulation"))]
     pub fn start(bucket: Bucket) -> io::Result<Arc<Self>> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let requests = runtime.handle().clone();
-        let remote = Arc::new_cyclic(|this: &Weak<Self>| Self {
-            this: this.clone(),
-            bucket,
-            requests,
-            pieces: Mutex::default(),
-            reads: Mutex::default(),
-            wanted: Mutex::default(),
-            asked: Notify::new(),
-            stats: RemoteStats::default(),
-        });
+        let remote = Self::new(bucket, runtime.handle().clone());
         let this = Arc::downgrade(&remote);
         std::thread::Builder::new().name("archive".to_owned()).spawn(move || {
             runtime.block_on(async {
@@ -83,6 +74,28 @@ impl Remote {
         Ok(remote)
     }
 
+    /// Uses the runtime of the simulated machine.
+    ///
+    /// # Errors
+    /// None.
+    #[cfg(feature = "simulation")]
+    pub fn start(bucket: Bucket) -> io::Result<Arc<Self>> {
+        Ok(Self::new(bucket, Handle::current()))
+    }
+
+    fn new(bucket: Bucket, requests: Handle) -> Arc<Self> {
+        Arc::new_cyclic(|this: &Weak<Self>| Self {
+            this: this.clone(),
+            bucket,
+            requests,
+            pieces: Mutex::default(),
+            reads: Mutex::default(),
+            wanted: Mutex::default(),
+            asked: Notify::new(),
+            stats: RemoteStats::default(),
+        })
+    }
+
     /// Takes a segment that should be here again.
     pub fn next_wanted(&self) -> Option<u32> {
         self.wanted.lock().pop_first()
@@ -93,12 +106,8 @@ impl Remote {
         &self,
         request: impl Future<Output = Result<T, BucketError>> + Send + 'static,
     ) -> io::Result<T> {
-        let (sender, receiver) = mpsc::sync_channel(1);
-        self.requests.spawn(async move {
-            // The reader waits for it.
-            let _ = sender.send(request.await);
-        });
-        let answer = receiver.recv().map_err(|_| unreachable_archive(&"the node is stopping"))?;
+        let answer = blocking::wait(&self.requests, request);
+        let answer = answer.ok_or_else(|| unreachable_archive(&"the node is stopping"))?;
         answer.map_err(|error| unreachable_archive(&error))
     }
 

@@ -51,7 +51,9 @@ pub(super) fn open_stopped(
     options: &NodeOptions,
     identity: LogIdentity,
 ) -> Result<OpenStore, StartError> {
-    open_store(options, Arc::new(RealDisk), IndexKind::Fjall, identity, None)
+    // The index database has threads, which no seed controls.
+    let index = if cfg!(feature = "simulation") { IndexKind::Memory } else { IndexKind::Fjall };
+    open_store(options, Arc::new(RealDisk), index, identity, None)
 }
 
 pub(super) fn log_options(options: &NodeOptions) -> LogOptions {

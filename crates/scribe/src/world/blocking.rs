@@ -2,6 +2,7 @@
 
 use std::io;
 
+use tokio::runtime::Handle;
 use tokio::task::JoinError;
 
 /// Runs the work on a thread that may block.
@@ -36,4 +37,39 @@ pub(crate) async fn run<T: Send + 'static>(
     // Other tasks may run first, as they do beside a real thread.
     tokio::task::yield_now().await;
     Ok(work())
+}
+
+/// Runs a future on the runtime of another thread, and blocks until it is done. `None` if that runtime has ended.
+#[cfg(not(feature = "simulation"))]
+pub(crate) fn wait<T: Send + 'static>(
+    runtime: &Handle,
+    future: impl Future<Output = T> + Send + 'static,
+) -> Option<T> {
+    let (sender, receiver) = std::sync::mpsc::sync_channel(1);
+    runtime.spawn(async move {
+        // The caller waits for it.
+        let _ = sender.send(future.await);
+    });
+    receiver.recv().ok()
+}
+
+#[cfg(feature = "simulation")]
+thread_local! {
+    static BLOCKED: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+}
+
+/// Polls the future once: no time passes while the only thread blocks. `None` if it is not done then.
+#[cfg(feature = "simulation")]
+pub(crate) fn wait<T>(runtime: &Handle, future: impl Future<Output = T>) -> Option<T> {
+    let _entered = runtime.enter();
+    BLOCKED.set(true);
+    let done = futures::FutureExt::now_or_never(future);
+    BLOCKED.set(false);
+    done
+}
+
+/// Whether the simulation's thread blocks until the running future is done. That future must not sleep.
+#[cfg(feature = "simulation")]
+pub fn is_blocked() -> bool {
+    BLOCKED.get()
 }

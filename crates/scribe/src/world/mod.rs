@@ -18,6 +18,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use rand::RngCore;
 
+#[cfg(feature = "simulation")]
+pub use self::blocking::is_blocked;
+
 /// Wall clock and randomness. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct World {

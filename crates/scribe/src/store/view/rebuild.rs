@@ -183,6 +183,9 @@ pub(crate) fn open_index(
     report: &mut OpenReport,
 ) -> Result<Box<dyn KeyIndex>, StoreError> {
     match options.index {
+        #[cfg(feature = "simulation")]
+        IndexKind::Memory => Ok(Box::new(MemoryIndex::kept_for(directory))),
+        #[cfg(not(feature = "simulation"))]
         IndexKind::Memory => Ok(Box::new(MemoryIndex::default())),
         IndexKind::Fjall => {
             let path = directory.join("index");

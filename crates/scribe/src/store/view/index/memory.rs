@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::ops::Bound;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::RwLock;
@@ -14,7 +15,7 @@ use crate::store::view::types::{Remembered, Version};
 /// An index that lives as long as the store.
 #[derive(Debug, Default)]
 pub struct MemoryIndex {
-    state: RwLock<State>,
+    state: Arc<RwLock<State>>,
 }
 
 #[derive(Debug, Default)]
@@ -22,6 +23,23 @@ struct State {
     segments: BTreeMap<u32, IndexedSegment>,
     keys: BTreeMap<Bytes, BTreeMap<LeafIndex, Version>>,
     remembered: HashMap<[u8; 16], Remembered>,
+}
+
+#[cfg(feature = "simulation")]
+static KEPT: RwLock<BTreeMap<std::path::PathBuf, MemoryIndex>> = RwLock::new(BTreeMap::new());
+
+#[cfg(feature = "simulation")]
+impl MemoryIndex {
+    /// Gives a data directory an empty index that outlives its stores, as the database does. Without one, each start
+    /// would read all evicted segments.
+    pub fn keep_for(directory: &std::path::Path) {
+        KEPT.write().insert(directory.to_owned(), Self::default());
+    }
+
+    pub(crate) fn kept_for(directory: &std::path::Path) -> Self {
+        let state = KEPT.read().get(directory).map(|kept| Arc::clone(&kept.state));
+        Self { state: state.unwrap_or_default() }
+    }
 }
 
 impl KeyIndex for MemoryIndex {

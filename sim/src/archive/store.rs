@@ -1,0 +1,304 @@
+//! The object store of a run: its objects, its faults, and what it knows about the nodes. [`super::link`] is the way to it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
+use scribe::archive::Bucket;
+use scribe::archive::bucket::CHECKPOINT;
+use scribe::archive::cursor::Place;
+use scribe::archive::progress::ArchiveOptions;
+use scribe::store::segment::format::SegmentHeader;
+use scribe_proof::SignedCheckpoint;
+use scribe_proof::index::TreeSize;
+
+use super::accepted::Accepted;
+use super::link::Link;
+use crate::chance::Chance;
+use crate::cluster::Counts;
+use crate::court::Court;
+use crate::options::ArchiveShape;
+use crate::trace::Trace;
+
+/// The object that says whose archive it is.
+const OWNER: &str = "ledger";
+
+/// Why requests fail.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Trouble {
+    /// So many of 100 requests get 5xx or 429, also when they are repeated.
+    Refuses {
+        percent: u64,
+    },
+    Silent,
+    /// Puts happen, and half of their answers are lost.
+    LosesAnswers,
+    /// The credentials of this machine have expired.
+    Expired {
+        of: u64,
+    },
+}
+
+#[derive(Debug, Clone)]
+pub struct Store {
+    state: Arc<Mutex<State>>,
+    seed: u64,
+    pub(super) shape: ArchiveShape,
+}
+
+#[derive(Debug)]
+pub(super) struct State {
+    pub(super) chance: Chance,
+    pub(super) trouble: Option<Trouble>,
+    /// Creates that arrive when the silence ends: machine, name, bytes.
+    pub(super) late: Vec<(u64, String, Bytes)>,
+    pieces: BTreeMap<Place, Bytes>,
+    /// All other objects.
+    others: BTreeMap<String, Bytes>,
+    accepted: Accepted,
+    /// Pieces with a flipped bit.
+    changed: BTreeSet<Place>,
+    /// Whether an object was lost or changed since the operator last looked.
+    unmended: bool,
+    /// By machine and segment: the bytes from its start on that the machine has read back unchanged.
+    read_back: BTreeMap<(u64, u32), u64>,
+    /// Largest size that a node has called archived.
+    called: TreeSize,
+    counts: Counts,
+    trace: Trace,
+    court: Court,
+}
+
+impl State {
+    pub(super) fn count(&mut self, what: &'static str) {
+        *self.counts.entry(what).or_default() += 1;
+    }
+
+    /// Stores an object. `false` if it must be new, and there is one of this name.
+    pub(super) fn put(&mut self, by: u64, name: &str, bytes: Bytes, create: bool) -> bool {
+        if by == super::restore::DRILL {
+            self.court.violated(format!("archive: a restore for practice writes `{name}`"));
+        }
+        if create && self.object(name).is_some() {
+            return false;
+        }
+        self.trace.line(format_args!("store: n{by} puts `{name}`, {} bytes", bytes.len()));
+        let Some(place) = Place::parse(name) else {
+            if name == CHECKPOINT {
+                self.judge_checkpoint(&bytes);
+            }
+            self.others.insert(name.to_owned(), bytes);
+            return true;
+        };
+        if !create {
+            self.court.violated(format!("archive: n{by} replaces `{name}`"));
+        }
+        if let Err(reason) = self.accepted.add(place, &bytes) {
+            self.court.violated(format!("archive: n{by} creates `{name}`, but {reason}"));
+        }
+        self.pieces.insert(place, bytes);
+        self.count("pieces_stored");
+        true
+    }
+
+    fn judge_checkpoint(&self, note: &[u8]) {
+        let Ok(signed) = SignedCheckpoint::parse(&String::from_utf8_lossy(note)) else {
+            return self.court.violated("archive: its checkpoint is none");
+        };
+        let head = signed.checkpoint();
+        self.court.tell(|judge, at| judge.checkpoint_held(at, "the archive", head.size, head.root));
+        self.expect_accepted("its checkpoint covers", head.size);
+    }
+
+    fn expect_accepted(&self, claim: &str, size: TreeSize) {
+        let held = self.accepted.size();
+        if size > held {
+            self.court.violated(format!("archive: {claim} {size} entries, the store got {held}"));
+        }
+    }
+
+    pub(super) fn object(&self, name: &str) -> Option<&Bytes> {
+        Place::parse(name).map_or_else(|| self.others.get(name), |place| self.pieces.get(&place))
+    }
+
+    /// Notes that a machine has got a whole object.
+    pub(super) fn note_read(&mut self, by: u64, name: &str) {
+        let Some(place) = Place::parse(name).filter(|place| !self.changed.contains(place)) else {
+            return;
+        };
+        let end = place.offset + self.pieces.get(&place).map_or(0, Bytes::len) as u64;
+        let read = self.read_back.entry((by, place.segment)).or_default();
+        if place.offset <= *read {
+            *read = end.max(*read);
+        }
+    }
+
+    /// Names and lengths of the objects below a folder, in order.
+    pub(super) fn list(&self, folder: &str) -> Vec<(String, u64)> {
+        let pieces = self.pieces.iter().map(|(place, bytes)| (place.name(), bytes));
+        let all = pieces.chain(self.others.iter().map(|(name, bytes)| (name.clone(), bytes)));
+        let below = all.filter(|(name, _)| name.starts_with(folder));
+        below.map(|(name, bytes)| (name, bytes.len() as u64)).collect()
+    }
+}
+
+impl Store {
+    pub fn new(seed: u64, shape: ArchiveShape, trace: &Trace, court: &Court) -> Self {
+        let state = State {
+            chance: Chance::new(seed, "store"),
+            trouble: None,
+            late: Vec::new(),
+            pieces: BTreeMap::new(),
+            others: BTreeMap::new(),
+            accepted: Accepted::default(),
+            changed: BTreeSet::new(),
+            unmended: false,
+            read_back: BTreeMap::new(),
+            called: TreeSize::EMPTY,
+            counts: Counts::from([("archives", 1)]),
+            trace: trace.clone(),
+            court: court.clone(),
+        };
+        Self { state: Arc::new(Mutex::new(state)), seed, shape }
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock()
+    }
+
+    /// The archive settings of a machine.
+    pub fn options_of(&self, machine: u64) -> ArchiveOptions {
+        let ArchiveShape { interval_ms, keep_bytes, keep_all_percent, tiles, first, .. } =
+            self.shape;
+        let keeps_all =
+            Chance::new(self.seed, &format!("keep {machine}")).percent(keep_all_percent);
+        let bucket = Bucket::in_store(Arc::new(Link { store: self.clone(), machine }));
+        let keep_bytes = (!keeps_all).then_some(keep_bytes);
+        ArchiveOptions { bucket, interval_ms, keep_bytes, tiles, first }
+    }
+
+    pub fn count(&self, what: &'static str) {
+        self.lock().count(what);
+    }
+
+    pub fn add(&self, what: &'static str, count: u64) {
+        *self.lock().counts.entry(what).or_default() += count;
+    }
+
+    pub fn counted(&self, what: &str) -> u64 {
+        self.lock().counts.get(what).copied().unwrap_or_default()
+    }
+
+    pub fn counts(&self) -> Counts {
+        self.lock().counts.clone()
+    }
+
+    /// Begins a trouble. `false` if there is one already.
+    pub fn trouble(&self, trouble: Trouble) -> bool {
+        let mut state = self.lock();
+        let begins = state.trouble.is_none();
+        if begins {
+            state.trouble = Some(trouble);
+            state.count("store_troubles");
+            state.trace.line(format_args!("store: {trouble:?}"));
+        }
+        begins
+    }
+
+    pub fn heal(&self) {
+        let mut state = self.lock();
+        state.trouble = None;
+        for (by, name, bytes) in std::mem::take(&mut state.late) {
+            state.count("late_puts");
+            state.put(by, &name, bytes, true);
+        }
+    }
+
+    pub fn answers(&self) -> bool {
+        self.lock().trouble.is_none()
+    }
+
+    /// Loses an object, or flips a bit of a piece. Often it is one of the newest, which the leader still works with.
+    pub fn damage(&self, change: bool) {
+        let state = &mut *self.lock();
+        let places: Vec<Place> = state.pieces.keys().rev().copied().collect();
+        let reach = if state.chance.percent(40) { places.len().min(3) } else { places.len() };
+        let Some(place) = places.get(state.chance.below(reach as u64) as usize) else { return };
+        let name = if change {
+            let mut bytes = state.pieces[place].to_vec();
+            let at = state.chance.below(bytes.len() as u64) as usize;
+            bytes[at] ^= 1 << state.chance.below(8);
+            state.pieces.insert(*place, bytes.into());
+            state.changed.insert(*place);
+            place.name()
+        } else if state.chance.percent(10) {
+            state.others.remove(OWNER);
+            OWNER.to_owned()
+        } else {
+            state.pieces.remove(place);
+            state.changed.remove(place);
+            place.name()
+        };
+        state.unmended = true;
+        state.count(if change { "objects_changed" } else { "objects_lost" });
+        let what = if change { "changes" } else { "loses" };
+        state.trace.line(format_args!("store: {what} `{name}`"));
+    }
+
+    /// Moves changed objects out. Puts lost bytes back from a copy, if `needed` says so for their segment. Returns whether
+    /// the leader must look at the archive again.
+    pub fn mend(&self, needed: impl Fn(&SegmentHeader) -> bool) -> bool {
+        let state = &mut *self.lock();
+        for place in std::mem::take(&mut state.changed) {
+            state.trace.line(format_args!("operator: moves `{}` out", place.name()));
+            state.pieces.remove(&place);
+        }
+        for (place, length) in state.accepted.holes(&state.pieces) {
+            if state.accepted.header(place.segment).is_some_and(|header| needed(&header)) {
+                let bytes = Bytes::copy_from_slice(state.accepted.bytes(place, length));
+                state.trace.line(format_args!("operator: puts `{}` back", place.name()));
+                state.pieces.insert(place, bytes);
+                state.count("objects_put_back");
+                state.unmended = true;
+            }
+        }
+        std::mem::take(&mut state.unmended)
+    }
+
+    /// The first object that is lost or changed.
+    pub fn first_damaged(&self) -> Option<String> {
+        let state = self.lock();
+        let hole = state.accepted.holes(&state.pieces).first().map(|(place, _)| *place);
+        let owner_is_lost = !state.pieces.is_empty() && !state.others.contains_key(OWNER);
+        let piece = hole.or(state.changed.first().copied()).map(|place| place.name());
+        piece.or(owner_is_lost.then(|| OWNER.to_owned()))
+    }
+
+    /// Whether it answers, and has all that it has accepted.
+    pub fn is_well(&self) -> bool {
+        self.answers() && self.first_damaged().is_none()
+    }
+
+    /// Judges a claim that needs so many entries in the store.
+    pub fn expect_accepted(&self, claim: &str, size: TreeSize) {
+        self.lock().expect_accepted(claim, size);
+    }
+
+    /// A node says that the archive holds so many entries.
+    pub fn called_archived(&self, node: &str, size: TreeSize) {
+        let mut state = self.lock();
+        state.expect_accepted(&format!("{node} calls archived"), size);
+        state.called = state.called.max(size);
+    }
+
+    /// The most entries that a node has called archived.
+    pub fn called(&self) -> TreeSize {
+        self.lock().called
+    }
+
+    /// Bytes from the start of a segment on that a machine has read back unchanged.
+    pub fn read_back(&self, machine: u64, segment: u32) -> u64 {
+        self.lock().read_back.get(&(machine, segment)).copied().unwrap_or_default()
+    }
+}

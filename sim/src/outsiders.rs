@@ -1,0 +1,163 @@
+//! Clients without a token, and with a revoked one, ask the nodes of a closed ledger for values.
+//!
+//! After a change of access has returned, no node may give them one. The exception is in SECURITY.md: a node that is cut
+//! off answers stale reads by the last rules it knows.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use parking_lot::Mutex;
+use scribe::node::Purpose;
+use scribe_proof::hash::Hash;
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+
+use crate::chance::Chance;
+use crate::clients::Clients;
+use crate::cluster::Counts;
+use crate::machine::{Machine, Presence};
+use crate::requests::Request;
+use crate::trace::Trace;
+
+/// How long a node may take to notice that it is cut off or lags, milliseconds.
+const NOTICE_MS: u64 = 5_000;
+/// How long a process counts as starting, milliseconds.
+const STARTING_MS: u64 = 1_000;
+
+/// A change that has returned, and that locks a client out.
+#[derive(Debug, Clone, Copy)]
+struct LockedOut {
+    /// `None`: the ledger was closed.
+    token: Option<Hash>,
+    /// Index of the entry.
+    index: u64,
+    returned_ms: u64,
+}
+
+#[derive(Debug)]
+pub struct Outsiders {
+    locked_out: Mutex<Vec<LockedOut>>,
+    /// By machine: when its node was last seen cut off, milliseconds.
+    cut_off_ms: Mutex<BTreeMap<u64, u64>>,
+    counts: Mutex<Counts>,
+    trace: Trace,
+}
+
+impl Outsiders {
+    pub fn new(trace: Trace) -> Self {
+        let counts = Mutex::new(Counts::from([("closed_ledgers", 1)]));
+        Self { locked_out: Mutex::default(), cut_off_ms: Mutex::default(), counts, trace }
+    }
+
+    /// A change has returned: the entry at `index` revokes a token, or closes the ledger.
+    pub fn lock_out(&self, token: Option<Hash>, index: u64) {
+        let what = if token.is_some() { "a token is revoked" } else { "the ledger is closed" };
+        self.trace.line(format_args!("{what} by entry {index}"));
+        self.locked_out.lock().push(LockedOut { token, index, returned_ms: self.trace.now_ms() });
+    }
+
+    pub fn is_closed(&self) -> bool {
+        self.locked_out.lock().iter().any(|locked| locked.token.is_none())
+    }
+
+    pub fn counts(&self) -> Counts {
+        self.counts.lock().clone()
+    }
+
+    fn count(&self, what: &'static str) {
+        *self.counts.lock().entry(what).or_default() += 1;
+    }
+
+    /// Asks all nodes, most often those that start, join, lag or are cut off.
+    pub async fn run(self: Arc<Self>, clients: Arc<Clients>) {
+        let mut chance = Chance::new(clients.options.seed, "outsiders");
+        while !clients.stopping.load(Relaxed) {
+            sleep(chance.ms(20..=150)).await;
+            let known = self.locked_out.lock().clone();
+            let Some(newest) = known.last() else { continue };
+            for machine in &clients.machines {
+                let locked = if chance.percent(50) { *newest } else { *chance.pick(&known) };
+                let Some(state) = self.state_of(machine, locked) else { continue };
+                if chance.percent(if state == "outsiders_at_current" { 5 } else { 50 }) {
+                    self.count(state);
+                    let purpose = *chance.pick(&[Purpose::Read, Purpose::StaleRead]);
+                    let (this, clients) = (Arc::clone(&self), Arc::clone(&clients));
+                    let machine = Arc::clone(machine);
+                    tokio::spawn(async move {
+                        if let Err(violation) = this.ask(&machine, locked, purpose).await {
+                            clients.court.violated(violation);
+                        }
+                    });
+                }
+            }
+        }
+    }
+
+    /// The name under which a question to this node counts; `None` if it is not up.
+    fn state_of(&self, machine: &Machine, locked: LockedOut) -> Option<&'static str> {
+        let (node, now) = (machine.node()?, self.trace.now_ms());
+        let is_cut_off = node.connected().is_err();
+        if is_cut_off {
+            self.cut_off_ms.lock().insert(machine.id, now);
+        }
+        let lags = node.applied_size().get() <= locked.index;
+        Some(if machine.presence() == Presence::Coming || (lags && !machine.is_voter()) {
+            "outsiders_at_joining"
+        } else if now < machine.started_ms() + STARTING_MS {
+            "outsiders_at_starting"
+        } else if is_cut_off {
+            "outsiders_at_cut_off"
+        } else if lags {
+            "outsiders_at_lagging"
+        } else {
+            "outsiders_at_current"
+        })
+    }
+
+    async fn ask(
+        &self,
+        machine: &Machine,
+        locked: LockedOut,
+        purpose: Purpose,
+    ) -> Result<(), String> {
+        let (Some(node), Some(inbox)) = (machine.node(), machine.inbox()) else { return Ok(()) };
+        let (asked_ms, started_ms) = (self.trace.now_ms(), machine.started_ms());
+        let has_applied = node.applied_size().get() > locked.index;
+        drop(node);
+        let (sender, receiver) = oneshot::channel();
+        drop(inbox.send(Request::Admit(locked.token, purpose, sender)));
+        match receiver.await {
+            Ok(true) => {}
+            Ok(false) => {
+                self.count(match locked.token {
+                    Some(_) => "refused_with_revoked_token",
+                    None => "refused_without_token",
+                });
+                return Ok(());
+            }
+            Err(_) => return Ok(()),
+        }
+        let cut_off_ms = self.cut_off_ms.lock().get(&machine.id).copied().unwrap_or_default();
+        let why = if purpose == Purpose::Read {
+            "the read may not be stale"
+        } else if has_applied {
+            "the node has applied it"
+        } else if started_ms > locked.returned_ms {
+            "the node has started since"
+        } else if asked_ms > cut_off_ms.max(locked.returned_ms) + NOTICE_MS {
+            "the node is not cut off"
+        } else {
+            self.count("stale_values_by_old_rules");
+            return Ok(());
+        };
+        let who =
+            if locked.token.is_some() { "a revoked token" } else { "a client without a token" };
+        Err(format!(
+            "access: {} gives a value to {who}, {} ms after the change at entry {} has returned, and {why}",
+            machine.name,
+            asked_ms - locked.returned_ms,
+            locked.index
+        ))
+    }
+}
