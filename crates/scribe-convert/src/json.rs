@@ -183,11 +183,15 @@ impl Scanner<'_> {
 
 pub(crate) fn parse_object(json: &str) -> Result<Object<'_>> {
     serde_json::from_str(json).map_err(|error| {
-        Error::input(format!(
-            "expected one JSON object, found {} with a mistake at byte {}",
-            shown(json),
-            error.column()
-        ))
+        let (start, column) = (shown(json), error.column());
+        let message =
+            format!("expected one JSON object, found {start} with a mistake at byte {column}");
+        // The start of a long record does not show the mistake.
+        let near = (column.saturating_sub(20)..column).find_map(|at| json.get(at..));
+        Error::input(match near.filter(|_| column > 50) {
+            Some(near) => format!("{message}, in {}", shown(near)),
+            None => message,
+        })
     })
 }
 

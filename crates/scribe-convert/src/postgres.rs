@@ -107,10 +107,11 @@ pub fn convert_with(
     conversion.record("table", layout.name);
     let mut events = Events {
         layout,
-        changes: Changes::new(options.changed_fields, has("current_user_name")),
+        changes: Changes::new(options, has("current_user_name")),
         replay: Replay::new(options, conversion),
         numbers: None,
         null: None,
+        has_oids: None,
     };
     while let Some(row) = table.read()? {
         events.add(&table, &row).map_err(|error| error.line(row.line))?;
@@ -133,6 +134,7 @@ struct Events<'a> {
     numbers: Option<(u64, u64)>,
     /// How this file writes an empty cell.
     null: Option<&'static str>,
+    has_oids: Option<bool>,
 }
 
 impl Events<'_> {
@@ -162,6 +164,7 @@ impl Events<'_> {
         let event = Event {
             line: row.line,
             transaction: marks.into_iter().find(|mark| !mark.is_empty()).unwrap_or_default(),
+            statement: optional("action_tstamp_stm"),
             metadata: &[
                 ("event", cell(layout.event)?),
                 ("time", cell(layout.time)?),
@@ -174,7 +177,19 @@ impl Events<'_> {
             ],
         };
         let name = (cell(layout.schema)?, cell("table_name")?);
-        let table = self.replay.table(&event, name, optional(layout.oid))?;
+        let oid = optional(layout.oid);
+        // A damaged OID would stand for another table.
+        if *self.has_oids.get_or_insert(!oid.is_empty()) == oid.is_empty()
+            || !oid.bytes().all(|byte| byte.is_ascii_digit())
+        {
+            let column = layout.oid;
+            return Err(Error::input(format!(
+                "`{column}` is a number in all rows or in none, found {}",
+                shown(oid)
+            ))
+            .hint("export the table again, or leave this column out"));
+        }
+        let table = self.replay.table(&event, name, oid)?;
         let statement_only = ["t", "true", "1"]
             .iter()
             .any(|yes| optional("statement_only").eq_ignore_ascii_case(yes));

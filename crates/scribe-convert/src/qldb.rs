@@ -7,12 +7,14 @@ mod hashes;
 mod tables;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
 use self::hashes::{DAMAGED_HINT, Hash};
 use self::tables::Tables;
 use crate::conversion::{Conversion, Entry, JSON};
 use crate::error::{Error, Result};
+use crate::input::{Encoding, Text};
 use crate::ion::{Reader, Value};
 use crate::text::to_base64;
 
@@ -30,27 +32,31 @@ pub struct Options {
 /// # Errors
 /// A file that is missing or breaks a rule; a hash that does not match.
 pub fn convert(paths: &[PathBuf], options: Options, conversion: &mut Conversion) -> Result<()> {
-    convert_journal(paths, Journal { options, ..Journal::default() }, conversion)
+    convert_with(paths, options, Reading::default(), conversion)
 }
 
-/// As [`convert`], with the keys `TABLE/TABLE_ID/DOCUMENT`: for a journal in which a table was made again.
+/// What a user says where an export can be read in two ways.
+#[derive(Debug, Clone, Copy, Default)]
+#[non_exhaustive]
+pub struct Reading {
+    /// Use the keys `TABLE/TABLE_ID/DOCUMENT`: for a journal in which a table was made again.
+    pub table_ids: bool,
+    /// Of data files that were saved again, and are neither UTF-8 nor UTF-16.
+    pub encoding: Option<Encoding>,
+}
+
+/// As [`convert`], with all options.
 ///
 /// # Errors
 /// As [`convert`].
-pub fn convert_with_table_ids(
+pub fn convert_with(
     paths: &[PathBuf],
     options: Options,
+    reading: Reading,
     conversion: &mut Conversion,
 ) -> Result<()> {
-    let tables = Tables::with_ids_in_keys();
-    convert_journal(paths, Journal { options, tables, ..Journal::default() }, conversion)
-}
-
-fn convert_journal(
-    paths: &[PathBuf],
-    mut journal: Journal,
-    conversion: &mut Conversion,
-) -> Result<()> {
+    let tables = if reading.table_ids { Tables::with_ids_in_keys() } else { Tables::default() };
+    let mut journal = Journal { options, encoding: reading.encoding, tables, ..Journal::default() };
     for path in paths {
         for file in files::list(path).map_err(|error| error.at(path.display()))? {
             journal.add_file(&file, conversion).map_err(|error| error.at(file.display()))?;
@@ -63,6 +69,7 @@ fn convert_journal(
 #[derive(Default)]
 struct Journal {
     options: Options,
+    encoding: Option<Encoding>,
     tables: Tables,
     first: u64,
     last: Option<(u64, Hash)>,
@@ -74,7 +81,8 @@ struct Journal {
 
 impl Journal {
     fn add_file(&mut self, path: &Path, conversion: &mut Conversion) -> Result<()> {
-        let mut input = files::open(path)?;
+        let text = Text::open(files::open(path)?, self.encoding).map_err(Error::read)?;
+        let mut input = BufReader::new(text);
         let mut reader = Reader::new(&mut input)?;
         let mut found = None;
         while let Some((line, block)) = reader.read_top()? {

@@ -84,6 +84,23 @@ impl Summary {
             == Some(Ordering::Less))
     }
 
+    /// How many records the key has.
+    ///
+    /// # Errors
+    /// A temporary file failed.
+    pub fn records_of(&mut self, key: &[u8]) -> io::Result<u64> {
+        Ok(self.seen.get(key)?.map_or(0, |[records, ..]| records))
+    }
+
+    /// Whether all records are newer than `time`, however a date is read.
+    pub fn begins_after(&self, time: &str) -> bool {
+        let Some(time) = Time::parse(time) else { return false };
+        let orders = (0..2).filter(|reading| !self.impossible[*reading]).map(|reading| {
+            self.spans[reading].as_ref().and_then(|[first, _]| first.0.compare(&time, reading))
+        });
+        orders.min() == Some(Some(Ordering::Greater))
+    }
+
     /// The earliest and the latest time, as the source wrote them.
     pub fn times(&self) -> Option<(&str, &str)> {
         let [first, last] = self.spans[usize::from(self.impossible[0])].as_ref()?;

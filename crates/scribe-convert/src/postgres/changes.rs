@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
-use super::options::ChangedFields;
+use super::options::{ChangedFields, Options};
 use super::record::{Record, parse_record, to_json};
 use crate::error::{Error, Result};
 use crate::json::plain;
@@ -15,6 +15,7 @@ const DEPTH_MAX: usize = 200;
 
 pub(super) struct Changes {
     named: Option<ChangedFields>,
+    gaps: bool,
     /// By table and name.
     columns: Vec<BTreeMap<String, Column>>,
     /// Whether a change was no string, which rules [`ChangedFields::Text`] out.
@@ -36,8 +37,9 @@ struct Column {
 }
 
 impl Changes {
-    pub(super) fn new(named: Option<ChangedFields>, may_merge: bool) -> Changes {
-        Changes { named, columns: Vec::new(), typed: false, may_merge, changed_object: None }
+    pub(super) fn new(options: &Options, may_merge: bool) -> Changes {
+        let (named, gaps) = (options.changed_fields, options.gaps);
+        Changes { named, gaps, columns: Vec::new(), typed: false, may_merge, changed_object: None }
     }
 
     /// Turns `changed` into the whole new values of its columns.
@@ -80,7 +82,8 @@ impl Changes {
                 };
                 self.changed_object.get_or_insert_with(|| (line, name.clone()));
                 if self.named == Some(ChangedFields::Merge) {
-                    *json = merge(before, json, 0)?;
+                    *json =
+                        merge(before, json, self.gaps, 0).map_err(|error| error.at(shown(name)))?;
                 }
                 continue;
             }
@@ -137,16 +140,21 @@ impl Changes {
     }
 }
 
-fn merge(old: &str, changed: &str, depth: usize) -> Result<String> {
+fn merge(old: &str, changed: &str, gaps: bool, depth: usize) -> Result<String> {
     if !old.starts_with('{') || !changed.starts_with('{') {
         return Ok(changed.to_owned());
     }
     if depth > DEPTH_MAX {
         return Err(Error::input(format!("values nest at most {DEPTH_MAX} deep, found more")));
     }
-    let mut merged = parse_record(old)?;
-    for (name, json) in parse_record(changed)? {
-        let json = merge(merged.get(&name).map_or("", String::as_str), &json, depth + 1)?;
+    let (mut merged, changed) = (parse_record(old)?, parse_record(changed)?);
+    // The object is listed, so it has changed. No field is new or different, so some are gone.
+    if changed.is_empty() && !merged.is_empty() && !gaps {
+        return Err(Error::input("an update must say what it changes, found that it removed fields which the trigger does not name")
+            .hint("--gaps keeps those fields until the next event of the row"));
+    }
+    for (name, json) in changed {
+        let json = merge(merged.get(&name).map_or("", String::as_str), &json, gaps, depth + 1)?;
         merged.insert(name, json);
     }
     Ok(to_json(&merged))

@@ -28,6 +28,8 @@ pub(super) struct Event<'a> {
     pub(super) line: u64,
     /// The same for the events of one transaction.
     pub(super) transaction: &'a str,
+    /// The same for the events of one statement; empty if the audit table does not say.
+    pub(super) statement: &'a str,
     pub(super) metadata: &'a [(&'a str, &'a str)],
 }
 
@@ -41,11 +43,13 @@ struct Slot {
     /// Not zero if an update in this transaction moved the row here, and the file knew nothing of the key before.
     /// A row from before the file may still have to leave.
     moved_in: u64,
+    /// A hash of the last event's statement.
+    statement: u64,
 }
 
 impl Slot {
-    fn from_numbers([offset, length, line, moved_in]: [u64; 4]) -> Slot {
-        Slot { row: Link { offset, length }, line, moved_in }
+    fn from_numbers([offset, length, line, moved_in, statement]: [u64; 5]) -> Slot {
+        Slot { row: Link { offset, length }, line, moved_in, statement }
     }
 
     fn is_live(&self) -> bool {
@@ -79,7 +83,7 @@ pub(super) struct Replay<'a> {
     gaps: bool,
     conversion: &'a mut Conversion,
     tables: Tables<'a>,
-    slots: KeyTable<4>,
+    slots: KeyTable<5>,
     /// Key, identity and value of each version, chained by table.
     rows: Chain,
     /// By identity. A third row on one key is refused.
@@ -87,6 +91,8 @@ pub(super) struct Replay<'a> {
     waiting_bytes: usize,
     transactions: RandomState,
     contradictions: u64,
+    /// Versions that stopped waiting because their row changed again.
+    left_out: u64,
 }
 
 impl<'a> Replay<'a> {
@@ -101,6 +107,7 @@ impl<'a> Replay<'a> {
             waiting_bytes: 0,
             transactions: RandomState::new(),
             contradictions: 0,
+            left_out: 0,
         }
     }
 
@@ -202,15 +209,22 @@ impl<'a> Replay<'a> {
         row: &Record,
         new: Option<Version>,
     ) -> Result<Option<Version>> {
-        if let Some(waiting) = self.waiting.get(&old.identity)
-            && difference(row, &parse_record(&waiting.version.value)?).is_none()
+        let is_this_row = |version: &Version| -> Result<bool> {
+            Ok(difference(row, &parse_record(&version.value)?).is_none())
+        };
+        let slot = self.slot(&old.identity)?;
+        if let Some((waiting, slot)) = self.waiting.get(&old.identity).zip(slot)
+            && is_this_row(&waiting.version)?
+            // Of two equal rows the first leaves, so that both get their versions.
+            && !is_this_row(&self.stored(old.table, slot.row)?.1)?
         {
             // The key was never this row's in the ledger.
             self.stop_waiting(&old.identity);
+            self.left_out += 1;
             return Ok(new);
         }
-        match self.slot(&old.identity)? {
-            None => {}
+        match slot {
+            None => self.tables.all[old.table].has_older_rows = true,
             Some(slot) if !slot.is_live() => {
                 self.contradiction(&old, format!("a row that line {} deleted", slot.line))?;
             }
@@ -226,6 +240,19 @@ impl<'a> Replay<'a> {
                     self.write(old.table, &old.key, &old.value, event.metadata, true)?;
                     self.put(&held, event, 0)?;
                     return Ok(new);
+                }
+                // After `SET id = id + 1`, "1 to 2, 2 to 3" is two equal rows. After two updates it is one row.
+                if slot.moved_in == self.mark(event)
+                    && slot.statement == self.transactions.hash_one(event.statement)
+                    && self.tables.all[old.table].has_older_rows
+                    && new.as_ref().is_some_and(|new| new.identity != old.identity)
+                    && !self.gaps
+                {
+                    return Err(Error::input(format!(
+                        "an update must show which row it moves, found the row of line {}, or an equal one that is older than this file",
+                        slot.line
+                    ))
+                    .hint("export the table's events from its first row on; if one row moved twice: --gaps"));
                 }
                 if let Some(column) = column {
                     self.contradiction(
@@ -283,7 +310,7 @@ impl<'a> Replay<'a> {
             waiting.metadata.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
         self.put(
             &waiting.version,
-            &Event { line: waiting.line, transaction: "", metadata: &metadata },
+            &Event { line: waiting.line, transaction: "", statement: "", metadata: &metadata },
             0,
         )
     }
@@ -338,6 +365,13 @@ impl<'a> Replay<'a> {
                 self.contradictions
             ));
         }
+        if self.left_out > 0 {
+            self.conversion.record("left_out", self.left_out);
+            self.conversion.note(format!(
+                "warning: {} versions were left out: inside their transaction, another row had the same key",
+                self.left_out
+            ));
+        }
         self.tables.finish()?.into_iter().for_each(|warning| self.conversion.note(warning));
         Ok(())
     }
@@ -351,7 +385,7 @@ impl<'a> Replay<'a> {
     }
 
     fn set_slot(&mut self, version: &Version, slot: Slot) -> Result<()> {
-        let numbers = [slot.row.offset, slot.row.length, slot.line, slot.moved_in];
+        let numbers = [slot.row.offset, slot.row.length, slot.line, slot.moved_in, slot.statement];
         let earlier =
             self.slots.update(version.identity.as_bytes(), |_| numbers).map_err(Error::scratch)?;
         let rows = &mut self.tables.all[version.table].rows;
@@ -373,7 +407,8 @@ impl<'a> Replay<'a> {
             .push(*last, &[&version.key, &version.identity, &version.value])
             .map_err(Error::scratch)?;
         let row = *last;
-        self.set_slot(version, Slot { row, line: event.line, moved_in })
+        let statement = self.transactions.hash_one(event.statement);
+        self.set_slot(version, Slot { row, line: event.line, moved_in, statement })
     }
 
     fn clear(&mut self, version: &Version, line: u64) -> Result<()> {

@@ -41,12 +41,16 @@ pub(super) struct Table {
     /// The latest row that was written.
     pub(super) last_row: Link,
     pub(super) rows: u64,
+    /// Whether an event changed a row that the file had not shown before.
+    pub(super) has_older_rows: bool,
     key_columns: Vec<String>,
     key_is_named: bool,
     /// The columns of its first row. A partitioned table has no rows of its own.
     columns: Option<BTreeSet<String>>,
     /// The line of a TRUNCATE that may have emptied partitions.
     doubtful_truncate: Option<u64>,
+    /// The line of a TRUNCATE that emptied other tables as its partitions.
+    emptied_others: Option<u64>,
 }
 
 /// What an event shows beside its own change.
@@ -63,6 +67,8 @@ pub(super) struct Tables<'a> {
     pub(super) all: Vec<Table>,
     by_oid: BTreeMap<String, usize>,
     by_name: BTreeMap<Name, usize>,
+    /// Names that a table had before it was renamed.
+    former_names: BTreeSet<Name>,
     /// Options that applied to a table.
     used: BTreeSet<&'a str>,
 }
@@ -74,6 +80,7 @@ impl<'a> Tables<'a> {
             all: Vec::new(),
             by_oid: BTreeMap::new(),
             by_name: BTreeMap::new(),
+            former_names: BTreeSet::new(),
             used: BTreeSet::new(),
         }
     }
@@ -107,10 +114,12 @@ impl<'a> Tables<'a> {
                     displaced: None,
                     last_row: Link::default(),
                     rows: 0,
+                    has_older_rows: false,
                     key_columns,
                     key_is_named,
                     columns: None,
                     doubtful_truncate: None,
+                    emptied_others: None,
                 });
                 self.by_name.insert(name.clone(), table);
                 self.by_oid.extend((!oid.is_empty()).then(|| (oid.to_owned(), table)));
@@ -137,7 +146,10 @@ impl<'a> Tables<'a> {
         if table.displaced.take().is_none() {
             self.by_name.remove(&table.name);
         }
-        table.name = name.clone();
+        let former = std::mem::replace(&mut table.name, name.clone());
+        if self.former_names.len() < TABLES_MAX {
+            self.former_names.insert(former);
+        }
         self.by_name.insert(name.clone(), number);
         Ok(())
     }
@@ -226,6 +238,9 @@ impl<'a> Tables<'a> {
             }
             self.used.insert(option);
         }
+        if found.iter().any(|table| *table != number && self.all[*table].rows > 0) {
+            self.all[number].emptied_others.get_or_insert(line);
+        }
         if !named
             && self.all[number].columns.is_none()
             && self.all.iter().any(|table| table.rows > 0)
@@ -250,6 +265,13 @@ impl<'a> Tables<'a> {
                     shell_word(format!("{word}=NAME,START*")),
                     shell_word(format!("{word}="))
                 )));
+            }
+            if let Some(line) = table.emptied_others.filter(|_| table.columns.is_some()) {
+                return Err(Error::input(format!(
+                    "--partitions names a partitioned table, found events of rows for {name}, which such a table does not have"
+                ))
+                .line(line)
+                .hint("correct the name; if two tables had it, convert the events of each apart"));
             }
             let Some(line) = table.displaced else { continue };
             match self.options.dropped.iter().find(|pattern| table.name.is(pattern)) {
@@ -296,8 +318,8 @@ impl<'a> Tables<'a> {
         }
         for (option, parent, partitions) in self.partition_options() {
             let mut patterns = partitions.split(',').filter(|pattern| !pattern.is_empty());
-            let Some(pattern) =
-                patterns.find(|pattern| !self.all.iter().any(|table| table.name.is(pattern)))
+            let names = || self.all.iter().map(|table| &table.name).chain(&self.former_names);
+            let Some(pattern) = patterns.find(|pattern| !names().any(|name| name.is(pattern)))
             else {
                 continue;
             };

@@ -19,6 +19,10 @@ const TOTALS: [&str; 10] = [
     "totaal",
 ];
 
+/// What database tools and spreadsheets write where a cell has no value. All such rows would share a key.
+const NO_VALUES: [&str; 9] =
+    ["NULL", "\\N", "[NULL]", "(null)", "#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!"];
+
 pub(super) struct Strays {
     /// In lower case.
     names: BTreeSet<String>,
@@ -73,6 +77,12 @@ impl Strays {
             ));
         }
         let mut keys = self.key_columns.iter().map(|(place, _)| &row.cells[*place]);
+        if let Some(cell) = keys.clone().find(|cell| NO_VALUES.contains(&cell.as_str())) {
+            return Err(refused(
+                format!("a key needs a value, found {}, which stands for none", shown(cell)),
+                "correct the row, or choose other fields with --key",
+            ));
+        }
         if let Some(cell) = keys.find(|cell| is_rounded(cell)) {
             return Err(refused(
                 format!(

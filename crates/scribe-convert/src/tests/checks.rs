@@ -210,7 +210,8 @@ fn a_qldb_table_that_was_made_again_stays_apart() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a.ion");
     fs::write(&path, again).unwrap();
-    let output = convert(|into| qldb::convert_with_table_ids(&[path], options, into)).unwrap();
+    let reading = qldb::Reading { table_ids: true, encoding: None };
+    let output = convert(|into| qldb::convert_with(&[path], options, reading, into)).unwrap();
     assert!(output.contains("Accounts/table/ann") && output.contains("Accounts/second/ann"));
     assert!(output.contains(r#"\"dropped\":true"#));
 }
@@ -252,5 +253,30 @@ fn a_word_survives_a_shell() {
         let command = format!("printf %s. {}", shell_word(word));
         let said = std::process::Command::new("sh").args(["-c", &command]).output().unwrap();
         assert_eq!(said.stdout, format!("{word}.").as_bytes());
+    }
+}
+
+#[test]
+fn a_qldb_export_is_read_in_a_named_encoding() {
+    let options = qldb::Options { ion: false, chain_only: true };
+    let text = blocks().replace("Accounts", "Büro");
+    let (western, ..) = encoding_rs::WINDOWS_1252.encode(&text);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, western).unwrap();
+    let with = |encoding| {
+        let reading = qldb::Reading { table_ids: false, encoding };
+        convert(|into| qldb::convert_with(&[file.path().to_owned()], options, reading, into))
+    };
+    refused(with(None), "must be UTF-8");
+    assert!(with("windows-1252".parse().ok()).unwrap().contains("Büro/ann"));
+}
+
+#[test]
+fn a_word_for_no_value_is_no_key() {
+    for word in ["NULL", "\\N", "#N/A"] {
+        let input = format!("id,v\n{word},1\n{word},2\n");
+        refused(csv(&input), "which stands for none");
+        let taken = csv_with(&input, &by("{id}"), |options| options.all_rows = true);
+        assert_eq!(entries(taken).len(), 2);
     }
 }

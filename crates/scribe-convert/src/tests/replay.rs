@@ -128,3 +128,40 @@ fn changes_keep_their_type_and_their_other_fields() {
     assert_eq!(left(with(&nested, Some(ChangedFields::Merge))), "s.t/1={a:{x:1,y:3},id:1}");
     assert_eq!(left(with(&nested, Some(ChangedFields::Json))), "s.t/1={a:{y:3},id:1}");
 }
+
+#[test]
+fn equal_rows_that_are_older_than_the_file_are_not_taken_for_one() {
+    let shift = ["1 t:1 U {'id'_1} {'id'_2}", "1 t:1 U {'id'_2} {'id'_3}"];
+    refused(run(&shift, |_| {}), "an equal one that is older");
+    assert_eq!(left(run(&shift, |options| options.gaps = true)), "s.t/3={id:3}");
+    assert_eq!(left(run(&["1 t:1 I {'id'_1}", shift[0], shift[1]], |_| {})), "s.t/3={id:3}");
+}
+
+#[test]
+fn a_row_that_replaces_an_equal_one_keeps_both_events() {
+    let events = ["1 t:1 I {'id'_1}", "2 t:1 I {'id'_1}", "2 t:1 D {'id'_1}"];
+    assert_eq!(entries(run(&events, |_| {})).len(), 4);
+}
+
+#[test]
+fn a_removed_field_is_noticed() {
+    let events = ["1 t:1 U {'id'_1,'a'_{'x'_1,'y'_2}} {'a'_{}}"];
+    let merge = |options: &mut Options| options.changed_fields = Some(ChangedFields::Merge);
+    refused(run(&events, merge), "`a`: an update must say what it changes");
+}
+
+#[test]
+fn partitions_may_be_renamed_and_their_table_has_no_rows() {
+    let with = |events| run(events, |options| options.partitions = vec!["p=old,new".to_owned()]);
+    let renamed = ["1 old:2 I {'id'_1}", "2 p:1 T", "3 new:2 I {'id'_2}"];
+    assert_eq!(left(with(&renamed)), "s.new/2={id:2}");
+    let plain = [renamed[0], renamed[1], renamed[2], "4 p:1 I {'id'_1}"];
+    refused(with(&plain), "found events of rows for `s.p`");
+}
+
+#[test]
+fn a_damaged_oid_is_no_other_table() {
+    for second in ["2 t:1.0 I {'id'_2}", "2 t: I {'id'_2}"] {
+        refused(run(&["1 t:1 I {'id'_1}", second], |_| {}), "`relid` is a number");
+    }
+}

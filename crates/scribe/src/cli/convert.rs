@@ -93,6 +93,9 @@ enum Format {
         /// Use the keys TABLE/TABLE_ID/DOCUMENT, for a table that was dropped and made again
         #[arg(long)]
         table_ids: bool,
+        /// Encoding of data files that are neither UTF-8 nor UTF-16, such as windows-1252
+        #[arg(long, value_name = "NAME", display_order = 100)]
+        encoding: Option<Encoding>,
     },
     /// The current keys of Consul
     #[command(after_help = "Example:
@@ -217,9 +220,10 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         Format::Postgres { input, tables } => {
             postgres::convert_with(&mut input.open(into)?, &tables.into_options(), into)
         }
-        Format::Qldb { export, ion, chain_only, table_ids } => {
-            let convert = if table_ids { qldb::convert_with_table_ids } else { qldb::convert };
-            convert(&export, qldb::Options { ion, chain_only }, into)
+        Format::Qldb { export, ion, chain_only, table_ids, encoding } => {
+            let mut reading = qldb::Reading::default();
+            (reading.table_ids, reading.encoding) = (table_ids, encoding);
+            qldb::convert_with(&export, qldb::Options { ion, chain_only }, reading, into)
         }
         Format::Consul { input, namespaces } => {
             let mut options = stores::Options::default();
