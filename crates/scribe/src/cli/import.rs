@@ -1,9 +1,11 @@
 //! `scribe import`: appends entries from a file to a running node, or to the directory of a stopped node.
 
+mod ahead;
 mod converted;
 mod earlier;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(super) mod fuzzing;
+mod known;
 mod lines;
 mod offline;
 mod online;
@@ -40,7 +42,7 @@ const REPORTED_MAX: u64 = 10;
 /// are shown first, and you are asked. An export that is cut off is refused. The file may be gzip or UTF-16.
 ///
 /// The output of `scribe convert` needs neither --format nor --idempotency-key. It is checked to its end before the
-/// first entry is appended, and it is not imported twice (docs/importing.md).
+/// first entry is appended, and it is not imported twice; nor is a record with a time (docs/importing.md).
 ///
 /// With --proved, the command verifies that the ledger has each line as it was sent. With --output json it then also
 /// prints each entry.
@@ -80,7 +82,7 @@ pub struct Arguments {
     /// Append the entries of an export that is cut off or filtered
     #[arg(long, conflicts_with = "data_dir")]
     partial: bool,
-    /// Append converted records even if the ledger has later ones for their keys
+    /// Append all converted records, even if the ledger has them, or later ones for their keys
     #[arg(long, conflicts_with = "data_dir")]
     older: bool,
     /// Check every line and show what would be appended; if a node answers, also which keys exist
@@ -148,14 +150,29 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
 
 async fn dry_run(arguments: &Arguments) -> Result<(), Failure> {
     let Source { input, bar, reader, mut checker, .. } = Source::open(arguments)?;
-    let mut preview = preview::Preview::read(input, &reader, checker.as_mut(), &mut io::sink())?;
+    let mut copy =
+        checker.as_ref().map(|_| tempfile::tempfile()).transpose().map_err(copy_failed)?;
+    let mut preview = match &copy {
+        Some(copy) => {
+            preview::Preview::read(input, &reader, checker.as_mut(), &mut BufWriter::new(copy))
+        }
+        None => preview::Preview::read(input, &reader, None, &mut io::sink()),
+    }?;
+    copy.as_mut().map_or(Ok(()), File::rewind).map_err(copy_failed)?;
     bar.finish_and_clear();
     let client = arguments.client.connect();
     if preview.show(client.as_ref()).await
         && let Ok(client) = &client
-        && let Some(checker) = &checker
+        && let Some((checker, copy)) = checker.zip(copy)
+        && preview.refused == 0
     {
-        preview.compare(client, checker, arguments.older).await?;
+        preview.compare(client, &checker, arguments.older, copy).await?;
+    }
+    if preview.known_entries > 0 {
+        say(format_args!(
+            "{} entries are in already, and would be left out",
+            preview.known_entries
+        ));
     }
     if let Some(key) = &preview.imported_as {
         say(format_args!("imported before as {key}: no entry would be appended"));
@@ -194,7 +211,17 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
     let lines = preview.entries;
     if let Some(checker) = &checker {
         preview.report_refused()?;
-        preview.compare(&client, checker, arguments.older).await?;
+        if name.is_some() {
+            say("warning: --idempotency-key does not apply to the output of `scribe convert`");
+        }
+        copy = preview.compare(&client, checker, arguments.older, copy).await?;
+        if preview.known_entries > 0 && uploader.verifying.is_some() {
+            return Err(Failure::user(format!(
+                "--proved verifies the lines that are sent, found {} that the node says it has",
+                preview.known_entries
+            ))
+            .hint("nothing was written; convert only the new records, or leave --proved out"));
+        }
         if let Some(key) = &preview.imported_as {
             say(format_args!("imported before as {key}"));
             return online::Imported { lines, replayed: lines, ..online::Imported::default() }
@@ -208,7 +235,7 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
         preview
             .report_refused()
             .map_err(|failure| failure.hint("--yes sends the file as it is"))?;
-        confirm(terminal, lines, &arguments.client.server)?;
+        confirm(terminal, lines - preview.known_entries, &arguments.client.server)?;
     }
     if checker.is_some() {
         return converted::upload(&uploader, Box::new(BufReader::new(copy)), lines)
@@ -259,10 +286,15 @@ impl Source {
     }
 
     /// The source from its start again, after it was checked as a whole. Plain lines from a pipe may never end.
-    fn checked(self, arguments: &Arguments) -> Result<Source, Failure> {
+    fn checked(mut self, arguments: &Arguments) -> Result<Source, Failure> {
         let is_file = is_file(&arguments.file);
-        if !is_file && !self.packed && self.reader.format != LineFormat::Export {
-            return Ok(self);
+        let is_redirected = arguments.file.as_os_str() == "-" && Path::new("/dev/stdin").is_file();
+        if !is_file && !is_redirected && !self.packed && self.reader.format != LineFormat::Export {
+            let ended;
+            (self.input, ended) = ahead::read_ahead(self.input);
+            if !ended {
+                return Ok(self);
+            }
         }
         self.bar.set_message("checking; nothing is written yet");
         if is_file {

@@ -24,6 +24,7 @@ mod cli_export_pipe;
 mod cli_export_tiles;
 mod cli_files;
 mod cli_help;
+mod cli_import_again;
 mod cli_log;
 mod cli_node;
 mod cli_offline;

@@ -58,7 +58,7 @@ pub(super) async fn find_earlier(
     .hint("nothing was written; docs/importing.md shows how to append the rest"))
 }
 
-/// Appends a conversion of `total` lines, all of them checked.
+/// Appends a conversion of `total` lines, all of them checked. An empty line stands for one that the ledger has.
 pub(super) async fn upload(
     client: &Uploader,
     mut input: Input,
@@ -69,12 +69,17 @@ pub(super) async fn upload(
     let (mut line, mut batch, mut bytes) = (Vec::new(), Vec::new(), 0);
     for number in 1..=total {
         read_line(&mut input, &mut line, number)?;
-        let read = BulkLine::read(&line)
-            .map_err(|error| Failure::unexpected(format!("line {number}: {error}")))?;
-        batch.push(read.into_owned());
+        if line.is_empty() {
+            imported.lines += 1;
+            imported.replayed += 1;
+        } else {
+            let read = BulkLine::read(&line)
+                .map_err(|error| Failure::unexpected(format!("line {number}: {error}")))?;
+            batch.push((number, read.into_owned()));
+        }
         bytes += line.len();
         // The opening and the closing entry each go alone.
-        if number == 1 || number + 1 >= total || bytes >= BATCH_BYTES {
+        if !batch.is_empty() && (number == 1 || number + 1 >= total || bytes >= BATCH_BYTES) {
             bytes = 0;
             send(client, std::mem::take(&mut batch), &mut imported).await.map_err(|failure| {
                 failure.hint(format!(
@@ -90,13 +95,14 @@ pub(super) async fn upload(
 
 async fn send(
     client: &Uploader,
-    batch: Vec<BulkLine<'static>>,
+    batch: Vec<(u64, BulkLine<'static>)>,
     imported: &mut Imported,
 ) -> Result<(), Failure> {
-    let mut replies = client.bulk(futures::stream::iter(batch.clone())).await?;
+    let lines: Vec<_> = batch.iter().map(|(_, line)| line.clone()).collect();
+    let mut replies = client.bulk(futures::stream::iter(lines)).await?;
     let mut refusal: Option<Failure> = None;
     let mut refused_keys = BTreeSet::new();
-    for line in batch {
+    for (number, line) in batch {
         let result = match replies.next().await {
             Some(Ok(BulkReply::Result(result))) => result,
             Some(Err(error)) => return Err(refusal.unwrap_or_else(|| error.into())),
@@ -114,8 +120,7 @@ async fn send(
                 imported.last_index = Some(appended.index);
                 if refused_keys.remove(&key) {
                     let hint = format!(
-                        "line {} went in ahead of an older version of {}: check that key when the import is finished",
-                        imported.lines,
+                        "line {number} went in ahead of an older version of {}: check that key when the import is finished",
                         show_key(&key)
                     );
                     refusal = refusal.map(|failure| failure.hint(hint));
@@ -125,10 +130,7 @@ async fn send(
                 refused_keys.insert(key);
                 refusal.get_or_insert_with(|| {
                     let failure = Failure::from(scribe_client::Error::Server(problem));
-                    Failure {
-                        message: format!("line {}: {}", imported.lines, failure.message),
-                        ..failure
-                    }
+                    Failure { message: format!("line {number}: {}", failure.message), ..failure }
                 });
             }
         }

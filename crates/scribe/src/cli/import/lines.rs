@@ -51,9 +51,30 @@ impl LineReader {
                 "all lines end alike, found a carriage return (CR) inside a line".to_owned(),
                 "save the file with one kind of line end; --encoding bytes keeps the CR in the entry",
             ),
+            Ok(_) if self.format == LineFormat::Lines && self.has_quotes(without_mark(line)) => (
+                "a key and a value stand as they are, found the quotes of a spreadsheet".to_owned(),
+                "`scribe convert csv` reads such a file; --encoding bytes keeps the quotes in the entry",
+            ),
             Ok(_) => return Ok(()),
         };
         Err(TextFault { message, hint })
+    }
+
+    /// Whether the key is in quotes, or the value is in quotes and has a doubled one inside. `"text"` may be JSON.
+    fn has_quotes(&self, line: &[u8]) -> bool {
+        fn inside(field: &[u8]) -> Option<&str> {
+            str::from_utf8(field.strip_prefix(b"\"")?.strip_suffix(b"\"")?).ok()
+        }
+        let is_doubled = |text: &str| text.contains('"') && !text.replace("\"\"", "").contains('"');
+        self.fields(line).is_some_and(|(key, value)| {
+            inside(key).is_some() || inside(value).is_some_and(is_doubled)
+        })
+    }
+
+    /// Whether the line has only spaces, and so appends nothing.
+    pub(super) fn is_blank(&self, line: &[u8]) -> bool {
+        line.trim_ascii().is_empty()
+            && (self.format != LineFormat::Lines || self.fields(line).is_none())
     }
 
     /// The upload for a line of the file; `None` if the line appends nothing.
@@ -63,7 +84,7 @@ impl LineReader {
     pub(super) fn read(&self, line: &[u8]) -> Result<Option<BulkLine<'static>>, String> {
         self.check_text(line).map_err(|fault| format!("{}; {}", fault.message, fault.hint))?;
         let line = if self.bytes { line } else { without_mark(line) };
-        if line.is_empty() {
+        if self.is_blank(line) {
             return Ok(None);
         }
         Ok(match self.format {
@@ -76,19 +97,23 @@ impl LineReader {
         })
     }
 
-    fn split(&self, line: &[u8]) -> Result<BulkLine<'static>, String> {
+    /// The key and the value.
+    fn fields<'a>(&self, line: &'a [u8]) -> Option<(&'a [u8], &'a [u8])> {
         let at = match self.delimiter.is_empty() {
             true => None,
             false => line.windows(self.delimiter.len()).position(|window| window == self.delimiter),
-        };
-        let Some(at) = at else {
+        }?;
+        let (first, second) = (&line[..at], &line[at + self.delimiter.len()..]);
+        Some(if self.key_first { (first, second) } else { (second, first) })
+    }
+
+    fn split(&self, line: &[u8]) -> Result<BulkLine<'static>, String> {
+        let Some((key, value)) = self.fields(line) else {
             return Err(format!(
                 "a line is a key and a value with {:?} between them, found none",
                 String::from_utf8_lossy(&self.delimiter)
             ));
         };
-        let (first, second) = (&line[..at], &line[at + self.delimiter.len()..]);
-        let (key, value) = if self.key_first { (first, second) } else { (second, first) };
         // `sha256sum` and its kin put a backslash before the hash if they escaped the file's name.
         if !self.key_first
             && let Some(hash) = value.strip_prefix(b"\\")

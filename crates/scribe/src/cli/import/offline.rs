@@ -135,7 +135,7 @@ fn read_all(mut input: Input, sender: &mpsc::Sender<Batch>) -> Result<Summary, F
     let (mut announced, mut end) = (None, None);
     while end.is_none() && read_line(&mut input, &mut line, number + 1)? {
         number += 1;
-        if line.is_empty() {
+        if line.trim_ascii().is_empty() {
             continue;
         }
         let wrong = |error: String| Failure::user(format!("line {number}: {error}"));

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use futures::StreamExt as _;
 use indicatif::ProgressBar;
+use scribe_client::Client;
 use scribe_client::wire::{BulkLine, BulkReply};
 use serde::Serialize;
 use tokio::sync::{mpsc, oneshot};
@@ -60,8 +61,13 @@ pub(super) async fn run(
     let is_named = name.is_some();
     let (done, reading) = oneshot::channel();
     let read = {
-        let sent = Arc::clone(&sent);
-        move || done.send(read_all(input, &reader, name.map(Namer::new), &sender, &sent)).is_ok()
+        let (client, sent) = (client.client.clone(), Arc::clone(&sent));
+        let runtime = tokio::runtime::Handle::current();
+        move || {
+            // `read_all` asks the node about the import's name.
+            let _entered = runtime.enter();
+            done.send(read_all(&client, input, &reader, name, &sender, &sent)).is_ok()
+        }
     };
     // Not on the blocking pool: after a failed upload, the program must not wait for a quiet pipe.
     std::thread::Builder::new()
@@ -108,13 +114,14 @@ async fn append_again(
 }
 
 fn read_all(
+    client: &Client,
     mut input: Input,
     reader: &LineReader,
-    mut namer: Option<Namer>,
+    mut name: Option<String>,
     sender: &mpsc::Sender<BulkLine<'static>>,
     sent: &Sent,
 ) -> Result<(), Failure> {
-    let (mut line, mut number) = (Vec::new(), 1);
+    let (mut line, mut number, mut namer) = (Vec::new(), 1, None);
     while read_line(&mut input, &mut line, number)? {
         let read = reader.read(&line).map_err(|error| {
             let failure = Failure::user(format!("line {number}: {error}"));
@@ -124,7 +131,12 @@ fn read_all(
             }
         })?;
         if let Some(mut read) = read {
-            let named = namer.as_mut().map(|namer| namer.name(&mut read).map(|()| read.clone()));
+            if let Some(name) = name.take() {
+                let runtime = tokio::runtime::Handle::current();
+                namer = Some(runtime.block_on(Namer::new(client, name, number, &read))?);
+            }
+            let named =
+                namer.as_mut().map(|namer| namer.name(number, &mut read).map(|()| read.clone()));
             let named = named.transpose().map_err(temporary_failed)?;
             sent.lock().unwrap_or_else(PoisonError::into_inner).push_back((number, named));
             if sender.blocking_send(read).is_err() {

@@ -1,6 +1,7 @@
 //! What an import would append: for the dry run, and for the question at a terminal.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::fs::File;
 use std::io::{self, Write};
 use std::ops::Bound;
 use std::time::Duration;
@@ -15,7 +16,8 @@ use serde::Serialize;
 use super::super::output::{Failure, say, show_key};
 use super::super::transfer::read_line;
 use super::converted::find_earlier;
-use super::earlier::{Keys, SOURCE_TIME};
+use super::earlier::Keys;
+use super::known::{Known, SOURCE_DELETED, SOURCE_TIME};
 use super::lines::{LineReader, parse_export};
 use super::whole::Export;
 use super::{Input, REPORTED_MAX, copy_failed, copy_line};
@@ -44,6 +46,8 @@ pub(super) struct Preview {
     more_keys: bool,
     /// The closing entry of an earlier import of the same conversion.
     pub(super) imported_as: Option<String>,
+    /// Converted entries that the ledger has from other imports.
+    pub(super) known_entries: u64,
     #[serde(flatten, serialize_with = "write_summary")]
     summary: Summary,
     /// All keys, if the file comes from `scribe convert`.
@@ -74,6 +78,12 @@ impl Preview {
         let mut export = Export::expected_by(reader);
         let (mut line, mut number) = (Vec::new(), 1);
         while read_line(&mut input, &mut line, number)? {
+            // Else the checks below would call another encoding a change.
+            if checker.is_some() || export.is_some() {
+                reader.check_text(&line).map_err(|fault| {
+                    Failure::user(format!("line {number}: {}", fault.message)).hint(fault.hint)
+                })?;
+            }
             let from_source = checker.as_mut().map_or(Ok(true), |checker| checker.add(&line))?;
             if let Some(export) = &mut export
                 && let Ok(parsed) = parse_export(&line)
@@ -137,8 +147,7 @@ impl Preview {
                 let find = |wanted| {
                     metadata.iter().find(|(name, _)| *name == wanted).map(|(_, value)| value)
                 };
-                let deleted =
-                    self.converted_keys.is_some() && find("source-deleted") == Some("true");
+                let deleted = self.converted_keys.is_some() && find(SOURCE_DELETED) == Some("true");
                 self.summary.add(&operation.key, deleted, find(SOURCE_TIME).unwrap_or_default())?;
             }
             // A converted deletion is two entries, and was counted with the first.
@@ -152,12 +161,15 @@ impl Preview {
     }
 
     /// Compares a conversion with the ledger, and sets `imported_as`. `older` allows older records on top of newer ones.
+    ///
+    /// Takes the conversion's lines, and returns them with an empty line for each that the ledger has.
     pub(super) async fn compare(
         &mut self,
         client: &Client,
         checker: &Checker,
         older: bool,
-    ) -> Result<(), Failure> {
+        mut lines: File,
+    ) -> Result<File, Failure> {
         let earlier = find_earlier(client, checker).await?;
         // Records with times are a history: a later version does not make their repetition a change.
         match (self.converted_keys.take(), &earlier, self.summary.times().is_some()) {
@@ -165,12 +177,13 @@ impl Preview {
                 keys.expect_unchanged(client, closing, *index).await?
             }
             (Some(keys), None, true) if !older => {
-                keys.expect_newer(client, &mut self.summary).await?
+                let known = Known::find(client, keys, &mut self.summary).await?;
+                (lines, self.known_entries) = known.leave_out(lines, &mut self.summary)?;
             }
             _ => {}
         }
         self.imported_as = earlier.map(|(closing, _)| closing);
-        Ok(())
+        Ok(lines)
     }
 
     /// Shows the entries and which of their keys exist. Returns whether the node answered.

@@ -5,24 +5,66 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use scribe_client::Client;
+use scribe_client::code::ErrorCode;
 use scribe_client::wire::{BulkLine, Text};
 use scribe_convert::KeyTable;
 use sha2::{Digest as _, Sha256};
 
+use super::super::output::{Failure, say};
 use crate::codec::Hex;
+
+/// An index that no ledger reaches.
+const NO_INDEX: u64 = 1 << 52;
 
 /// Gives each line its idempotency key.
 pub(super) struct Namer {
     import: String,
     counts: KeyTable<1>,
+    /// Whether version 0.1.0 began the import. It named each line by its number.
+    by_number: bool,
 }
 
 impl Namer {
-    pub(super) fn new(import: String) -> Namer {
-        Namer { import, counts: KeyTable::default() }
+    /// Asks the node how the lines of this import were named so far. `first` is the file's first entry, in line `number`.
+    ///
+    /// A node has no route to look an idempotency key up. But it refuses a delete whose condition cannot be true with 422
+    /// if another write has used the key, and else with 412. The question then uses the key up. So this version leaves
+    /// a mark, by which it tells its own earlier question from a line of version 0.1.0.
+    pub(super) async fn new(
+        client: &Client,
+        import: String,
+        number: u64,
+        first: &BulkLine<'static>,
+    ) -> Result<Namer, Failure> {
+        let key = first.clone().operation().map(|operation| operation.key).unwrap_or_default();
+        let is_used = async |name: &str, index: u64| {
+            match client.delete(&key).if_index(index).idempotency_key(name).send().await {
+                Err(error) if error.code() == Some(ErrorCode::IdempotencyMismatch) => Ok(true),
+                // The upload reports what is wrong with the line itself.
+                Err(scribe_client::Error::Server(problem)) if problem.status < 429 => Ok(false),
+                Ok(_) | Err(scribe_client::Error::InvalidArgument(_)) => Ok(false),
+                Err(error) => Err(Failure::from(error)),
+            }
+        };
+        let mark = format!("import-{}-begun", Hex(&Sha256::digest(&import)[..16]));
+        let by_number = match is_used(&format!("{import}-{number}"), NO_INDEX).await? {
+            true => !is_used(&mark, NO_INDEX).await?,
+            false => is_used(&mark, NO_INDEX + 1).await.map(|_| false)?,
+        };
+        if by_number {
+            say(
+                "version 0.1.0 began this import, so lines are known by their numbers: the file may grow at its end only",
+            );
+        }
+        Ok(Namer { import, counts: KeyTable::default(), by_number })
     }
 
-    pub(super) fn name(&mut self, line: &mut BulkLine<'static>) -> io::Result<()> {
+    pub(super) fn name(&mut self, number: u64, line: &mut BulkLine<'static>) -> io::Result<()> {
+        if self.by_number {
+            line.idempotency_key = Some(Text::from(format!("{}-{number}", self.import)));
+            return Ok(());
+        }
         line.idempotency_key = Some(Text::from(self.import.clone()));
         let hash = Sha256::digest(serde_json::to_vec(line)?);
         let earlier = self.counts.update(&hash, |count| [count.map_or(1, |[count]| count + 1)])?;

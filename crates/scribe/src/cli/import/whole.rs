@@ -21,12 +21,12 @@ pub(super) fn check(
             .check_text(&line)
             .map_err(|fault| refused(number, fault.message).hint(fault.hint))?;
         copy_line(&line, copy)?;
-        if let Some(export) = export.as_mut().filter(|_| !line.is_empty()) {
+        if let Some(export) = export.as_mut().filter(|_| !reader.is_blank(&line)) {
             let parsed =
                 parse_export(&line).map_err(|error| refused(number, error).hint(FORMAT_HINT))?;
             export.add(number, parsed)?;
         }
-        if !line.is_empty() {
+        if !reader.is_blank(&line) {
             last.0 = number;
             std::mem::swap(&mut last.1, &mut line);
         }

@@ -1,0 +1,244 @@
+//! Converted records with times are a history. An import appends only what the ledger lacks of it, and no older end.
+//!
+//! A record is known by its key, value and metadata, which has its time. The file and the token may be others.
+
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Seek as _};
+
+use futures::{StreamExt as _, TryStreamExt as _};
+use scribe_client::Client;
+use scribe_client::wire::bulk::{BulkChange, BulkOperation};
+use scribe_client::wire::{BulkLine, EntryView, Kind, Text, Version};
+use scribe_convert::{KeyTable, Summary};
+use sha2::{Digest as _, Sha256};
+
+use super::super::output::{Failure, show_key};
+use super::super::transfer::read_line;
+use super::earlier::Keys;
+use super::{copy_failed, copy_line};
+use crate::limits::PAGE_LIMIT_MAX;
+
+/// The metadata in which `scribe convert` keeps a record's time, and that it is a deletion.
+pub(super) const SOURCE_TIME: &str = "source-time";
+pub(super) const SOURCE_DELETED: &str = "source-deleted";
+/// Versions of other writers below which a key's last imported record is still searched.
+const OTHER_VERSIONS_MAX: usize = 16;
+/// Keys whose earlier versions are read at the same time.
+const READERS: usize = 16;
+
+type Name = [u8; 32];
+
+/// The records that the ledger has under the keys of a file.
+#[derive(Default)]
+pub(super) struct Known {
+    /// By [`Name`]: how often the ledger has it, and whether it is its key's last record there.
+    records: KeyTable<2>,
+    /// By key: its records in the file so far, and how many of them are to be appended.
+    keys: KeyTable<2>,
+    is_filled: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    Append,
+    /// The ledger has it, but it must become the latest.
+    AppendAgain,
+    LeaveOut,
+}
+
+/// The imported records of one key.
+struct History {
+    key: Vec<u8>,
+    /// Of the last one.
+    time: Option<String>,
+    /// The last one first.
+    records: Vec<Name>,
+}
+
+impl Known {
+    /// Fails if the file would put an older record on top of a newer one.
+    pub(super) async fn find(
+        client: &Client,
+        keys: Keys,
+        summary: &mut Summary,
+    ) -> Result<Known, Failure> {
+        let (mut known, mut latest) = (Known::default(), keys.look_up(client)?);
+        while let Some(batch) = latest.next_batch().await? {
+            let counts = batch.iter().map(|(key, _)| summary.records_of(key));
+            let counts = counts.collect::<io::Result<Vec<_>>>().map_err(copy_failed)?;
+            let reads = batch.into_iter().zip(counts).map(|((key, entry), count)| {
+                History::read(client, key, entry, (count > 1).then_some(&*summary))
+            });
+            let histories: Vec<_> =
+                futures::stream::iter(reads).buffered(READERS).try_collect().await?;
+            for history in histories {
+                let Some(time) = &history.time else { continue };
+                if summary.is_older(&history.key, time).map_err(copy_failed)? {
+                    return Err(Failure::user(format!(
+                        "an import must not make an older record the latest, found `{}` in the ledger with the later time {time}",
+                        show_key(&history.key)
+                    ))
+                    .hint("nothing was written; import older records under another --prefix, or append them anyway with --older"));
+                }
+                known.add(&history).map_err(copy_failed)?;
+            }
+        }
+        Ok(known)
+    }
+
+    fn add(&mut self, history: &History) -> io::Result<()> {
+        self.is_filled = true;
+        for (place, name) in history.records.iter().enumerate() {
+            self.records.update(name, |earlier| {
+                let [count, is_last] = earlier.unwrap_or_default();
+                [count + 1, is_last | u64::from(place == 0)]
+            })?;
+        }
+        self.keys.update(&history.key, |_| [0, 0]).map(drop)
+    }
+
+    /// The lines of `file`, with an empty line for each that the ledger has; and the number of those.
+    pub(super) fn leave_out(
+        mut self,
+        file: File,
+        summary: &mut Summary,
+    ) -> Result<(File, u64), Failure> {
+        if !self.is_filled {
+            return Ok((file, 0));
+        }
+        let mut input = BufReader::new(file);
+        let mut output = BufWriter::new(tempfile::tempfile().map_err(copy_failed)?);
+        let (mut line, mut number, mut left_out, mut fate) = (Vec::new(), 1, 0, Fate::Append);
+        while read_line(&mut input, &mut line, number)? && !line.is_empty() {
+            let failed = |error| Failure::unexpected(format!("line {number}: {error}"));
+            let mut read = BulkLine::read(&line).map_err(failed)?;
+            // A tombstone goes with the version before it.
+            if !read.delete {
+                let operation = read.clone().operation().map_err(failed)?;
+                fate = self.fate(&operation, summary).map_err(copy_failed)?;
+            }
+            match fate {
+                Fate::Append => copy_line(&line, &mut output)?,
+                Fate::LeaveOut => copy_line(b"", &mut output)?,
+                Fate::AppendAgain => {
+                    // An interrupted import of this file may have used the line's own idempotency key.
+                    let own = read.idempotency_key.take().map(|key| key.0).unwrap_or_default();
+                    read.idempotency_key = Some(Text::from(format!("{own}-again")));
+                    let again =
+                        serde_json::to_vec(&read).map_err(|error| copy_failed(error.into()));
+                    copy_line(&again?, &mut output)?;
+                }
+            }
+            left_out += u64::from(fate == Fate::LeaveOut);
+            number += 1;
+        }
+        let mut file = output.into_inner().map_err(|error| copy_failed(error.into_error()))?;
+        file.rewind().map_err(copy_failed)?;
+        Ok((file, left_out))
+    }
+
+    /// Takes the file's next record.
+    fn fate(&mut self, operation: &BulkOperation<'_>, summary: &mut Summary) -> io::Result<Fate> {
+        let key = &operation.key;
+        let (Some([seen, appended]), BulkChange::Put { value, metadata, .. }) =
+            (self.keys.get(key)?, &operation.change)
+        else {
+            return Ok(Fate::Append);
+        };
+        let name = name(key, value, metadata.iter());
+        let fate = match self.records.get(&name)? {
+            None | Some([0, _]) => Fate::Append,
+            Some([count, is_last]) => {
+                self.records.update(&name, |_| [count - 1, is_last])?;
+                let is_overtaken = appended > 0 || is_last == 0;
+                match is_overtaken && seen + 1 == summary.records_of(key)? {
+                    true => Fate::AppendAgain,
+                    false => Fate::LeaveOut,
+                }
+            }
+        };
+        self.keys.update(key, |_| [seen + 1, appended + u64::from(fate != Fate::LeaveOut)])?;
+        Ok(fate)
+    }
+}
+
+impl History {
+    /// Reads back from the latest version to the last record. With a `file`, reads all that it may repeat.
+    async fn read(
+        client: &Client,
+        key: Vec<u8>,
+        mut entry: EntryView,
+        file: Option<&Summary>,
+    ) -> Result<History, Failure> {
+        let mut history = History { key, time: None, records: Vec::new() };
+        let (mut before_tombstone, mut earlier) = (false, Earlier::default());
+        for depth in 0.. {
+            // An import may have stopped between a deletion and its tombstone.
+            let is_whole = before_tombstone || !entry.metadata.contains_key(SOURCE_DELETED);
+            if let Some(time) = entry.metadata.get(SOURCE_TIME).filter(|_| is_whole) {
+                history.time.get_or_insert_with(|| time.clone());
+                let pairs =
+                    entry.metadata.iter().map(|(name, text)| (name.as_str(), text.as_str()));
+                let value = entry.value_bytes().unwrap_or_default();
+                history.records.push(name(&history.key, &value, pairs));
+            }
+            let continues = match &history.time {
+                None => depth < OTHER_VERSIONS_MAX,
+                Some(time) => file.is_some_and(|file| !file.begins_after(time)),
+            };
+            if !continues {
+                break;
+            }
+            let Some(index) = earlier.before(client, &history.key, entry.index).await? else {
+                break;
+            };
+            before_tombstone = entry.kind == Kind::Delete;
+            entry = client.entry(index).send().await?;
+        }
+        Ok(history)
+    }
+}
+
+/// The indexes of a key's versions, newest first.
+#[derive(Default)]
+struct Earlier {
+    page: std::vec::IntoIter<Version>,
+    cursor: Option<String>,
+    is_last_page: bool,
+}
+
+impl Earlier {
+    async fn before(
+        &mut self,
+        client: &Client,
+        key: &[u8],
+        index: u64,
+    ) -> Result<Option<u64>, Failure> {
+        loop {
+            let found = self.page.find(|version| version.index < index);
+            if found.is_some() || self.is_last_page {
+                return Ok(found.map(|version| version.index));
+            }
+            let mut request = client.history(key).limit(PAGE_LIMIT_MAX as u64);
+            if let Some(cursor) = self.cursor.take() {
+                request = request.cursor(cursor);
+            }
+            let page = request.send().await?;
+            let is_last_page = page.next.is_none();
+            *self = Earlier { page: page.versions.into_iter(), cursor: page.next, is_last_page };
+        }
+    }
+}
+
+/// `metadata` is sorted by name.
+fn name<'a>(key: &[u8], value: &[u8], metadata: impl Iterator<Item = (&'a str, &'a str)>) -> Name {
+    let mut hasher = Sha256::new();
+    let mut add = |part: &[u8]| {
+        hasher.update(part.len().to_le_bytes());
+        hasher.update(part);
+    };
+    add(key);
+    add(value);
+    metadata.flat_map(|(name, text)| [name, text]).for_each(|text| add(text.as_bytes()));
+    hasher.finalize().into()
+}
