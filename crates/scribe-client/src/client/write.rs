@@ -192,6 +192,11 @@ impl Put<'_> {
             call.header("content-type", content_type)?;
         }
         for (name, value) in &self.metadata {
+            if value.trim_matches([' ', '\t']) != value {
+                return Err(Error::InvalidArgument(format!(
+                    "a put cannot keep spaces around the metadata {name:?}, found {value:?}; a transaction or a bulk upload can"
+                )));
+            }
             call.header(&format!("{HEADER_META_PREFIX}{name}"), value)?;
         }
         self.condition.add_to(&mut call)?;

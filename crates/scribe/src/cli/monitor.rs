@@ -89,6 +89,12 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         .map(|url| arguments.trust.client_with(url, Some(retry)))
         .collect::<Result<_, Failure>>()?;
     let store: Box<dyn PinStore> = match &arguments.state {
+        Some(path) if crate::world::files::is_stream(path) => {
+            let rule =
+                format!("--state must be a file, found the pipe or device `{}`", path.display());
+            return Err(Failure::user(rule)
+                .hint("without --state, the monitor keeps its checkpoint in memory"));
+        }
         Some(path) => Box::new(FilePin::new(path)),
         None => Box::new(MemoryPin::default()),
     };

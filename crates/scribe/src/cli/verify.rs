@@ -224,7 +224,7 @@ fn verify_receipt(
     };
     let text = read_proof_text(path, ANSWER_LENGTH_MAX as u64)?;
     // The parser leaves the checkpoint at the end to the verifier, which would call an editor's change there damage.
-    let ends_as_written = text.ends_with('\n') && !text.ends_with("\n\n");
+    let ends_as_written = text.strip_prefix(text.trim_end()) == Some("\n");
     if ends_as_written && let Ok(answer) = Answer::parse(&text) {
         return answers::verify(arguments, path, &answer, trust.as_ref(), output);
     }

@@ -67,7 +67,7 @@ pub(super) fn read_key(path: &Path, expected: KeyType) -> Result<Option<SigningK
         return Ok(None);
     };
     let malformed = |error| KeyError::Malformed { path: path.to_path_buf(), error };
-    let key = SigningKey::parse(text.trim_end_matches('\n')).map_err(malformed)?;
+    let key = SigningKey::parse(text.trim()).map_err(malformed)?;
     let found = key.verifier_key().key_type();
     if found != expected {
         return Err(KeyError::WrongType {

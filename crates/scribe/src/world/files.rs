@@ -17,3 +17,9 @@ pub(crate) fn read_document(path: &Path, length_max: u64) -> io::Result<Document
 pub(crate) fn read_text(path: &Path, length_max: u64) -> io::Result<String> {
     read_document(path, length_max)?.into_string()
 }
+
+/// Whether the path is a device, a pipe, or a link such as `/dev/stdout`. A rename would put a file in its place.
+pub(crate) fn is_stream(path: &Path) -> bool {
+    let is_special = path.metadata().is_ok_and(|found| !found.is_file() && !found.is_dir());
+    is_special || path.is_symlink() && path.parent() == Some(Path::new("/dev"))
+}

@@ -16,7 +16,7 @@ fn shell(node: &Served, line: &str) -> (i32, String) {
 }
 
 #[track_caller]
-fn expect(node: &Served, code: i32, text: &str, line: &str) {
+pub fn expect(node: &Served, code: i32, text: &str, line: &str) {
     let (found, said) = shell(node, line);
     assert!(found == code && said.contains(text), "{line}: exit {found}: {said}");
 }
@@ -28,7 +28,7 @@ fn utf16(text: &str) -> Vec<u8> {
         .collect()
 }
 
-fn versions(node: &Served, key: &str) -> usize {
+pub fn versions(node: &Served, key: &str) -> usize {
     node.ok(&["history", key]).lines().count()
 }
 
@@ -55,7 +55,13 @@ fn lines_are_read_however_they_were_saved() {
         "cut off",
         r#"printf '{"key":"a","value":"1"}\n{"key":"b","va' >cut; scribe import cut --format bulk"#,
     );
+    for quoted in [r#""b"="2""#, r#"b="27"" screen""#] {
+        fs::write(node.path("quoted"), format!("a=1\n{quoted}\nc=3\n")).unwrap();
+        expect(&node, 1, "line 2: a key and", "scribe import quoted --format lines --delimiter =");
+    }
     assert_eq!(node.ok(&["list"]), "");
+    let json = r#"printf 'a="x"\n  \nb=""\n' | scribe import - --format lines --delimiter ="#;
+    expect(&node, 0, "2 entries appended", json);
 
     node.ok(&[
         "import",
@@ -88,6 +94,8 @@ fn lines_are_read_however_they_were_saved() {
         "café",
         r"printf 'id\ncaf\xe9\n' | scribe convert csv - --key '{id}' --encoding latin1",
     );
+    let saved = r"printf 'id\né\n' | scribe convert csv - --key '{id}' | iconv -f utf-8 -t latin1";
+    expect(&node, 1, "line 2: text must be UTF-8", &format!("{saved} | scribe import -"));
 }
 
 #[test]
@@ -195,6 +203,8 @@ fn proofs_and_settings_are_read_however_they_were_saved() {
         }
         fs::write(node.path("saved"), format!("{proof}\n")).unwrap();
         expect(&node, 3, "empty lines", "scribe verify saved --vkey vkey");
+        fs::write(node.path("saved"), format!("{proof}  \n")).unwrap();
+        expect(&node, 3, "added by an editor", "scribe verify saved --vkey vkey");
         let (rest, signature) = proof.split_at(proof.len() - 20);
         fs::write(
             node.path("saved"),
@@ -232,6 +242,21 @@ fn an_empty_file_removes_no_principal() {
 }
 
 #[test]
+fn a_pipe_is_not_replaced_by_a_file() {
+    let node = Served::start();
+    expect(
+        &node,
+        0,
+        "",
+        "scribe put a 1 --wait published && scribe policy show >old && mkfifo pipe",
+    );
+    let update = "scribe policy update --policy old --out pipe --yes";
+    expect(&node, 0, "quorum", &format!("timeout 60 cat pipe & {update} && test -p pipe && wait"));
+    let monitor = "timeout 60 scribe monitor $SCRIBE_SERVER --policy old --once --state pipe";
+    expect(&node, 1, "must be a file", monitor);
+}
+
+#[test]
 fn users_text_stays_text() {
     let node = Served::start();
     for key in ["it's>x $(y)", "-n"] {
@@ -246,6 +271,7 @@ fn users_text_stays_text() {
     node.ok(&["import", "bulk", "--format", "bulk"]);
     assert_eq!(node.ok(&["get", "k\u{9b}"]), "\x1b[2J");
     assert_eq!(node.json(&["get", "k\u{9b}"])["metadata"]["by"], " desk ");
+    expect(&node, 1, "cannot keep spaces", "scribe put spaced 1 --meta 'by=desk '");
     expect(&node, 0, r"\u{1b}[2J", "script -qec 'scribe get k\u{9b}' /dev/null </dev/null");
     expect(&node, 0, r"k\u009b", "script -qec 'scribe list --output json' /dev/null </dev/null");
 

@@ -29,7 +29,7 @@ struct Exported {
 /// A node that cannot be reached, a file that cannot be written, or entries that do not hold (exit 3).
 pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failure> {
     // Renamed at the end: a file without `.partial` is complete.
-    let in_place = path.as_os_str() == "-" || is_stream(path);
+    let in_place = path.as_os_str() == "-" || crate::world::files::is_stream(path);
     let partial = if in_place { path.to_owned() } else { partial_name(path) };
     let file: Box<dyn Write + Send> = match path.as_os_str() == "-" {
         true => crate::cli::terminal::json_lines(),
@@ -76,12 +76,6 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
         arguments.client.output().print("", &exported)?;
     }
     exported.missing.expect_none(MISSING_HINT)
-}
-
-/// Whether the path is a device, a pipe, or a link such as `/dev/stdout`. A rename would put a file in its place.
-fn is_stream(path: &Path) -> bool {
-    let is_special = path.metadata().is_ok_and(|found| !found.is_file() && !found.is_dir());
-    is_special || path.is_symlink() && path.parent() == Some(Path::new("/dev"))
 }
 
 fn partial_name(path: &Path) -> PathBuf {

@@ -89,9 +89,11 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     } else if !arguments.yes {
         confirm()?;
     }
-    FilePin::new(&arguments.out)
-        .store(&update.text)
-        .map_err(|error| Failure::file("write", &arguments.out, &error))?;
+    match crate::world::files::is_stream(&arguments.out) {
+        true => std::fs::write(&arguments.out, &update.text),
+        false => FilePin::new(&arguments.out).store(&update.text),
+    }
+    .map_err(|error| Failure::file("write", &arguments.out, &error))?;
     let updated = Updated {
         changes,
         left_out,

@@ -397,6 +397,7 @@ impl Caller {
                 let below = principal.read.iter().find(|name| name.ends_with('/'));
                 Err(match below {
                     Some(name) => {
+                        let name = super::key_path::percent_encode(name);
                         refused.hint(format!("?prefix={name} asks for the keys below it"))
                     }
                     None => refused,

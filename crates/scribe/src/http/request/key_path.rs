@@ -93,6 +93,15 @@ pub fn check_length(key: &[u8]) -> Result<(), ApiError> {
     Ok(())
 }
 
+/// The text as the value of a query parameter, for a hint.
+pub(crate) fn percent_encode(text: &str) -> String {
+    let encoded = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    text.bytes().map(encoded).collect()
+}
+
 /// Decodes percent-encoded bytes; `plus_is_space` for query strings. The error is the place of a malformed `%`.
 pub(crate) fn percent_decode(text: &[u8], plus_is_space: bool) -> Result<Cow<'_, [u8]>, usize> {
     let special = |&byte: &u8| byte == b'%' || (plus_is_space && byte == b'+');
