@@ -107,6 +107,16 @@ page *arguments:
 interop *arguments:
     interop/run {{arguments}}
 
+# Random tables and statements in a real PostgreSQL: each converted audit table equals the tables, or is refused
+audit-tables *arguments="--seeds 500":
+    cargo build --release
+    interop/postgres/run target/release/scribe {{arguments}}
+
+# Time and memory of `convert` and `import` at 500,000 and 5 million rows; see --help
+importing *arguments:
+    cargo build --release
+    benches/importing/measure target/release/scribe {{arguments}}
+
 # The Python, JavaScript and Go clients against real nodes
 clients *arguments:
     clients/run {{arguments}}
