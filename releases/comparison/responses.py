@@ -76,7 +76,7 @@ def writes() -> Iterator[Request]:
     for label, body in {
         "bytes": {"operations": [{"put": {"key_base64": "/g==", "value_base64": "/Q=="}}, {"delete": {"key": "b/text"}}]},
         "refused": {"operations": [{"put": {"key": "b/bytes", "value": "", "if_absent": True}}]},
-        "one key twice": {"operations": [{"put": {"key": "t", "value": "1"}}, {"delete": {"key": "t"}}]},
+        "one key twice": {"operations": [{"put": {"key": "t", "value": "1"}}, {"delete": {"key": "t", "if_index": 1}}]},
         "unknown field": {"unknown": True},
     }.items():
         yield Request("POST", "/v1/transactions", body, None, label)

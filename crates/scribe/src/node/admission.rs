@@ -113,7 +113,8 @@ impl Node {
         purpose: Purpose,
     ) -> Result<Admitted, AdmitError> {
         // Boxed, because almost no request waits, and its future must stay small.
-        let is_current = self.has_current_rules() || Box::pin(self.wait_for_rules(purpose)).await?;
+        let is_current = self.has_current_rules()
+            || (purpose != Purpose::Other && Box::pin(self.wait_for_rules(purpose)).await?);
         let rules = match self.access_in_memory() {
             Some(rules) => rules,
             None => Box::pin(self.applied_rules()).await?,

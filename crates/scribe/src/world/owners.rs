@@ -4,21 +4,31 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
-use std::fs::{self, File, Metadata};
+use std::fs::{File, Metadata};
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{MetadataExt as _, fchown};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, openat, statat};
 
 /// A data directory has four levels.
 const DEPTH_MAX: usize = 8;
 
-/// The directory's metadata, if this process is root and the directory is another user's.
-fn foreign(dir: &Path) -> Option<Metadata> {
-    let is_root = rustix::process::geteuid().is_root();
-    is_root.then(|| fs::metadata(dir).ok().filter(|found| found.uid() != 0))?
+/// The open directory and its metadata, if this process is root and the directory is another user's.
+fn foreign(dir: &Path) -> Option<(File, Metadata)> {
+    if !rustix::process::geteuid().is_root() {
+        return None;
+    }
+    let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
+    let dir = File::from(rustix::fs::open(dir, flags, Mode::empty()).ok()?);
+    let owner = dir.metadata().ok().filter(|found| found.uid() != 0)?;
+    Some((dir, owner))
+}
+
+/// Names a file, whatever its path: the user may rename it.
+fn id_of(file: &File) -> Option<(u64, u64)> {
+    file.metadata().ok().map(|found| (found.dev(), found.ino()))
 }
 
 fn give(file: &File, path: &Path, owner: &Metadata) {
@@ -30,7 +40,7 @@ fn give(file: &File, path: &Path, owner: &Metadata) {
 
 /// Gives a new file to the owner of its directory, if root made it.
 pub(crate) fn give_to_owner(file: &File, dir: &Path) {
-    if let Some(owner) = foreign(dir) {
+    if let Some((_, owner)) = foreign(dir) {
         give(file, dir, &owner);
     }
 }
@@ -41,21 +51,20 @@ pub(crate) struct Visit {
     dir: File,
     owner: Metadata,
     /// What was root's before stays root's.
-    before: BTreeSet<PathBuf>,
+    before: BTreeSet<(u64, u64)>,
 }
 
 impl Visit {
     /// `None` unless this process is root and the directory is another user's.
     pub(crate) fn begin(dir: &Path) -> Option<Visit> {
-        let owner = foreign(dir)?;
-        let is_empty =
-            |path: &Path| fs::read_dir(dir.join(path)).is_ok_and(|mut all| all.next().is_none());
-        let dir = File::open(dir).ok()?;
+        let (dir, owner) = foreign(dir)?;
+        // Only `.` and `..`.
+        let is_empty = |file: &File| Dir::read_from(file).is_ok_and(|all| all.count() <= 2);
         let mut before = BTreeSet::new();
-        files_of_root(&dir, Path::new(""), &mut |_, path| {
-            // A store makes its first directory before it takes the lock.
-            if !is_empty(path) || path == Path::new("lost+found") {
-                before.insert(path.to_owned());
+        files_of_root(&dir, Path::new(""), &mut |file, path| {
+            // A store makes this directory before it takes the lock.
+            if path != Path::new("log") || !is_empty(file) {
+                before.extend(id_of(file));
             }
         })
         .ok()?;
@@ -67,7 +76,7 @@ impl Drop for Visit {
     fn drop(&mut self) {
         // Crash here: files of root are left. The node's next start names one, and the command that mends them.
         let given = files_of_root(&self.dir, Path::new(""), &mut |file, path| {
-            if !self.before.contains(path) {
+            if id_of(file).is_some_and(|id| !self.before.contains(&id)) {
                 give(file, path, &self.owner);
             }
         });

@@ -46,8 +46,6 @@ use crate::http::request::query::Query;
         wire::Appended,
         wire::ArchiveRecord,
         wire::ArchiveState,
-        wire::AuthoredHistory,
-        wire::AuthoredVersion,
         wire::BulkDone,
         wire::BulkLine<'_>,
         wire::CheckOperation,
@@ -148,7 +146,7 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
     RouteSpec { method: HttpMethod::Get, path: "/v1/keys/{key}/history", id: "history", summary: "List a key's versions, newest first",
         needs: Needs::List, serve: None,
         query: &["limit", "cursor", "at", "consistency", "key_encoding"], headers: READ_HEADERS, body: None,
-        status: StatusCode::OK, answer: (JSON, "AuthoredHistory") },
+        status: StatusCode::OK, answer: (JSON, "History") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/keys/{key}/receipt", id: "receipt", summary: "The receipt (tlog-proof) of a version",
         needs: Needs::Receipts, serve: None,
         query: &["index", "at", "consistency", "key_encoding"], headers: READ_HEADERS, body: None,
@@ -312,15 +310,22 @@ pub(crate) async fn openapi() -> Reply {
 
 fn document() -> OpenApi {
     let mut document = Schemas::openapi();
-    // These are sent inside `wire::WithFormat` or `wire::ArchiveReport`.
+    // Released types gain no member, so these fields come from the types around them.
     for (name, schema) in document.components.iter_mut().flat_map(|all| &mut all.schemas) {
-        let (field, of) = match &**name {
-            "Cluster" | "LedgerInfo" => ("format", "Format"),
-            "ArchiveState" => ("recorded", "ArchiveRecord"),
+        let named = |name: &str| RefOr::<Schema>::from(Ref::from_schema_name(name));
+        let plain = |kind: Type| RefOr::<Schema>::from(ObjectBuilder::new().schema_type(kind));
+        let fields = match &**name {
+            "Cluster" | "LedgerInfo" => vec![("format", named("Format"))],
+            "ArchiveState" => vec![("recorded", named("ArchiveRecord"))],
+            "Version" => vec![
+                ("author", plain(Type::String)),
+                ("author_base64", plain(Type::String)),
+                ("redacted", plain(Type::Boolean)),
+            ],
             _ => continue,
         };
         if let RefOr::T(Schema::Object(object)) = schema {
-            object.properties.insert(field.to_owned(), Ref::from_schema_name(of).into());
+            object.properties.extend(fields.into_iter().map(|(name, of)| (name.to_owned(), of)));
         }
     }
     for route in ROUTES {

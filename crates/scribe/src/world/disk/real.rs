@@ -4,7 +4,7 @@ use std::any::Any;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, IoSlice};
 use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -83,8 +83,13 @@ impl Disk for RealDisk {
     fn try_lock(&self, path: &Path) -> io::Result<Box<dyn Any + Send>> {
         // Each command that writes into a data or key directory holds its lock. The visit ends before the lock does.
         let visit = path.parent().and_then(crate::world::owners::Visit::begin);
-        let file =
-            OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
+        let mut options = OpenOptions::new();
+        options.read(true).write(true).create(true).truncate(false);
+        if visit.is_some() {
+            // Root must not create a file where that user's link points.
+            options.custom_flags(rustix::fs::OFlags::NOFOLLOW.bits().cast_signed());
+        }
+        let file = options.open(path)?;
         match file.try_lock() {
             Ok(()) => Ok(Box::new((visit, file))),
             Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
