@@ -87,6 +87,10 @@ func (l *Ledger) Keys(ctx context.Context, prefix string, options ...ReadOption)
 		if err != nil {
 			return nil, err
 		}
+		// One page inside a transaction and one before it would leave out its keys.
+		if len(result.Answers) > 0 && found.at != result.AsOf {
+			return nil, failed("question", fmt.Errorf("a page is as of %d entries, the first as of %d", found.at, result.AsOf), text)
+		}
 		result.Answers = append(result.Answers, text)
 		for _, version := range found.versions {
 			if version.kind == KindPut {

@@ -178,6 +178,8 @@ export class Ledger {
     for (;;) {
       const query = { proves: 'list', start, end: end.length ? end : null };
       const { found, text } = await this.#answer(this.#requests.until(signal), { claim: LIST, key: start, end }, query, at);
+      // One page inside a transaction and one before it would leave out its keys.
+      check(!answers.length || found.at === at, 'question', `a page is as of ${found.at} entries, the first as of ${at}`, text);
       answers.push(text);
       for (const { key, kind } of found.versions) if (kind === 'put') keys.push(readable(key));
       // Not enumerable: the answers would flood a log.

@@ -394,6 +394,8 @@ class Core:
         while True:
             query = {"proves": "list", "start": start, "end": end or None}
             found, text = yield from self._answer(Question(LIST, start, end), query, at)
+            if texts and found.at != at:  # one page inside a transaction and one before it would leave out its keys
+                raise VerificationFailed("question", f"a page is as of {found.at} entries, the first as of {at}", text)
             texts.append(text)
             keys += [key.decode("utf-8", "surrogateescape") for key, _, kind in found.versions if kind == "put"]
             if found.question.end == end:

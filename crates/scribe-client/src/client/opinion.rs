@@ -1,5 +1,6 @@
 //! When one node's word is not enough: a node may lag, or be cut off from the others.
 
+use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
@@ -25,14 +26,21 @@ impl Client {
         let (policy, nodes) = (&self.inner.retry, self.inner.servers.len());
         let mut doubters = Vec::new();
         loop {
-            let error = match retry::run(policy, nodes, safety, &mut attempt).await {
+            // The node that was asked last. Other calls may move on before its answer is here.
+            let asked = AtomicUsize::new(0);
+            let (asked, attempt) = (&asked, &mut attempt);
+            let noted = move || {
+                asked.store(self.inner.current.load(Relaxed), Relaxed);
+                attempt()
+            };
+            let error = match retry::run(policy, nodes, safety, noted).await {
                 Ok(found) => return Ok(found),
                 Err(error) => error,
             };
             let lags = call.may_lag && error.code() == Some(ErrorCode::Future);
             let is_doubted = lags
                 || matches!(error.code(), Some(ErrorCode::Unauthorized | ErrorCode::Forbidden));
-            let server = self.inner.current.load(Relaxed);
+            let server = asked.load(Relaxed);
             let is_first = !doubters.contains(&server);
             if is_first {
                 doubters.push(server);

@@ -75,7 +75,8 @@ impl How {
         if self.wait == Wait::Appended {
             self.wait = Wait::Published;
         }
-        let is_new = !self.is_used.swap(true, Ordering::Relaxed) || self.idempotency_key.is_none();
+        // Without a key, a write that repeats the latest version stays that version.
+        let is_new = !self.is_used.swap(true, Ordering::Relaxed) && self.idempotency_key.is_some();
         (self.idempotency_key.clone(), is_new)
     }
 }

@@ -1,11 +1,11 @@
 //! Lists of keys and histories from which nothing is missing, over as many answers as they take.
 
 use scribe_proof::answer::Version;
-use scribe_proof::{Answer, AsOf, Claim, LeafIndex, LeafKind, Question};
+use scribe_proof::{Answer, AnswerError, AsOf, Claim, LeafIndex, LeafKind, Question};
 
 use super::VerifyingClient;
 use super::leaves::Leaves;
-use crate::error::Error;
+use crate::error::{Error, VerificationError};
 use crate::wire::At;
 
 /// These versions and no others, as of a number of entries.
@@ -95,6 +95,12 @@ impl CompleteRequest<'_> {
                     let rest = Question::list(&end, wanted.end());
                     let (answer, found) =
                         verifying.ask(&rest, Some(At::Size(first.at().get()))).await?;
+                    // One page inside a transaction and one before it would leave out its keys.
+                    if found.at() != first.at() {
+                        let other =
+                            AnswerError::OtherSize { found: found.at(), expected: first.at() };
+                        return Err(VerificationError::Answer(other).into());
+                    }
                     (answer, found.into_inner().versions)
                 }
                 None => older(verifying, &wanted, since.get()).await?,

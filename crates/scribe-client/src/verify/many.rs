@@ -139,9 +139,15 @@ impl Upload {
         }
         let known = self.verifying.meet().await?;
         let mut uploaded = self.verifying.client.upload_part(&mut lines).await;
-        if uploaded.is_ok() && lines.iter().any(|line| line.attempts > 1) {
-            reopen_overtaken(&writes, &mut lines);
-            uploaded = self.verifying.client.upload_part(&mut lines).await;
+        if lines.iter().any(|line| line.attempts > 1) && reopen_overtaken(&writes, &mut lines) {
+            if uploaded.is_ok() {
+                uploaded = self.verifying.client.upload_part(&mut lines).await;
+            }
+            // A line that was opened again is in the ledger, whatever this error says.
+            uploaded = uploaded.map_err(|error| match error {
+                Error::OutcomeUnknown { .. } => error,
+                _ => Error::OutcomeUnknown { idempotency_key: None, last: Box::new(error) },
+            });
         }
         let (mut appended, mut refusals) = (Vec::new(), Vec::new());
         for (write, line) in writes.into_iter().zip(lines) {
@@ -162,7 +168,8 @@ impl Upload {
 
 /// A node may refuse a line, append later ones, and lose its response. The next attempt then appends the refused line
 /// after them. So the later versions of its key are appended once more: the last one must stay the latest.
-fn reopen_overtaken(writes: &[Write], lines: &mut [Line]) {
+/// Returns whether there was such a line.
+fn reopen_overtaken(writes: &[Write], lines: &mut [Line]) -> bool {
     let mut newest = BTreeMap::<&[u8], u64>::new();
     for (write, line) in writes.iter().zip(lines).filter(|(write, _)| write.is_new()) {
         let Some(Ok(told)) = &line.outcome else { continue };
@@ -173,4 +180,5 @@ fn reopen_overtaken(writes: &[Write], lines: &mut [Line]) {
             *newest = told.index;
         }
     }
+    newest.values().any(|newest| *newest == u64::MAX)
 }

@@ -33,7 +33,7 @@ impl Deref for Written {
 impl VerifyingClient {
     /// Sends a put (made by [`Client::put`](crate::Client::put)) and waits until a checkpoint covers it. Verifies that the
     /// ledger has the key, value, content type, metadata and condition that were sent, and that the entry is newer than
-    /// all that this client knew of. With your own idempotency key an older entry is right.
+    /// all that this client knew of. With your own idempotency key, or with none, an older entry is right.
     ///
     /// # Errors
     /// [`Error::Verification`], or why a call failed. [`Error::OutcomeUnknown`] also if the proof did not come.
@@ -169,7 +169,6 @@ fn unproved(error: Error, idempotency_key: Option<String>) -> Error {
             }
             error => error.into(),
         },
-        Error::Pin(_) => error,
         _ => Error::OutcomeUnknown { idempotency_key, last: Box::new(error) },
     }
 }

@@ -1,5 +1,7 @@
 //! `scribe history`: the versions of a key.
 
+use std::io::IsTerminal as _;
+
 use futures::TryStreamExt as _;
 use scribe_client::VerifyingClient;
 use scribe_client::wire::At;
@@ -37,6 +39,9 @@ pub struct Arguments {
     /// List every version
     #[arg(long)]
     all: bool,
+    /// Print the author also into a pipe or a file; a terminal, --proved and JSON always get it
+    #[arg(long)]
+    author: bool,
     #[command(flatten)]
     proof: ProofArgs,
     /// With --proved: verify only that each version is in the ledger. That needs only the right to read this key
@@ -63,6 +68,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Some(verifying) => return complete(&verifying, &key, arguments.at, left, output).await,
         None => (),
     }
+    let with_author = arguments.author || std::io::stdout().is_terminal();
     let mut request = client.history_with_authors(key);
     while left > 0 {
         request = request.limit(left.min(PAGE_LIMIT_MAX as u64));
@@ -71,6 +77,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         for authored in &page.versions {
             let (version, author) = (&authored.version, authored.author.as_deref());
             let author = from_members("author", author, authored.author_base64.as_deref());
+            // A script may take the last column for the leaf hash.
+            let author = author.ok().filter(|_| with_author);
             let length = match authored.redacted {
                 true => "-".to_owned(),
                 false => format!("{} bytes", version.value_length),

@@ -24,7 +24,7 @@ pub(super) struct ProofArgs {
     #[arg(long, value_name = "FILE", requires = "proved")]
     policy: Option<PathBuf>,
     /// Keep the newest verified checkpoint in this file, and refuse what is older or of another history. Without it, a
-    /// node can repeat its reply to an earlier command
+    /// node can repeat its reply to an earlier command. Commands that run at the same time need a file each
     #[arg(long, value_name = "FILE", requires = "proved")]
     pin: Option<PathBuf>,
 }

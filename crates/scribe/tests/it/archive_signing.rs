@@ -181,3 +181,27 @@ async fn entries_before_a_lost_or_damaged_object_are_restored() {
         assert_eq!(found.root, ledger.node.root_at(size).unwrap());
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_to_a_point_ends_inside_a_frame_of_many_writes() {
+    let store = store();
+    let ledger = archived(&store, 0).await;
+    crate::test_ledger::append_all(&ledger.node, (0..200).map(|at| put(&at.to_string(), "v")))
+        .await;
+    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
+    for size in [50, 51, 120] {
+        let place = tempfile::tempdir().unwrap();
+        let mut new = options(place.path());
+        let bucket = Bucket::in_store(Arc::clone(&store));
+        let found = restore(&new, &bucket, at(size), |_, _| {}).await.unwrap();
+        assert_eq!(
+            (found.size.get(), found.root),
+            (size, ledger.node.root_at(found.size).unwrap())
+        );
+        new_keys(&new).unwrap();
+        new.archive = archive(&crate::archive::store());
+        let node = start_again(&new).await;
+        crate::test_ledger::check_log(&node, node.applied_size().get()).await;
+        node.shutdown().await;
+    }
+}

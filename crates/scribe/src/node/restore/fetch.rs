@@ -4,14 +4,14 @@ use std::io;
 
 use bytes::Bytes;
 use scribe_proof::index::TreeSize;
-use scribe_proof::leaf::Leaf;
+use scribe_proof::leaf::{Leaf, LeafKind};
 
 use super::error::RestoreError;
 use super::room::Room;
 use crate::archive::Bucket;
 use crate::archive::cursor::{Cursor, Place, Unit, find_footer};
 use crate::archive::fetch::{FetchError, Pieces};
-use crate::ledger::batch::Batch;
+use crate::ledger::batch::{Batch, BatchBuilder};
 use crate::store::Store;
 use crate::store::error::IoContext as _;
 use crate::store::log::{Flushed, Log};
@@ -22,7 +22,7 @@ use crate::world::blocking;
 /// Frames appended at once.
 const APPEND_BYTES: usize = 4 * crate::limits::MIB;
 
-/// How far a ledger is restored. It ends between two frames: entries that were written together are never parted.
+/// How far a ledger is restored. It ends between two writes: a transaction is never parted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Until {
     /// Most entries.
@@ -35,18 +35,47 @@ impl Until {
     /// All of the archive.
     pub const END: Self = Self { size: TreeSize::new(u64::MAX), time_ms: u64::MAX };
 
-    /// Whether a frame at this tree size is still to be restored.
-    fn allows(self, frame: &Frame, size: TreeSize) -> Result<bool, String> {
+    /// `None` if all of a frame at this tree size is to be restored. Else the end: with the frame's first writes, if any
+    /// are wanted. A frame holds the writes of many clients.
+    fn ends_in(self, frame: &Frame, size: TreeSize) -> Result<Option<Stop>, String> {
         if self == Self::END || frame.count == 0 || !frame.takes_leaves(size) {
-            return Ok(true);
+            return Ok(None);
         }
         let (count, public, private) = (frame.count, frame.public.clone(), frame.private.clone());
         let batch =
             Batch::parse(count as usize, public, private).map_err(|error| error.to_string())?;
-        let last = batch.leaf_bytes(batch.count() - 1).unwrap_or_default();
-        let last = Leaf::parse(last).map_err(|error| error.to_string())?;
-        Ok(size.grown_by(u64::from(count)) <= self.size && last.timestamp_ms <= self.time_ms)
+        let leaves =
+            (0..batch.count()).map(|at| Leaf::parse(batch.leaf_bytes(at).unwrap_or_default()));
+        let leaves = leaves.collect::<Result<Vec<_>, _>>().map_err(|error| error.to_string())?;
+        let room =
+            usize::try_from(self.size.get().saturating_sub(size.get())).unwrap_or(usize::MAX);
+        let allowed =
+            leaves.iter().take(room).take_while(|leaf| leaf.timestamp_ms <= self.time_ms).count();
+        if allowed == leaves.len() {
+            return Ok(None);
+        }
+        // System entries in a row may be one change.
+        let begins_a_write = |at: &usize| {
+            let both_system = leaves[at - 1..=*at].iter().all(|leaf| leaf.kind == LeafKind::System);
+            leaves[*at].transaction_position == 0 && !both_system
+        };
+        let kept = (1..=allowed).rev().find(begins_a_write);
+        Ok(Some(Stop::Reached(kept.map(|kept| beginning_of(frame, &batch, kept)))))
     }
+}
+
+/// A frame with only its first `count` entries.
+fn beginning_of(frame: &Frame, batch: &Batch, count: usize) -> Frame {
+    let mut builder = BatchBuilder::new();
+    for at in 0..count {
+        let opening = batch.opening(at).map(|found| (found.salt, found.metadata, found.value));
+        builder.push(batch.leaf_bytes(at).unwrap_or_default(), opening);
+    }
+    for digest in batch.digests().filter(|digest| usize::from(digest.first) < count) {
+        builder.push_digest(digest);
+    }
+    let (public, private) = builder.finish();
+    Frame { count: count as u32, public, private, ..frame.clone() }
 }
 
 /// Where a fetch has ended.
@@ -60,8 +89,8 @@ pub(super) struct Fetched {
 
 /// Why a fetch ends before the archive does.
 enum Stop {
-    /// The next frame is later than the operator wants.
-    Reached,
+    /// The next frame ends later than the operator wants. Holds its wanted beginning, if there is one.
+    Reached(Option<Frame>),
     /// An object is missing or damaged.
     Broken(FetchError),
 }
@@ -146,13 +175,18 @@ pub(super) async fn fetch(
             .await?;
         }
     };
-    let cut = match stop {
+    let (cut, last) = match stop {
         Some(Stop::Broken(error)) if cursor.tree_size < until.size => {
             return Err(RestoreError::Partly { error: Box::new(error), size: cursor.tree_size });
         }
-        stop => stop.is_some(),
+        Some(Stop::Reached(last)) => (true, last),
+        stop => (stop.is_some(), None),
     };
-    on_disk(store, move |store| append_all(store.log(), &segment, cut)).await?;
+    on_disk(store, move |store| {
+        append_all(store.log(), &segment, cut)?;
+        append(store.log(), last.into_iter().collect())
+    })
+    .await?;
     Ok(Fetched { cursor, cut })
 }
 
@@ -167,17 +201,17 @@ pub(super) async fn on_disk<T: Send + 'static>(
 
 /// The units at the start of a piece that are good and wanted, the cursor after them, and why the rest is not.
 fn good_part(mut cursor: Cursor, bytes: &Bytes, until: Until) -> (Cursor, Bytes, Option<Stop>) {
-    let mut reached = false;
+    let mut reached = None;
     let read = cursor.advance(bytes, false, |before, _, unit| {
         if let Unit::Frame(found) = unit {
-            reached = !until.allows(&found.frame, before.tree_size)?;
+            reached = until.ends_in(&found.frame, before.tree_size)?;
         }
         // An error leaves the cursor before this frame.
-        if reached { Err(String::new()) } else { Ok(()) }
+        if reached.is_some() { Err(String::new()) } else { Ok(()) }
     });
     let Err(misfit) = read else { return (cursor, bytes.clone(), None) };
     let good = bytes.slice(..(misfit.place.offset - misfit.piece.offset) as usize);
-    (cursor, good, Some(if reached { Stop::Reached } else { Stop::Broken(misfit.into()) }))
+    (cursor, good, reached.or_else(|| Some(Stop::Broken(misfit.into()))))
 }
 
 fn cut_open(log: &Log) -> io::Result<()> {
