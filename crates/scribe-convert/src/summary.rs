@@ -84,6 +84,20 @@ impl Summary {
             == Some(Ordering::Less))
     }
 
+    /// Whether the key's last record is newer than `time`, however a date is read.
+    ///
+    /// # Errors
+    /// A temporary file failed.
+    pub fn is_newer(&mut self, key: &[u8], time: &str) -> io::Result<bool> {
+        let last = self.seen.get(key)?.and_then(|[_, _, last @ ..]| Time::from_numbers(last));
+        let Some((last, time)) = last.zip(Time::parse(time)) else {
+            return Ok(false);
+        };
+        let possible = (0..2).filter(|reading| !self.impossible[*reading]);
+        Ok(possible.map(|reading| last.compare(&time, reading)).min()
+            == Some(Some(Ordering::Greater)))
+    }
+
     /// How many records the key has.
     ///
     /// # Errors

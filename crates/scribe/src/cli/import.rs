@@ -215,10 +215,10 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
             say("warning: --idempotency-key does not apply to the output of `scribe convert`");
         }
         copy = preview.compare(&client, checker, arguments.older, copy).await?;
-        if preview.known_entries > 0 && uploader.verifying.is_some() {
+        let known = if preview.imported_as.is_some() { lines } else { preview.known_entries };
+        if known > 0 && uploader.verifying.is_some() {
             return Err(Failure::user(format!(
-                "--proved verifies the lines that are sent, found {} that the node says it has",
-                preview.known_entries
+                "--proved verifies the lines that are sent, found {known} that the node says it has"
             ))
             .hint("nothing was written; convert only the new records, or leave --proved out"));
         }

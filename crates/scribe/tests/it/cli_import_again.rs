@@ -43,6 +43,30 @@ fn records_with_times_are_appended_once() {
 }
 
 #[test]
+fn an_earlier_export_with_equal_times_is_refused() {
+    let node = Served::start();
+    let import = |rows: &str, code, text| {
+        fs::write(node.path("rows"), format!("id,at,state\n{rows}")).unwrap();
+        let convert = "scribe convert csv rows --key shop/{id} --value state --time at 2>/dev/null";
+        expect(&node, code, text, &format!("{convert} | scribe import -"));
+    };
+    import("a,2024-03-01,draft\na,2024-03-01,paid\n", 0, "4 entries appended");
+    import("a,2024-03-01,draft\n", 1, "--older");
+    assert_eq!((node.ok(&["get", "shop/a"]).as_str(), versions(&node, "shop/a")), ("paid", 2));
+}
+
+#[test]
+fn writes_of_others_are_neither_buried_nor_a_reason_to_double() {
+    let node = Served::start();
+    bring(&node, "a,1 a,4", "", 0, "4 entries appended");
+    let others = r"seq 20 | sed 's#^#shop/a\t#' | scribe import - --format lines";
+    expect(&node, 0, "20 entries appended", others);
+    bring(&node, "a,1 a,4 b,5", "", 0, "3 entries appended, 2 were in");
+    bring(&node, "a,1 a,2 a,4", "", 1, "later versions of `shop/a`");
+    assert_eq!((node.ok(&["get", "shop/a"]).as_str(), versions(&node, "shop/a")), ("20", 22));
+}
+
+#[test]
 fn an_older_record_does_not_bring_a_deleted_key_back() {
     let node = Served::start();
     bring(&node, "a,9,deleted", "", 0, "4 entries appended");

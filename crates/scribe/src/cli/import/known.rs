@@ -21,20 +21,29 @@ use crate::limits::PAGE_LIMIT_MAX;
 /// The metadata in which `scribe convert` keeps a record's time, and that it is a deletion.
 pub(super) const SOURCE_TIME: &str = "source-time";
 pub(super) const SOURCE_DELETED: &str = "source-deleted";
-/// Versions of other writers below which a key's last imported record is still searched.
-const OTHER_VERSIONS_MAX: usize = 16;
 /// Keys whose earlier versions are read at the same time.
 const READERS: usize = 16;
 
+const OLDER_HINT: &str = "nothing was written; import older records under another --prefix, or append them anyway with --older";
+
 type Name = [u8; 32];
+
+/// Where a record stands among its key's versions: below the last one with a time, that one, or above it.
+const BELOW: u64 = 0;
+const LAST: u64 = 1;
+const ABOVE: u64 = 2;
+/// Of a key: the file's last record is newer than the ledger's.
+const IS_NEWER: u64 = 1;
+/// Of a key: the ledger has versions above its last record with a time.
+const IS_COVERED: u64 = 2;
 
 /// The records that the ledger has under the keys of a file.
 #[derive(Default)]
 pub(super) struct Known {
-    /// By [`Name`]: how often the ledger has it, and whether it is its key's last record there.
+    /// By [`Name`]: how often the ledger has it, and where its newest copy stands.
     records: KeyTable<2>,
-    /// By key: its records in the file so far, and how many of them are to be appended.
-    keys: KeyTable<2>,
+    /// By key: its records in the file so far, how many of them are to be appended, and its flags.
+    keys: KeyTable<3>,
     is_filled: bool,
 }
 
@@ -46,13 +55,14 @@ enum Fate {
     LeaveOut,
 }
 
-/// The imported records of one key.
+/// The versions of one key.
 struct History {
     key: Vec<u8>,
-    /// Of the last one.
+    /// Of the last one that has a time.
     time: Option<String>,
-    /// The last one first.
-    records: Vec<Name>,
+    /// All values, the last one first, and where each stands.
+    records: Vec<(Name, u64)>,
+    is_covered: bool,
 }
 
 impl Known {
@@ -64,37 +74,43 @@ impl Known {
     ) -> Result<Known, Failure> {
         let (mut known, mut latest) = (Known::default(), keys.look_up(client)?);
         while let Some(batch) = latest.next_batch().await? {
-            let counts = batch.iter().map(|(key, _)| summary.records_of(key));
-            let counts = counts.collect::<io::Result<Vec<_>>>().map_err(copy_failed)?;
-            let reads = batch.into_iter().zip(counts).map(|((key, entry), count)| {
-                History::read(client, key, entry, (count > 1).then_some(&*summary))
+            // A single record that is newer than the latest version repeats none.
+            let may_repeat = batch.iter().map(|(key, entry)| {
+                let time = entry.metadata.get(SOURCE_TIME).map_or("", String::as_str);
+                Ok(summary.records_of(key)? > 1 || !summary.is_newer(key, time)?)
+            });
+            let may_repeat = may_repeat.collect::<io::Result<Vec<_>>>().map_err(copy_failed)?;
+            let reads = batch.into_iter().zip(may_repeat).map(|((key, entry), may_repeat)| {
+                History::read(client, key, entry, may_repeat.then_some(&*summary))
             });
             let histories: Vec<_> =
                 futures::stream::iter(reads).buffered(READERS).try_collect().await?;
             for history in histories {
-                let Some(time) = &history.time else { continue };
+                let time = history.time.as_deref().unwrap_or_default();
                 if summary.is_older(&history.key, time).map_err(copy_failed)? {
                     return Err(Failure::user(format!(
                         "an import must not make an older record the latest, found `{}` in the ledger with the later time {time}",
                         show_key(&history.key)
                     ))
-                    .hint("nothing was written; import older records under another --prefix, or append them anyway with --older"));
+                    .hint(OLDER_HINT));
                 }
-                known.add(&history).map_err(copy_failed)?;
+                let is_newer = summary.is_newer(&history.key, time).map_err(copy_failed)?;
+                known.add(&history, is_newer).map_err(copy_failed)?;
             }
         }
         Ok(known)
     }
 
-    fn add(&mut self, history: &History) -> io::Result<()> {
+    fn add(&mut self, history: &History, is_newer: bool) -> io::Result<()> {
         self.is_filled = true;
-        for (place, name) in history.records.iter().enumerate() {
+        for (name, place) in &history.records {
             self.records.update(name, |earlier| {
-                let [count, is_last] = earlier.unwrap_or_default();
-                [count + 1, is_last | u64::from(place == 0)]
+                let [count, newest] = earlier.unwrap_or_default();
+                [count + 1, newest.max(*place)]
             })?;
         }
-        self.keys.update(&history.key, |_| [0, 0]).map(drop)
+        let flags = u64::from(is_newer) * IS_NEWER + u64::from(history.is_covered) * IS_COVERED;
+        self.keys.update(&history.key, |_| [0, 0, flags]).map(drop)
     }
 
     /// The lines of `file`, with an empty line for each that the ledger has; and the number of those.
@@ -115,7 +131,13 @@ impl Known {
             // A tombstone goes with the version before it.
             if !read.delete {
                 let operation = read.clone().operation().map_err(failed)?;
-                fate = self.fate(&operation, summary).map_err(copy_failed)?;
+                fate = self.fate(&operation, summary).map_err(copy_failed)?.ok_or_else(|| {
+                    Failure::user(format!(
+                        "an import must not make an older record the latest, found later versions of `{}` in the ledger",
+                        show_key(&operation.key)
+                    ))
+                    .hint(OLDER_HINT)
+                })?;
             }
             match fate {
                 Fate::Append => copy_line(&line, &mut output)?,
@@ -137,28 +159,36 @@ impl Known {
         Ok((file, left_out))
     }
 
-    /// Takes the file's next record.
-    fn fate(&mut self, operation: &BulkOperation<'_>, summary: &mut Summary) -> io::Result<Fate> {
+    /// Takes the file's next record. `None` if the file would bury a version that may be newer.
+    fn fate(
+        &mut self,
+        operation: &BulkOperation<'_>,
+        summary: &mut Summary,
+    ) -> io::Result<Option<Fate>> {
         let key = &operation.key;
-        let (Some([seen, appended]), BulkChange::Put { value, metadata, .. }) =
+        let (Some([seen, appended, flags]), BulkChange::Put { value, metadata, .. }) =
             (self.keys.get(key)?, &operation.change)
         else {
-            return Ok(Fate::Append);
+            return Ok(Some(Fate::Append));
         };
         let name = name(key, value, metadata.iter());
         let fate = match self.records.get(&name)? {
             None | Some([0, _]) => Fate::Append,
-            Some([count, is_last]) => {
-                self.records.update(&name, |_| [count - 1, is_last])?;
-                let is_overtaken = appended > 0 || is_last == 0;
+            Some([count, place]) => {
+                self.records.update(&name, |_| [count - 1, place])?;
+                let is_overtaken = appended > 0 || place == BELOW;
+                let buries = (place == BELOW && flags & IS_NEWER == 0)
+                    || (place != ABOVE && flags & IS_COVERED != 0);
                 match is_overtaken && seen + 1 == summary.records_of(key)? {
+                    true if buries => return Ok(None),
                     true => Fate::AppendAgain,
                     false => Fate::LeaveOut,
                 }
             }
         };
-        self.keys.update(key, |_| [seen + 1, appended + u64::from(fate != Fate::LeaveOut)])?;
-        Ok(fate)
+        self.keys
+            .update(key, |_| [seen + 1, appended + u64::from(fate != Fate::LeaveOut), flags])?;
+        Ok(Some(fate))
     }
 }
 
@@ -170,20 +200,30 @@ impl History {
         mut entry: EntryView,
         file: Option<&Summary>,
     ) -> Result<History, Failure> {
-        let mut history = History { key, time: None, records: Vec::new() };
+        let mut history = History { key, time: None, records: Vec::new(), is_covered: false };
         let (mut before_tombstone, mut earlier) = (false, Earlier::default());
         for depth in 0.. {
             // An import may have stopped between a deletion and its tombstone.
             let is_whole = before_tombstone || !entry.metadata.contains_key(SOURCE_DELETED);
-            if let Some(time) = entry.metadata.get(SOURCE_TIME).filter(|_| is_whole) {
-                history.time.get_or_insert_with(|| time.clone());
+            if is_whole && entry.kind == Kind::Put {
+                let place = match (&history.time, entry.metadata.get(SOURCE_TIME)) {
+                    (Some(_), _) => BELOW,
+                    (None, None) => ABOVE,
+                    (None, Some(time)) => {
+                        history.time = Some(time.clone());
+                        // A deletion's own tombstone is above it.
+                        let own = usize::from(entry.metadata.contains_key(SOURCE_DELETED));
+                        history.is_covered = depth > own;
+                        LAST
+                    }
+                };
                 let pairs =
                     entry.metadata.iter().map(|(name, text)| (name.as_str(), text.as_str()));
                 let value = entry.value_bytes().unwrap_or_default();
-                history.records.push(name(&history.key, &value, pairs));
+                history.records.push((name(&history.key, &value, pairs), place));
             }
             let continues = match &history.time {
-                None => depth < OTHER_VERSIONS_MAX,
+                None => true,
                 Some(time) => file.is_some_and(|file| !file.begins_after(time)),
             };
             if !continues {

@@ -60,14 +60,15 @@ impl LineReader {
         Err(TextFault { message, hint })
     }
 
-    /// Whether the key is in quotes, or the value is in quotes and has a doubled one inside. `"text"` may be JSON.
+    /// Whether both fields are in quotes, or one is and has a doubled one inside. `"text"` may be JSON, or an ETag.
     fn has_quotes(&self, line: &[u8]) -> bool {
         fn inside(field: &[u8]) -> Option<&str> {
             str::from_utf8(field.strip_prefix(b"\"")?.strip_suffix(b"\"")?).ok()
         }
         let is_doubled = |text: &str| text.contains('"') && !text.replace("\"\"", "").contains('"');
         self.fields(line).is_some_and(|(key, value)| {
-            inside(key).is_some() || inside(value).is_some_and(is_doubled)
+            let (key, value) = (inside(key), inside(value));
+            key.and(value).is_some() || key.or(value).is_some_and(is_doubled)
         })
     }
 
