@@ -198,7 +198,8 @@ pub struct ArchiveShape {
     pub keep_all_percent: u64,
     pub tiles: bool,
     pub first: bool,
-    /// A small cache sends more reads to the store.
+    /// Without a cache, more reads go to the store. It is never just small: what a full cache drops depends on addresses
+    /// in memory, which no seed controls.
     pub entry_cache_bytes: u64,
     /// Longest way to the store or back, milliseconds.
     pub store_ms_max: u64,
@@ -214,7 +215,7 @@ impl ArchiveShape {
             keep_all_percent: *chance.pick(&[0, 30]),
             tiles: chance.percent(50),
             first: chance.percent(25),
-            entry_cache_bytes: *chance.pick(&[64, 8_192]) * 1_024,
+            entry_cache_bytes: *chance.pick(&[0, scribe::limits::ENTRY_CACHE_BYTES]),
             store_ms_max: *chance.pick(&[2, 10, 40]),
             sudden_loss: chance.percent(40),
         }
