@@ -81,9 +81,9 @@ torture *arguments="run --lane short":
     target/release/scribe-torture {{arguments}} --bin target/release/scribe
 
 # An archive at full size on small disks, and behind a store that refuses or is silent (root; half an hour)
-bad-days work *arguments:
+bad-days *arguments="target/bad-days":
     cargo build --release
-    benches/archive/bad-days target/release/scribe {{work}} {{arguments}}
+    benches/archive/bad-days target/release/scribe {{arguments}}
 
 # Ledgers through whole lives: grown, archived, evicted, lost, restored (life/README.md)
 [positional-arguments]
