@@ -464,6 +464,9 @@ def without_majority(scribe, directory, page):
                 os.kill(int(pid), signal.SIGKILL)
             page.go("#/key/a")
             page.shows("No majority of the nodes answers.")
+            # For a moment the node still trusts its rules of access, and serves every request for a fixed version.
+            while ask(port, "GET", "/v1/keys/a/receipt?index=0")[0].status == 200:
+                time.sleep(0.1)
             page.click(".verify")
             page.verdict("good")
             page.go("#/cluster")

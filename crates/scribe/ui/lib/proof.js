@@ -67,7 +67,9 @@ export class Proof {
     const run = this.runs += 1;
     let [result, error] = [null, null];
     try {
-      this.receipt ||= await (await send(keyPath(this.key, "/receipt"), { query: { index: this.index } })).text();
+      // The version is fixed, so a node without a majority may answer, too.
+      const query = { index: this.index, consistency: "stale" };
+      this.receipt ||= await (await send(keyPath(this.key, "/receipt"), { query })).text();
       const receipt = lie === "time" ? dayEarlier(this.receipt) : this.receipt;
       const key = this.file ? undefined : toBytes(lie === "key" ? "another/key" : this.key);
       // The node's checkpoint may bring the ledger's next key. That of a file is compared once it is verified.
