@@ -67,7 +67,7 @@ fuzz target="all" seconds="600":
 audit-flips flips="10000":
     SCRIBE_AUDIT_FLIPS={{flips}} cargo test -p scribe-ledger --test it audit_flips -- --nocapture
 
-# Whole clusters in a simulated world, each from one seed: faults, then none, and a judge (docs/simulation.md)
+# Whole clusters in a simulated world, each from one seed: faults, then none, and a judge (docs/testing.md)
 sim *arguments="--seeds 1000":
     cd sim && cargo build --locked --config profile.dev.package.scribe-ledger.opt-level=2 && target/debug/scribe-sim {{arguments}}
 
