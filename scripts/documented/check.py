@@ -1,4 +1,7 @@
-"""Starts each documented command far enough to know that it exists. scripts/commands installs the tools and starts this."""
+"""Starts each documented command far enough to know that it exists, and checks the links.
+
+scripts/commands installs the tools and starts this.
+"""
 
 import functools
 import json
@@ -12,6 +15,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import cargo
+import links
 from pages import ROOT, Command, cargo_calls, in_page, in_shell, in_workflow, tracked
 
 PLACEHOLDER = re.compile(r"[$…<]|\.\.\.|^[A-Z_]+$")
@@ -122,4 +126,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(max(main(), links.main()))

@@ -9,7 +9,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.S | re.M)
-# These describe earlier states of the project.
+# These may name commands of other versions, or commands that were refused.
 HISTORY = ("CHANGELOG.md", "docs/decisions/")
 
 
@@ -21,10 +21,14 @@ class Command:
     """A sentence may name a flag without its value."""
 
 
-def tracked(*patterns: str) -> list[str]:
+def all_tracked(*patterns: str) -> list[str]:
     command = ["git", "ls-files", "--cached", "--others", "--exclude-standard", *patterns]
     names = subprocess.check_output(command, cwd=ROOT, text=True).splitlines()
-    return [name for name in names if (ROOT / name).is_file() and not name.startswith(HISTORY)]
+    return [name for name in names if (ROOT / name).is_file()]
+
+
+def tracked(*patterns: str) -> list[str]:
+    return [name for name in all_tracked(*patterns) if not name.startswith(HISTORY)]
 
 
 def simple_commands(line: str) -> Iterator[tuple[str, ...]]:
