@@ -111,7 +111,7 @@ class Page(BaseHTTPRequestHandler):
 if __name__ == "__main__":
     command = " ".join(sys.argv[1:]) or "serve"
     server = os.environ.get("SCRIBE_SERVER", "http://127.0.0.1:8001")
-    with scribe.connect(server, first_use="ledger.key", pin=f"{command}.checkpoint") as ledger, database() as db:
+    with scribe.connect(server, first_use="ledger.vkey", pin=f"{command}.checkpoint") as ledger, database() as db:
         ledger.checkpoint()  # fails if this is another ledger than before, or has another history
         record(db, ledger)  # what a crash left out
         if command == "check":

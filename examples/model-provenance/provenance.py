@@ -54,7 +54,7 @@ def train(directory, data, ridge):
     weights = dict(zip(["1", *names[:-1]], fit(rows, ridge), strict=True))
     (directory / "model.json").write_text(json.dumps(weights))
     # One entry for all four: so it also says that they belong together.
-    with scribe.connect(os.environ.get("SCRIBE_SERVER", "http://127.0.0.1:8001"), first_use="ledger.key") as ledger:
+    with scribe.connect(os.environ.get("SCRIBE_SERVER", "http://127.0.0.1:8001"), first_use="ledger.vkey") as ledger:
         recorded = ledger.put(key_of(directory), sums(directory, data), content_type="text/plain")
     recorded.save(directory / SUMS)  # and the receipt, as SHA256SUMS.tlog-proof
     print(f"{weights}\nrecorded as {recorded.key}, index {recorded.index}")
