@@ -150,7 +150,7 @@ def test_provenance_of_a_model(node: Node, tmp_path: Path) -> None:
     assert status == 0 and "recorded as models/prices/SHA256SUMS, index 3" in text
     node.stop()
     shutil.copytree(trainer, outsider)
-    asked = ("verify", "prices", "data.csv", "ledger.key")
+    asked = ("verify", "prices", "data.csv", "ledger.vkey")
     status, text = provenance(outsider, *asked)
     assert status == 0 and text.count("ok ") == 4
 

@@ -7,14 +7,13 @@ use scribe_proof::{Checkpoint, SignedCheckpoint};
 use serde::Serialize;
 
 use super::args::{ClientArgs, OutputArgs, SettingArgs};
+use super::common::archive::open_existing;
+use super::common::files::{SMALL_FILE_LENGTH_MAX, read_text};
 use super::output::{Failure, Output, ProgressUnit, progress, say};
-use super::settings::Config;
-use super::verify::{SMALL_FILE_LENGTH_MAX, read_text};
+use crate::archive::Bucket;
 use crate::archive::bucket::{CHECKPOINT, OWNER_NAME};
 use crate::archive::check::check_against;
 use crate::archive::fetch::{FetchError, Pieces};
-use crate::archive::progress::ArchiveOptions;
-use crate::archive::{Bucket, BucketError};
 use crate::world::World;
 
 /// Look at the ledger's archive in an object store
@@ -88,55 +87,6 @@ struct Checked {
     root_hash: Option<String>,
     bytes: u64,
     locked_until: Option<String>,
-}
-
-impl From<BucketError> for Failure {
-    fn from(error: BucketError) -> Self {
-        let failure = Failure::unexpected(error.message);
-        match error.hint {
-            Some(hint) => failure.hint(hint),
-            None => failure,
-        }
-    }
-}
-
-impl From<FetchError> for Failure {
-    fn from(error: FetchError) -> Self {
-        match error {
-            FetchError::Bucket(error) => error.into(),
-            _ => Failure::verification(error.to_string())
-                .hint("a node that has the segment can put the object again: docs/archive.md"),
-        }
-    }
-}
-
-/// The archive that the settings name, if any. Asks the store nothing.
-pub(super) fn archive_options(config: &Config) -> Result<Option<ArchiveOptions>, Failure> {
-    let Some(url) = &config.archive else {
-        return Ok(None);
-    };
-    let bucket = open(url, config)?;
-    Ok(Some(ArchiveOptions {
-        bucket,
-        interval_ms: config.archive_interval_ms,
-        keep_bytes: config.archive_keep_bytes,
-        tiles: config.archive_tiles,
-        first: config.archive_first,
-    }))
-}
-
-/// A place in an object store.
-pub(super) fn open(url: &str, config: &Config) -> Result<Bucket, Failure> {
-    let bucket = Bucket::open(url, config.archive_endpoint.as_deref(), &World::real());
-    bucket.map_err(|error| Failure { exit: super::output::Exit::User, ..error.into() })
-}
-
-/// As [`open`], for a command that needs the place now: a folder must exist.
-pub(super) async fn open_existing(url: &str, config: &Config) -> Result<Bucket, Failure> {
-    let bucket = open(url, config)?;
-    let found = bucket.expect_folder().await;
-    found.map_err(|error| Failure { exit: super::output::Exit::User, ..error.into() })?;
-    Ok(bucket)
 }
 
 fn read_checkpoint(path: &Path) -> Result<(String, Checkpoint), Failure> {

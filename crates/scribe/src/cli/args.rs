@@ -58,6 +58,7 @@ impl Args for SettingArgs {
             let mut arg = Arg::new(setting.name)
                 .long(setting.name.replace('_', "-"))
                 .action(ArgAction::Set)
+                .hide_short_help(setting.is_tuning)
                 .help(format!("{}{default}", capitalized(setting.help)));
             arg = match setting.kind {
                 Kind::Flag => arg

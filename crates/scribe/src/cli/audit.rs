@@ -6,8 +6,9 @@ use scribe_client::token::without_tokens;
 use serde::Serialize;
 
 use super::args::{OutputArgs, TrustArgs, expect_listener};
+use super::common::files::read_signed;
+use super::common::trust::trusted_policy;
 use super::output::{Failure, Output, ProgressUnit, progress, say};
-use super::verify::{read_signed, trusted_policy};
 use crate::observers::audit::{self, AuditError, AuditOptions, AuditReport, Finding};
 
 /// Check every entry and hash of a node, a data directory or a tile directory

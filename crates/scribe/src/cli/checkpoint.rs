@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use super::args::ClientArgs;
+use super::common::trust::trust;
 use super::output::{Failure, print_document, say};
-use super::verify::trust;
 
 /// Print the newest signed checkpoint
 ///

@@ -1,9 +1,9 @@
 //! `scribe delete`: appends a tombstone.
 
 use super::args::{ClientArgs, KeyArgs};
+use super::common::proved::ProofArgs;
+use super::common::writes::{WaitArgs, print_written, show_appended};
 use super::output::Failure;
-use super::proved::ProofArgs;
-use super::put::{WaitArgs, print_written, show_appended};
 
 /// Delete a key, but keep its earlier versions
 ///

@@ -11,7 +11,7 @@ use std::time::Duration;
 use scribe_client::token::TOKEN_LENGTH;
 
 use super::args::{key_dir_of_server, socket_client};
-use super::cluster::status;
+use super::common::members;
 use super::log_lines;
 use super::output::{Failure, print_document, say};
 use super::settings::{self, Flags};
@@ -132,7 +132,7 @@ async fn ask_node(report: &mut Report, socket: &Path) -> Result<PathBuf, Failure
     let node = in_time(client.diagnosis()).await.map_err(Failure::unexpected)?;
     report.add("Running node", format!("scribe {}\n\n{}", node.version, node.settings));
     let cluster = in_time(client.cluster()).await;
-    report.try_add("Members", cluster.map(|cluster| status::show_with_remarks(&cluster)));
+    report.try_add("Members", cluster.map(|cluster| members::show_with_remarks(&cluster)));
     report.add("End of the log", node.log);
     let metrics = in_time(client.metrics()).await.map(|text| {
         text.lines().filter(|line| !line.starts_with('#')).collect::<Vec<_>>().join("\n")

@@ -9,8 +9,8 @@ use scribe_client::wire::bytes::from_members;
 use scribe_proof::{Entry, Included};
 
 use super::args::{ClientArgs, KeyArgs, parse_at};
+use super::common::proved::{ProofArgs, ProvedEntry, show_as_of, show_author};
 use super::output::{Failure, Output, say, show_key, show_kind, show_time};
-use super::proved::{ProofArgs, ProvedEntry, show_as_of, show_author};
 use crate::limits::PAGE_LIMIT_MAX;
 
 const MORE: &str = "there are older versions: --all lists them";

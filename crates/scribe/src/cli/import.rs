@@ -27,8 +27,8 @@ use scribe_convert::input::{Encoding, Text};
 
 use self::uploader::Uploader;
 use super::args::{ClientArgs, DirectoryArgs};
+use super::common::proved::ProofArgs;
 use super::output::{Failure, ProgressUnit, progress, say};
-use super::proved::ProofArgs;
 use crate::limits::IDEMPOTENCY_KEY_LENGTH_MAX;
 
 /// Refused lines that are reported one by one.

@@ -11,6 +11,7 @@ mod bench;
 mod check_config;
 mod checkpoint;
 mod cluster;
+mod common;
 mod completions;
 mod convert;
 mod delete;
@@ -30,7 +31,6 @@ mod monitor;
 mod output;
 mod policy;
 mod prove;
-mod proved;
 mod put;
 mod repair;
 mod restore;
@@ -48,7 +48,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
-use clap::{Command, Parser, Subcommand};
+use clap::{Command, FromArgMatches as _, Parser, Subcommand};
 
 use self::output::{Exit, Failure};
 
@@ -77,9 +77,17 @@ struct CommandLine {
     verb: Option<Verb>,
 }
 
+/// The headings in the help, each with its first command. A group ends where the next one begins in [`Verb`].
+const GROUPS: [(&str, &str); 5] = [
+    ("Write and read", "put"),
+    ("Prove and check", "prove"),
+    ("Run a ledger", "serve"),
+    ("Move data", "convert"),
+    ("Tools", "top"),
+];
+
 #[derive(Debug, Subcommand)]
 enum Verb {
-    Serve(Box<serve::Arguments>),
     Put(put::Arguments),
     Get(get::Arguments),
     Delete(delete::Arguments),
@@ -89,31 +97,33 @@ enum Verb {
     Watch(watch::Arguments),
     Prove(prove::Arguments),
     Verify(verify::Arguments),
-    Audit(audit::Arguments),
-    Monitor(monitor::Arguments),
     Checkpoint(checkpoint::Arguments),
     Policy(policy::Arguments),
+    Audit(audit::Arguments),
+    Monitor(monitor::Arguments),
+    Witness(Box<witness::Arguments>),
+    Serve(Box<serve::Arguments>),
+    CheckConfig(Box<check_config::Arguments>),
+    Access(Box<access::Arguments>),
+    Cluster(Box<cluster::Arguments>),
+    Archive(archive::Arguments),
+    Restore(Box<restore::Arguments>),
+    Repair(Box<repair::Arguments>),
+    Diagnose(diagnose::Arguments),
     Convert(Box<convert::Arguments>),
     Import(Box<import::Arguments>),
     Export(Box<export::Arguments>),
-    Repair(Box<repair::Arguments>),
-    Archive(archive::Arguments),
-    Restore(Box<restore::Arguments>),
-    Access(Box<access::Arguments>),
-    Cluster(Box<cluster::Arguments>),
     Top(top::Arguments),
-    Diagnose(diagnose::Arguments),
-    Witness(Box<witness::Arguments>),
-    Keygen(keygen::Arguments),
     Bench(bench::Arguments),
-    CheckConfig(Box<check_config::Arguments>),
+    Keygen(keygen::Arguments),
     Completions(completions::Arguments),
     Man(man::Arguments),
 }
 
 /// Runs the program with these arguments (the first is its name) and returns the exit code.
 pub fn main(arguments: Vec<OsString>) -> ExitCode {
-    let verb = match CommandLine::try_parse_from(&arguments) {
+    let matches = command().try_get_matches_from(&arguments);
+    let verb = match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
         Ok(line) => line.verb.unwrap_or_else(|| Verb::Serve(Box::default())),
         Err(error) => {
             // No place is left to report an unwritable stdout or stderr.
@@ -191,7 +201,24 @@ async fn run(verb: Verb) -> Result<(), Failure> {
 /// The clap command, for completions, manual pages and tests of the help texts.
 #[doc(hidden)]
 pub fn command() -> Command {
-    <CommandLine as clap::CommandFactory>::command()
+    let command = <CommandLine as clap::CommandFactory>::command();
+    let template = format!(
+        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\nCommands:\n{}\nOptions:\n{{options}}{{after-help}}",
+        grouped(&command)
+    );
+    command.help_template(template)
+}
+
+/// The commands under their headings. Scripts read this list up to its first empty line, so it has none.
+fn grouped(command: &Command) -> String {
+    let width = command.get_subcommands().map(|verb| verb.get_name().len()).max().unwrap_or(0);
+    let lines = command.get_subcommands().map(|verb| {
+        let name = verb.get_name();
+        let group = GROUPS.iter().find(|(_, first)| *first == name);
+        let heading = group.map(|(heading, _)| format!(" {heading}\n")).unwrap_or_default();
+        format!("{heading}  {name:width$}  {}\n", verb.get_about().unwrap_or_default())
+    });
+    lines.collect()
 }
 
 #[cfg(test)]
@@ -202,7 +229,7 @@ mod tests {
     use crate::cli::args::parse_at;
     use crate::cli::settings::Flags;
     use crate::cli::settings::all::SETTINGS;
-    use clap::{Args as _, FromArgMatches as _};
+    use clap::Args as _;
     use scribe_client::wire::At;
     use std::ffi::OsStr;
     use std::os::unix::ffi::OsStrExt as _;

@@ -8,8 +8,8 @@ use std::time::Duration;
 use scribe_client::{FilePin, MemoryPin, PinStore, RetryPolicy};
 
 use super::args::{OutputArgs, TrustArgs, parse_duration};
+use super::common::trust::trusted_policy;
 use super::output::{Failure, Output, say};
-use super::verify::trusted_policy;
 use crate::observers::monitor::{Event, Kind, Monitor, MonitorError, MonitorOptions, Severity};
 
 /// How long a failed request is retried within one round.

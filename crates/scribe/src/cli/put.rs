@@ -5,12 +5,10 @@ use std::io::Read as _;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 
-use scribe_client::Written;
-use scribe_client::client::Wait;
-
 use super::args::{ClientArgs, KeyArgs};
-use super::output::{Failure, Output, say};
-use super::proved::{ProofArgs, ProvedEntry, show_checkpoint, show_write};
+use super::common::proved::ProofArgs;
+use super::common::writes::{WaitArgs, print_written, show_appended};
+use super::output::Failure;
 use crate::limits;
 
 /// Store a value as the newest version of a key
@@ -60,32 +58,6 @@ pub struct Arguments {
     client: ClientArgs,
 }
 
-/// What a write waits for.
-#[derive(Debug, clap::Args)]
-pub(super) struct WaitArgs {
-    /// Return when the entry is on disk (appended), when a signed checkpoint covers it (published), or when the ledger's
-    /// archive holds it (archived)
-    #[arg(long, value_name = "MOMENT", default_value = "appended")]
-    wait: Moment,
-}
-
-#[derive(Debug, Clone, Copy, clap::ValueEnum)]
-enum Moment {
-    Appended,
-    Published,
-    Archived,
-}
-
-impl WaitArgs {
-    pub(super) fn wait(&self) -> Wait {
-        match self.wait {
-            Moment::Appended => Wait::Appended,
-            Moment::Published => Wait::Published,
-            Moment::Archived => Wait::Archived,
-        }
-    }
-}
-
 /// # Errors
 /// A key or value out of bounds, a condition that does not hold, a node that cannot be reached.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
@@ -128,23 +100,6 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let appended = put.send().await?;
     arguments.client.output().print(show_appended(&appended), &appended)
-}
-
-pub(super) fn show_appended(appended: &scribe_client::wire::Appended) -> String {
-    show_write(appended.index, appended.timestamp_ms, appended.leaf_hash, appended.replayed)
-}
-
-/// Prints verified writes as it prints others, and says that they are verified.
-pub(super) fn print_written(output: Output, written: &[Written]) -> Result<(), Failure> {
-    for one in written {
-        let text =
-            show_write(one.index().get(), one.timestamp_ms, one.leaf_hash.into(), one.replayed);
-        output.print(text, &ProvedEntry::written(one))?;
-    }
-    if let Some(last) = written.last() {
-        say(format_args!("verified: the ledger has what was sent ({})", show_checkpoint(last)));
-    }
-    Ok(())
 }
 
 /// Reads a value. Refuses one that is longer than any node accepts.

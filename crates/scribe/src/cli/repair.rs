@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 
 use super::args::{DirectoryArgs, OutputArgs, expect_no_member};
+use super::common::files::{SMALL_FILE_LENGTH_MAX, read_text};
+use super::common::node::{node_options, start_failure};
 use super::logging::start_logging;
 use super::output::{Failure, Output, ProgressUnit, progress, say};
-use super::serve::{node_options, start_failure};
-use super::verify::{SMALL_FILE_LENGTH_MAX, read_text};
 use crate::node::options::StartError;
 use crate::node::repair::{
     Repair, RepairOutcome, TrustError, Trusted, new_keys, repair, trust_checkpoint,

@@ -9,13 +9,13 @@ use scribe_proof::index::TreeSize;
 use scribe_proof::witness::AddCheckpoint;
 use serde::Serialize;
 
-use super::archive::open_existing;
 use super::args::{DirectoryArgs, OutputArgs, parse_at};
+use super::common::archive::open_existing;
+use super::common::files::{SMALL_FILE_LENGTH_MAX, read_text};
+use super::common::node::{node_options, start_failure};
 use super::logging::start_logging;
 use super::output::{Failure, Output, ProgressUnit, progress, say, shell_word, show_time};
-use super::serve::{node_options, start_failure};
 use super::settings::Config;
-use super::verify::{SMALL_FILE_LENGTH_MAX, read_text};
 use crate::archive::Bucket;
 use crate::node::repair::{TrustError, Trusted, trust_checkpoint};
 use crate::node::restore::{RestoreError, Restored, Until, restore_at_least};

@@ -1,31 +1,28 @@
 //! `scribe serve`: runs a node until it is told to stop.
 
-pub(super) mod certificates;
 mod joining;
 
 use std::future::Future;
 use std::io::Read as _;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use clap::{Args as _, FromArgMatches as _};
-use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use self::certificates::Certificates;
-use super::archive::archive_options;
 use super::args::SettingArgs;
+use super::common::certificates::{Certificates, load_tls};
+use super::common::node::{node_options, scheme, start_node};
+use super::common::signals::{hangup_signal, stop_signal};
 use super::log_lines;
 use super::logging::start_logging;
-use super::output::{Failure, ProgressUnit, owner_hint, progress, say, shell_word};
+use super::output::{Failure, ProgressUnit, progress, say, shell_word};
 use super::settings::Config;
 use crate::cluster::files::ClusterFiles;
-use crate::cluster::peer::PeerTimeouts;
-use crate::consensus::ConsensusOptions;
 use crate::http::options::HttpOptions;
 use crate::http::server::own_ca::{CA_FILE, OwnCa};
-use crate::http::{self, HttpTls, HttpTlsError};
-use crate::node::options::{FollowOptions, NodeOptions, StartError};
+use crate::http::{self, HttpTls};
+use crate::node::options::{FollowOptions, NodeOptions};
 use crate::node::{Node, restore};
 use crate::world::World;
 use crate::world::descriptors::Descriptors;
@@ -188,16 +185,9 @@ pub(super) fn config_of(flags: &[String]) -> Result<Config, Failure> {
     }
 }
 
-pub(super) fn scheme(config: &Config) -> &'static str {
-    match config.http_tls.is_some() || config.http_tls_auto {
-        true => "https",
-        false => "http",
-    }
-}
-
 /// Fetches what an archive has, and sets the options of a node that follows it.
 async fn follow(url: &str, config: &Config, options: &mut NodeOptions) -> Result<(), Failure> {
-    let bucket = super::archive::open(url, config)?;
+    let bucket = super::common::archive::open(url, config)?;
     options.key_dir = options.data_dir.join("follower");
     let bar = progress(Some(0), ProgressUnit::Bytes);
     let fetched = restore::follow(options, &bucket, |done, total| {
@@ -223,57 +213,6 @@ fn expect_member(key_dir: &Path) -> Result<(), Failure> {
     .hint("--key-dir names the `keys` that `scribe cluster init` made for this node; is this the right working directory?"))
 }
 
-pub(super) async fn start_node(options: NodeOptions) -> Result<Node, Failure> {
-    Node::start(options).await.map_err(|error| start_failure(&error))
-}
-
-pub(super) fn start_failure(error: &StartError) -> Failure {
-    let failure = match error {
-        // Directories that do not belong together, or lost data: a retry fails again.
-        StartError::Identity { .. } => Failure::user(error.to_string()),
-        _ => Failure::unexpected(error.to_string()),
-    };
-    failure.maybe_hint(error.hint()).maybe_hint(owner_hint(error))
-}
-
-pub(super) fn node_options(config: &Config) -> Result<NodeOptions, Failure> {
-    Ok(NodeOptions {
-        archive: archive_options(config)?,
-        data_dir: config.data_dir.clone(),
-        key_dir: config.key_dir.clone(),
-        raft_addr: config.raft_addr.clone(),
-        raft_listen: config.raft_listen.clone().unwrap_or_default(),
-        peers: config.peers.clone(),
-        raft_plaintext: config.raft_plaintext,
-        stay_learner: config.learner,
-        ready_lag_max: config.ready_lag_max,
-        http_addr: config.http_addr.to_string(),
-        origin: config.origin.clone(),
-        value_length_max: config.value_length_max,
-        publish_interval_ms: config.publish_interval_ms,
-        witnesses: config.witnesses.clone(),
-        test_segments: config.test_segments,
-        disk_reserve_bytes: config.disk_reserve_bytes,
-        index_cache_bytes: config.index_cache_bytes,
-        entry_cache_bytes: config.entry_cache_bytes,
-        descriptors: Descriptors::of_process(),
-        scrub_bytes_per_second: config.scrub_bytes_per_second,
-        peer_timeouts: PeerTimeouts {
-            connect_ms: config.peer_connect_ms,
-            request_ms: config.peer_request_ms,
-            progress_ms: config.peer_progress_ms,
-            ..PeerTimeouts::default()
-        },
-        consensus: ConsensusOptions {
-            heartbeat_interval_ms: config.heartbeat_interval_ms,
-            election_timeout_min_ms: config.election_timeout_min_ms,
-            election_timeout_max_ms: config.election_timeout_max_ms,
-            snapshot_bytes_per_second: config.snapshot_bytes_per_second,
-        },
-        ..NodeOptions::default()
-    })
-}
-
 fn http_options(config: &Config) -> Result<HttpOptions, Failure> {
     Ok(HttpOptions {
         addr: config.http_addr,
@@ -288,19 +227,6 @@ fn http_options(config: &Config) -> Result<HttpOptions, Failure> {
         tls: load_tls(config.http_tls.as_ref())?,
         ..HttpOptions::default()
     })
-}
-
-pub(super) fn load_tls(
-    files: Option<&(PathBuf, PathBuf)>,
-) -> Result<Option<Arc<HttpTls>>, Failure> {
-    let Some((certificate, key)) = files else {
-        return Ok(None);
-    };
-    let tls = HttpTls::load(certificate, key).map_err(|error| match &error {
-        HttpTlsError::Read { source, .. } => Failure::io(error.to_string(), source),
-        _ => Failure::user(error.to_string()),
-    })?;
-    Ok(Some(Arc::new(tls)))
 }
 
 /// A certificate for the addresses by which clients may call this node.
@@ -391,27 +317,6 @@ fn cluster_facts(node: &Node) -> String {
         raft = node.raft_addr(),
         members = if members.is_empty() { "not known yet" } else { &members },
     )
-}
-
-/// Resolves at the next SIGINT or SIGTERM; both are caught from now on.
-pub(super) fn stop_signal() -> Result<impl Future<Output = ()>, Failure> {
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(unavailable)?;
-    let mut terminate = signal(SignalKind::terminate()).map_err(unavailable)?;
-    Ok(async move {
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        }
-    })
-}
-
-fn unavailable(error: std::io::Error) -> Failure {
-    Failure::unexpected(format!("cannot listen for signals: {error}"))
-}
-
-/// SIGHUP; it is caught from now on.
-pub(super) fn hangup_signal() -> Result<Signal, Failure> {
-    signal(SignalKind::hangup()).map_err(unavailable)
 }
 
 /// Resolves when standard input is closed, if `watched`: the parent process has ended.

@@ -12,7 +12,7 @@ use scribe_client::wire::Cluster;
 use serde::Serialize;
 
 use super::args::{ClientArgs, parse_duration};
-use super::cluster::status::show_with_remarks;
+use super::common::members::show_with_remarks;
 use super::output::{Exit, Failure, clear_terminal};
 
 /// Rates in the chart.

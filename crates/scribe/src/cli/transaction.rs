@@ -9,9 +9,9 @@ use scribe_client::wire::{Operation, TransactionRequest, json};
 use scribe_convert::input::Document;
 
 use super::args::{ClientArgs, key_bytes};
+use super::common::proved::{ProofArgs, show_write};
+use super::common::writes::{WaitArgs, print_written};
 use super::output::{Failure, show_key};
-use super::proved::{ProofArgs, show_write};
-use super::put::{WaitArgs, print_written};
 use crate::limits::JSON_BODY_LENGTH_MAX;
 use crate::world::files::read_document;
 

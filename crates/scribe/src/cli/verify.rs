@@ -2,7 +2,6 @@
 
 mod answers;
 
-use std::fmt::Display;
 use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -10,18 +9,18 @@ use std::path::{Path, PathBuf};
 use scribe_proof::answer::ANSWER_LENGTH_MAX;
 use scribe_proof::policy::Trust;
 use scribe_proof::{
-    Answer, Checkpoint, Entry, Hash, Included, LeafKind, Policy, Receipt, ReceiptError,
-    SignedCheckpoint, VerifierKey, consistency, readable,
+    Answer, Checkpoint, Entry, Hash, Included, LeafKind, Receipt, ReceiptError, SignedCheckpoint,
+    consistency,
 };
 use serde::Serialize;
 
 use super::args::OutputArgs;
-use super::output::{Failure, Output, say, show_key, show_kind, show_time};
+use super::common::files::{
+    SMALL_FILE_LENGTH_MAX, Unreadable, changed_on_its_way, parse_signed, read_proof_text, read_text,
+};
+use super::common::trust::{Trusted, nothing_trusted, trust};
+use super::output::{Failure, Output, show_key, show_kind, show_time};
 use crate::limits;
-use crate::world::files;
-
-pub(super) const POLICY_LENGTH_MAX: u64 = 256 * 1024;
-pub(super) const SMALL_FILE_LENGTH_MAX: u64 = 256 * 1024;
 
 /// Verify a receipt, or that one checkpoint extends another, offline
 ///
@@ -97,120 +96,6 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         _ => Err(Failure::user("pass a receipt, or --old, --new and --proof")),
     }
-}
-
-type Trusted = Box<dyn Trust>;
-
-/// What `--vkey` or `--policy` trusts, if one is given.
-pub(super) fn trust(vkey: Option<&str>, policy: Option<&Path>) -> Result<Option<Trusted>, Failure> {
-    if let Some(path) = policy {
-        return Ok(Some(Box::new(read_policy(path)?)));
-    }
-    match vkey {
-        None => Ok(None),
-        Some(vkey) => Ok(Some(Box::new(read_vkey(vkey)?))),
-    }
-}
-
-/// The same as a policy. With `--vkey`, it requires no cosignatures.
-pub(super) fn trusted_policy(
-    vkey: Option<&str>,
-    policy: Option<&Path>,
-) -> Result<Option<Policy>, Failure> {
-    match (vkey, policy) {
-        (None, None) => Ok(None),
-        (_, Some(path)) => read_policy(path).map(Some),
-        (Some(vkey), None) => Policy::from_key(read_vkey(vkey)?)
-            .map(Some)
-            .map_err(|error| Failure::user(format!("cannot use --vkey: {error}"))),
-    }
-}
-
-/// The failure if neither `--vkey` nor `--policy` is given for `what`.
-pub(super) fn nothing_trusted(what: &str) -> Failure {
-    Failure::user(format!("{what} is checked against what you trust: pass --vkey or --policy"))
-        .hint("the node prints its public key (vkey) when it starts")
-}
-
-fn read_policy(path: &Path) -> Result<Policy, Failure> {
-    let text = read_text(path, POLICY_LENGTH_MAX)?;
-    parse_own(path, &text, Policy::parse)
-        .map_err(|error| Failure::user(format!("cannot read policy `{}`: {error}", path.display())))
-}
-
-fn read_vkey(vkey: &str) -> Result<VerifierKey, Failure> {
-    let path = Path::new(vkey);
-    let parse = |text: &str| VerifierKey::parse(text.trim());
-    // Text in the form of a key is never a path: the sender of a receipt may have added a file of that name.
-    let parsed = match is_key_text(vkey) || !path.is_file() {
-        true => parse(vkey),
-        false => parse_own(path, &read_text(path, SMALL_FILE_LENGTH_MAX)?, parse),
-    };
-    parsed.map_err(|error| {
-        let no_file =
-            if is_key_text(vkey) || path.is_file() { "" } else { "; no file has this name either" };
-        Failure::user(format!("cannot read --vkey: {error}{no_file}"))
-            .hint("the node prints it when it starts; `scribe checkpoint --print vkey` asks for it")
-    })
-}
-
-/// Whether the text has the form `<name>+<8 hex digits>+…` of a verifier key.
-fn is_key_text(text: &str) -> bool {
-    let mut parts = text.split('+').skip(1);
-    let id = parts.next().unwrap_or_default();
-    id.len() == 8 && id.bytes().all(|byte| byte.is_ascii_hexdigit()) && parts.next().is_some()
-}
-
-/// Parses a text without what an editor or mail program added to it, and names the addition.
-fn changed_on_its_way<T, E>(
-    text: &str,
-    parse: impl Fn(&str) -> Result<T, E>,
-) -> Option<(T, &'static str)> {
-    let (mended, found) = readable::without_edits(text)?;
-    Some((parse(&mended).ok()?, found))
-}
-
-/// Parses the user's own file, such as a policy. Skips what an editor added, and prints a note.
-pub(super) fn parse_own<T, E>(
-    path: &Path,
-    text: &str,
-    parse: impl Fn(&str) -> Result<T, E>,
-) -> Result<T, E> {
-    parse(text).or_else(|refused| {
-        let (parsed, found) = changed_on_its_way(text, parse).ok_or(refused)?;
-        say(format_args!("note: `{}` has {found}; it is read without", path.display()));
-        Ok(parsed)
-    })
-}
-
-/// Parses a file that is verified. Refuses any addition, and names it.
-pub(super) fn parse_signed<T, E: Display>(
-    text: &str,
-    parse: impl Fn(&str) -> Result<T, E>,
-) -> Result<T, Unreadable<E>> {
-    parse(text).map_err(|error| match changed_on_its_way(text, parse) {
-        Some((_, found)) => Unreadable::Changed(found),
-        None => Unreadable::Other(error),
-    })
-}
-
-#[derive(Debug, thiserror::Error)]
-pub(super) enum Unreadable<E: Display> {
-    #[error(
-        "the file has {0}, added by an editor, a mail program or git; without that it can be read"
-    )]
-    Changed(&'static str),
-    #[error("{0}")]
-    Other(E),
-}
-
-/// A signed checkpoint from a file. No signature is checked.
-pub(super) fn read_signed(path: &Path) -> Result<SignedCheckpoint, Failure> {
-    let text = read_proof_text(path, SMALL_FILE_LENGTH_MAX)?;
-    parse_signed(&text, SignedCheckpoint::parse).map_err(|error| {
-        Failure::user(format!("`{}` is no signed checkpoint: {error}", path.display()))
-            .hint("`scribe checkpoint > FILE` writes one")
-    })
 }
 
 fn verify_receipt(
@@ -516,37 +401,4 @@ fn read_proof(path: &Path) -> Result<Vec<Hash>, Failure> {
         })?);
     }
     Ok(hashes)
-}
-
-/// The text of a file that is verified, however it was saved. Bytes that are no text are damage (exit 3).
-fn read_proof_text(path: &Path, limit: u64) -> Result<String, Failure> {
-    let failed = |error: std::io::Error| match error.kind() {
-        std::io::ErrorKind::InvalidData => {
-            Failure::verification(format!("verification failed: `{}`: {error}", path.display()))
-                .hint("the file is damaged, or was saved in another encoding: fetch it again")
-        }
-        _ => Failure::file("read", path, &error),
-    };
-    let mut document = files::read_document(path, limit).map_err(failed)?;
-    // Windows code pages have one byte for the dash that begins a signature. In UTF-8 no line begins with that byte.
-    let lines: Vec<_> = document.bytes.split_inclusive(|byte| *byte == b'\n').collect();
-    if lines.iter().any(|line| line.starts_with(b"\x97 ")) {
-        let pieces = lines.iter().flat_map(|line| match line.strip_prefix(b"\x97 ") {
-            Some(rest) => ["\u{2014} ".as_bytes(), rest],
-            None => [line, &[][..]],
-        });
-        document.bytes = pieces.flatten().copied().collect();
-        document.saved_as = Some("Windows-1252");
-    }
-    if let Some(form) = document.saved_as {
-        say(format_args!(
-            "note: `{}` was saved as {form}; other verifiers need it as it was written",
-            path.display()
-        ));
-    }
-    document.into_string().map_err(failed)
-}
-
-pub(super) fn read_text(path: &Path, limit: u64) -> Result<String, Failure> {
-    files::read_text(path, limit).map_err(|error| Failure::file("read", path, &error))
 }

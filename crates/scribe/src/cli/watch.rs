@@ -8,8 +8,8 @@ use scribe_client::Error;
 use scribe_client::wire::{EntryView, Kind, WatchEvent};
 
 use super::args::{ClientArgs, read_key};
+use super::common::proved::{ProofArgs, ProvedEntry};
 use super::output::{Failure, say, show_key, show_kind, show_time};
-use super::proved::{ProofArgs, ProvedEntry};
 
 /// Print entries as they are appended
 ///

@@ -6,11 +6,12 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use super::args::OutputArgs;
+use super::common::certificates::keep_http;
+use super::common::certificates::load_tls;
+use super::common::files::read_text;
+use super::common::signals::{hangup_signal, stop_signal};
 use super::logging::start_logging_as;
 use super::output::{Failure, Output, say};
-use super::serve::certificates::keep_http;
-use super::serve::{hangup_signal, load_tls, stop_signal};
-use super::verify::read_text;
 use crate::http;
 use crate::keys::KeyError;
 use crate::limits;

@@ -93,40 +93,14 @@ pub(crate) async fn read_size(
     if let Some(index) = min_index(fields)? {
         wait_applied(app, index).await?;
     }
-    match at {
-        None => newest(app, consistency).await,
-        // What is applied here never changes: no majority is needed.
-        Some(At::Size(size)) if size <= app.node.applied_size() => {
-            whole_transactions(app, size).await
+    app.node.read_size(at, consistency).await.map_err(|error| match error {
+        ReadError::BeyondTree { asked, size } => {
+            let detail = format!("at is tree size {asked}, the ledger has {size} entries");
+            ApiError::beyond(&app.node, detail, size)
         }
-        Some(At::Size(size)) => {
-            let newest = newest(app, consistency).await?;
-            if size > newest {
-                return Err(ApiError::beyond(
-                    &app.node,
-                    format!("at is tree size {size}, the ledger has {newest} entries"),
-                    newest,
-                ));
-            }
-            whole_transactions(app, size).await
-        }
-        Some(At::Time { timestamp_ms }) => {
-            if let Err(ahead_ms) = app.node.wait_time(timestamp_ms).await {
-                return Err(ApiError::beyond(
-                    &app.node,
-                    format!(
-                        "at is {timestamp_ms} ms after 1970, which is {ahead_ms} ms ahead of the ledger's time"
-                    ),
-                    app.node.applied_size(),
-                ));
-            }
-            // Only now has the time passed, so the answer has all entries up to it.
-            let newest = newest(app, consistency).await?;
-            let node = app.node.clone();
-            let read = move || Ok(node.size_at_time(timestamp_ms)?);
-            Ok(app.read_page(read).await?.min(newest))
-        }
-    }
+        ReadError::Invalid(detail) => ApiError::beyond(&app.node, detail, app.node.applied_size()),
+        other => other.into(),
+    })
 }
 
 async fn wait_applied(app: &App, index: LeafIndex) -> Result<(), ApiError> {
@@ -135,33 +109,4 @@ async fn wait_applied(app: &App, index: LeafIndex) -> Result<(), ApiError> {
         Err(ReadError::BeyondTree { size, .. }) => Err(ApiError::not_applied(index, size)),
         other => Ok(other?),
     }
-}
-
-async fn newest(app: &App, consistency: Consistency) -> Result<TreeSize, ApiError> {
-    match consistency {
-        Consistency::Linearizable => Ok(app.node.barrier().await?),
-        Consistency::Stale => Ok(app.node.applied_size()),
-    }
-}
-
-/// The largest size up to `size` that does not end inside a transaction.
-async fn whole_transactions(app: &App, size: TreeSize) -> Result<TreeSize, ApiError> {
-    let Some(last) = size.last_index() else {
-        return Ok(size);
-    };
-    if size >= app.node.applied_size() {
-        return Ok(size);
-    }
-    let Some(entry) = app.node.read_entry(last).await? else {
-        return Ok(size);
-    };
-    let Ok(leaf) = scribe_proof::leaf::Leaf::parse(&entry.leaf) else {
-        // A leaf of a later version: its transaction is unknown.
-        return Ok(size);
-    };
-    if leaf.transaction_position + 1 < leaf.transaction_length {
-        let within = u64::from(leaf.transaction_position) + 1;
-        return Ok(TreeSize::new(size.get().saturating_sub(within)));
-    }
-    Ok(size)
 }

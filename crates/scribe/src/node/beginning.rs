@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use scribe_proof::index::TreeSize;
+use scribe_proof::key::VerifierKey;
 use scribe_proof::leaf::SystemKind;
 use tokio::sync::oneshot;
 
@@ -245,6 +246,12 @@ impl Node {
     pub fn finish_import(&self) -> Result<bool, StartError> {
         let inner = &self.inner;
         take_over(&inner.options, &inner.store, &inner.keys)
+    }
+
+    /// The public key that signs after an import: the newest of the entries, unless they do not name this node's keys.
+    pub(crate) fn key_after_import(&self) -> VerifierKey {
+        let (named, own) = (self.named_keys(), self.inner.keys.ledger.first());
+        if named.names(own) { named.newest() } else { own }.clone()
     }
 }
 

@@ -11,6 +11,7 @@ mod archive_facts;
 mod archive_settings;
 mod beginning;
 pub mod duties;
+mod embedding;
 pub mod error;
 mod evicted_to;
 mod handing_over;
@@ -19,6 +20,7 @@ mod members;
 pub mod metrics;
 mod opening;
 pub mod options;
+mod reading;
 mod receipts;
 pub mod repair;
 pub mod restore;
@@ -29,6 +31,7 @@ pub mod stats;
 pub mod status;
 mod tiles;
 mod waiting;
+mod watching;
 mod writing;
 
 #[doc(hidden)]
@@ -77,8 +80,11 @@ pub use self::admission::{AdmitError, Admitted, Purpose};
 pub use self::answers::Answered;
 pub use self::archive::ArchiveStatus;
 pub use self::duties::rotation::Rotated;
+pub use self::embedding::init_cluster;
+pub use self::reading::{At, Consistency};
 pub use self::stats::RepairStats;
 pub use self::stats::ScrubStats;
+pub use self::watching::Watch;
 pub use crate::store::Entry;
 pub use beginning::IMPORTING_FILE;
 pub(crate) use beginning::{check_keys, take_over};
@@ -125,6 +131,10 @@ pub struct VersionSummary {
 }
 
 /// A running node. A clone is another handle to the same node.
+///
+/// Most programs need only [`start`](Self::start), [`put`](Self::put), [`get`](Self::get), [`transact`](Self::transact),
+/// [`watch`](Self::watch), [`prove`](Self::prove) and [`shutdown`](Self::shutdown). A method that is not async may wait for
+/// the disk. A method that takes a tree size reads exactly there: get one from [`read_size`](Self::read_size).
 #[derive(Debug, Clone)]
 pub struct Node {
     inner: Arc<Inner>,
@@ -184,6 +194,7 @@ pub(crate) struct Inner {
     /// Locked while a state entry is made. Holds when the next may come.
     next_state: tokio::sync::Mutex<Option<tokio::time::Instant>>,
     gate: level::Gate,
+    time_searches: tokio::sync::Semaphore,
     /// Locked while the ledger's key is rotated. Holds a key that no entry names yet, and the members that have it.
     rotating: tokio::sync::Mutex<Option<(Vec<NodeId>, Arc<SigningKey>)>>,
 }
@@ -432,8 +443,7 @@ impl Node {
         let mut announced =
             announced::announcements(&self.inner.store, &keys.origin).unwrap_or_default();
         announced.retain(|id, _| voters.contains(id));
-        let named = announced::ledger_keys(&self.inner.store, &keys.origin).unwrap_or_default();
-        let named = named.unwrap_or_else(|| LedgerKeys::begin(keys.ledger.first().clone()));
+        let named = self.named_keys();
         let now_ms = self.inner.store.applied().last_timestamp_ms;
         let mut verifier_keys: Vec<String> =
             named.signing(now_ms).iter().map(|key| key.to_text()).collect();
@@ -451,6 +461,13 @@ impl Node {
                 .map(|(key, index)| (key.to_text(), index))
                 .collect(),
         }
+    }
+
+    /// The ledger's keys, as its entries name them. Before the first entry: the key of the key directory.
+    fn named_keys(&self) -> LedgerKeys {
+        let keys = &self.inner.keys;
+        let named = announced::ledger_keys(&self.inner.store, &keys.origin).unwrap_or_default();
+        named.unwrap_or_else(|| LedgerKeys::begin(keys.ledger.first().clone()))
     }
 
     /// The state of the node, as it sees itself.

@@ -106,7 +106,7 @@ impl Default for NodeOptions {
             index_cache_bytes: limits::INDEX_CACHE_BYTES,
             entry_cache_bytes: limits::ENTRY_CACHE_BYTES,
             descriptors: Descriptors::default(),
-            scrub_bytes_per_second: 20 * limits::MIB as u64,
+            scrub_bytes_per_second: 8 * limits::MIB as u64,
             importing: false,
             clock_is_right: false,
             consensus: ConsensusOptions::default(),

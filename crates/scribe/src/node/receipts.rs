@@ -14,7 +14,7 @@ impl Node {
     /// [`ReadError::Invalid`] if the checkpoint does not cover the entry, [`ReadError::Damaged`] if the stored hashes
     /// do not lead to the checkpoint's root.
     pub fn receipt(&self, entry: &Entry, published: &Published) -> Result<Receipt, ReadError> {
-        let proof = self.prove(entry, published, false).map_err(proof_error)?;
+        let proof = self.inclusion_under(entry, published, false).map_err(proof_error)?;
         receipt_of(entry, published, proof)
     }
 
@@ -27,7 +27,7 @@ impl Node {
         entry: &Entry,
         published: &Published,
     ) -> Result<Option<Receipt>, ReadError> {
-        match self.prove(entry, published, true) {
+        match self.inclusion_under(entry, published, true) {
             Ok(proof) => receipt_of(entry, published, proof).map(Some),
             Err(ProveError::Read(error)) if error.kind() == std::io::ErrorKind::WouldBlock => {
                 Ok(None)
@@ -54,7 +54,7 @@ impl Node {
         Ok(version.map(|version| version.index))
     }
 
-    fn prove(
+    fn inclusion_under(
         &self,
         entry: &Entry,
         published: &Published,

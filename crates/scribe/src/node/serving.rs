@@ -20,7 +20,7 @@ use crate::cluster::messages::{
     LedgerKeysMessage, MalformedMessage, PublishRequest, code, kind, parts,
 };
 use crate::cluster::peer::{Handler, Lane, RefusalCode, RemoteError, Request, Response};
-use crate::consensus::{AnswerError, ConsensusNode, Leadership, NodeId};
+use crate::consensus::{ConsensusNode, Leadership, NodeId};
 use crate::ledger::system::parse_node_key;
 use crate::limits;
 use crate::sequencer::error::AppendError;
@@ -45,20 +45,13 @@ impl Service {
 
 impl Handler for Service {
     fn admit(&self, sender: NodeId) -> Result<(), (RefusalCode, String)> {
-        if self.consensus.may_connect(sender) {
-            // The peer is up, so calls to it need not wait for the end of a pause.
-            self.consensus.retry_now(sender);
-            return Ok(());
-        }
-        Err((RefusalCode::Removed, no_member(sender)))
+        self.consensus.admit(sender)
     }
 
     fn body_length_max(&self, lane: Lane, kind: u8) -> usize {
         match (lane, kind) {
-            (Lane::Join, _) => limits::JOIN_LENGTH_MAX,
-            (_, kind) if ConsensusNode::answers(kind) => ConsensusNode::body_length_max(kind),
             (Lane::Forward, kind::FORWARD) => limits::FORWARD_LENGTH_MAX,
-            _ => limits::PEER_CONTROL_LENGTH_MAX,
+            _ => Handler::body_length_max(&self.consensus, lane, kind),
         }
     }
 
@@ -79,20 +72,9 @@ impl Handler for Service {
                     _ => Err(refused("only a join request is allowed on this lane")),
                 };
             };
-            // A connection may outlive a removal, so the sender is checked each time. Raft itself judges its own
-            // messages, because a node that lags may not know the newest member yet.
-            if !ConsensusNode::is_for_non_members(request.kind) && !consensus.knows(sender) {
-                return Err(refused(&no_member(sender)));
-            }
+            consensus.expect_known(sender, request.kind)?;
             if ConsensusNode::answers(request.kind) {
-                let answer =
-                    consensus.answer(sender, request.kind, request.body, &request.progress).await;
-                return match answer {
-                    Ok(parts) => Ok(Response { parts }),
-                    Err(AnswerError::Failed(text)) => Err(unavailable(text)),
-                    Err(AnswerError::Refused(error)) => Err(refused(&error.to_string())),
-                    Err(error) => Err(malformed(&error)),
-                };
+                return consensus.respond(sender, request).await;
             }
             let Some(inner) = node.upgrade() else {
                 return Err(unavailable("the node is stopping".to_owned()));
@@ -229,13 +211,6 @@ fn reply(message: &impl prost::Message) -> Response {
 
 fn malformed(error: &dyn std::fmt::Display) -> RemoteError {
     RemoteError { code: code::MALFORMED, text: error.to_string() }
-}
-
-fn no_member(sender: NodeId) -> String {
-    format!(
-        "node {sender} is not a member of this ledger (any more); its id is never used again: join as a new node, with \
-         empty directories and a new token"
-    )
 }
 
 fn unavailable(text: String) -> RemoteError {

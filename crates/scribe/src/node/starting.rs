@@ -21,8 +21,8 @@ use super::opening::{OpenStore, open_store};
 use super::options::{NodeOptions, StartError};
 use super::serving::Service;
 use super::{
-    Inner, Node, RECOVERY_TIMEOUT, ScrubStats, admission, archive_facts, evicted_to, restore,
-    waiting,
+    Inner, Node, RECOVERY_TIMEOUT, ScrubStats, admission, archive_facts, evicted_to, reading,
+    restore, waiting,
 };
 use crate::archive::bucket::Owner;
 use crate::archive::progress::Archive;
@@ -241,6 +241,7 @@ impl Node {
                 proved_state: Mutex::default(),
                 next_state: tokio::sync::Mutex::default(),
                 gate: Default::default(),
+                time_searches: tokio::sync::Semaphore::new(reading::TIME_SEARCHES_MAX),
                 rotating: tokio::sync::Mutex::default(),
             }),
         };

@@ -18,6 +18,7 @@
 //! - **Back-pressure happens here.** Above a limit of bytes and writes, a write is refused at once. No write waits
 //!   for sealing.
 
+mod building;
 pub mod clock;
 pub mod current_rules;
 mod draft;

@@ -63,6 +63,29 @@ fn every_folder_uses_only_what_is_below_it() {
 }
 
 #[test]
+fn no_command_imports_another_command() {
+    let mut broken = Report::new("commands share code through cli/common/");
+    let house = House::of("crates/scribe/src");
+    let commands = scribe::cli::command();
+    let command_of = |module: &Module| {
+        let name = module.get(1).filter(|_| module[0] == "cli")?;
+        commands.find_subcommand(name.replace('_', "-")).map(|_| name.clone())
+    };
+    for (from, uses) in house.arrows() {
+        for (to, name) in uses {
+            // `cluster up` runs `scribe serve`, and lets it check its own flags first.
+            if let (Some(user), Some(used)) = (command_of(&from), command_of(&to))
+                && user != used
+                && name != "config_of"
+            {
+                broken.at(&house.files[&from], 1, format!("uses `{name}` of `{used}`"));
+            }
+        }
+    }
+    broken.check();
+}
+
+#[test]
 fn no_files_use_each_other_in_a_circle() {
     let mut broken =
         Report::new("files use each other in a circle: move what they share below them");

@@ -19,8 +19,8 @@ fn help_of_every_verb() {
     let verbs = names(&command);
     assert_eq!(
         verbs.join(" "),
-        "serve put get delete transaction history list watch prove verify audit monitor checkpoint policy convert import export repair archive \
-         restore access cluster top diagnose witness keygen bench check-config completions man"
+        "put get delete transaction history list watch prove verify checkpoint policy audit monitor witness serve check-config access \
+         cluster archive restore repair diagnose convert import export top bench keygen completions man"
     );
     insta::assert_snapshot!("help", help_of(&[]));
     for verb in &verbs {

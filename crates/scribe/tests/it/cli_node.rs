@@ -204,6 +204,9 @@ fn export_and_import_keep_the_root_hash() {
         let imported: serde_json::Value = serde_json::from_str(&stdout).unwrap();
         assert_eq!(imported["root_hash"], exported["root_hash"]);
         assert_eq!(imported["skipped"], skipped);
+        let key = fs::read_to_string(node.path("copykeys/ledger.key")).unwrap();
+        let key = scribe_proof::SigningKey::parse(key.trim()).unwrap().verifier_key().to_text();
+        assert!(stderr.contains(&format!("public key {key};")), "{key} is not in: {stderr}");
     }
     let copy = ["--data-dir", "copy", "--key-dir", "copykeys"];
     node.ok(&[&["export", "--out", "again.ndjson"], &copy[..]].concat());

@@ -10,9 +10,9 @@ mod tiles;
 use std::path::PathBuf;
 
 use super::args::{ClientArgs, DirectoryArgs, expect_no_member};
+use super::common::node::{node_options, start_node};
 use super::logging::start_logging;
 use super::output::Failure;
-use super::serve::{node_options, start_node};
 use crate::node::Node;
 use crate::node::options::NodeOptions;
 

@@ -17,9 +17,9 @@ use scribe_proof::{
 };
 use serde::Serialize;
 
+use super::super::common::trust::trust;
 use super::super::output::{Failure, ProgressUnit, progress, say};
 use super::super::transfer::{Carried, MissingValues};
-use super::super::verify::trust;
 use super::directory::Directory;
 use super::source::{Source, or_newer};
 use super::{Arguments, MISSING_HINT, offline};

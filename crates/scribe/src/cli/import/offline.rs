@@ -9,9 +9,9 @@ use tokio::sync::mpsc;
 use super::lines::{ExportLine, parse_export};
 use super::{Arguments, Input, LineFormat, open};
 use crate::cli::args::expect_no_member;
+use crate::cli::common::node::{node_options, start_failure, start_node};
 use crate::cli::logging::start_logging;
 use crate::cli::output::{Failure, say};
-use crate::cli::serve::{node_options, start_failure, start_node};
 use crate::cli::transfer::{Carried, Checked, End, MissingValues, read_line};
 use crate::node::options::NodeOptions;
 use crate::node::{Feature, FormatLevel};
@@ -81,7 +81,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Ok((_, summary)) if summary.end.is_some() && marker.exists() => Some(node.finish_import()),
         _ => None,
     };
-    let public_key = node.ledger().verifier_keys.into_iter().next().unwrap_or_default();
+    let public_key = node.key_after_import().to_text();
     node.shutdown().await;
     let (skipped, summary) = outcome?;
     let imported =

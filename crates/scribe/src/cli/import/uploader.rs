@@ -5,8 +5,8 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use scribe_client::wire::{Appended, BulkDone, BulkLine, BulkReply, BulkResult};
 use scribe_client::{Client, Error, VerifyingClient, Wait};
 
+use super::super::common::proved::ProvedEntry;
 use super::super::output::Output;
-use super::super::proved::ProvedEntry;
 
 pub(super) struct Uploader {
     pub(super) client: Client,

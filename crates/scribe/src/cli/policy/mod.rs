@@ -10,8 +10,10 @@ use std::path::Path;
 
 use scribe_proof::{Policy, SignedCheckpoint};
 
+use super::common::files::{
+    POLICY_LENGTH_MAX, SMALL_FILE_LENGTH_MAX, parse_own, parse_signed, read_text,
+};
 use super::output::Failure;
-use super::verify::{POLICY_LENGTH_MAX, SMALL_FILE_LENGTH_MAX, parse_own, parse_signed, read_text};
 
 /// Show, check and update a policy: the file that says whose signatures you require
 ///

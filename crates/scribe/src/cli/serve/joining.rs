@@ -7,8 +7,8 @@ use std::path::Path;
 
 use tokio::net::TcpListener;
 
+use crate::cli::common::files::read_text;
 use crate::cli::output::{Failure, say};
-use crate::cli::verify::read_text;
 use crate::cluster::files::ClusterFiles;
 use crate::cluster::join;
 use crate::cluster::peer::JoinToken;

@@ -1,282 +1,195 @@
-//! The table of settings.
+//! The table of settings. One row makes a setting's flag, its variable, its key in the file and its field of [`Config`].
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use scribe_client::witness::WitnessAddress;
+
+use super::error::ConfigError;
+use super::setting::{Kind, Setting};
+use super::values::{Resolved, Values};
 use crate::limits;
-
-/// What a setting's text means.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
-    /// A directory, relative to the working directory.
-    Path,
-    /// A file, relative to the working directory.
-    File,
-    /// An address `host:port`.
-    Address,
-    /// Any text.
-    Text,
-    /// A join token, or the path of a file with one.
-    Token,
-    /// `true` or `false`.
-    Flag,
-    /// A size such as `64MiB`, and the smallest and largest allowed.
-    Bytes(u64, u64),
-    /// A duration such as `50ms`, and the shortest and longest allowed, in milliseconds.
-    Duration(u64, u64),
-    /// A whole number, and the smallest and largest allowed.
-    Count(u64, u64),
-    /// Several texts: an array in the file, a flag for each, lines in a variable.
-    List,
-}
-
-/// One setting.
-#[derive(Debug, Clone, Copy)]
-pub struct Setting {
-    /// Key in `scribe.toml`, such as `data_dir`.
-    pub name: &'static str,
-    /// What its text means.
-    pub kind: Kind,
-    /// Default, as a user would write it; empty when there is none.
-    pub default: &'static str,
-    /// The help text. It begins in lower case.
-    pub help: &'static str,
-}
-
-impl Setting {
-    /// The command line flag that sets it: `--data-dir` for `data_dir`.
-    pub fn flag(&self) -> String {
-        format!("--{}", self.name.replace('_', "-"))
-    }
-
-    /// The environment variable that sets it: `SCRIBE_DATA_DIR` for `data_dir`.
-    pub fn variable(&self) -> String {
-        format!("SCRIBE_{}", self.name.to_ascii_uppercase())
-    }
-}
+use crate::store::log::test_segments::TestSegments;
 
 const MIB: u64 = limits::MIB as u64;
 const GIB: u64 = 1 << 30;
 const HOUR_MS: u64 = 3_600_000;
 
-const fn setting(
-    name: &'static str,
-    kind: Kind,
-    default: &'static str,
-    help: &'static str,
-) -> Setting {
-    Setting { name, kind, default, help }
+/// A row has the members of a [`Setting`], then the field of [`Config`] and the method of [`Values`] that reads it.
+macro_rules! settings {
+    ($(
+        $name:literal, $kind:expr, $default:literal, $(tuning = $tuning:ident,)? $help:literal,
+        $(#[$doc:meta])* $field:ident: $type:ty = $read:ident;
+    )*) => {
+        /// All settings, in the order of the sample file.
+        pub const SETTINGS: &[Setting] = &[$(Setting {
+            name: $name,
+            kind: $kind,
+            default: $default,
+            help: $help,
+            is_tuning: false $(|| $tuning)?,
+        }),*];
+
+        /// The settings a node runs with.
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub struct Config {
+            $(
+                #[doc = concat!("From the setting `", $name, "`.")]
+                $(#[$doc])*
+                pub $field: $type,
+            )*
+            /// For tests: the size of a new ledger's segments.
+            #[doc(hidden)]
+            pub test_segments: Option<TestSegments>,
+            /// Every setting with its source, in the order of [`SETTINGS`].
+            pub resolved: Vec<Resolved>,
+            /// The settings file that was read.
+            pub file: Option<PathBuf>,
+            /// One complete warning for each unknown `SCRIBE_*` variable.
+            pub warnings: Vec<String>,
+        }
+
+        impl Config {
+            pub(super) fn read(mut values: Values) -> Result<Self, ConfigError> {
+                Ok(Self {
+                    $($field: values.$read($name)?,)*
+                    test_segments: None,
+                    resolved: values.resolved,
+                    file: None,
+                    warnings: Vec::new(),
+                })
+            }
+        }
+    };
 }
 
-/// All settings, in the order of the sample file.
-pub const SETTINGS: &[Setting] = &[
-    setting("data_dir", Kind::Path, "./scribe-data", "directory that stores the ledger"),
-    setting(
-        "key_dir",
-        Kind::Path,
-        "./scribe-keys",
+settings! {
+    "data_dir", Kind::Path, "./scribe-data",
+        "directory that stores the ledger",
+        data_dir: PathBuf = path;
+    "key_dir", Kind::Path, "./scribe-keys",
         "directory of the private keys and the last signed tree head; keep it out of backups of data_dir",
-    ),
-    setting("http_addr", Kind::Address, "127.0.0.1:8001", "address on which the HTTP API listens"),
-    setting(
-        "http_advertise_addr",
-        Kind::Address,
-        "",
+        key_dir: PathBuf = path;
+    "http_addr", Kind::Address, "127.0.0.1:8001",
+        "address on which the HTTP API listens",
+        http_addr: SocketAddr = socket_address;
+    "http_advertise_addr", Kind::Address, "",
         "address that clients use for the HTTP API, told to other nodes; http_addr when empty",
-    ),
-    setting(
-        "raft_addr",
-        Kind::Address,
-        "127.0.0.1:9001",
+        /// Address that clients use for the HTTP API; `None`: `http_addr`.
+        http_advertise_addr: Option<String> = optional_told_address;
+    "raft_addr", Kind::Address, "127.0.0.1:9001",
         "address that other nodes use to reach this node: a host name or IP address, and a port",
-    ),
-    setting(
-        "raft_listen",
-        Kind::Address,
-        "",
+        raft_addr: String = told_address;
+    "raft_listen", Kind::Address, "",
         "address on which this node listens for other nodes, such as 0.0.0.0:9001; raft_addr when empty",
-    ),
-    setting(
-        "peer",
-        Kind::List,
-        "",
+        /// Address on which this node listens for other nodes; `None`: `raft_addr`.
+        raft_listen: Option<String> = optional_address;
+    "peer", Kind::List, "",
         "new address of another node as `ID=HOST:PORT`, for when all nodes changed address at once; can be repeated",
-    ),
-    setting(
-        "raft_plaintext",
-        Kind::Flag,
-        "false",
+        peers: BTreeMap<u64, String> = peers;
+    "raft_plaintext", Kind::Flag, "false",
         "let nodes talk without TLS: anyone who reaches the port is trusted as a node",
-    ),
-    setting(
-        "insecure",
-        Kind::Flag,
-        "false",
+        raft_plaintext: bool = flag;
+    "insecure", Kind::Flag, "false",
         "let other machines use an open ledger, too: anyone who reaches http_addr can read and write everything",
-    ),
-    setting(
-        "http_plaintext",
-        Kind::Flag,
-        "false",
+        insecure: bool = flag;
+    "http_plaintext", Kind::Flag, "false",
         "listen for other machines without TLS, when a proxy in front of the node encrypts",
-    ),
-    setting(
-        "http_console",
-        Kind::Flag,
-        "true",
+        http_plaintext: bool = flag;
+    "http_console", Kind::Flag, "true",
         "serve the console, a web page to read, write and verify entries, at /ui/",
-    ),
-    setting(
-        "http_tls_cert",
-        Kind::File,
-        "",
+        http_console: bool = flag;
+    "http_tls_cert", Kind::File, "",
         "PEM file with the certificate chain of the HTTP API, or `auto` to make one; plain HTTP when empty",
-    ),
-    setting("http_tls_key", Kind::File, "", "PEM file with the private key of http_tls_cert"),
-    setting(
-        "join",
-        Kind::Token,
-        "",
+        /// Whether the node makes that certificate itself (`http_tls_cert = "auto"`).
+        http_tls_auto: bool = is_auto;
+    "http_tls_key", Kind::File, "",
+        "PEM file with the private key of http_tls_cert",
+        /// Files of the HTTP API's certificate chain and private key; `None`: plain HTTP.
+        http_tls: Option<(PathBuf, PathBuf)> = certificate_and_key;
+    "join", Kind::Token, "",
         "join a cluster with this token, or with the token in this file; a node that is a member already ignores it",
-    ),
-    setting(
-        "learner",
-        Kind::Flag,
-        "false",
+        join: Option<String> = secret;
+    "learner", Kind::Flag, "false",
         "stay a learner: follow the ledger and serve reads, but never vote",
-    ),
-    setting(
-        "ready_lag_max",
-        Kind::Count(1, u64::MAX),
-        "4096",
+        learner: bool = flag;
+    "ready_lag_max", Kind::Count(1, u64::MAX), "4096", tuning = true,
         "report \"not ready\" while more than this many log entries wait to be applied",
-    ),
-    setting(
-        "heartbeat_interval",
-        Kind::Duration(10, 60_000),
-        "250ms",
+        ready_lag_max: u64 = number;
+    "heartbeat_interval", Kind::Duration(10, 60_000), "250ms", tuning = true,
         "time between two heartbeats of a leader",
-    ),
-    setting(
-        "election_timeout_min",
-        Kind::Duration(20, HOUR_MS),
-        // openraft waits the longer timeout after the leader's last message, then a time drawn between both: 2.25 to 3 s
-        // here. Shorter ones would make elections of the half-second syncs that shared disks have.
-        "750ms",
+        heartbeat_interval_ms: u64 = number;
+    // openraft waits the longer timeout after the leader's last message, then a time drawn between both: 2.25 to 3 s
+    // here. Shorter ones would make elections of the half-second syncs that shared disks have.
+    "election_timeout_min", Kind::Duration(20, HOUR_MS), "750ms", tuning = true,
         "shortest time that followers wait after a silent leader's lease before they elect another leader",
-    ),
-    setting(
-        "election_timeout_max",
-        Kind::Duration(20, HOUR_MS),
-        "1500ms",
+        election_timeout_min_ms: u64 = election_timeout_min;
+    "election_timeout_max", Kind::Duration(20, HOUR_MS), "1500ms", tuning = true,
         "longest such time, and the lease: how long after a heartbeat followers vote for no other leader",
-    ),
-    setting(
-        "peer_connect_timeout",
-        Kind::Duration(50, 60_000),
-        "2s",
+        election_timeout_max_ms: u64 = election_timeout_max;
+    "peer_connect_timeout", Kind::Duration(50, 60_000), "2s", tuning = true,
         "time limit for connecting to another node, for each address of its name",
-    ),
-    setting(
-        "peer_request_timeout",
-        Kind::Duration(100, 60_000),
-        "2s",
+        peer_connect_ms: u64 = number;
+    "peer_request_timeout", Kind::Duration(100, 60_000), "2s", tuning = true,
         "time limit for another node's answer to a small request",
-    ),
-    setting(
-        "peer_progress_timeout",
-        Kind::Duration(1_000, HOUR_MS),
-        "10s",
+        peer_request_ms: u64 = number;
+    "peer_progress_timeout", Kind::Duration(1_000, HOUR_MS), "10s", tuning = true,
         "close a connection to another node when a transfer of entries or segments makes no progress for this long",
-    ),
-    setting(
-        "snapshot_bytes_per_second",
-        Kind::Bytes(0, u64::MAX),
-        "0B",
+        peer_progress_ms: u64 = number;
+    "snapshot_bytes_per_second", Kind::Bytes(0, u64::MAX), "0B", tuning = true,
         "bytes per second at which a node that is far behind fetches sealed segments; 0 means no limit",
-    ),
-    setting(
-        "origin",
-        Kind::Text,
-        "",
+        snapshot_bytes_per_second: u64 = number;
+    "origin", Kind::Text, "",
         "name of a new ledger, such as example.com/ledger: the first line of each checkpoint; made from the key when empty",
-    ),
-    setting(
-        "value_length_max",
-        Kind::Bytes(1, limits::VALUE_LENGTH_CEILING as u64),
-        "8MiB",
+        /// Name of a new ledger; `None`: made from the key.
+        origin: Option<String> = origin;
+    "value_length_max", Kind::Bytes(1, limits::VALUE_LENGTH_CEILING as u64), "8MiB",
         "longest value accepted, at most 32MiB",
-    ),
-    setting(
-        "publish_interval",
-        Kind::Duration(10, HOUR_MS),
-        "1s",
+        value_length_max: usize = length;
+    "publish_interval", Kind::Duration(10, HOUR_MS), "1s",
         "time between two checkpoints while entries are appended",
-    ),
-    setting(
-        "witness",
-        Kind::List,
-        "",
+        publish_interval_ms: u64 = number;
+    "witness", Kind::List, "",
         "outside witness that cosigns checkpoints, as `<verifier key> <URL>`; can be repeated; the same on every node",
-    ),
-    setting(
-        "archive",
-        Kind::Text,
-        "",
+        witnesses: Vec<WitnessAddress> = witnesses;
+    "archive", Kind::Text, "",
         "keep the whole ledger in an object store, too, such as s3://BUCKET/FOLDER, gs://…, az://… or file:///FOLDER; the \
          same on every node",
-    ),
-    setting(
-        "archive_endpoint",
-        Kind::Text,
-        "",
+        archive: Option<String> = optional_text;
+    "archive_endpoint", Kind::Text, "",
         "URL of a store that speaks S3 and is not Amazon's, such as https://s3.example.com",
-    ),
-    setting(
-        "archive_interval",
-        Kind::Duration(1_000, 24 * HOUR_MS),
-        "1m",
+        archive_endpoint: Option<String> = optional_text;
+    "archive_interval", Kind::Duration(1_000, 24 * HOUR_MS), "1m",
         "longest time until a new entry is sent to the archive",
-    ),
-    setting(
-        "archive_keep",
-        Kind::Text,
-        "all",
+        archive_interval_ms: u64 = number;
+    "archive_keep", Kind::Text, "all",
         "size of the log that stays on this disk, such as 100GiB; older entries are read from the archive",
-    ),
-    setting(
-        "archive_tiles",
-        Kind::Flag,
-        "true",
+        /// Bytes of the log that stay on this disk; `None`: all.
+        archive_keep_bytes: Option<u64> = archive_keep;
+    "archive_tiles", Kind::Flag, "true",
         "also keep tiles and checkpoint in the archive, as far as `scribe access public` allows: files for auditors",
-    ),
-    setting(
-        "archive_first",
-        Kind::Flag,
-        "false",
+        archive_tiles: bool = flag;
+    "archive_first", Kind::Flag, "false",
         "sign no checkpoint that the archive does not hold yet: then losing every node breaks no promise",
-    ),
-    setting(
-        "disk_reserve",
-        Kind::Bytes(0, u64::MAX),
-        "256MiB",
+        archive_first: bool = flag;
+    "disk_reserve", Kind::Bytes(0, u64::MAX), "256MiB",
         "refuse writes with status 507 while less disk space than this is free; reads go on",
-    ),
-    setting("index_cache", Kind::Bytes(MIB, 64 * GIB), "64MiB", "memory for the key index"),
-    setting("entry_cache", Kind::Bytes(MIB, 64 * GIB), "48MiB", "memory for entries read often"),
-    setting(
-        "scrub_rate",
-        Kind::Bytes(0, u64::MAX),
-        "8MiB",
+        disk_reserve_bytes: u64 = number;
+    "index_cache", Kind::Bytes(MIB, 64 * GIB), "64MiB", tuning = true,
+        "memory for the key index",
+        index_cache_bytes: u64 = number;
+    "entry_cache", Kind::Bytes(MIB, 64 * GIB), "48MiB", tuning = true,
+        "memory for entries read often",
+        entry_cache_bytes: u64 = number;
+    "scrub_rate", Kind::Bytes(0, u64::MAX), "8MiB", tuning = true,
         "bytes per second that are read and checked in the background to find damage; 0 turns it off",
-    ),
-    setting(
-        "log",
-        Kind::Text,
-        "info",
+        scrub_bytes_per_second: u64 = number;
+    "log", Kind::Text, "info",
         "what is logged to stderr: error, warn, info, debug, trace, or a filter like info,scribe=debug",
-    ),
-    setting(
-        "log_format",
-        Kind::Text,
-        "text",
+        log: String = any_text;
+    "log_format", Kind::Text, "text",
         "format of the log: text, or json for one object per line",
-    ),
-];
+        /// Whether each line of the log is a JSON object.
+        log_json: bool = is_json;
+}

@@ -1,6 +1,7 @@
 //! Which source wins, what is refused with which message, and the sample file.
 
 use super::*;
+use crate::limits;
 
 const SAMPLE: &str = include_str!("../../../../../scribe.toml");
 

@@ -3,6 +3,7 @@
 mod answer;
 mod committed;
 pub(crate) mod fetch;
+mod handler;
 pub(crate) mod judge;
 pub mod messages;
 pub(crate) mod repair;

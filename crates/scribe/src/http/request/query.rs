@@ -16,6 +16,7 @@ use super::key_path::{self, KeyEncoding, percent_decode};
 use crate::http::reply::error::ApiError;
 use crate::http::reply::headers;
 use crate::limits;
+pub use crate::node::{At, Consistency};
 use crate::sequencer::Condition;
 
 #[derive(Debug)]
@@ -238,24 +239,6 @@ pub enum Wait {
     Published,
     /// In the archive, and read back from there.
     Archived,
-}
-
-/// What a read must see.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Consistency {
-    /// Every write answered before the read began.
-    Linearizable,
-    /// What this node has applied, perhaps less.
-    Stale,
-}
-
-/// A state of the ledger that a read asks for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum At {
-    /// The entries below this index.
-    Size(TreeSize),
-    /// The entries up to this time.
-    Time { timestamp_ms: u64 },
 }
 
 /// Reads a tree size or an RFC 3339 time.

@@ -10,10 +10,11 @@ use std::time::Duration;
 use tokio::signal::unix::Signal;
 use tokio::time::{Interval, MissedTickBehavior};
 
+use crate::cli::output::Failure;
 use crate::cluster::files::{CERTIFICATE_FILE, ClusterFiles};
-use crate::http::HttpTls;
 use crate::http::options::HttpOptions;
 use crate::http::server::tls::Dates;
+use crate::http::{HttpTls, HttpTlsError};
 use crate::node::Node;
 use crate::node::options::NodeOptions;
 use crate::world::World;
@@ -27,7 +28,7 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 type Error = Box<dyn std::error::Error>;
 
 #[derive(Debug)]
-pub(super) struct Certificates {
+pub(crate) struct Certificates {
     key_dir: PathBuf,
     /// Dates of the certificate that other nodes see; `None` outside a cluster.
     node: Option<Dates>,
@@ -37,7 +38,7 @@ pub(super) struct Certificates {
 }
 
 impl Certificates {
-    pub(super) fn of(node: &NodeOptions, http: &HttpOptions) -> Certificates {
+    pub(crate) fn of(node: &NodeOptions, http: &HttpOptions) -> Certificates {
         let mut certificates = Certificates {
             key_dir: node.key_dir.clone(),
             node: None,
@@ -62,7 +63,7 @@ impl Certificates {
 
     /// Reloads the certificates at each SIGHUP, and looks at their dates from now on. Resolves when SIGHUP means that
     /// the terminal of this node was closed.
-    pub(super) async fn keep(mut self, node: &Node, mut hangup: Signal) {
+    pub(crate) async fn keep(mut self, node: &Node, mut hangup: Signal) {
         let had_terminal = std::io::stdin().is_terminal();
         let (mut renewals, mut warnings) = (every(RENEW_INTERVAL), every(WARN_INTERVAL));
         loop {
@@ -164,7 +165,7 @@ fn every(interval: Duration) -> Interval {
 }
 
 /// For a witness: reloads its certificate at each SIGHUP, and warns before it expires. Never resolves.
-pub(in crate::cli) async fn keep_http(tls: Option<&HttpTls>, mut hangup: Signal) {
+pub(crate) async fn keep_http(tls: Option<&HttpTls>, mut hangup: Signal) {
     let Some(tls) = tls else { return std::future::pending().await };
     let mut warnings = every(WARN_INTERVAL);
     loop {
@@ -200,6 +201,19 @@ fn warn_of(certificate: &str, expires_ms: u64, remedy: &str) {
 fn days_left(expires_ms: u64, now_ms: u64) -> Option<u64> {
     let left_ms = expires_ms.saturating_sub(now_ms);
     (expires_ms > 0 && left_ms < WARN_MS).then_some(left_ms / DAY_MS)
+}
+
+pub(crate) fn load_tls(
+    files: Option<&(PathBuf, PathBuf)>,
+) -> Result<Option<Arc<HttpTls>>, Failure> {
+    let Some((certificate, key)) = files else {
+        return Ok(None);
+    };
+    let tls = HttpTls::load(certificate, key).map_err(|error| match &error {
+        HttpTlsError::Read { source, .. } => Failure::io(error.to_string(), source),
+        _ => Failure::user(error.to_string()),
+    })?;
+    Ok(Some(Arc::new(tls)))
 }
 
 #[cfg(test)]

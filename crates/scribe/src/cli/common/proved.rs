@@ -9,11 +9,11 @@ use scribe_client::{Client, FilePin, MemoryPin, VerifyingClient, Written};
 use scribe_proof::{AsOf, Entry, Included, LeafKind, Prev};
 use serde::Serialize;
 
-use super::output::{Failure, show_key, show_time};
-use super::verify::{nothing_trusted, trusted_policy};
+use super::trust::{nothing_trusted, trusted_policy};
+use crate::cli::output::{Failure, show_key, show_time};
 
 #[derive(Debug, clap::Args)]
-pub(super) struct ProofArgs {
+pub(crate) struct ProofArgs {
     /// Verify the result, with --vkey or --policy; exit 3 means that the verification failed
     #[arg(long)]
     proved: bool,
@@ -31,7 +31,7 @@ pub(super) struct ProofArgs {
 
 impl ProofArgs {
     /// `None` without `--proved`. Sends nothing yet.
-    pub(super) fn verifying(&self, client: &Client) -> Result<Option<VerifyingClient>, Failure> {
+    pub(crate) fn verifying(&self, client: &Client) -> Result<Option<VerifyingClient>, Failure> {
         if !self.proved {
             return Ok(None);
         }
@@ -55,12 +55,12 @@ impl ProofArgs {
 }
 
 /// Of which entries an answer speaks, and who vouches for it.
-pub(super) fn show_as_of<T>(found: &AsOf<T>) -> String {
+pub(crate) fn show_as_of<T>(found: &AsOf<T>) -> String {
     let state = found.state();
     format!("as of the first {} entries ({})", found.at(), show_checkpoint(state))
 }
 
-pub(super) fn show_checkpoint(entry: &Included<Entry>) -> String {
+pub(crate) fn show_checkpoint(entry: &Included<Entry>) -> String {
     let cosigners = match entry.cosigners() {
         [] => String::new(),
         cosigners => format!(", cosigned by {}", cosigners.len()),
@@ -69,13 +69,13 @@ pub(super) fn show_checkpoint(entry: &Included<Entry>) -> String {
 }
 
 /// The last column of a history; nothing for a write without a token.
-pub(super) fn show_author(author: &[u8]) -> String {
+pub(crate) fn show_author(author: &[u8]) -> String {
     if author.is_empty() { String::new() } else { format!("\t{}", show_key(author)) }
 }
 
 /// A verified entry as JSON. The fields have the names that the same command prints without `--proved`.
 #[derive(Serialize)]
-pub(super) struct ProvedEntry {
+pub(crate) struct ProvedEntry {
     index: u64,
     kind: Kind,
     #[serde(flatten)]
@@ -101,7 +101,7 @@ pub(super) struct ProvedEntry {
 }
 
 impl ProvedEntry {
-    pub(super) fn new(entry: &Included<Entry>) -> ProvedEntry {
+    pub(crate) fn new(entry: &Included<Entry>) -> ProvedEntry {
         let (position, length) = (entry.transaction_position, entry.transaction_length);
         let mut proved = ProvedEntry {
             index: entry.index().get(),
@@ -128,7 +128,7 @@ impl ProvedEntry {
         proved
     }
 
-    pub(super) fn with_value(version: &scribe_client::IncludedValue) -> ProvedEntry {
+    pub(crate) fn with_value(version: &scribe_client::IncludedValue) -> ProvedEntry {
         let mut proved = ProvedEntry::new(version);
         if version.kind == LeafKind::Put {
             proved.add(["value", "value_base64"], &version.value);
@@ -141,7 +141,7 @@ impl ProvedEntry {
         proved
     }
 
-    pub(super) fn written(written: &Written) -> ProvedEntry {
+    pub(crate) fn written(written: &Written) -> ProvedEntry {
         let rest = u64::from(written.transaction_length - written.transaction_position);
         let tree_size = Some(written.index().get() + rest);
         ProvedEntry { tree_size, replayed: written.replayed, ..ProvedEntry::new(written) }
@@ -154,7 +154,7 @@ impl ProvedEntry {
 }
 
 /// The line of a write.
-pub(super) fn show_write(
+pub(crate) fn show_write(
     index: u64,
     timestamp_ms: u64,
     leaf_hash: HexHash,

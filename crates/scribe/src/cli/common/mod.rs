@@ -1,0 +1,11 @@
+//! What several commands share. No command imports another command.
+
+pub(super) mod archive;
+pub(super) mod certificates;
+pub(super) mod files;
+pub(super) mod members;
+pub(super) mod node;
+pub(super) mod proved;
+pub(super) mod signals;
+pub(super) mod trust;
+pub(super) mod writes;

@@ -1,0 +1,87 @@
+//! From settings to a node: its options, its start, and why it does not start.
+
+use super::archive::archive_options;
+use crate::cli::output::{Failure, owner_hint};
+use crate::cli::settings::Config;
+use crate::cluster::peer::PeerTimeouts;
+use crate::consensus::ConsensusOptions;
+use crate::node::Node;
+use crate::node::options::{NodeOptions, StartError};
+use crate::world::descriptors::Descriptors;
+
+pub(crate) async fn start_node(options: NodeOptions) -> Result<Node, Failure> {
+    Node::start(options).await.map_err(|error| start_failure(&error))
+}
+
+pub(crate) fn start_failure(error: &StartError) -> Failure {
+    let failure = match error {
+        // Directories that do not belong together, or lost data: a retry fails again.
+        StartError::Identity { .. } => Failure::user(error.to_string()),
+        _ => Failure::unexpected(error.to_string()),
+    };
+    failure.maybe_hint(error.hint()).maybe_hint(owner_hint(error))
+}
+
+pub(crate) fn node_options(config: &Config) -> Result<NodeOptions, Failure> {
+    Ok(NodeOptions {
+        archive: archive_options(config)?,
+        data_dir: config.data_dir.clone(),
+        key_dir: config.key_dir.clone(),
+        raft_addr: config.raft_addr.clone(),
+        raft_listen: config.raft_listen.clone().unwrap_or_default(),
+        peers: config.peers.clone(),
+        raft_plaintext: config.raft_plaintext,
+        stay_learner: config.learner,
+        ready_lag_max: config.ready_lag_max,
+        http_addr: config.http_addr.to_string(),
+        origin: config.origin.clone(),
+        value_length_max: config.value_length_max,
+        publish_interval_ms: config.publish_interval_ms,
+        witnesses: config.witnesses.clone(),
+        test_segments: config.test_segments,
+        disk_reserve_bytes: config.disk_reserve_bytes,
+        index_cache_bytes: config.index_cache_bytes,
+        entry_cache_bytes: config.entry_cache_bytes,
+        descriptors: Descriptors::of_process(),
+        scrub_bytes_per_second: config.scrub_bytes_per_second,
+        peer_timeouts: PeerTimeouts {
+            connect_ms: config.peer_connect_ms,
+            request_ms: config.peer_request_ms,
+            progress_ms: config.peer_progress_ms,
+            ..PeerTimeouts::default()
+        },
+        consensus: ConsensusOptions {
+            heartbeat_interval_ms: config.heartbeat_interval_ms,
+            election_timeout_min_ms: config.election_timeout_min_ms,
+            election_timeout_max_ms: config.election_timeout_max_ms,
+            snapshot_bytes_per_second: config.snapshot_bytes_per_second,
+        },
+        ..NodeOptions::default()
+    })
+}
+
+pub(crate) fn scheme(config: &Config) -> &'static str {
+    match config.http_tls.is_some() || config.http_tls_auto {
+        true => "https",
+        false => "http",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::settings::resolve;
+
+    #[test]
+    fn an_embedded_node_has_the_defaults_of_the_settings() {
+        let config = resolve(&Default::default(), &Default::default(), None).unwrap();
+        let (served, embedded) = (node_options(&config).unwrap(), NodeOptions::default());
+        let is_same = |one: &std::path::Path, other| one.strip_prefix(".") == Ok(other);
+        assert!(is_same(&served.data_dir, &embedded.data_dir));
+        assert!(is_same(&served.key_dir, &embedded.key_dir));
+        // The program owns its process, and takes all of its file descriptors.
+        let NodeOptions { data_dir, key_dir, descriptors, world, .. } = embedded.clone();
+        let served = NodeOptions { data_dir, key_dir, descriptors, world, ..served };
+        assert_eq!(format!("{served:#?}"), format!("{embedded:#?}"));
+    }
+}

@@ -1,0 +1,71 @@
+//! What `--vkey` and `--policy` trust.
+
+use std::path::Path;
+
+use scribe_proof::policy::Trust;
+use scribe_proof::{Policy, VerifierKey};
+
+use super::files::{POLICY_LENGTH_MAX, SMALL_FILE_LENGTH_MAX, parse_own, read_text};
+use crate::cli::output::Failure;
+
+pub(crate) type Trusted = Box<dyn Trust>;
+
+/// What `--vkey` or `--policy` trusts, if one is given.
+pub(crate) fn trust(vkey: Option<&str>, policy: Option<&Path>) -> Result<Option<Trusted>, Failure> {
+    if let Some(path) = policy {
+        return Ok(Some(Box::new(read_policy(path)?)));
+    }
+    match vkey {
+        None => Ok(None),
+        Some(vkey) => Ok(Some(Box::new(read_vkey(vkey)?))),
+    }
+}
+
+/// The same as a policy. With `--vkey`, it requires no cosignatures.
+pub(crate) fn trusted_policy(
+    vkey: Option<&str>,
+    policy: Option<&Path>,
+) -> Result<Option<Policy>, Failure> {
+    match (vkey, policy) {
+        (None, None) => Ok(None),
+        (_, Some(path)) => read_policy(path).map(Some),
+        (Some(vkey), None) => Policy::from_key(read_vkey(vkey)?)
+            .map(Some)
+            .map_err(|error| Failure::user(format!("cannot use --vkey: {error}"))),
+    }
+}
+
+/// The failure if neither `--vkey` nor `--policy` is given for `what`.
+pub(crate) fn nothing_trusted(what: &str) -> Failure {
+    Failure::user(format!("{what} is checked against what you trust: pass --vkey or --policy"))
+        .hint("the node prints its public key (vkey) when it starts")
+}
+
+fn read_policy(path: &Path) -> Result<Policy, Failure> {
+    let text = read_text(path, POLICY_LENGTH_MAX)?;
+    parse_own(path, &text, Policy::parse)
+        .map_err(|error| Failure::user(format!("cannot read policy `{}`: {error}", path.display())))
+}
+
+fn read_vkey(vkey: &str) -> Result<VerifierKey, Failure> {
+    let path = Path::new(vkey);
+    let parse = |text: &str| VerifierKey::parse(text.trim());
+    // Text in the form of a key is never a path: the sender of a receipt may have added a file of that name.
+    let parsed = match is_key_text(vkey) || !path.is_file() {
+        true => parse(vkey),
+        false => parse_own(path, &read_text(path, SMALL_FILE_LENGTH_MAX)?, parse),
+    };
+    parsed.map_err(|error| {
+        let no_file =
+            if is_key_text(vkey) || path.is_file() { "" } else { "; no file has this name either" };
+        Failure::user(format!("cannot read --vkey: {error}{no_file}"))
+            .hint("the node prints it when it starts; `scribe checkpoint --print vkey` asks for it")
+    })
+}
+
+/// Whether the text has the form `<name>+<8 hex digits>+…` of a verifier key.
+fn is_key_text(text: &str) -> bool {
+    let mut parts = text.split('+').skip(1);
+    let id = parts.next().unwrap_or_default();
+    id.len() == 8 && id.bytes().all(|byte| byte.is_ascii_hexdigit()) && parts.next().is_some()
+}

@@ -1,0 +1,50 @@
+//! What put, delete and transaction share: the moment to wait for, and how a write is shown.
+
+use scribe_client::Written;
+use scribe_client::client::Wait;
+
+use super::proved::{ProvedEntry, show_checkpoint, show_write};
+use crate::cli::output::{Failure, Output, say};
+
+/// What a write waits for.
+#[derive(Debug, clap::Args)]
+pub(crate) struct WaitArgs {
+    /// Return when the entry is on disk (appended), when a signed checkpoint covers it (published), or when the ledger's
+    /// archive holds it (archived)
+    #[arg(long, value_name = "MOMENT", default_value = "appended")]
+    wait: Moment,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum Moment {
+    Appended,
+    Published,
+    Archived,
+}
+
+impl WaitArgs {
+    pub(crate) fn wait(&self) -> Wait {
+        match self.wait {
+            Moment::Appended => Wait::Appended,
+            Moment::Published => Wait::Published,
+            Moment::Archived => Wait::Archived,
+        }
+    }
+}
+
+pub(crate) fn show_appended(appended: &scribe_client::wire::Appended) -> String {
+    show_write(appended.index, appended.timestamp_ms, appended.leaf_hash, appended.replayed)
+}
+
+/// Prints verified writes as it prints others, and says that they are verified.
+pub(crate) fn print_written(output: Output, written: &[Written]) -> Result<(), Failure> {
+    for one in written {
+        let text =
+            show_write(one.index().get(), one.timestamp_ms, one.leaf_hash.into(), one.replayed);
+        output.print(text, &ProvedEntry::written(one))?;
+    }
+    if let Some(last) = written.last() {
+        say(format_args!("verified: the ledger has what was sent ({})", show_checkpoint(last)));
+    }
+    Ok(())
+}

@@ -1,0 +1,160 @@
+//! Reads with the ledger's rules: nothing acknowledged is missed, and no read sees half of a transaction.
+
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::key::VerifierKey;
+use scribe_proof::leaf::{Leaf, LeafKind};
+use scribe_proof::receipt::Receipt;
+
+use super::{Entry, Node, ReadError};
+use crate::sequencer::check_key;
+use crate::world::blocking;
+
+/// Searches by time that run at once. Each may hold a long value.
+pub(super) const TIME_SEARCHES_MAX: usize = 4;
+
+/// What a read must see.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Consistency {
+    /// Every write answered before the read began.
+    Linearizable,
+    /// What this node has applied, perhaps less.
+    Stale,
+}
+
+/// A state of the ledger that a read asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum At {
+    /// The entries below this index.
+    Size(TreeSize),
+    /// The entries up to this time.
+    Time {
+        /// Milliseconds since 1970.
+        timestamp_ms: u64,
+    },
+}
+
+impl Node {
+    /// The newest version of a key. `None` if the key has no version, or is deleted. The read sees every write that any
+    /// node has acknowledged before.
+    ///
+    /// # Errors
+    /// The key is empty or too long, no majority answers in time, or the entry cannot be read.
+    pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Entry>, ReadError> {
+        self.value_at(key.as_ref(), None).await
+    }
+
+    /// As [`Self::get`], in an earlier state of the ledger. A size inside a transaction sees none of it.
+    ///
+    /// # Errors
+    /// As [`Self::get`] and [`Self::read_size`].
+    pub async fn get_at(&self, key: impl AsRef<[u8]>, at: At) -> Result<Option<Entry>, ReadError> {
+        self.value_at(key.as_ref(), Some(at)).await
+    }
+
+    async fn value_at(&self, key: &[u8], at: Option<At>) -> Result<Option<Entry>, ReadError> {
+        // The index has the system entries under the empty key.
+        check_key(key).map_err(|error| ReadError::Invalid(error.to_string()))?;
+        let size = self.read_size(at, Consistency::Linearizable).await?;
+        match self.read_latest(key, size).await? {
+            Some(entry) if entry.parsed()?.kind == LeafKind::Put => Ok(Some(entry)),
+            _ => Ok(None),
+        }
+    }
+
+    /// The receipt of an entry: the proof that it is in the ledger. Waits for a signed checkpoint that covers it.
+    ///
+    /// # Errors
+    /// The ledger has no such entry, no checkpoint comes in time, or the entry cannot be read.
+    pub async fn prove(&self, index: LeafIndex) -> Result<Receipt, ReadError> {
+        let asked = index.tree_size();
+        self.expect_size(asked, Consistency::Linearizable).await?;
+        let entry = self.read_entry(index).await?;
+        let entry = entry.ok_or(ReadError::BeyondTree { asked, size: self.applied_size() })?;
+        let published = match self.checkpoint_covering(asked) {
+            Some(published) => published,
+            None => self.publish(asked).await.map_err(unavailable)?,
+        };
+        let node = self.clone();
+        blocking::run(move || node.receipt(&entry, &published)).await.map_err(unavailable)?
+    }
+
+    /// The ledger's newest public key. It verifies receipts. Give it to verifiers on a way that they trust.
+    pub fn verifier_key(&self) -> VerifierKey {
+        self.named_keys().newest().clone()
+    }
+
+    /// The tree size that a read sees: `at`, or the newest one for `consistency`. It never ends inside a transaction.
+    ///
+    /// # Errors
+    /// [`ReadError::BeyondTree`] for a size that the ledger has not reached, [`ReadError::Invalid`] for such a time. Or no
+    /// majority answers in time.
+    pub async fn read_size(
+        &self,
+        at: Option<At>,
+        consistency: Consistency,
+    ) -> Result<TreeSize, ReadError> {
+        match at {
+            None => self.newest_size(consistency).await,
+            Some(At::Size(size)) => {
+                self.expect_size(size, consistency).await?;
+                self.whole_transactions(size).await
+            }
+            Some(At::Time { timestamp_ms }) => {
+                self.wait_time(timestamp_ms).await.map_err(|ahead_ms| {
+                    ReadError::Invalid(format!(
+                        "at is {timestamp_ms} ms after 1970, which is {ahead_ms} ms ahead of the ledger's time"
+                    ))
+                })?;
+                // Only now has the time passed, so this size has all entries up to it.
+                let newest = self.newest_size(consistency).await?;
+                let _searching = self.inner.time_searches.acquire().await;
+                let node = self.clone();
+                let found = blocking::run(move || node.size_at_time(timestamp_ms)).await;
+                Ok(found.map_err(unavailable)??.min(newest))
+            }
+        }
+    }
+
+    async fn newest_size(&self, consistency: Consistency) -> Result<TreeSize, ReadError> {
+        match consistency {
+            Consistency::Linearizable => self.barrier().await,
+            Consistency::Stale => Ok(self.applied_size()),
+        }
+    }
+
+    /// Checks that this node has so many entries. What it has applied never changes, so that needs no majority.
+    async fn expect_size(
+        &self,
+        asked: TreeSize,
+        consistency: Consistency,
+    ) -> Result<(), ReadError> {
+        if asked <= self.applied_size() {
+            return Ok(());
+        }
+        let size = self.newest_size(consistency).await?;
+        if asked > size { Err(ReadError::BeyondTree { asked, size }) } else { Ok(()) }
+    }
+
+    /// The largest size up to `size` that does not end inside a transaction.
+    async fn whole_transactions(&self, size: TreeSize) -> Result<TreeSize, ReadError> {
+        let Some(last) = size.last_index().filter(|_| size < self.applied_size()) else {
+            return Ok(size);
+        };
+        let Some(entry) = self.read_entry(last).await? else {
+            return Ok(size);
+        };
+        let Ok(leaf) = Leaf::parse(&entry.leaf) else {
+            // A leaf of a later version: its transaction is unknown.
+            return Ok(size);
+        };
+        if leaf.transaction_position + 1 < leaf.transaction_length {
+            let within = u64::from(leaf.transaction_position) + 1;
+            return Ok(TreeSize::new(size.get().saturating_sub(within)));
+        }
+        Ok(size)
+    }
+}
+
+fn unavailable(error: impl std::fmt::Display) -> ReadError {
+    ReadError::Unavailable(error.to_string())
+}
