@@ -28,7 +28,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
 
     // This text and the public key are all that a verifier needs. `scribe verify` reads them, too.
-    let (text, key) = (node.prove(now.index).await?.to_text(), node.verifier_key());
+    let (text, key) = (node.prove(now.index).await?.to_text(), node.verifier_key().await?);
     node.shutdown().await;
     let proved = Receipt::parse(&text)?.verify(&key)?;
     proved.check_key(b"invoice/17")?;

@@ -15,7 +15,7 @@
 //! let entry = node.get("invoice/17").await?.ok_or("the key has no value")?;
 //! assert_eq!(entry.value(), "paid");
 //!
-//! let (receipt, key) = (node.prove(written.index).await?, node.verifier_key());
+//! let (receipt, key) = (node.prove(written.index).await?, node.verifier_key().await?);
 //! node.shutdown().await;
 //!
 //! // A receipt needs no node: only the ledger's public key.

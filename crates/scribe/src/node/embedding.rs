@@ -14,6 +14,7 @@ use crate::cluster::address::is_unspecified;
 use crate::cluster::files::{ClusterFiles, create_cluster};
 use crate::codec::hex;
 use crate::consensus::PeerAddress;
+use crate::keys::names::LEDGER_KEY_FILE;
 use crate::limits;
 
 impl NodeOptions {
@@ -37,8 +38,8 @@ impl NodeOptions {
 /// There are too many nodes, two have the same `raft_addr` or `key_dir`, or a directory cannot be written.
 pub fn init_cluster(nodes: &[NodeOptions]) -> Result<(), StartError> {
     let refuse = |rule: String| {
-        let hint = "give each node its own key_dir, and its own raft_addr, such as 10.0.0.1:9001"
-            .to_owned();
+        let hint =
+            "give each node a new key_dir, and its own raft_addr, such as 10.0.0.1:9001".to_owned();
         Err(StartError::Identity { rule, hint })
     };
     let most = limits::BOOTSTRAP_MEMBERS_MAX;
@@ -60,7 +61,16 @@ pub fn init_cluster(nodes: &[NodeOptions]) -> Result<(), StartError> {
         if !directories.insert(key_dir) {
             return refuse(format!("two nodes have the key_dir `{}`", key_dir.display()));
         }
-        existing.extend(ClusterFiles::load(key_dir)?.map(|files| files.cluster_id));
+        match ClusterFiles::load(key_dir)? {
+            Some(files) => existing.push(files.cluster_id),
+            None if key_dir.join(LEDGER_KEY_FILE).exists() => {
+                return refuse(format!(
+                    "`{}` has the keys of a node that ran alone",
+                    key_dir.display()
+                ));
+            }
+            None => {}
+        }
     }
     if existing.len() == nodes.len() && existing.iter().all(|id| *id == existing[0]) {
         return Ok(());

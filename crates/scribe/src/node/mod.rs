@@ -134,7 +134,7 @@ pub struct VersionSummary {
 ///
 /// Most programs need only [`start`](Self::start), [`put`](Self::put), [`get`](Self::get), [`transact`](Self::transact),
 /// [`watch`](Self::watch), [`prove`](Self::prove) and [`shutdown`](Self::shutdown). A method that is not async may wait for
-/// the disk. A method that takes a tree size reads exactly there: get one from [`read_size`](Self::read_size).
+/// the disk. One that takes a `TreeSize` reads exactly there, also inside a transaction: get the size from [`read_size`](Self::read_size).
 #[derive(Debug, Clone)]
 pub struct Node {
     inner: Arc<Inner>,

@@ -4,13 +4,15 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::key::VerifierKey;
 use scribe_proof::leaf::{Leaf, LeafKind};
 use scribe_proof::receipt::Receipt;
+use scribe_proof::rotation::LedgerKeys;
 
-use super::{Entry, Node, ReadError};
+use super::{Entry, Node, REQUEST_TIMEOUT, ReadError};
+use crate::publisher::announced;
 use crate::sequencer::check_key;
 use crate::world::blocking;
 
 /// Searches by time that run at once. Each may hold a long value.
-pub(super) const TIME_SEARCHES_MAX: usize = 4;
+pub(super) const TIME_SEARCHES_MAX: usize = 8;
 
 /// What a read must see.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +37,7 @@ pub enum At {
 
 impl Node {
     /// The newest version of a key. `None` if the key has no version, or is deleted. The read sees every write that any
-    /// node has acknowledged before.
+    /// node has acknowledged before. A copy that follows an archive sees what it has fetched.
     ///
     /// # Errors
     /// The key is empty or too long, no majority answers in time, or the entry cannot be read.
@@ -61,26 +63,40 @@ impl Node {
         }
     }
 
-    /// The receipt of an entry: the proof that it is in the ledger. Waits for a signed checkpoint that covers it.
+    /// The receipt of an entry: the proof that it is in the ledger. Waits for a checkpoint that covers the entry, and
+    /// that the ledger's newest key has signed.
     ///
     /// # Errors
-    /// The ledger has no such entry, no checkpoint comes in time, or the entry cannot be read.
+    /// The ledger has no such entry, no majority or no checkpoint comes in time, or the entry cannot be read.
     pub async fn prove(&self, index: LeafIndex) -> Result<Receipt, ReadError> {
-        let asked = index.tree_size();
-        self.expect_size(asked, Consistency::Linearizable).await?;
-        let entry = self.read_entry(index).await?;
-        let entry = entry.ok_or(ReadError::BeyondTree { asked, size: self.applied_size() })?;
-        let published = match self.checkpoint_covering(asked) {
+        let keys = self.current_keys().await?;
+        let (asked, size) = (index.tree_size(), self.applied_size());
+        let entry = self.read_entry(index).await?.ok_or(ReadError::BeyondTree { asked, size })?;
+        let rotated = keys.rotations().last().map(|rotation| rotation.index().tree_size());
+        let covered = asked.max(rotated.unwrap_or(TreeSize::EMPTY));
+        let published = match self.checkpoint_covering(covered) {
             Some(published) => published,
-            None => self.publish(asked).await.map_err(unavailable)?,
+            None => self.publish(covered).await.map_err(unavailable)?,
         };
         let node = self.clone();
         blocking::run(move || node.receipt(&entry, &published)).await.map_err(unavailable)?
     }
 
-    /// The ledger's newest public key. It verifies receipts. Give it to verifiers on a way that they trust.
-    pub fn verifier_key(&self) -> VerifierKey {
-        self.named_keys().newest().clone()
+    /// The ledger's newest public key, which verifies receipts. A verifier must get it from a source that it trusts.
+    ///
+    /// # Errors
+    /// No majority answers in time, or the entries that name the key cannot be read.
+    pub async fn verifier_key(&self) -> Result<VerifierKey, ReadError> {
+        Ok(self.current_keys().await?.newest().clone())
+    }
+
+    async fn current_keys(&self) -> Result<LedgerKeys, ReadError> {
+        self.barrier().await?;
+        // The first leader of a cluster may still be writing the first entry.
+        self.wait_size(TreeSize::new(1), REQUEST_TIMEOUT).await.map_err(unavailable)?;
+        let node = self.clone();
+        let read = move || announced::ledger_keys(&node.inner.store, &node.inner.keys.origin);
+        blocking::io(read).await?.ok_or_else(|| unavailable("no entry names the ledger's key yet"))
     }
 
     /// The tree size that a read sees: `at`, or the newest one for `consistency`. It never ends inside a transaction.

@@ -38,8 +38,13 @@ impl Peer {
         let (security, timeouts) = (Security::Plain, PeerTimeouts::default());
         let peers = PeerOptions { cluster_id, node_id, security, timeouts, forward_connections: 1 };
         let transport = Transport::new(Some(Pool::new(peers.clone())), raft_addr.clone());
-        let node =
-            ConsensusNode::start(node_id, store.clone(), ConsensusOptions::default(), transport);
+        // Long enough that a busy machine holds no election of its own.
+        let timers = ConsensusOptions {
+            election_timeout_min_ms: 2_000,
+            election_timeout_max_ms: 4_000,
+            ..ConsensusOptions::default()
+        };
+        let node = ConsensusNode::start(node_id, store.clone(), timers, transport);
         let node = node.await.unwrap();
         let server = Server::start(listener, peers, Arc::new(node.clone())).await.unwrap();
         Self {

@@ -47,7 +47,7 @@ async fn a_read_gives_no_tombstone_no_system_entry_and_no_future() {
     assert_eq!(node.get("key").await, Ok(None));
     assert!(matches!(node.get("").await, Err(ReadError::Invalid(_))));
     let receipt = node.prove(deleted.index).await.unwrap();
-    receipt.verify(&node.verifier_key()).unwrap().check_key(b"key").unwrap();
+    receipt.verify(&node.verifier_key().await.unwrap()).unwrap().check_key(b"key").unwrap();
 
     let later = deleted.tree_size.grown_by(100);
     assert!(matches!(node.get_at("key", At::Size(later)).await, Err(ReadError::BeyondTree { .. })));
@@ -87,11 +87,29 @@ async fn every_member_of_a_closed_ledger_writes_reads_and_proves() {
         let (writer, other) = (cluster.node(id), cluster.node(id % 3 + 1));
         let value = format!("by node {id}");
         let written = writer.put("key", value.clone()).await.unwrap();
-        let proved =
-            other.prove(written.index).await.unwrap().verify(&writer.verifier_key()).unwrap();
+        let proved = other
+            .prove(written.index)
+            .await
+            .unwrap()
+            .verify(&writer.verifier_key().await.unwrap())
+            .unwrap();
         proved.check_value(value.as_bytes()).unwrap();
         assert_eq!(proved.author, format!("n{id}").as_bytes());
         assert_eq!(other.get("key").await.unwrap().unwrap().value(), value);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_newest_key_verifies_a_receipt_of_an_older_entry() {
+    let cluster = TestCluster::with(3, |options| options.publish_interval_ms = 3_600_000).await;
+    let node = cluster.node(1);
+    let written = node.put("key", "value").await.unwrap();
+    node.prove(written.index).await.unwrap();
+    let rotated = node.rotate_ledger_key().await.unwrap();
+    for node in [2, 3, 1].map(|id| cluster.node(id)) {
+        let (receipt, key) = (node.prove(written.index).await, node.verifier_key().await.unwrap());
+        assert_eq!(key.to_text(), rotated.verifier_key);
+        receipt.unwrap().verify(&key).unwrap();
     }
 }
 
@@ -120,5 +138,9 @@ fn a_cluster_is_made_once_and_never_from_a_part_of_another() {
     init_cluster(&[a.clone(), b.clone()]).unwrap();
     assert_eq!(key(), first);
     assert!(refusal(&[&c, &a]).contains("1 of 2 are members"));
+    assert!(!c.key_dir.exists());
+
+    std::fs::remove_file(b.key_dir.join("cluster.toml")).unwrap();
+    assert!(refusal(&[&c, &b]).contains("a node that ran alone"));
     assert!(!c.key_dir.exists());
 }
