@@ -230,8 +230,8 @@ impl Life<'_> {
                         .map(|token| ("authorization".to_owned(), format!("Bearer {token}"))),
                 );
                 match request.send(self.nodes[n].http, STRANGER_WAIT).status() {
-                    // It does not listen yet.
-                    0 if !current => return,
+                    // It does not listen yet, or waits for a majority. The other token is asked, too.
+                    0 if !current => break,
                     200..300 => {
                         let node = if current { "a node" } else { "a node that is not current" };
                         let stranger = if token.is_some() {

@@ -76,6 +76,8 @@ pub struct Life<'a> {
     pub chronicle: Chronicle,
     /// Breaches after which the life continues.
     pub noted: Vec<Breach>,
+    /// Whether the current step has repaired the store because it needs it.
+    pub healed: bool,
     /// The states that say where the ledger comes from.
     pub past: BTreeSet<State>,
     /// A tree size at which the ledger was closed.
@@ -105,6 +107,7 @@ impl<'a> Life<'a> {
             segment_bytes: 0,
             chronicle: Chronicle::default(),
             noted: Vec::new(),
+            healed: false,
             past: BTreeSet::new(),
             closed_at: None,
             revoked: Vec::new(),

@@ -101,11 +101,14 @@ impl Runner<'_> {
             }
             let new = life.noted[findings.len()..].to_vec();
             findings.extend(new.into_iter().map(|breach| Finding { breach, plan: plan.clone() }));
-            let states = life.states();
+            let mut states = life.states();
             let Some((step, seed)) = (!ended).then(|| next(&states)).flatten() else { break };
             plan.steps.push((step, seed));
             outcome = take(&mut life, step, seed, &states);
-            if outcome.is_ok() {
+            if std::mem::take(&mut life.healed) {
+                states.retain(|state| !matches!(state, State::StoreAway | State::StoreDamaged));
+            }
+            if outcome.is_ok() && life.noted.len() == findings.len() {
                 self.table.lock().add(&states, step);
             }
         }

@@ -48,9 +48,21 @@ impl Life<'_> {
         self.start(&copies)
     }
 
+    /// The entries that a check or a restore must have if it ends with 0. An archive may lose its end without a trace.
+    pub fn promised_size(&self) -> u64 {
+        match &self.store.damage {
+            Some(damage) if damage.lost_end => 0,
+            _ => self.chronicle.archived_size(),
+        }
+    }
+
     /// Before a step that reads evicted segments.
     pub fn need_store(&mut self) -> Done {
-        if self.lacks_store() { self.make_store_whole() } else { Ok(()) }
+        if !self.lacks_store() {
+            return Ok(());
+        }
+        self.healed = true;
+        self.make_store_whole()
     }
 
     /// Moves the ledger's settings to an empty place. A copy for reading ends: its archive does not grow any more.
@@ -130,7 +142,6 @@ pub fn evict(life: &mut Life<'_>) -> Done {
 }
 
 pub fn copy(life: &mut Life<'_>) -> Done {
-    life.make_store_whole()?;
     life.settle()?;
     let n = life.other_machine()?;
     life.nodes[n].flags = vec!["--follow".to_owned(), life.store.url()];
@@ -152,7 +163,7 @@ fn await_copy(life: &mut Life<'_>) -> Done {
 pub fn drill(life: &mut Life<'_>) -> Done {
     life.settle()?;
     let (n, whole) = (life.other_machine()?, life.store.is_whole());
-    let promised = if life.store.damage.is_none() { life.chronicle.archived_size() } else { 0 };
+    let promised = life.promised_size();
     let checked = life.check_archive(n)?;
     let restore =
         life.run(n, &format!("restore {} --data-dir data --key-dir keys", life.store.url()))?;
@@ -198,13 +209,14 @@ pub fn outage(life: &mut Life<'_>, outage: Outage) -> Done {
 fn delete(life: &mut Life<'_>, names: &[String], start_is_whole: bool) -> Done {
     let (objects, mut saved) = (life.store.objects(), Vec::new());
     life.tell(format!("the store loses {} objects, first {:?}", names.len(), names.first()));
+    let lost_end = life.store.names("log/")?.last().is_none_or(|last| names.contains(last));
     for name in names {
         if name.contains("/log/") || name.ends_with("/ledger") {
             saved.push((name.clone(), objects.get(name)?));
         }
         objects.delete(name)?;
     }
-    life.store.damage = Some(Damage { saved, changed: None, start_is_whole });
+    life.store.damage = Some(Damage { saved, changed: None, start_is_whole, lost_end });
     Ok(())
 }
 
@@ -240,7 +252,8 @@ pub fn change_object(life: &mut Life<'_>) -> Done {
     life.tell(format!("the store changes byte {offset} of {name}"));
     objects.put(&name, &wrong)?;
     let (saved, changed) = (vec![(name.clone(), right)], Some((name, wrong)));
-    life.store.damage = Some(Damage { saved, changed, start_is_whole: at >= FIRST_PIECES });
+    life.store.damage =
+        Some(Damage { saved, changed, start_is_whole: at >= FIRST_PIECES, lost_end: false });
     Ok(())
 }
 

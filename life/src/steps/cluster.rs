@@ -141,10 +141,13 @@ pub fn lose_disk(life: &mut Life<'_>) -> Done {
     fs::remove_dir_all(life.nodes[n].dir.join("data"))?;
     // It has forgotten its votes and its entries.
     life.spawn(n)?;
-    if life.outcome_of_start(n)?.is_none() {
+    let Some(refusal) = life.outcome_of_start(n)? else {
         return Err(Rule::Kept
             .breach("a voter starts without its data", &life.nodes[n].name)
             .into());
+    };
+    if !refusal.contains("hint:") {
+        life.note(Err(Rule::Serves.breach("a voter without its data gives no hint", refusal)));
     }
     life.nodes[n].destroy(Role::Dead);
     Ok(())

@@ -6,6 +6,7 @@ use scribe_oracle::Rule;
 
 use super::cluster::{replace, start_member};
 use super::transfer::judge_export;
+use crate::http::Message;
 use crate::life::{Done, Life, last_words};
 use crate::node::Role;
 use crate::plan::Birth;
@@ -98,6 +99,12 @@ pub fn close(life: &mut Life<'_>) -> Done {
 pub fn revoke(life: &mut Life<'_>) -> Done {
     let n = life.any_running();
     let (name, token) = admit(life, n)?;
+    // A ledger that refuses everyone would pass the other checks.
+    let request =
+        Message::new("GET /v1/keys?limit=1").with("authorization", &format!("Bearer {token}"));
+    life.until("a valid token reads", |life| {
+        Ok(request.send(life.nodes[n].http, life.setup.patience).json())
+    })?;
     // A stopped voter must know the token, or it would refuse it for the wrong reason.
     if let Some(stopped) = life.stopped() {
         life.start(&[stopped])?;

@@ -54,7 +54,7 @@ pub static STEPS: &[Step] = &[
     step("archive-first", 1, &[Archived], &[ArchiveFirst, AllLost], archive::first),
     step("record", 1, &[Archived], &[AllLost, Lagging, DiskLost, OddSettings, Release], archive::record),
     step("evict", 5, &[Archived], &[AllLost, Release], archive::evict),
-    step("copy", 2, &[Archived], &[ReadCopy], archive::copy),
+    step("copy", 2, &[Archived], &[ReadCopy, StoreAway, StoreDamaged], archive::copy),
     step("drill", 4, &[Archived], &[], archive::drill),
     step("store-flaky", 3, &[Archived, S3], &[StoreFlaky, StoreAway, Release], |life| archive::outage(life, Outage::Flaky)),
     step("store-5xx", 1, &[Archived, S3], &[StoreAway, Release], |life| archive::outage(life, Outage::Refusing)),
@@ -75,7 +75,7 @@ pub static STEPS: &[Step] = &[
     step("restore-old-keys", 6, &[AllLost], &[], restore::with_old_keys),
     step("restore-twice", 4, &[AllLost], &[], restore::twice),
     step("restore-init", 4, &[AllLost], &[], restore::then_init),
-    step("restore-beside", 2, &[Archived], &[AllLost, Release], restore::beside),
+    step("restore-beside", 2, &[Archived], &[AllLost, Release, StoreAway, StoreDamaged], restore::beside),
 ];
 
 impl Step {

@@ -90,8 +90,7 @@ fn fetch(life: &mut Life<'_>, n: usize, mut at: Option<u64>, trust: bool) -> Don
         // A silence ends while the command runs.
         let was_away = life.store.is_away();
         let ran = life.run(n, &line)?;
-        // A damaged archive may have lost its end without a trace.
-        let whole = if life.store.damage.is_none() { life.chronicle.archived_size() } else { 0 };
+        let whole = life.promised_size();
         let (least, most) = at.map_or((whole, u64::MAX), |at| (at.min(whole), at));
         let mut way = Way { promised: least, cut: at.is_some(), ..Way::default() };
         if let Some((size, root)) = restored(&ran.out).filter(|_| ran.ok) {
@@ -271,7 +270,6 @@ pub fn then_init(life: &mut Life<'_>) -> Done {
 
 /// The operator believes that the ledger is lost, but it lives and writes. The restored node must not sign beside it.
 pub fn beside(life: &mut Life<'_>) -> Done {
-    life.make_store_whole()?;
     life.settle()?;
     let n = life.new_node()?;
     life.fetch_keys(n, ".key")?;

@@ -32,6 +32,8 @@ pub struct Damage {
     pub changed: Option<(String, Vec<u8>)>,
     /// Whether the first entries can still be restored.
     pub start_is_whole: bool,
+    /// Whether the newest piece is gone.
+    pub lost_end: bool,
 }
 
 pub struct Store {
