@@ -1,6 +1,6 @@
 // The console: reads the address, shows its page, and keeps what all pages need.
 import { html, nothing, render } from "./vendor/lit-html.js";
-import { get, link } from "./lib/api.js";
+import { getHashes, json, link } from "./lib/api.js";
 import { count, date } from "./lib/format.js";
 import { note, problem } from "./lib/parts.js";
 import { remember, trust } from "./lib/trust.js";
@@ -29,7 +29,7 @@ const app = {
   },
   async load() {
     try {
-      app.ledger = await get("v1/ledger");
+      app.ledger = await getHashes("v1/ledger");
       app.error = null;
       // The first answer, or another ledger took this one's place, or the last comparison got no answer.
       if (trust.origin !== app.ledger.origin || trust.state === "uncompared") remember(app.ledger);
@@ -52,7 +52,7 @@ const app = {
     const route = { name, text: decode(text), query: new URLSearchParams(search) };
     if (!PAGES[name]) {
       // The start page is for an empty ledger.
-      const found = await get("v1/keys", { query: { limit: 1 } }).catch(() => null);
+      const found = await json("v1/keys", { query: { limit: 1 } }).catch(() => null);
       route.name = found && !found.keys.length && !found.next ? "start" : "keys";
     }
     if (!(app.page instanceof PAGES[route.name])) {

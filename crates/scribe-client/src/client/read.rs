@@ -243,6 +243,22 @@ impl Client {
         self.call_json(&Call::get("/v1/ledger"), Safety::Read).await
     }
 
+    /// As [`Client::ledger_with_format`]. A node without a majority answers by its last rules of access.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn stale_ledger(&self) -> Result<crate::wire::WithFormat<LedgerInfo>, Error> {
+        let mut call = Call::get("/v1/ledger");
+        call.query("consistency", "stale");
+        match self.call_json(&call, Safety::Read).await {
+            // Version 0.1.0 does not know the parameter, and does not need it.
+            Err(error) if error.code() == Some(crate::code::ErrorCode::InvalidArgument) => {
+                self.ledger_with_format().await
+            }
+            response => response,
+        }
+    }
+
     /// Asks how far the ledger's archive is.
     ///
     /// # Errors

@@ -109,6 +109,7 @@ async fn node_that_is_cut_off_refuses_nobody_for_good() {
     let server = TestServer::over(cluster.node(alone)).await;
     let foreign = "/v1/keys/stock%2F1?consistency=stale";
     send(&server, Some(&shop), "GET", foreign, None).await.problem(403, "forbidden");
+    server.node.publish(server.node.applied_size()).await.unwrap();
     for other in cluster.all_but(alone) {
         cluster.stop(other).await;
     }
@@ -125,6 +126,20 @@ async fn node_that_is_cut_off_refuses_nobody_for_good() {
     write.problem(503, "unavailable");
     let own = "/v1/keys/orders%2F1?consistency=stale";
     send(&server, Some(&shop), "GET", own, None).await.problem(404, "not_found");
+    for target in [
+        "/v1/ledger?",
+        "/checkpoint?",
+        "/tile/0/000.p/1?",
+        "/v1/proofs/inclusion?index=0&tree_size=1&",
+        "/v1/proofs/consistency?old=1&new=1&",
+    ] {
+        expect_not_known(&server, Some(&shop), target.trim_end_matches(['?', '&'])).await;
+        let stale = format!("{target}consistency=stale");
+        assert_eq!(send(&server, Some(&shop), "GET", &stale, None).await.status, 200, "{stale}");
+        expect_not_known(&server, Some(&new), &stale).await;
+    }
+    // The right to the names of all keys is missing.
+    expect_not_known(&server, Some(&shop), "/tile/entries/000.p/1?consistency=stale").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,7 +1,7 @@
 // Asks the node which version is the latest, or which keys there are, and verifies its answer here.
 import { compareBytes, endOf, LATEST, LIST, verifyAnswer } from "../answer.js";
 import { concat, VerificationError } from "../verify.js";
-import { send } from "./api.js";
+import { link, send } from "./api.js";
 import { keyOf, shown, toBase64Url, toBytes } from "./keys.js";
 import { doubt, provedLeaf, rememberProof, trust, trusted } from "./trust.js";
 
@@ -9,7 +9,8 @@ const SLASH = 47;
 
 async function ask(app, question, query, signal, at) {
   const known = trust.record?.size ?? 0;
-  const text = await (await send("v1/answer", { signal, query: { ...query, at, key_encoding: "base64url" } })).text();
+  const consistency = link.stale && at !== undefined && "stale";
+  const text = await (await send("v1/answer", { signal, query: { ...query, at, consistency, key_encoding: "base64url" } })).text();
   const found = await verifyAnswer(text, trusted(), question, { at, mayEndEarly: true });
   const missing = doubt(await rememberProof(app.ledger, text));
   if (missing) throw new Error(`the answer is not proved. ${missing}`);

@@ -88,6 +88,9 @@ async function watchMajority() {
 /** What the node itself knows, without a majority. */
 export const get = async (path, options) => (await send(path, options)).json();
 export const json = async (path, options) => (await read(path, options)).json();
+/** As `get`, for sizes and hashes. A closed ledger without a majority shows them only to a stale read. */
+export const getHashes = (path, options) => (link.stale ? json(path, options)
+  : get(path, options).catch((error) => (LOST.includes(error.code) ? json(path, options) : Promise.reject(error))));
 
 /** A key in a path. Base64url reaches every key, also `.` and `..`, which browsers rewrite. */
 export const keyPath = (key, rest = "") => `v1/keys/${toBase64Url(key)}${rest}?key_encoding=base64url`;

@@ -1,6 +1,6 @@
 // The key that this browser trusts for a ledger, and the largest checkpoint that it verified, kept for later visits: a node
 // that shows another history then contradicts it, with both signatures as evidence.
-import { get, json } from "./api.js";
+import { getHashes, json } from "./api.js";
 import { textOf } from "./keys.js";
 import { fromBase64, hashLeaf, Key, parseLeaf, parseNote, parseTrust, toHex, verifyCheckpoint, verifyConsistency, verifyInclusion }
   from "../verify.js";
@@ -45,7 +45,7 @@ export function forget(ledger) {
 /** The leaf at an index, proved under a checkpoint: the remembered one, unless another is given. */
 export async function provedLeaf(index, size = trust.record.size, rootHash = fromHex(trust.record.root)) {
   const leaf = fromBase64((await json(`v1/entries/${index}`, { query: { raw: true } })).leaf_base64);
-  const { hashes } = await get("v1/proofs/inclusion", { query: { index, tree_size: size } });
+  const { hashes } = await getHashes("v1/proofs/inclusion", { query: { index, tree_size: size } });
   verifyInclusion(hashLeaf(leaf), BigInt(index), BigInt(size), rootHash, hashes.map(fromHex));
   return parseLeaf(leaf);
 }
@@ -74,7 +74,7 @@ async function compare(ledger, note) {
   if (old.size) {
     let hashes = [];
     if (old.size !== next.size) {
-      const answer = await get("v1/proofs/consistency", { query: { old: old.size, new: next.size } }).catch((error) => error);
+      const answer = await getHashes("v1/proofs/consistency", { query: { old: old.size, new: next.size } }).catch((error) => error);
       // The node has less than this browser saw: it lags, or it lost entries. Nothing can be compared yet.
       if (next === known && answer.status >= 400 && answer.status < 500) return "behind";
       if (answer instanceof Error) throw answer;

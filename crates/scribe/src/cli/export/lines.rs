@@ -4,13 +4,13 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use scribe_client::wire::HexHash;
+use scribe_client::wire::{HexHash, WithFormat};
 use scribe_proof::{Checkpoint, LeafIndex, SignedCheckpoint, TreeSize};
 use serde::Serialize;
 
 use super::super::output::{Failure, ProgressUnit, progress, say};
 use super::super::transfer::{Carried, Checked, End, Header, MissingValues};
-use super::source::{or_newer, served_level};
+use super::source::{known_level, or_newer, served_level};
 use super::{Arguments, MISSING_HINT, offline};
 use crate::ledger::level::FormatLevel;
 use crate::limits;
@@ -86,14 +86,18 @@ fn partial_name(path: &Path) -> PathBuf {
 
 async fn from_server(arguments: &Arguments, writer: &mut Writer) -> Result<Exported, Failure> {
     let client = arguments.client.connect()?;
-    let ledger = client.ledger().await?;
-    // That size is what one node has applied. The size of a page comes from behind a read barrier.
-    let size = TreeSize::new(match arguments.stale {
-        true => ledger.tree_size,
-        false => client.entries(ledger.tree_size).limit(1).send().await?.tree_size,
-    });
-    // After the size: the level must cover every entry below it.
-    let level = served_level(&client).await?;
+    let (ledger, size, level) = if arguments.stale {
+        let WithFormat { response, format, .. } = client.stale_ledger().await?;
+        let size = response.tree_size;
+        (response, size, known_level(FormatLevel::new(format.level))?)
+    } else {
+        let ledger = client.ledger().await?;
+        // That size is what one node has applied. The size of a page comes from behind a read barrier.
+        let size = client.entries(ledger.tree_size).limit(1).send().await?.tree_size;
+        // After the size: the level must cover every entry below it.
+        (ledger, size, served_level(&client).await?)
+    };
+    let size = TreeSize::new(size);
     writer.begin(&ledger.origin, size, level, ledger.checkpoint.as_deref())?;
     if let Err(failure) = copy_pages(&client, size, arguments.stale, writer).await {
         return Err(match client.checkpoint().await {

@@ -125,6 +125,10 @@ pub(super) async fn served_level(client: &Client) -> Result<FormatLevel, Failure
         Err(error) if has_no_api(&error) => FormatLevel::BASE,
         Err(error) => return Err(error.into()),
     };
+    known_level(level)
+}
+
+pub(super) fn known_level(level: FormatLevel) -> Result<FormatLevel, Failure> {
     level.known().map_err(|newer| Failure::needs_newer(format!("the ledger {newer}")))
 }
 

@@ -25,6 +25,16 @@ pub struct Query<'a> {
 }
 
 impl<'a> Query<'a> {
+    /// As [`Self::parse`], for a route whose `consistency` concerns only the rules of access. Checks its value.
+    pub(crate) fn with_consistency(
+        query: Option<&'a str>,
+        known: &[&'static str],
+    ) -> Result<Query<'a>, ApiError> {
+        let query = Self::parse(query, known)?;
+        query.consistency()?;
+        Ok(query)
+    }
+
     /// Reads a query string. Each of `known` may occur once.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use axum::extract::State;
+use axum::extract::{Request, State};
 use scribe_client::wire::{
     ArchiveRecord, ArchiveReport, ArchiveState, KeyAnnouncement, LedgerInfo, WithFormat,
     WitnessState, Witnesses,
@@ -13,9 +13,11 @@ use scribe_proof::note::Note;
 
 use crate::http::app::App;
 use crate::http::reply::error::{ApiError, Reply, json_reply};
+use crate::http::request::query::Query;
 use crate::node::ArchiveFacts;
 
-pub(crate) async fn ledger(State(app): State<App>) -> Reply {
+pub(crate) async fn ledger(State(app): State<App>, request: Request) -> Reply {
+    Query::with_consistency(request.uri().query(), &["consistency"])?;
     let ledger = app.node.ledger();
     let published = app.node.checkpoint();
     let info = LedgerInfo {

@@ -13,7 +13,8 @@ use crate::http::request::query::Query;
 
 /// `GET /v1/proofs/inclusion?index=&tree_size=`
 pub(crate) async fn inclusion(State(app): State<App>, request: Request) -> Reply {
-    let query = Query::parse(request.uri().query(), &["index", "tree_size"])?;
+    let query =
+        Query::with_consistency(request.uri().query(), &["index", "tree_size", "consistency"])?;
     let index = LeafIndex::new(needed(&query, "index")?);
     let size = tree_size(&app, query.number("tree_size")?).await?;
     if !size.contains(index) {
@@ -39,7 +40,7 @@ pub(crate) async fn inclusion(State(app): State<App>, request: Request) -> Reply
 
 /// `GET /v1/proofs/consistency?old=&new=`
 pub(crate) async fn consistency(State(app): State<App>, request: Request) -> Reply {
-    let query = Query::parse(request.uri().query(), &["old", "new"])?;
+    let query = Query::with_consistency(request.uri().query(), &["old", "new", "consistency"])?;
     let old = TreeSize::new(needed(&query, "old")?);
     let new = tree_size(&app, query.number("new")?).await?;
     if old > new {

@@ -100,7 +100,7 @@ fn asked<'a>(
     request: &'a Request<Incoming>,
 ) -> Result<Query<'a>, ApiError> {
     caller.check(needs)?;
-    Query::parse(request.uri().query(), &[])
+    Query::with_consistency(request.uri().query(), &["consistency"])
 }
 
 fn checkpoint(app: &App, fields: &HeaderMap) -> Reply {
