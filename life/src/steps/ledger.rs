@@ -101,7 +101,7 @@ pub fn revoke(life: &mut Life<'_>) -> Done {
     let (name, token) = admit(life, n)?;
     // A ledger that refuses everyone would pass the other checks.
     let request =
-        Message::new("GET /v1/keys?limit=1").with("authorization", &format!("Bearer {token}"));
+        Message::new("GET /v1/keys?limit=1").with("authorization", format!("Bearer {token}"));
     life.until("a valid token reads", |life| {
         Ok(request.send(life.nodes[n].http, life.setup.patience).json())
     })?;
