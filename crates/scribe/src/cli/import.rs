@@ -190,7 +190,12 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
     let verifying = arguments.proof.verifying(&client)?;
     let uploader = Uploader { client: client.clone(), verifying, output };
     // Fails early, with a clear message, if the node is absent.
-    client.ledger().await?;
+    client.ledger().await.map_err(|error| match error.is_not_found() {
+        true => {
+            scribe_client::Error::UnexpectedAnswer(format!("a node has /v1/ledger, found: {error}"))
+        }
+        false => error,
+    })?;
     let mut source = Source::open(arguments)?;
     let terminal = open_terminal(arguments);
     let name = arguments.idempotency_key.clone();
