@@ -164,7 +164,8 @@ fn refused(error: reqwest::Error) -> HttpError {
     } else if error.is_connect() {
         HttpErrorKind::Connect
     } else {
-        HttpErrorKind::Interrupted
+        // The library repeats `Interrupted` only for reads and replacements. Our creates may be repeated, too.
+        HttpErrorKind::Request
     };
     HttpError::new(kind, error.without_url())
 }

@@ -1,6 +1,7 @@
 //! `scribe restore` and `scribe archive check`, on a folder and on a server that speaks S3 and misbehaves.
 
 use std::collections::BTreeMap;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -169,6 +170,43 @@ async fn refused_requests_are_repeated_and_locks_must_last() {
     let ended = serve_s3(folder, "2020-01-01T00:00:00.000Z", |_| None).await;
     let (code, said) = run_on_s3(home.path(), &ended, &check).await;
     assert!(code == 3 && said.contains("ended at 2020"), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn create_whose_response_is_lost_is_repeated() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let endpoint = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        let mut exists = false;
+        for stream in listener.incoming() {
+            let mut stream = BufReader::new(stream.unwrap());
+            let lines = stream.by_ref().lines().map_while(Result::ok);
+            let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+            let (status, body) = match head.first().map_or("", String::as_str) {
+                line if line.starts_with("PUT") => {
+                    // The object has one line.
+                    stream.read_line(&mut String::new()).unwrap();
+                    if !std::mem::replace(&mut exists, true) {
+                        continue;
+                    }
+                    (412, "")
+                }
+                line if line.contains("list-type") => {
+                    (200, "<ListBucketResult></ListBucketResult>")
+                }
+                _ => (404, ""),
+            };
+            let head = format!(
+                "HTTP/1.1 {status} -\r\nconnection: close\r\ncontent-length: {}",
+                body.len()
+            );
+            write!(stream.get_mut(), "{head}\r\n\r\n{body}").unwrap();
+        }
+    });
+    let home = tempfile::tempdir().unwrap();
+    let (code, said) =
+        run_on_s3(home.path(), &endpoint, &["archive", "check", "s3://bucket"]).await;
+    assert_eq!(code, 0, "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
