@@ -28,6 +28,8 @@ const PAUSE: Duration = Duration::from_secs(60);
 const DAMAGED_PAUSE: Duration = Duration::from_secs(60 * 60);
 /// A fetched segment needs room beside the newest two, which always stay. With less it would be evicted again at once.
 const SEGMENTS_KEPT_MIN: u64 = 3;
+/// With more segments than this beyond `archive_keep`, eviction no longer gives way to writers: they would fill the disk.
+const LATE_SEGMENTS: u64 = 2;
 /// A segment that a catch-up has read from the archive this recently is evicted without a second reading.
 const JUST_READ: Duration = Duration::from_secs(10 * 60);
 /// How long a node that has just started waits to hear how far the archive is.
@@ -176,10 +178,16 @@ impl Evictor {
     async fn evict(&mut self, segment: SealedSegment) -> bool {
         let (number, remote) = (segment.number, Arc::clone(&self.remote));
         if self.just_read.remove(&number).is_none() {
-            let confirm =
-                self.archive.background.run(async move { remote.confirm(&segment).await });
+            let keep_bytes = self.archive.options.keep_bytes.unwrap_or(u64::MAX);
+            let excess = self.store.log().sealed_bytes_here().saturating_sub(keep_bytes);
+            let is_late = excess > LATE_SEGMENTS * segment.file_length;
+            let confirm = async move { remote.confirm(&segment).await };
+            let confirmed = match is_late {
+                true => Ok(confirm.await),
+                false => self.archive.background.run(confirm).await,
+            };
             // An error of the task means that the node stops.
-            let Ok(confirmed) = confirm.await else { return false };
+            let Ok(confirmed) = confirmed else { return false };
             if let Err(error) = confirmed {
                 tracing::error!(segment = number, %error, "a segment stays on the disk: the archive does not give it back");
                 self.pause_after(number, &error);
