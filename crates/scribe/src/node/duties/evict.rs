@@ -9,6 +9,7 @@ use scribe_proof::index::TreeSize;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::archive::fetch::FetchError;
 use crate::archive::progress::Archive;
@@ -183,7 +184,7 @@ impl Evictor {
             let is_late = excess > LATE_SEGMENTS * segment.file_length;
             let confirm = async move { remote.confirm(&segment).await };
             let confirmed = match is_late {
-                true => Ok(confirm.await),
+                true => AbortOnDropHandle::new(tokio::spawn(confirm)).await,
                 false => self.archive.background.run(confirm).await,
             };
             // An error of the task means that the node stops.
