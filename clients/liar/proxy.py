@@ -263,7 +263,9 @@ class Liar(ThreadingHTTPServer):
         parts = [replace(request, headers={}, body=json.dumps({"operations": [write]}).encode()) for write in writes]
         replies = [ask(self.node_port, part) for part in parts]
         entries = [entry for reply in replies for entry in json.loads(reply.body).get("entries", [])]
-        return replace(replies[0], body=json.dumps({"entries": entries}).encode())
+        # With all other fields, or a strict client refuses the reply before it looks at the entries.
+        whole = {"tree_size": entries[-1]["index"] + 1 if entries else 0, "replayed": False, "entries": entries}
+        return replace(replies[0], body=json.dumps(whole).encode())
 
 
 LIES = ["repeat", "swap", "reword", "omit", "reorder", "relabel", "deny", "hide", "split"]
