@@ -5,14 +5,16 @@ use std::sync::Arc;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use scribe::archive::Bucket;
 use scribe::cluster::files::create_for_one;
-use scribe::node::Node;
+use scribe::ledger::system::key_body;
 use scribe::node::options::NodeOptions;
 use scribe::node::repair::{Trusted, expect_own_keys, new_keys, trust_checkpoint};
 use scribe::node::restore::{RESTORED_FILE, RestoreError, Until, restore};
+use scribe::node::{ImportedEntry, Node};
 use scribe::store::log::files::vote::read_identity;
 use scribe::world::World;
 use scribe::world::disk::real::RealDisk;
 use scribe_proof::index::TreeSize;
+use scribe_proof::{Leaf, LeafKind, SigningKey, SystemKind};
 
 use crate::archive::{archive, fill, restored, store};
 use crate::files::copy_dir;
@@ -132,6 +134,31 @@ async fn first_start_as_a_member_takes_the_archive_over() {
     assert!(!new.data_dir.join(RESTORED_FILE).exists());
     eventually("it is ready", async || node.ready().is_ok()).await;
     node.shutdown().await;
+}
+
+/// An import brings the announcements of an earlier cluster, and its ids come again.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restored_node_with_the_id_of_an_earlier_one_does_not_start_beside_the_old_ledger() {
+    let store = store();
+    let ledger = archived(&store, 1).await;
+    let key = SigningKey::cosigner_from_seed("earlier", &[7; 32]).unwrap();
+    let public_key: [u8; 32] = key.verifier_key().public_key().to_owned();
+    let (subtype, timestamp_ms) = (SystemKind::NodeKey as u16, ledger.node.ledger_time_ms());
+    let earlier = (2..200).map(|id| {
+        let body = key_body(Some(id), 4, &public_key);
+        let leaf = Leaf { kind: LeafKind::System, subtype, body: &body, timestamp_ms, ..Leaf::PUT };
+        ImportedEntry { leaf: leaf.encode().unwrap().into(), private: None }
+    });
+    let size = ledger.node.import(earlier.collect()).await.unwrap();
+    ledger.node.publish(size).await.unwrap();
+    let place = tempfile::tempdir().unwrap();
+    let new = restored(&ledger, place.path()).await;
+    trust_checkpoint(&new, Trusted::Data).unwrap();
+    assert!(read_identity(&RealDisk, &new.data_dir).unwrap().unwrap().node_id < 200);
+    ledger.put("still", "alive").await;
+    ledger.node.shutdown().await;
+    let refused = Node::start(new).await.unwrap_err().to_string();
+    assert!(refused.contains("another node has written"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -6,12 +6,13 @@ use crate::archive::bucket::Owner;
 use crate::archive::upload::{UploadError, Uploader};
 use crate::consensus::ConsensusNode;
 use crate::keys::{Keys, parent_of, put_private};
+use crate::limits;
 use crate::node::RECOVERY_TIMEOUT;
 use crate::node::options::{NodeOptions, StartError};
 use crate::publisher::announced::node_keys;
 use crate::store::Store;
 use crate::store::error::IoContext as _;
-use crate::store::segment::frame::LogIndex;
+use crate::store::segment::frame::{FrameKind, LogIndex};
 use crate::world::disk::Disk as _;
 use crate::world::disk::real::RealDisk;
 
@@ -66,14 +67,14 @@ pub(in crate::node) async fn take_over_archive(
     if options.importing || options.follow.is_some() {
         return Ok(());
     }
-    if has_gone_on(store, consensus, keys).await? {
-        return unmark(&path);
-    }
     let cut = text.starts_with(CUT);
     let begins = text
         .strip_prefix(if cut { CUT } else { BEGINS })
         .and_then(|index| index.trim().parse().ok());
     let begins = LogIndex(begins.unwrap_or(u64::MAX));
+    if has_gone_on(store, consensus, keys, begins).await? {
+        return unmark(&path);
+    }
     let Some(archive) = &options.archive else {
         return Err(StartError::Identity {
             rule: format!(
@@ -131,6 +132,7 @@ async fn has_gone_on(
     store: &Store,
     consensus: &ConsensusNode,
     keys: &Keys,
+    begins: LogIndex,
 ) -> Result<bool, StartError> {
     // After this call, the core has read the membership.
     consensus.is_initialized().await?;
@@ -139,7 +141,23 @@ async fn has_gone_on(
     }
     consensus.wait_leading(RECOVERY_TIMEOUT).await?;
     let announced = node_keys(store, &keys.origin);
-    Ok(announced.is_ok_and(|announced| announced.contains_key(&consensus.node_id())))
+    // An imported ledger has the announcements of an earlier cluster, whose ids may come again.
+    let is_announced = announced.is_ok_and(|announced| {
+        announced.get(&consensus.node_id()) == Some(keys.node.verifier_key())
+    });
+    Ok(is_announced && has_entries_from(store, begins))
+}
+
+/// Whether the log has entries at or after this index. A node's first entries are short, so one page shows them.
+fn has_entries_from(store: &Store, begins: LogIndex) -> bool {
+    let log = store.log();
+    if log.first().is_some_and(|first| first > begins) {
+        return true;
+    }
+    let end = log.last().map_or(0, |last| last.index.0 + 1);
+    log.read(begins.0.min(end)..end, limits::PAGE_BYTES_MAX).is_ok_and(|frames| {
+        frames.iter().any(|frame| frame.kind == FrameKind::Entries && frame.count > 0)
+    })
 }
 
 fn unmark(path: &Path) -> Result<(), StartError> {
