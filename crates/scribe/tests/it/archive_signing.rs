@@ -142,7 +142,7 @@ async fn restored_node_with_the_id_of_an_earlier_one_does_not_start_beside_the_o
     let store = store();
     let ledger = archived(&store, 1).await;
     let key = SigningKey::cosigner_from_seed("earlier", &[7; 32]).unwrap();
-    let public_key: [u8; 32] = key.verifier_key().public_key().to_owned();
+    let public_key = key.verifier_key().public_key();
     let (subtype, timestamp_ms) = (SystemKind::NodeKey as u16, ledger.node.ledger_time_ms());
     let earlier = (2..200).map(|id| {
         let body = key_body(Some(id), 4, &public_key);
@@ -151,6 +151,7 @@ async fn restored_node_with_the_id_of_an_earlier_one_does_not_start_beside_the_o
     });
     let size = ledger.node.import(earlier.collect()).await.unwrap();
     ledger.node.publish(size).await.unwrap();
+    ledger.node.wait_archived(size).await.unwrap();
     let place = tempfile::tempdir().unwrap();
     let new = restored(&ledger, place.path()).await;
     trust_checkpoint(&new, Trusted::Data).unwrap();
