@@ -134,7 +134,8 @@ pub struct VersionSummary {
 ///
 /// Most programs need only [`start`](Self::start), [`put`](Self::put), [`get`](Self::get), [`transact`](Self::transact),
 /// [`watch`](Self::watch), [`prove`](Self::prove) and [`shutdown`](Self::shutdown). A method that is not async may wait for
-/// the disk. One that takes a `TreeSize` reads exactly there, also inside a transaction: get the size from [`read_size`](Self::read_size).
+/// the disk. A method that takes a `TreeSize` can read half of a transaction. [`read_size`](Self::read_size) returns a size
+/// that ends with a whole transaction.
 #[derive(Debug, Clone)]
 pub struct Node {
     inner: Arc<Inner>,

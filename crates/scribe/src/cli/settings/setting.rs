@@ -32,7 +32,7 @@ pub struct Setting {
     pub name: &'static str,
     /// What its text means.
     pub kind: Kind,
-    /// Default, as a user would write it; empty when there is none.
+    /// The default, as a user would write it. It is empty if the setting has no default.
     pub default: &'static str,
     /// The help text. It begins in lower case.
     pub help: &'static str,
