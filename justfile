@@ -69,7 +69,7 @@ audit-flips flips="10000":
 
 # Whole clusters in a simulated world, each from one seed: faults, then none, and a judge (docs/testing.md)
 sim *arguments="--seeds 1000":
-    cd sim && cargo build --locked --config profile.dev.package.scribe-ledger.opt-level=2 && target/debug/scribe-sim {{arguments}}
+    cd sim && cargo build --locked --config optimized.toml && target/debug/scribe-sim {{arguments}}
 
 # The bugs put in on purpose, woken one by one in the simulated world: each must be found
 planted *arguments="--seeds 60":

@@ -8,6 +8,8 @@ from typing import Any
 
 from spelling import Json, Spelling, Unnameable
 
+# A program names their modules as parts of `scribe`.
+INNER_CRATES = ("scribe_store", "scribe_node", "scribe_audit")
 TYPES = ("struct", "enum", "trait", "type_alias")
 # Of the other traits, each type has what the compiler or a library gives to all.
 TRAITS = {"Clone", "Copy", "Debug", "Default", "Display", "Eq", "Error", "FromStr", "Hash", "Ord", "Send", "Serialize", "Sync"}
@@ -26,7 +28,7 @@ class Names:
         """Each public path. Its item comes with the first one, if it is of this crate."""
         index, seen = crate["index"], set()
         root = index[str(crate["root"])]
-        modules = deque([(root["name"], root)])
+        modules = deque([("scribe" if root["name"] in INNER_CRATES else root["name"], root)])
         while modules:
             prefix, module = modules.popleft()
             for number in module["inner"]["module"]["items"]:

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::cli::settings::{self, Flags, units};
+use crate::cluster::fuzzing::TOML_LENGTH_MAX;
 
 #[cfg(test)]
 mod tests;
@@ -75,16 +76,13 @@ targets! {
     /// A line of a file that is imported.
     import_line => crate::cli::fuzzing::import_line,
     /// The openings beside an exported bundle.
-    openings => crate::cli::fuzzing::openings,
+    openings => crate::export::fuzzing::openings,
     /// A file of another system.
     converted_file => crate::cli::fuzzing::converted_file,
     config_file => self::settings,
     /// Sizes and durations.
     quantities => self::amounts,
 }
-
-/// Longest TOML parsed here: parsing takes thirty times the length in memory.
-pub(crate) const TOML_LENGTH_MAX: usize = 32 * 1_024;
 
 /// A settings file: the printed settings, read again, are the same.
 fn settings(data: &[u8]) {

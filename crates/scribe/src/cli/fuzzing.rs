@@ -2,7 +2,6 @@
 
 use scribe_convert::{Checker, Conversion, postgres, stores};
 
-pub(crate) use super::export::fuzzing::openings;
 pub(crate) use super::import::fuzzing::import_line;
 
 /// The importer takes the output of every conversion that succeeds. PostgreSQL's table goes through the CSV reader, and
@@ -29,7 +28,5 @@ pub(crate) fn converted_file(data: &[u8]) {
 /// Inputs as other commands write them: target, name, bytes.
 #[cfg(test)]
 pub(crate) fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
-    let mut made = super::import::fuzzing::seeds();
-    made.extend(super::export::fuzzing::seeds());
-    made
+    super::import::fuzzing::seeds()
 }

@@ -10,6 +10,7 @@ mod lines;
 mod offline;
 mod online;
 mod preview;
+mod reading;
 mod repeat;
 mod uploader;
 mod whole;

@@ -39,7 +39,6 @@ pub mod settings;
 mod terminal;
 mod top;
 mod transaction;
-mod transfer;
 mod verify;
 mod watch;
 mod witness;

@@ -210,13 +210,7 @@ impl From<TokenError> for Failure {
 
 impl From<StoreError> for Failure {
     fn from(error: StoreError) -> Failure {
-        // The message has its hint on a second line.
-        let message = error.to_string();
-        let (rule, hint) = match message.split_once("\nhint: ") {
-            Some((rule, hint)) => (rule, Some(hint.to_owned())),
-            None => (message.as_str(), None),
-        };
-        Failure::unexpected(rule).maybe_hint(hint)
+        Failure::unexpected(error.rule()).maybe_hint(error.hint())
     }
 }
 

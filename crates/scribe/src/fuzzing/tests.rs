@@ -81,6 +81,7 @@ fn corpora_from_the_encoders() {
     seeds.extend(crate::http::fuzzing::seeds());
     seeds.extend(crate::keys::fuzzing::seeds());
     seeds.extend(crate::observers::witness::fuzzing::seeds());
+    seeds.extend(crate::export::fuzzing::seeds());
     seeds.extend(crate::cli::fuzzing::seeds());
     for (target, name, bytes) in seeds {
         assert!(TARGETS.iter().any(|known| known.0 == target), "{target}");

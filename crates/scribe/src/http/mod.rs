@@ -5,7 +5,8 @@
 //! ```text
 //! server/      accepts connections, closes those that stall
 //! request/     what a request says, and who sends it
-//! routes/      one file per resource. Keys and tiles avoid the router: for speed, and to read raw keys from paths
+//! routes/      the table of routes, and one file per resource.
+//!              Keys and tiles avoid the router: for speed, and to read raw keys from paths
 //! reply/       bodies, headers and errors
 //! ```
 
@@ -45,8 +46,9 @@ use self::rates::{Places, Rates};
 use self::reply::body::ReplyBody;
 use self::reply::error::{ApiError, Reply, name_request};
 use self::request::body::within;
-use self::request::caller::Caller;
-use self::request::purpose::purpose_of;
+use self::request::caller::{Caller, Needs};
+use self::request::query::Parameters;
+use self::routes::table::{self, RouteSpec};
 use self::server::connection::Site;
 use self::server::counters::{HttpMetrics, Route};
 use self::server::operators::Operators;
@@ -141,7 +143,7 @@ pub async fn serve(
             })
             .ok()
     });
-    let server = Server { router: routes::openapi::router().with_state(app.clone()), app };
+    let server = Server { router: table::router().with_state(app.clone()), app };
     server::connection::serve(listener.inner, operators, server, shutdown).await
 }
 
@@ -157,9 +159,13 @@ impl Site for Server {
         let started = Instant::now();
         let id = request::id::request_id(request.headers());
         let trace_id = request::id::trace_id(request.headers()).map(str::to_owned);
-        let purpose = purpose_of(request.method(), request.uri());
+        let spec = table::route_of(request.method(), request.uri().path());
+        let purpose = table::purpose_of(spec, request.method(), request.uri());
         let (route, answer) = match self.caller(&request, watch, purpose).await {
-            Ok(caller) => self.answer_to(&caller, request, watch, purpose).await,
+            Ok(caller) => {
+                let label = spec.map_or(Route::Other, |spec| spec.label);
+                (label, self.answer_to(&caller, request, watch, spec, purpose).await)
+            }
             Err(error) => (Route::Other, Err(error.leaving_request_unread())),
         };
         let mut reply = answer.unwrap_or_else(ApiError::into_reply);
@@ -213,21 +219,23 @@ impl Server {
         caller: &Caller,
         request: Request<Incoming>,
         watch: &Arc<Watch>,
+        spec: Option<&'static RouteSpec>,
         purpose: Purpose,
-    ) -> (Route, Reply) {
+    ) -> Reply {
         let path = request.uri().path();
         if request::pages::is_console(path) {
-            return (Route::Other, routes::ui::answer(&self.app, &request));
+            return routes::ui::answer(&self.app, &request);
         }
         let reads = purpose != Purpose::Other || request.method().is_safe();
-        let (route, mut answer) = if path.starts_with(request::key_path::KEYS_PREFIX) {
-            routes::keys::answer(&self.app, caller, watch, request).await
+        let parameters = spec.map_or(&[][..], |spec| spec.query);
+        let mut answer = if path.starts_with(request::key_path::KEYS_PREFIX) {
+            routes::keys::answer(&self.app, caller, watch, request, parameters).await
         } else if routes::tiles::serves(path) {
-            let (route, reply) = routes::tiles::answer(&self.app, caller, &request).await;
-            (route, Ok(reply))
+            // Without a row it is a preflight, or no tile has this path.
+            let needs = spec.map_or(Needs::Hashes, |spec| spec.needs);
+            Ok(routes::tiles::answer(&self.app, caller, &request, needs, parameters).await)
         } else {
-            let route = Route::of(request.method(), path);
-            (route, self.route(caller, request, watch).await)
+            self.route(caller, request, watch, spec).await
         };
         let status = match &answer {
             Ok(reply) => reply.status().as_u16(),
@@ -236,7 +244,7 @@ impl Server {
         if matches!(status, 401 | 403)
             && let Err(error) = Box::pin(caller.confirm_refusal(&self.app)).await
         {
-            return (route, Err(error.leaving_request_unread()));
+            return Err(error.leaving_request_unread());
         }
         // A revocation that was answered while this node read must show, also in a refusal: it may tell of a key.
         // After a 503 the node has waited already.
@@ -244,7 +252,7 @@ impl Server {
         if reads && let Err(error) = caller.check_again(&self.app, purpose).await {
             answer = Err(error);
         }
-        (route, answer)
+        answer
     }
 
     /// Boxed, because the router's futures are large, and those of keys and tiles must stay small.
@@ -253,12 +261,13 @@ impl Server {
         caller: &Caller,
         request: Request<Incoming>,
         watch: &Arc<Watch>,
+        spec: Option<&'static RouteSpec>,
     ) -> std::pin::Pin<Box<dyn Future<Output = Reply> + Send>> {
         let mut request = request.map(Body::new);
-        let asked = routes::openapi::route_of(request.method(), request.uri().path());
         // What the table lacks never reaches the router, which reads some paths differently.
-        let allowed = match asked {
+        let allowed = match spec {
             Some(route) => {
+                request.extensions_mut().insert(Parameters(route.query));
                 caller.check(route.needs).and_then(|()| route.check_query(request.uri().query()))
             }
             None => Err(no_route(request.method(), request.uri().path())),
@@ -335,7 +344,7 @@ fn check_head(request: &Request<Incoming>) -> Result<(), ApiError> {
 
 /// The refusal of a request that the table of routes lacks.
 fn no_route(method: &Method, path: &str) -> ApiError {
-    let allowed = routes::openapi::methods_of(path);
+    let allowed = table::methods_of(path);
     if !allowed.is_empty() {
         return ApiError::method_not_allowed(method, &allowed);
     }

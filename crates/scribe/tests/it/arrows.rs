@@ -6,10 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::tidy::{Report, SourceFile, root, rust_files};
+use crate::tidy::{NODE_SOURCES, PACKAGES, Report, SourceFile, root, rust_files};
 
-/// Folders of `crates/scribe/src` from top to bottom. All may use the others (limits, codecs).
-const FLOORS: [&str; 14] = [
+/// Folders of the node's crates from top to bottom. All may use the others (limits, codecs).
+const FLOORS: [&str; 15] = [
     "cli",
     "http",
     "node",
@@ -18,6 +18,7 @@ const FLOORS: [&str; 14] = [
     "consensus",
     "cluster",
     "observers",
+    "export",
     "keys",
     "archive",
     "store",
@@ -46,16 +47,18 @@ fn every_folder_uses_only_what_is_below_it() {
     let mut broken = Report::new(&format!(
         "a folder uses only those after it in {FLOORS:?}: move the definition down"
     ));
-    let house = House::of("crates/scribe/src");
     let floor =
         |module: &Module| FLOORS.iter().position(|name| module.first().is_some_and(|f| f == name));
-    for (from, uses) in house.arrows() {
-        for (to, name) in uses {
-            if let (Some(above), Some(below)) = (floor(&from), floor(&to))
-                && above > below
-            {
-                let what = format!("uses `{name}` of `{}`", to.join("::"));
-                broken.at(&house.files[&from], 1, what);
+    // Between crates, the compiler checks it.
+    for house in NODE_SOURCES.map(House::of) {
+        for (from, uses) in house.arrows() {
+            for (to, name) in uses {
+                if let (Some(above), Some(below)) = (floor(&from), floor(&to))
+                    && above > below
+                {
+                    let what = format!("uses `{name}` of `{}`", to.join("::"));
+                    broken.at(&house.files[&from], 1, what);
+                }
             }
         }
     }
@@ -89,7 +92,7 @@ fn no_command_imports_another_command() {
 fn no_files_use_each_other_in_a_circle() {
     let mut broken =
         Report::new("files use each other in a circle: move what they share below them");
-    for package in ["scribe", "scribe-proof", "scribe-client", "scribe-convert", "scribe-oracle"] {
+    for package in PACKAGES {
         let house = House::of(&format!("crates/{package}/src"));
         let arrows = house.arrows();
         for circle in circles(&arrows) {

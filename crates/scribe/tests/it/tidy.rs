@@ -12,7 +12,25 @@ const FILE_LINES_MAX: usize = 900;
 const SKIPPED: [&str; 7] =
     [".git", "target", "scribe-data", "scribe-keys", "scribe-cluster", "node_modules", "snapshots"];
 
-/// A library, and the places under `crates/scribe/src` that may name it.
+pub(crate) const PACKAGES: [&str; 8] = [
+    "scribe",
+    "scribe-audit",
+    "scribe-node",
+    "scribe-store",
+    "scribe-proof",
+    "scribe-client",
+    "scribe-convert",
+    "scribe-oracle",
+];
+/// The sources of the node's four crates. A folder's name is in one of them only.
+pub(crate) const NODE_SOURCES: [&str; 4] = [
+    "crates/scribe/src",
+    "crates/scribe-audit/src",
+    "crates/scribe-node/src",
+    "crates/scribe-store/src",
+];
+
+/// A library, and the places in [`NODE_SOURCES`] that may name it.
 struct Fence {
     library: &'static str,
     allowed: &'static [&'static str],
@@ -54,9 +72,9 @@ const IMPURE: [&str; 9] = [
 #[test]
 fn libraries_stay_behind_their_fences() {
     let mut broken = Report::new("only these modules may name these libraries (ARCHITECTURE.md)");
-    for file in rust_files("crates/scribe/src") {
+    for file in node_files() {
         for fence in &FENCES {
-            if fence.allowed.iter().any(|place| file.within("crates/scribe/src", place)) {
+            if fence.allowed.iter().any(|place| file.is_in(place)) {
                 continue;
             }
             for (number, code) in file.code() {
@@ -80,9 +98,9 @@ fn ledger_and_access_are_pure() {
     let mut broken = Report::new(
         "ledger/ and access/ decide without a clock, a disk, a socket, chance or waiting",
     );
-    let mut files = rust_files("crates/scribe/src/ledger");
+    let mut files = rust_files("crates/scribe-store/src/ledger");
     assert!(!files.is_empty(), "ledger/ has moved: tell this test where");
-    files.extend(rust_files("crates/scribe/src/access"));
+    files.extend(rust_files("crates/scribe-store/src/access"));
     for file in &files {
         for (number, code) in file.code() {
             for word in IMPURE {
@@ -118,9 +136,8 @@ fn only_the_state_machine_asks_the_ledger() {
     let mut broken = Report::new(
         "only consensus/raft/state_machine.rs both asks the ledger and writes its effects",
     );
-    for file in rust_files("crates/scribe/src") {
-        let inside = file.within("crates/scribe/src", "ledger/")
-            || file.within("crates/scribe/src", "consensus/raft/state_machine.rs");
+    for file in node_files() {
+        let inside = file.is_in("ledger/") || file.is_in("consensus/raft/state_machine.rs");
         for (number, code) in file.code() {
             if !inside && (code.contains("ledger::apply(") || code.contains("apply::apply(")) {
                 broken.at(&file, number, "asks the ledger".to_owned());
@@ -153,13 +170,21 @@ fn crates_keep_apart() {
 }
 
 #[test]
+fn an_audit_cannot_use_the_code_of_a_running_node() {
+    for (package, never) in [("scribe-audit", "scribe-node"), ("scribe-node", "scribe-audit")] {
+        let manifest = fs::read_to_string(root().join("crates").join(package).join("Cargo.toml"));
+        assert!(!manifest.unwrap().contains(never), "{package} depends on {never}");
+    }
+}
+
+#[test]
 fn time_and_chance_come_through_one_door() {
     // The simulation replaces these, and tokio's timers.
     let doors = ["world/", "keys/", "cli/", "http/"];
     let mut broken =
         Report::new("wall clock and randomness come from `world/` (keys are made by the system's)");
-    for file in rust_files("crates/scribe/src") {
-        if file.is_test() || doors.iter().any(|door| file.within("crates/scribe/src", door)) {
+    for file in node_files() {
+        if file.is_test() || doors.iter().any(|door| file.is_in(door)) {
             continue;
         }
         for (number, code) in file.code() {
@@ -177,11 +202,12 @@ fn time_and_chance_come_through_one_door() {
 fn the_disk_has_one_door() {
     let mut broken =
         Report::new("store/ reaches files through `Disk` alone (the index database has its own)");
-    for file in rust_files("crates/scribe/src/store") {
+    for file in rust_files("crates/scribe-store/src/store") {
         if file.is_test() {
             continue;
         }
-        let door = ["view/index/"].iter().any(|door| file.within("crates/scribe/src/store", door));
+        let door =
+            ["view/index/"].iter().any(|door| file.within("crates/scribe-store/src/store", door));
         for (number, code) in file.code() {
             if !door && (code.contains("std::fs") || code.contains("tokio::fs")) {
                 broken.at(&file, number, "opens files by itself".to_owned());
@@ -247,7 +273,7 @@ fn only_the_command_line_prints() {
     let mut broken = Report::new(
         "libraries do not print: data goes through cli/output.rs, talk through tracing",
     );
-    for package in ["scribe-proof", "scribe-client", "scribe-convert", "scribe-oracle", "scribe"] {
+    for package in PACKAGES {
         let source = format!("crates/{package}/src");
         for file in rust_files(&source) {
             if file.within(&source, "cli/") || file.is_test() {
@@ -388,6 +414,10 @@ impl SourceFile {
         }
     }
 
+    fn is_in(&self, place: &str) -> bool {
+        NODE_SOURCES.iter().any(|source| self.within(source, place))
+    }
+
     /// Whether the file has unit tests, which may open files, use random numbers and print.
     pub(crate) fn is_test(&self) -> bool {
         let names = |name: &std::ffi::OsStr| {
@@ -447,6 +477,10 @@ fn normalized(path: &Path) -> PathBuf {
         }
     }
     out
+}
+
+fn node_files() -> Vec<SourceFile> {
+    NODE_SOURCES.into_iter().flat_map(rust_files).collect()
 }
 
 pub(crate) fn rust_files(below: &str) -> Vec<SourceFile> {

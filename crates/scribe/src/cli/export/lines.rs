@@ -4,16 +4,17 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
+use scribe_audit::export::checked::{Checked, MissingValues};
+use scribe_audit::export::lines::{End, Header, Line};
 use scribe_client::wire::{HexHash, WithFormat};
 use scribe_proof::{Checkpoint, LeafIndex, SignedCheckpoint, TreeSize};
 use serde::Serialize;
 
 use super::super::output::{Failure, ProgressUnit, progress, say};
-use super::super::transfer::{Carried, Checked, End, Header, MissingValues};
-use super::source::{known_level, or_newer, served_level};
-use super::{Arguments, MISSING_HINT, offline};
+use super::source::{known_level, or_newer, served_entries, served_level, stored_entries};
+use super::{Arguments, expect_values, offline};
 use crate::ledger::level::FormatLevel;
-use crate::limits;
+use crate::ledger::opening::ImportedEntry;
 
 #[derive(Serialize)]
 struct Exported {
@@ -75,7 +76,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
     if arguments.client.output().is_json() && path.as_os_str() != "-" {
         arguments.client.output().print("", &exported)?;
     }
-    exported.missing.expect_none(MISSING_HINT)
+    expect_values(exported.missing)
 }
 
 fn partial_name(path: &Path) -> PathBuf {
@@ -99,7 +100,8 @@ async fn from_server(arguments: &Arguments, writer: &mut Writer) -> Result<Expor
     };
     let size = TreeSize::new(size);
     writer.begin(&ledger.origin, size, level, ledger.checkpoint.as_deref())?;
-    if let Err(failure) = copy_pages(&client, size, arguments.stale, writer).await {
+    let page = |from| served_entries(&client, from, size.get(), arguments.stale);
+    if let Err(failure) = writer.copy(size, page).await {
         return Err(match client.checkpoint().await {
             Ok(signed) => or_newer(&client, signed.checkpoint(), failure).await,
             Err(_) => failure,
@@ -108,38 +110,9 @@ async fn from_server(arguments: &Arguments, writer: &mut Writer) -> Result<Expor
     writer.end(ledger.origin)
 }
 
-async fn copy_pages(
-    client: &scribe_client::Client,
-    size: TreeSize,
-    stale: bool,
-    writer: &mut Writer,
-) -> Result<(), Failure> {
-    while writer.checked.size() < size {
-        let from = writer.checked.size().get();
-        let limit = (size.get() - from).min(limits::PAGE_LIMIT_MAX as u64);
-        let mut page = client.entries(from).limit(limit).raw();
-        if stale {
-            page = page.stale();
-        }
-        let page = page.send().await?;
-        if page.entries.is_empty() {
-            return Err(Failure::unexpected(format!(
-                "the node sent no entries from index {from} on"
-            )));
-        }
-        for view in &page.entries {
-            let entry = Carried::from_view(view)
-                .map_err(|error| Failure::verification(format!("entry {}: {error}", view.index)))?;
-            writer.entry(view.index, &entry)?;
-        }
-    }
-    Ok(())
-}
-
 async fn from_directory(arguments: &Arguments, writer: &mut Writer) -> Result<Exported, Failure> {
     let node = offline(&arguments.directory).await?;
     let exported = async {
-        let failed = |error: crate::node::ReadError| Failure::unexpected(error.to_string());
         let size = node.applied_size();
         let origin = node.ledger().origin;
         let checkpoint = node.checkpoint();
@@ -149,27 +122,7 @@ async fn from_directory(arguments: &Arguments, writer: &mut Writer) -> Result<Ex
             node.format_level(),
             checkpoint.as_ref().map(|published| published.note.as_str()),
         )?;
-        while writer.checked.size() < size {
-            let from = writer.checked.size().next_index();
-            let (reader, limit) = (node.clone(), limits::PAGE_LIMIT_MAX);
-            let entries = tokio::task::spawn_blocking(move || {
-                reader.entries(from, limit, limits::PAGE_BYTES_MAX)
-            })
-            .await
-            .map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?
-            .map_err(failed)?;
-            if entries.is_empty() {
-                return Err(Failure::unexpected(format!(
-                    "the ledger has no entries from index {from} on"
-                )));
-            }
-            for entry in entries.into_iter().take_while(|entry| size.contains(entry.index)) {
-                writer.entry(
-                    entry.index.get(),
-                    &Carried { leaf: entry.leaf, private: entry.private },
-                )?;
-            }
-        }
+        writer.copy(size, |from| stored_entries(&node, from, size.get())).await?;
         writer.end(origin)
     }
     .await;
@@ -223,9 +176,24 @@ impl Writer {
         self.check_root()
     }
 
-    fn entry(&mut self, index: u64, entry: &Carried) -> Result<(), Failure> {
+    /// Writes entries up to `size`. `page` reads those from an index on.
+    async fn copy<F>(&mut self, size: TreeSize, page: impl Fn(u64) -> F) -> Result<(), Failure>
+    where
+        F: Future<Output = Result<Vec<ImportedEntry>, Failure>>,
+    {
+        while self.checked.size() < size {
+            page(self.checked.size().get())
+                .await?
+                .iter()
+                .try_for_each(|entry| self.entry(entry))?;
+        }
+        Ok(())
+    }
+
+    fn entry(&mut self, entry: &ImportedEntry) -> Result<(), Failure> {
+        let index = self.checked.size().get();
         self.checked.add(index, entry).map_err(Failure::verification)?;
-        let line = entry.to_line(LeafIndex::new(index)).map_err(Failure::verification)?;
+        let line = Line::of(LeafIndex::new(index), entry).map_err(Failure::verification)?;
         self.line(&line)?;
         if index % 256 == 255 {
             self.bar.set_position(index + 1);

@@ -1,13 +1,13 @@
 //! `scribe export`: writes the ledger as one file of lines, or as static files for a web server.
 
 mod directory;
-#[cfg(any(test, feature = "fuzzing"))]
-pub(super) mod fuzzing;
 mod lines;
 mod source;
 mod tiles;
 
 use std::path::PathBuf;
+
+use scribe_audit::export::checked::MissingValues;
 
 use super::args::{ClientArgs, DirectoryArgs, expect_no_member};
 use super::common::node::{node_options, start_node};
@@ -73,7 +73,11 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
 }
 
-const MISSING_HINT: &str = "the export has all other entries; the ledger was imported from a file that lacked these values";
+/// Ends an export with exit 3 if a value is missing.
+fn expect_values(missing: MissingValues) -> Result<(), Failure> {
+    let hint = "the export has all other entries; the ledger was imported from a file that lacked these values";
+    missing.expect_none().map_err(|rule| Failure::verification(rule).hint(hint))
+}
 
 /// Starts the stopped node of these directories, to read from it.
 async fn offline(directory: &DirectoryArgs) -> Result<Node, Failure> {

@@ -1,19 +1,21 @@
-//! The source of an export of tiles: a running node, or the directories of a stopped node. Checks nothing.
+//! The source of an export: a running node, or the directories of a stopped node. Checks nothing.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
+use scribe_audit::export::lines::entry_of_view;
 use scribe_client::Client;
-use scribe_proof::index::TreeSize;
+use scribe_client::wire::EntryView;
+use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::tile::TilePath;
 use scribe_proof::tree::Frontier;
 
 use super::super::output::{Exit, Failure};
-use super::super::transfer::Carried;
+use crate::ledger::opening::ImportedEntry;
 use crate::limits;
 use crate::node::{FormatLevel, Node, Published};
 use crate::observers::later;
-use crate::observers::monitor::proof::has_no_api;
+use crate::observers::source::{self, SourceError, has_no_api};
 
 #[derive(Debug, Clone)]
 pub(super) enum Source {
@@ -65,49 +67,13 @@ impl Source {
         }
     }
 
-    /// 1 to `limit` consecutive entries with their openings, from index `from` on.
-    pub(super) async fn entries(
-        &self,
-        from: u64,
-        limit: u64,
-    ) -> Result<Vec<(u64, Carried)>, Failure> {
-        let entries = match self {
-            Source::Server(client) => {
-                // Published entries are applied: the node need not ask the leader.
-                let page = client.entries(from).limit(limit).raw().stale().send().await?;
-                let carried = page.entries.iter().map(|view| {
-                    let carried = Carried::from_view(view).map_err(|error| {
-                        Failure::verification(format!("entry {}: {error}", view.index))
-                    })?;
-                    Ok((view.index, carried))
-                });
-                carried.collect::<Result<Vec<_>, Failure>>()?
-            }
-            Source::Directory(node, _) => {
-                let (node, from) = (node.clone(), scribe_proof::LeafIndex::new(from));
-                let limit = limit as usize;
-                let read = tokio::task::spawn_blocking(move || {
-                    node.entries(from, limit, limits::PAGE_BYTES_MAX)
-                });
-                let entries = read
-                    .await
-                    .map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?
-                    .map_err(failed)?;
-                entries
-                    .into_iter()
-                    .map(|entry| {
-                        let carried = Carried { leaf: entry.leaf, private: entry.private };
-                        (entry.index.get(), carried)
-                    })
-                    .collect()
-            }
-        };
-        if entries.is_empty() {
-            return Err(Failure::unexpected(format!(
-                "the ledger has no entries from index {from} on"
-            )));
+    /// Consecutive entries from index `from` on, below `end`; at least one.
+    pub(super) async fn entries(&self, from: u64, end: u64) -> Result<Vec<ImportedEntry>, Failure> {
+        match self {
+            // Published entries are applied: the node need not ask the leader.
+            Source::Server(client) => served_entries(client, from, end, true).await,
+            Source::Directory(node, _) => stored_entries(node, from, end).await,
         }
-        Ok(entries)
     }
 
     pub(super) async fn close(self) {
@@ -115,6 +81,45 @@ impl Source {
             node.shutdown().await;
         }
     }
+}
+
+/// As [`Source::entries`], from a running node.
+pub(super) async fn served_entries(
+    client: &Client,
+    from: u64,
+    end: u64,
+    stale: bool,
+) -> Result<Vec<ImportedEntry>, Failure> {
+    let views = source::entries(client, TreeSize::new(from), TreeSize::new(end), stale).await;
+    let views = views.map_err(|error| match error {
+        SourceError::Unanswered(error) => (*error).into(),
+        SourceError::Wrong { reason, .. } => Failure::verification(reason),
+        other => Failure::unexpected(other.to_string()),
+    })?;
+    let entry = |view: &EntryView| {
+        entry_of_view(view)
+            .map_err(|error| Failure::verification(format!("entry {}: {error}", view.index)))
+    };
+    views.iter().map(entry).collect()
+}
+
+/// As [`Source::entries`], from a stopped node.
+pub(super) async fn stored_entries(
+    node: &Node,
+    from: u64,
+    end: u64,
+) -> Result<Vec<ImportedEntry>, Failure> {
+    let (node, limit) = (node.clone(), (end - from).min(limits::PAGE_LIMIT_MAX as u64) as usize);
+    let read = move || node.entries(LeafIndex::new(from), limit, limits::PAGE_BYTES_MAX);
+    let entries = tokio::task::spawn_blocking(read)
+        .await
+        .map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?
+        .map_err(failed)?;
+    if entries.is_empty() {
+        return Err(Failure::unexpected(format!("the ledger has no entries from index {from} on")));
+    }
+    let entries = entries.into_iter();
+    Ok(entries.map(|entry| ImportedEntry { leaf: entry.leaf, private: entry.private }).collect())
 }
 
 /// The format level that a server names. Refuses one that this program could not export faithfully.

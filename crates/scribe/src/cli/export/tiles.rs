@@ -4,35 +4,31 @@
 //! against the checkpoint's root, every full tile against the hash above it, every bundle of leaves against its tile,
 //! and every opening against its leaf.
 
-use std::io::{BufReader, BufWriter, Read};
+use std::io::BufWriter;
 use std::path::Path;
 
 use bytes::Bytes;
 use futures::StreamExt as _;
+use scribe_audit::export::checked::MissingValues;
+use scribe_audit::export::tiles::{
+    LEVEL_FILE, check_opening, check_openings, openings_path, write_opening,
+};
 use scribe_proof::tile::{Tile, TilePath, parse_bundle};
 use scribe_proof::tree::{HashReader, LEVEL_MAX, TILE_WIDTH, level_length, root_at, tile_root};
 use scribe_proof::{
-    Checkpoint, Hash, LEAF_LENGTH_MAX, Leaf, LeafIndex, SALT_LENGTH, SignedCheckpoint, TreeSize,
-    Trust, leaf_hash,
+    Checkpoint, Hash, LEAF_LENGTH_MAX, SignedCheckpoint, TreeSize, Trust, leaf_hash,
 };
 use serde::Serialize;
 
 use super::super::common::trust::trust;
 use super::super::output::{Failure, ProgressUnit, progress, say};
-use super::super::transfer::{Carried, MissingValues};
 use super::directory::Directory;
 use super::source::{Source, or_newer};
-use super::{Arguments, MISSING_HINT, offline};
-use crate::ledger::batch::PrivateRecord;
-use crate::limits;
-use crate::observers::audit::tiles::LEVEL_FILE;
+use super::{Arguments, expect_values, offline};
 
 const BUNDLES_AHEAD: usize = 8;
 /// Longest entry bundle in bytes: 256 of the longest leaves, each after its length.
 const BUNDLE_LENGTH_MAX: u64 = (TILE_WIDTH * (2 + LEAF_LENGTH_MAX)) as u64;
-/// Longest opening in bytes: the longest value with its metadata and salt.
-const OPENING_LENGTH_MAX: usize =
-    SALT_LENGTH + 2 + limits::METADATA_LENGTH_MAX + limits::VALUE_LENGTH_CEILING;
 
 #[derive(Serialize)]
 struct Exported {
@@ -76,7 +72,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
     if output.is_json() {
         output.print("", &exported)?;
     }
-    exported.missing.expect_none(MISSING_HINT)
+    expect_values(exported.missing)
 }
 
 async fn update_directory(
@@ -409,7 +405,8 @@ impl<'a> Export<'a> {
         let there = self.directory.open_file(&path);
         let there = there.map_err(|error| Failure::file("read", Path::new(&path), &error))?;
         if let Some(file) = there
-            && let Ok(0) = check_openings(file, tile, &leaves)
+            && let Ok(length) = file.metadata().map(|found| found.len())
+            && let Ok(0) = check_openings(file, length, tile, &leaves)
         {
             return Ok(());
         }
@@ -420,15 +417,10 @@ impl<'a> Export<'a> {
         let end = tile.start() + u64::from(tile.width());
         let mut next = tile.start();
         while next < end {
-            for (index, entry) in self.source.entries(next, end - next).await? {
-                let leaf =
-                    (index == next).then(|| leaves.get((index - tile.start()) as usize)).flatten();
-                let Some(leaf) = leaf else {
-                    return Err(Failure::verification(format!(
-                        "entries follow each other without gaps: found index {index}, expected {next}"
-                    )));
-                };
-                check_opening(index, leaf, &entry, &mut self.missing)?;
+            let wanted = leaves.iter().skip((next - tile.start()) as usize);
+            for (leaf, entry) in wanted.zip(self.source.entries(next, end).await?) {
+                check_opening(next, leaf, &entry, &mut self.missing)
+                    .map_err(Failure::verification)?;
                 write_opening(&mut out, entry.private.as_ref()).map_err(failed)?;
                 next += 1;
             }
@@ -456,83 +448,4 @@ async fn fetch(source: &Source, tile: &Tile) -> Result<Vec<Hash>, Failure> {
 
 fn bytes_of(hashes: &[Hash]) -> Vec<u8> {
     hashes.iter().flat_map(|hash| hash.0).collect()
-}
-
-/// `openings/<N>[.p/<W>]`, beside `tile/entries/<N>[.p/<W>]`.
-fn openings_path(tile: &Tile) -> Option<String> {
-    let path = tile.entries_path()?;
-    let place = path.strip_prefix("tile/entries/")?;
-    Some(format!("openings/{place}"))
-}
-
-fn check_opening(
-    index: u64,
-    leaf: &[u8],
-    entry: &Carried,
-    missing: &mut MissingValues,
-) -> Result<(), Failure> {
-    if entry.leaf != leaf {
-        return Err(Failure::verification(format!(
-            "entry {index}: the leaf sent with its value is not the leaf of the tree"
-        )));
-    }
-    let parsed = Leaf::parse(leaf)
-        .map_err(|error| Failure::verification(format!("entry {index}: {error}")))?;
-    missing.check(LeafIndex::new(index), &parsed, entry).map_err(Failure::verification)
-}
-
-/// `u32 length ‖ record`; the record is empty, or salt, length of metadata, metadata, value.
-pub(super) fn write_opening(
-    out: &mut impl std::io::Write,
-    private: Option<&PrivateRecord>,
-) -> std::io::Result<()> {
-    let Some(private) = private else {
-        return out.write_all(&0_u32.to_be_bytes());
-    };
-    let too_long = || std::io::Error::other("an opening is longer than its format allows");
-    let length = SALT_LENGTH + 2 + private.metadata.len() + private.value.len();
-    let length = u32::try_from(length).map_err(|_| too_long())?;
-    let metadata = u16::try_from(private.metadata.len()).map_err(|_| too_long())?;
-    out.write_all(&length.to_be_bytes())?;
-    out.write_all(&private.salt)?;
-    out.write_all(&metadata.to_be_bytes())?;
-    out.write_all(&private.metadata)?;
-    out.write_all(&private.value)
-}
-
-/// Reads a file of openings and checks each against its leaf. Returns how many are missing.
-pub(super) fn check_openings(
-    file: impl Read,
-    tile: &Tile,
-    leaves: &[&[u8]],
-) -> Result<u64, Failure> {
-    let broken = |error: std::io::Error| Failure::verification(error.to_string());
-    let mut reader = BufReader::with_capacity(1 << 16, file);
-    let mut missing = MissingValues::default();
-    for (place, leaf) in leaves.iter().enumerate() {
-        let mut length = [0; 4];
-        reader.read_exact(&mut length).map_err(broken)?;
-        let length = u32::from_be_bytes(length) as usize;
-        if length > OPENING_LENGTH_MAX {
-            return Err(Failure::verification(format!(
-                "an opening is {length} bytes long, allowed are {OPENING_LENGTH_MAX}"
-            )));
-        }
-        // Allocates memory for the bytes that follow, not for the declared length.
-        let mut record = Vec::new();
-        let mut limited = reader.by_ref().take(length as u64);
-        if limited.read_to_end(&mut record).map_err(broken)? < length {
-            return Err(Failure::verification("the last opening is cut off"));
-        }
-        let private = PrivateRecord::parse(&record.into());
-        if length > 0 && private.is_none() {
-            return Err(Failure::verification("an opening is too short"));
-        }
-        let entry = Carried { leaf: Bytes::copy_from_slice(leaf), private };
-        check_opening(tile.start() + place as u64, leaf, &entry, &mut missing)?;
-    }
-    match reader.read(&mut [0]).map_err(broken)? {
-        0 => Ok(missing.count),
-        _ => Err(Failure::verification("bytes follow the last opening")),
-    }
 }

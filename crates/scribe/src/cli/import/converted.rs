@@ -8,9 +8,9 @@ use scribe_client::wire::{BulkLine, BulkReply};
 use scribe_convert::{Checker, IMPORT_PREFIX};
 
 use super::super::output::{Failure, ProgressUnit, progress, show_key, show_time};
-use super::super::transfer::read_line;
 use super::Input;
 use super::online::Imported;
+use super::reading::read_line;
 use super::uploader::Uploader;
 use crate::limits::PAGE_LIMIT_MAX;
 

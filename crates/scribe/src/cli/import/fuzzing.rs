@@ -1,8 +1,9 @@
 //! Fuzz target: one line of a file that is imported.
 
+use scribe_audit::export::checked::Checked;
+use scribe_audit::export::lines::Line;
 use scribe_proof::LeafIndex;
 
-use super::super::transfer::{Carried, Checked};
 use super::LineFormat;
 use super::lines::{ExportLine, LineReader, parse_export};
 
@@ -25,15 +26,15 @@ pub(crate) fn import_line(data: &[u8]) {
         assert_eq!(read, again);
     }
     if let Ok(ExportLine::Entry(line)) = parse_export(line)
-        && let Ok(entry) = Carried::from_line(&line)
+        && let Ok(entry) = line.entry()
     {
         let mut checked = Checked::default();
         let good = checked.add(line.index, &entry).is_ok();
         assert_eq!(checked.size().get(), u64::from(good));
         if good {
             assert_eq!(checked.root(), scribe_proof::leaf_hash(&entry.leaf));
-            let written = entry.to_line(LeafIndex::new(0)).expect("a good leaf");
-            assert_eq!(Carried::from_line(&written), Ok(entry));
+            let written = Line::of(LeafIndex::new(0), &entry).expect("a good leaf");
+            assert_eq!(written.entry(), Ok(entry));
         }
     }
 }
@@ -47,8 +48,8 @@ pub(crate) fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
     let mut add = |name, how: u8, line: &[u8]| {
         made.push(("import_line", name, [&[how], line].concat()));
     };
-    for (name, entry) in super::super::export::fuzzing::entries() {
-        let line = entry.to_line(LeafIndex::new(0)).expect("a good leaf");
+    for (name, entry) in scribe_audit::export::fuzzing::entries() {
+        let line = Line::of(LeafIndex::new(0), &entry).expect("a good leaf");
         add(*name, 0, &serde_json::to_vec(&line).expect("JSON"));
     }
     add("header", 0, br#"{"scribe_export":1,"origin":"example.com/ledger","tree_size":3}"#);

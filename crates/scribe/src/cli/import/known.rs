@@ -13,8 +13,8 @@ use scribe_convert::{KeyTable, Summary};
 use sha2::{Digest as _, Sha256};
 
 use super::super::output::{Failure, show_key};
-use super::super::transfer::read_line;
 use super::earlier::Keys;
+use super::reading::read_line;
 use super::{copy_failed, copy_line};
 use crate::limits::PAGE_LIMIT_MAX;
 

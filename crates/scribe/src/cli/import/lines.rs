@@ -1,11 +1,11 @@
 //! Turns one line of a file into one line of a bulk upload.
 
+use scribe_audit::export::lines::{End, Header, Line};
 use scribe_client::wire::bulk::Pairs;
 use scribe_client::wire::{BulkLine, Text, json};
 use scribe_convert::input::{ENCODING_HINT, without_mark};
 use scribe_proof::Metadata;
 
-use super::super::transfer::{Carried, End, Header, Line};
 use super::{Arguments, LineFormat, Reading};
 use crate::ledger::level::FormatLevel;
 
@@ -175,7 +175,7 @@ fn from_export(line: &[u8]) -> Result<Option<BulkLine<'static>>, String> {
     let ExportLine::Entry(line) = parse_export(line)? else {
         return Ok(None);
     };
-    let entry = Carried::from_line(&line)?;
+    let entry = line.entry()?;
     let leaf = scribe_proof::Leaf::parse(&entry.leaf).map_err(|error| error.to_string())?;
     match (leaf.kind, &entry.private) {
         (scribe_proof::LeafKind::System, _) => Ok(None),

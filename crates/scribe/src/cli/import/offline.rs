@@ -2,17 +2,19 @@
 
 use std::path::Path;
 
+use scribe_audit::export::checked::{Checked, MissingValues};
+use scribe_audit::export::lines::End;
 use scribe_proof::{Hash, Leaf, LeafIndex, TreeSize};
 use serde::Serialize;
 use tokio::sync::mpsc;
 
 use super::lines::{ExportLine, parse_export};
+use super::reading::read_line;
 use super::{Arguments, Input, LineFormat, open};
 use crate::cli::args::expect_no_member;
 use crate::cli::common::node::{node_options, start_failure, start_node};
 use crate::cli::logging::start_logging;
 use crate::cli::output::{Failure, say};
-use crate::cli::transfer::{Carried, Checked, End, MissingValues, read_line};
 use crate::node::options::NodeOptions;
 use crate::node::{Feature, FormatLevel};
 use crate::node::{IMPORTING_FILE, Node};
@@ -104,10 +106,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         ))
         .hint("what it has is in and checked; import the complete file to go on"));
     }
-    summary.missing.expect_none(&format!(
+    let hint = format!(
         "import a complete export into a new directory; to serve the other entries from this one, remove `{}`",
         marker.display()
-    ))?;
+    );
+    summary.missing.expect_none().map_err(|rule| Failure::verification(rule).hint(hint))?;
     match std::fs::remove_file(&marker) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             return Err(Failure::file("remove", &marker, &error));
@@ -146,7 +149,7 @@ fn read_all(mut input: Input, sender: &mpsc::Sender<Batch>) -> Result<Summary, F
             }
             ExportLine::End(found) => end = Some(found),
             ExportLine::Entry(found) => {
-                let entry = Carried::from_line(&found).map_err(wrong)?;
+                let entry = found.entry().map_err(wrong)?;
                 let place = transaction(&entry).map_err(wrong)?;
                 let does_not_hold =
                     |error| Failure::verification(format!("line {number}: {error}"));
@@ -158,7 +161,7 @@ fn read_all(mut input: Input, sender: &mpsc::Sender<Batch>) -> Result<Summary, F
                     }
                 }
                 batch.bytes += entry.length();
-                batch.entries.push(ImportedEntry { leaf: entry.leaf, private: entry.private });
+                batch.entries.push(entry);
             }
         }
     }
@@ -180,7 +183,7 @@ fn read_all(mut input: Input, sender: &mpsc::Sender<Batch>) -> Result<Summary, F
 }
 
 /// An entry's position in its transaction, and the transaction's length.
-fn transaction(entry: &Carried) -> Result<(u16, u16), String> {
+fn transaction(entry: &ImportedEntry) -> Result<(u16, u16), String> {
     let leaf = Leaf::parse(&entry.leaf).map_err(|error| error.to_string())?;
     Ok((leaf.transaction_position, leaf.transaction_length))
 }

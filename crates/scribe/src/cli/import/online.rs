@@ -12,8 +12,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::super::output::{Failure, Output, say};
-use super::super::transfer::read_line;
 use super::lines::LineReader;
+use super::reading::read_line;
 use super::repeat::{Namer, Overtaken};
 use super::uploader::Uploader;
 use super::{Input, REPORTED_MAX};

@@ -14,11 +14,11 @@ use scribe_proof::readable;
 use serde::Serialize;
 
 use super::super::output::{Failure, say, show_key};
-use super::super::transfer::read_line;
 use super::converted::find_earlier;
 use super::earlier::Keys;
 use super::known::{Known, SOURCE_DELETED, SOURCE_TIME};
 use super::lines::{LineReader, parse_export};
+use super::reading::read_line;
 use super::whole::Export;
 use super::{Input, REPORTED_MAX, copy_failed, copy_line};
 use crate::http::check_line;

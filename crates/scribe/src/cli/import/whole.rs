@@ -2,9 +2,11 @@
 
 use std::io::Write;
 
+use scribe_audit::export::checked::Checked;
+
 use super::super::output::Failure;
-use super::super::transfer::{Carried, Checked, read_line};
 use super::lines::{ExportLine, LineReader, parse_export};
+use super::reading::read_line;
 use super::{Input, LineFormat, copy_line};
 
 /// Fails for text in another encoding, and for a file that is cut off. Writes each line to `copy`.
@@ -63,7 +65,8 @@ impl Export {
                 self.announced = Some(header.tree_size)
             }
             ExportLine::Header(_) => return Err(wrong("a second header".to_owned())),
-            ExportLine::Entry(line) => Carried::from_line(&line)
+            ExportLine::Entry(line) => line
+                .entry()
                 .and_then(|entry| self.checked.add(line.index, &entry))
                 .map_err(|error| wrong(format!("a change ({error})")))?,
             ExportLine::End(end) => {

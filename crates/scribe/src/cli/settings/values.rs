@@ -174,10 +174,7 @@ impl Values {
         &self,
         name: &'static str,
     ) -> Result<Option<String>, ConfigError> {
-        match self.text(name) {
-            "" => Ok(None),
-            _ => self.told_address(name).map(Some),
-        }
+        self.optional_address(name)?.map(|_| self.told_address(name)).transpose()
     }
 
     /// An address, or `None` when it is empty.

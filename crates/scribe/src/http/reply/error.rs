@@ -349,11 +349,7 @@ impl ApiError {
     /// This node cannot answer now; another one may.
     pub fn unavailable(reason: impl Display) -> ApiError {
         let reason = reason.to_string();
-        // The reason may end in a line with a hint.
-        let (reason, hint) = match reason.split_once("\nhint: ") {
-            Some((reason, hint)) => (reason, Some(hint)),
-            None => (reason.as_str(), None),
-        };
+        let (reason, hint) = crate::codec::split_hint(&reason);
         let mut error =
             ApiError::new(ErrorCode::Unavailable, format!("the node is unavailable: {reason}"));
         if let Some(hint) = hint {
@@ -484,7 +480,7 @@ impl From<AdmitError> for ApiError {
     fn from(error: AdmitError) -> ApiError {
         match error {
             AdmitError::Refused(refusal) => refusal.into(),
-            AdmitError::NotKnown(_) => ApiError::unavailable(error)
+            _ => ApiError::unavailable(error)
                 .hint("ask another node; an operator gets in through KEY_DIR/operator.sock"),
         }
     }

@@ -148,7 +148,7 @@ impl Caller {
             }
             Some(_) => {}
         }
-        let Admitted { rules, credential, is_current } =
+        let Admitted { rules, credential, is_current, .. } =
             app.node.admit(token.as_ref(), purpose).await?;
         if let Some(credential) = credential {
             return Ok(Caller { who: Caller::of(app, &rules, credential)?, rules, is_current });

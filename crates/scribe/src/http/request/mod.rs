@@ -7,6 +7,5 @@ pub(crate) mod id;
 pub(crate) mod key_path;
 pub(crate) mod operator;
 pub(crate) mod pages;
-pub(crate) mod purpose;
 pub(crate) mod query;
 pub(crate) mod range;

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH};
-use http::{HeaderMap, HeaderName, HeaderValue};
+use http::{HeaderMap, HeaderName, HeaderValue, Request};
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::{HEADER_IDEMPOTENCY_KEY, HEADER_META_PREFIX};
 use scribe_proof::index::{LeafIndex, TreeSize};
@@ -24,7 +24,22 @@ pub struct Query<'a> {
     pairs: Vec<(&'static str, Cow<'a, [u8]>)>,
 }
 
+/// The parameters that the table of routes allows. The router adds them to each request.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Parameters(pub(crate) &'static [&'static str]);
+
+impl Parameters {
+    pub(crate) fn of<B>(request: &Request<B>) -> &'static [&'static str] {
+        request.extensions().get::<Self>().map_or(&[], |known| known.0)
+    }
+}
+
 impl<'a> Query<'a> {
+    /// The parameters of a request that came through the router.
+    pub(crate) fn of<B>(request: &'a Request<B>) -> Result<Query<'a>, ApiError> {
+        Self::parse(request.uri().query(), Parameters::of(request))
+    }
+
     /// As [`Self::parse`], for a route whose `consistency` concerns only the rules of access. Checks its value.
     pub(crate) fn with_consistency(
         query: Option<&'a str>,

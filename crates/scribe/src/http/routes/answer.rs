@@ -31,9 +31,7 @@ pub(crate) async fn answer(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Result<Response<ReplyBody>, ApiError> {
-    let known =
-        ["proves", "key", "since", "prefix", "start", "end", "at", "consistency", "key_encoding"];
-    let query = Query::parse(request.uri().query(), &known)?;
+    let query = Query::of(&request)?;
     let question = question(&query)?;
     let length = match question.claim() {
         Claim::Latest => {

@@ -65,7 +65,7 @@ pub(crate) async fn upload(
         )
         .leaving_request_unread());
     }
-    let (wait, early) = Query::parse(request.uri().query(), &["wait", "results"])
+    let (wait, early) = Query::of(&request)
         .and_then(|query| Ok((check_wait(&app, query.wait()?)?, query.early_results()?)))
         .map_err(ApiError::leaving_request_unread)?;
     let Some(stream_permit) = app.bulk_streams.take(caller.id()) else {

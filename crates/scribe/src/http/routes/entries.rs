@@ -44,7 +44,7 @@ pub(crate) async fn entry(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Reply {
-    let query = Query::parse(request.uri().query(), &["raw", "consistency"])?;
+    let query = Query::of(&request)?;
     let raw = query.flag("raw")?;
     let text = request.uri().path().rsplit('/').next().unwrap_or_default();
     let index = query::parse_index(text)?;
@@ -76,8 +76,7 @@ pub(crate) async fn page(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Reply {
-    let known = ["from", "from_time", "limit", "raw", "consistency"];
-    let query = Query::parse(request.uri().query(), &known)?;
+    let query = Query::of(&request)?;
     caller
         .reads_range(&Bytes::new(), None)
         .map_err(|error| error.hint("/tile/entries has the leaves, for tokens that may audit"))?;

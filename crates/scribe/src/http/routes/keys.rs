@@ -25,7 +25,6 @@ use crate::http::request::cursor::{self, HistoryCursor};
 use crate::http::request::key_path::{self, KeyResource};
 use crate::http::request::query::{self, Query, Wait, WriteHeaders};
 use crate::http::request::range::{self, ByteRange};
-use crate::http::server::counters::Route;
 use crate::limits;
 use crate::node::{Entry, ReadError};
 use crate::sequencer::{Appended, Write, WriteKind};
@@ -36,46 +35,34 @@ pub(crate) async fn answer(
     caller: &Caller,
     watch: &Watch,
     request: Request<Incoming>,
-) -> (Route, Reply) {
+    parameters: &[&'static str],
+) -> Reply {
     let (mut parts, mut body) = request.into_parts();
     let rest = parts.uri.path().strip_prefix(key_path::KEYS_PREFIX).unwrap_or_default();
-    let (segment, resource) = match key_path::split(rest) {
-        Ok(split) => split,
-        Err(error) => return (Route::Other, Err(error)),
-    };
-    let query = parts.uri.query();
-    match resource {
-        KeyResource::Value => match parts.method {
-            Method::GET | Method::HEAD => {
-                (Route::Get, get(app, caller, segment, query, &mut parts.headers).await)
-            }
-            Method::PUT => {
-                let source = Source { caller, watch, body: &mut body };
-                (Route::Put, put(app, source, segment, query, &mut parts.headers).await)
-            }
-            Method::DELETE => {
-                let source = Source { caller, watch, body: &mut body };
-                let deleted = delete(app, source, segment, query, &mut parts.headers);
-                (Route::Delete, Box::pin(deleted).await)
-            }
-            ref method => {
-                (Route::Other, Err(ApiError::method_not_allowed(method, "GET, HEAD, PUT, DELETE")))
-            }
-        },
-        KeyResource::History => match parts.method {
-            Method::GET | Method::HEAD => (
-                Route::History,
-                Box::pin(history(app, caller, segment, query, &parts.headers)).await,
-            ),
-            ref method => (Route::Other, Err(ApiError::method_not_allowed(method, "GET, HEAD"))),
-        },
-        KeyResource::Receipt => match parts.method {
-            Method::GET | Method::HEAD => (
-                Route::Receipt,
-                Box::pin(receipt(app, caller, segment, query, &parts.headers)).await,
-            ),
-            ref method => (Route::Other, Err(ApiError::method_not_allowed(method, "GET, HEAD"))),
-        },
+    let (segment, resource) = key_path::split(rest)?;
+    let query = Query::parse(parts.uri.query(), parameters);
+    let (fields, source) = (&mut parts.headers, Source { caller, watch, body: &mut body });
+    match (resource, &parts.method) {
+        (KeyResource::Value, &Method::GET | &Method::HEAD) => {
+            get(app, caller, segment, query?, fields).await
+        }
+        (KeyResource::Value, &Method::PUT) => {
+            let query = query.map_err(ApiError::leaving_request_unread)?;
+            put(app, source, segment, query, fields).await
+        }
+        (KeyResource::Value, &Method::DELETE) => {
+            Box::pin(delete(app, source, segment, query?, fields)).await
+        }
+        (KeyResource::Value, method) => {
+            Err(ApiError::method_not_allowed(method, "GET, HEAD, PUT, DELETE"))
+        }
+        (KeyResource::History, &Method::GET | &Method::HEAD) => {
+            Box::pin(history(app, caller, segment, query?, fields)).await
+        }
+        (KeyResource::Receipt, &Method::GET | &Method::HEAD) => {
+            Box::pin(receipt(app, caller, segment, query?, fields)).await
+        }
+        (_, method) => Err(ApiError::method_not_allowed(method, "GET, HEAD")),
     }
 }
 
@@ -90,13 +77,12 @@ async fn put(
     app: &App,
     Source { caller, watch, body }: Source<'_>,
     segment: &str,
-    query: Option<&str>,
+    query: Query<'_>,
     fields: &mut HeaderMap,
 ) -> Reply {
     // Refuse what is wrong before reading the body.
-    let query = Query::parse(query, &["key_encoding", "wait"]);
-    let checked = query.and_then(|query| {
-        let wait = check_wait(app, query.wait()?)?;
+    let checked = query.wait().and_then(|wait| {
+        let wait = check_wait(app, wait)?;
         let key = key_path::decode(segment, query.key_encoding()?)?;
         caller.writes(&key)?;
         Ok((key, wait, WriteHeaders::parse(fields)?))
@@ -129,10 +115,9 @@ async fn delete(
     app: &App,
     Source { caller, watch, body }: Source<'_>,
     segment: &str,
-    query: Option<&str>,
+    query: Query<'_>,
     fields: &mut HeaderMap,
 ) -> Reply {
-    let query = Query::parse(query, &["key_encoding", "wait"])?;
     let wait = check_wait(app, query.wait()?)?;
     let key = key_path::decode(segment, query.key_encoding()?)?;
     caller.writes(&key)?;
@@ -230,10 +215,9 @@ async fn get(
     app: &App,
     caller: &Caller,
     segment: &str,
-    query: Option<&str>,
+    query: Query<'_>,
     fields: &mut HeaderMap,
 ) -> Reply {
-    let query = Query::parse(query, &["key_encoding", "index", "at", "consistency"])?;
     let key = key_path::decode(segment, query.key_encoding()?)?;
     caller.reads(&key)?;
     let ((entry, size), share) = within!(
@@ -385,10 +369,9 @@ async fn history(
     app: &App,
     caller: &Caller,
     segment: &str,
-    query: Option<&str>,
+    query: Query<'_>,
     fields: &HeaderMap,
 ) -> Reply {
-    let query = Query::parse(query, &["key_encoding", "limit", "cursor", "at", "consistency"])?;
     let key = key_path::decode(segment, query.key_encoding()?)?;
     let sight = caller.or_audits(caller.reads(&key))?;
     let limit = query.limit()?;
@@ -458,10 +441,9 @@ async fn receipt(
     app: &App,
     caller: &Caller,
     segment: &str,
-    query: Option<&str>,
+    query: Query<'_>,
     fields: &HeaderMap,
 ) -> Reply {
-    let query = Query::parse(query, &["key_encoding", "index", "at", "consistency"])?;
     let key = key_path::decode(segment, query.key_encoding()?)?;
     if let Some(index) = caller.proves(&key, query.number("index")?.map(LeafIndex::new))? {
         if !app.node.applied_size().contains(index) {

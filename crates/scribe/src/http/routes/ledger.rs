@@ -13,11 +13,11 @@ use scribe_proof::note::Note;
 
 use crate::http::app::App;
 use crate::http::reply::error::{ApiError, Reply, json_reply};
-use crate::http::request::query::Query;
+use crate::http::request::query::{Parameters, Query};
 use crate::node::ArchiveFacts;
 
 pub(crate) async fn ledger(State(app): State<App>, request: Request) -> Reply {
-    Query::with_consistency(request.uri().query(), &["consistency"])?;
+    Query::with_consistency(request.uri().query(), Parameters::of(&request))?;
     let ledger = app.node.ledger();
     let published = app.node.checkpoint();
     let info = LedgerInfo {

@@ -9,12 +9,11 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use super::convert::{hex, hexes};
 use crate::http::app::App;
 use crate::http::reply::error::{ApiError, Reply, json_reply};
-use crate::http::request::query::Query;
+use crate::http::request::query::{Parameters, Query};
 
 /// `GET /v1/proofs/inclusion?index=&tree_size=`
 pub(crate) async fn inclusion(State(app): State<App>, request: Request) -> Reply {
-    let query =
-        Query::with_consistency(request.uri().query(), &["index", "tree_size", "consistency"])?;
+    let query = Query::with_consistency(request.uri().query(), Parameters::of(&request))?;
     let index = LeafIndex::new(needed(&query, "index")?);
     let size = tree_size(&app, query.number("tree_size")?).await?;
     if !size.contains(index) {
@@ -40,7 +39,7 @@ pub(crate) async fn inclusion(State(app): State<App>, request: Request) -> Reply
 
 /// `GET /v1/proofs/consistency?old=&new=`
 pub(crate) async fn consistency(State(app): State<App>, request: Request) -> Reply {
-    let query = Query::with_consistency(request.uri().query(), &["old", "new", "consistency"])?;
+    let query = Query::with_consistency(request.uri().query(), Parameters::of(&request))?;
     let old = TreeSize::new(needed(&query, "old")?);
     let new = tree_size(&app, query.number("new")?).await?;
     if old > new {

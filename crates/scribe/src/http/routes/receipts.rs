@@ -36,7 +36,7 @@ pub(crate) async fn receipts(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Reply {
-    let query = Query::parse(request.uri().query(), &["consistency"])?;
+    let query = Query::of(&request)?;
     let consistency = query.consistency()?;
     drop(query);
     let fields = request.headers().clone();

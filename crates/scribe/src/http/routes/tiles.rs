@@ -22,7 +22,6 @@ use crate::http::reply::error::{ApiError, Reply};
 use crate::http::reply::headers;
 use crate::http::request::caller::{Caller, Needs};
 use crate::http::request::query::{self, Query};
-use crate::http::server::counters::Route;
 use crate::node::{Published, StoredTile};
 
 /// Tiles and entry bundles.
@@ -56,18 +55,12 @@ pub(crate) async fn answer(
     app: &App,
     caller: &Caller,
     request: &Request<Incoming>,
-) -> (Route, Response<ReplyBody>) {
+    needs: Needs,
+    parameters: &[&'static str],
+) -> Response<ReplyBody> {
     let path = request.uri().path();
-    let route = match path == CHECKPOINT {
-        true => Route::Checkpoint,
-        false => Route::Tile,
-    };
-    let needs = match path.starts_with(BUNDLE_PREFIX) {
-        true => Needs::Names,
-        false => Needs::Hashes,
-    };
     let answered = match *request.method() {
-        Method::GET | Method::HEAD => match asked(caller, needs, request) {
+        Method::GET | Method::HEAD => match asked(caller, needs, request, parameters) {
             Err(error) => Err(error),
             Ok(_) if path == CHECKPOINT => checkpoint(app, request.headers()),
             Ok(_) => tile(app, path, request.headers()).await,
@@ -84,23 +77,24 @@ pub(crate) async fn answer(
         *cache = if *cache == FOR_EVER { FOR_EVER_PRIVATE } else { BRIEFLY_PRIVATE };
     }
     if path.starts_with(BUNDLE_PREFIX) {
-        return (route, reply);
+        return reply;
     }
     // Also for refusals: a page must see "not published yet" and not "no such node".
     let fields = reply.headers_mut();
     fields.insert(ACCESS_CONTROL_ALLOW_ORIGIN, ANYBODY);
     fields.insert(ACCESS_CONTROL_EXPOSE_HEADERS, EXPOSED);
     fields.insert(CROSS_ORIGIN_RESOURCE_POLICY, CROSS_ORIGIN);
-    (route, reply)
+    reply
 }
 
 fn asked<'a>(
     caller: &Caller,
     needs: Needs,
     request: &'a Request<Incoming>,
+    parameters: &[&'static str],
 ) -> Result<Query<'a>, ApiError> {
     caller.check(needs)?;
-    Query::with_consistency(request.uri().query(), &["consistency"])
+    Query::with_consistency(request.uri().query(), parameters)
 }
 
 fn checkpoint(app: &App, fields: &HeaderMap) -> Reply {

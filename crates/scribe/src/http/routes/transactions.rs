@@ -55,7 +55,7 @@ pub(crate) async fn transaction(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Reply {
-    let query = Query::parse(request.uri().query(), &["wait"])?;
+    let query = Query::of(&request)?;
     let wait = check_wait(&app, query.wait()?)?;
     drop(query);
     let idempotency_key = query::idempotency_key(request.headers())?;
@@ -114,7 +114,7 @@ pub(crate) async fn keys_get(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Reply {
-    let query = Query::parse(request.uri().query(), &["consistency"])?;
+    let query = Query::of(&request)?;
     let consistency = query.consistency()?;
     drop(query);
     let fields = request.headers().clone();
@@ -185,19 +185,7 @@ pub(crate) async fn list(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Reply {
-    let known = [
-        "prefix",
-        "start",
-        "end",
-        "delimiter",
-        "details",
-        "at",
-        "limit",
-        "cursor",
-        "key_encoding",
-        "consistency",
-    ];
-    let query = Query::parse(request.uri().query(), &known)?;
+    let query = Query::of(&request)?;
     let encoding = query.key_encoding()?;
     let prefix = query.key_part("prefix", encoding)?.unwrap_or_default();
     let start = query.key_part("start", encoding)?.unwrap_or_default();

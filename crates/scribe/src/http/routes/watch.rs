@@ -49,7 +49,7 @@ pub(crate) async fn watch(
     Extension(caller): Extension<Caller>,
     request: Request,
 ) -> Reply {
-    let query = Query::parse(request.uri().query(), &["from", "prefix", "key", "key_encoding"])?;
+    let query = Query::of(&request)?;
     let filter = Filter::of(&query, &caller)?;
     app.node.connected().map_err(ApiError::unavailable)?;
     let last = last_event_id(request.headers())?;

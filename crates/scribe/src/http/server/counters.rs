@@ -5,8 +5,6 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use http::Method;
-
 use crate::node::metrics::metric;
 
 /// The kind of a request, as a metrics label.
@@ -69,21 +67,6 @@ impl Route {
     /// Its name in metrics and logs.
     pub fn name(self) -> &'static str {
         Self::ALL[self as usize].1
-    }
-
-    /// The route of a path outside `/v1/keys/`.
-    pub fn of(method: &Method, path: &str) -> Route {
-        match path {
-            "/v1/keys" => Route::List,
-            "/v1/keys:get" => Route::KeysGet,
-            "/v1/transactions" => Route::Transaction,
-            "/v1/receipts" => Route::Receipts,
-            "/v1/entries" if *method == Method::POST => Route::Bulk,
-            "/v1/watch" => Route::Watch,
-            path if path.starts_with("/v1/entries") => Route::Entries,
-            path if path.starts_with("/v1/proofs/") => Route::Proof,
-            _ => Route::Other,
-        }
     }
 }
 

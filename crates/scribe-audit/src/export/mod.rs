@@ -1,0 +1,8 @@
+//! The two export formats, for their writers and all their readers. `docs/format-export.md` describes them.
+
+pub mod checked;
+#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
+pub mod lines;
+pub mod tiles;

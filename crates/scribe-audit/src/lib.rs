@@ -1,0 +1,11 @@
+//! Checks a ledger of Scribe Ledger from outside. It cannot use the code of a running node.
+//!
+//! This is an inner part of the crate `scribe-ledger`. Depend on that crate: only its paths are promised.
+
+#![warn(missing_docs)]
+#![warn(clippy::unwrap_used)]
+
+pub mod export;
+pub mod observers;
+
+use scribe_store::{access, keys, ledger, limits, store, world};

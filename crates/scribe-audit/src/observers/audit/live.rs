@@ -1,0 +1,254 @@
+//! The audit of a running node, through its HTTP API, up to its newest checkpoint. Writes go on meanwhile.
+//!
+//! It computes leaf hashes, tree and commitments from raw entries, and compares them only with what is signed. A token
+//! that may audit but not read gets leaves without values: then commitments are not checked, and the report says so.
+
+use std::sync::Arc;
+
+use scribe_client::Client;
+use scribe_proof::tree::Frontier;
+use scribe_proof::{Hash, SignedCheckpoint, TreeSize, consistency};
+
+use super::checkpoint::{evaluate, signatures};
+use super::entries::EntryRules;
+use super::lineage::Lineage;
+use super::{AuditError, AuditOptions, AuditReport, Expected, Finding, Progress};
+use crate::observers::later;
+use crate::observers::source::{Hashed, Page, SourceError, shows_no_values};
+
+const ENTRIES: &str = "/v1/entries";
+const CHECKPOINT: &str = "/checkpoint";
+
+/// Audits the ledger of a running node. Progress is counted in entries.
+///
+/// # Errors
+/// The first difference, or a node that does not answer.
+pub async fn audit(
+    client: &Client,
+    options: &AuditOptions,
+    progress: Progress<'_>,
+) -> Result<AuditReport, AuditError> {
+    let signed = client.checkpoint().await?;
+    let policy = options.policy.as_ref();
+    evaluate(&signed, policy, CHECKPOINT)?;
+    let checkpoint = signed.checkpoint();
+    let mut report = AuditReport {
+        source: "live",
+        origin: Some(checkpoint.origin.clone()),
+        checkpoint_size: Some(checkpoint.size.get()),
+        ..AuditReport::default()
+    };
+    let mut expected = Expected::default();
+    expected.add(checkpoint.size, checkpoint.root, "the node's checkpoint");
+    let mut size = checkpoint.size;
+    if let Some(pinned) = &options.pinned {
+        evaluate(pinned, policy, "the checkpoint given")?;
+        let pinned = pinned.checkpoint();
+        if pinned.origin != checkpoint.origin {
+            let reason = format!(
+                "the checkpoint is of {:?}, the one given of {:?}",
+                checkpoint.origin, pinned.origin
+            );
+            return Err(Finding::new(CHECKPOINT, reason).into());
+        }
+        expected.add(pinned.size, pinned.root, "the checkpoint given");
+        report.pinned_size = Some(pinned.size.get());
+        if pinned.size > size {
+            report.notes.push(format!(
+                "the node's newest checkpoint is of tree size {size}, older than the one given: it lags, or it hides something"
+            ));
+            size = pinned.size;
+        }
+    }
+    let ledger = Ledger { expected, ..Ledger::empty() };
+    let ledger = match read(client, size, ledger, progress).await {
+        Ok(ledger) => ledger,
+        Err((AuditError::Finding(finding), ledger)) if finding.place == CHECKPOINT => {
+            return Err(narrow(client, *finding, &ledger, &signed).await.into());
+        }
+        Err((error, _)) => {
+            let pinned = options.pinned.iter().map(SignedCheckpoint::checkpoint);
+            let signed: Vec<_> = pinned.chain([checkpoint]).collect();
+            let later = later::ask(client, Frontier::new(), &signed).await;
+            return Err(later.map(|later| later.after(&error).into()).unwrap_or(error));
+        }
+    };
+    ledger.expected.finish(ledger.tree.size(), ENTRIES)?;
+    if let Some(reason) = ledger.rules.open_transaction() {
+        return Err(Finding::new(ENTRIES, reason).into());
+    }
+    report.tree_size = ledger.tree.size().get();
+    report.root_hash = ledger.tree.root().to_hex();
+    report.values = ledger.rules.values;
+    report.system_entries = ledger.rules.system_entries;
+    report.bytes = ledger.bytes;
+    report.notes.extend(ledger.lineage.notes());
+    if ledger.without_values {
+        report.values = 0;
+        report.notes.push(
+            "the token shows no values, so they were not compared with the leaves".to_owned(),
+        );
+    }
+    report.signatures = signatures(&signed, policy, &ledger.rules.announced, CHECKPOINT)?;
+    if let Some(pinned) = &options.pinned {
+        signatures(pinned, policy, &ledger.rules.announced, "the checkpoint given")?;
+    }
+    Ok(report)
+}
+
+struct Ledger {
+    tree: Frontier,
+    rules: EntryRules,
+    lineage: Lineage,
+    expected: Expected,
+    bytes: u64,
+    /// Size and root after each page: they tell later where a wrong root began.
+    pages: Vec<(TreeSize, Hash)>,
+    without_values: bool,
+}
+
+/// Reads entries up to `size`. Fetches the next page while it checks the last one.
+async fn read(
+    client: &Client,
+    size: TreeSize,
+    mut ledger: Ledger,
+    progress: Progress<'_>,
+) -> Result<Ledger, (AuditError, Ledger)> {
+    if let Err(finding) = ledger.compare() {
+        return Err((finding.into(), ledger));
+    }
+    let mut coming = (!size.is_empty()).then(|| fetch(client, 0, size));
+    while let Some(page) = coming.take() {
+        let page = match page.await {
+            Ok(Ok(page)) => page,
+            Ok(Err(error)) => return Err((error, ledger)),
+            Err(error) => return Err((AuditError::Unexpected(error.to_string()), ledger)),
+        };
+        let to = ledger.tree.size().get() + page.length() as u64;
+        if to < size.get() {
+            coming = Some(fetch(client, to, size));
+        }
+        let checked = tokio::task::spawn_blocking(move || {
+            let outcome = ledger.page(page);
+            (outcome, ledger)
+        });
+        let outcome = match checked.await {
+            Ok((outcome, back)) => {
+                ledger = back;
+                outcome
+            }
+            // The task took the ledger with it.
+            Err(error) => {
+                return Err((AuditError::Unexpected(error.to_string()), Ledger::empty()));
+            }
+        };
+        if let Err(finding) = outcome {
+            return Err((finding.into(), ledger));
+        }
+        progress(ledger.tree.size().get(), size.get());
+    }
+    Ok(ledger)
+}
+
+type Coming = tokio::task::JoinHandle<Result<Page, AuditError>>;
+
+fn fetch(client: &Client, from: u64, size: TreeSize) -> Coming {
+    let client = client.clone();
+    tokio::spawn(async move {
+        let page = Page::read(&client, TreeSize::new(from), size, shows_no_values).await;
+        page.map_err(|error| match error {
+            SourceError::Unanswered(error) => (*error).into(),
+            SourceError::Wrong { index, reason } => {
+                Finding::new(ENTRIES, reason).entry(index).into()
+            }
+            SourceError::Empty { .. } => {
+                Finding::new(ENTRIES, error.to_string()).entry(from).into()
+            }
+        })
+    })
+}
+
+impl Ledger {
+    fn empty() -> Ledger {
+        Ledger {
+            tree: Frontier::new(),
+            rules: EntryRules::default(),
+            lineage: Lineage::default(),
+            expected: Expected::default(),
+            bytes: 0,
+            pages: Vec::new(),
+            without_values: false,
+        }
+    }
+
+    fn page(&mut self, page: Page) -> Result<(), Finding> {
+        self.without_values |= matches!(page, Page::Leaves(_));
+        for entry in page.hashed() {
+            let Hashed { leaf, hash, value_length } = entry.map_err(|wrong| {
+                Finding::new(ENTRIES, wrong.reason).entry(wrong.index).key(&wrong.key)
+            })?;
+            self.bytes += value_length;
+            self.leaf(&leaf, hash)?;
+        }
+        self.pages.push((self.tree.size(), self.tree.root()));
+        Ok(())
+    }
+
+    /// Takes the next leaf, whose hash was computed.
+    fn leaf(&mut self, bytes: &[u8], hash: Hash) -> Result<(), Finding> {
+        let index = self.tree.size().next_index();
+        let wrong = |reason: String| Finding::new(ENTRIES, reason).entry(index.get());
+        let leaf = self.rules.leaf(bytes);
+        let leaf = leaf.map_err(|broken| wrong(broken.reason).key(&broken.key))?;
+        self.lineage.follow(index, &leaf).map_err(|reason| wrong(reason).key(leaf.key))?;
+        match leaf.kind {
+            scribe_proof::LeafKind::System => self.rules.system_entries += 1,
+            _ => self.rules.values += 1,
+        }
+        self.bytes += bytes.len() as u64;
+        self.tree.append(hash);
+        self.compare()
+    }
+
+    fn compare(&mut self) -> Result<(), Finding> {
+        self.expected.check(self.tree.size(), || self.tree.root(), CHECKPOINT)
+    }
+}
+
+/// The entries are valid, but do not give the signed root. Searches for the page where the trees part, by consistency
+/// proofs from the root after each page to the signed one. If the node gives wrong proofs, the range stays large.
+async fn narrow(
+    client: &Client,
+    finding: Finding,
+    ledger: &Ledger,
+    signed: &SignedCheckpoint,
+) -> Finding {
+    let new = signed.checkpoint();
+    let client = Arc::new(client.clone());
+    let (mut good, mut bad) = (0, ledger.tree.size().get());
+    let candidates: Vec<(TreeSize, Hash)> =
+        ledger.pages.iter().copied().filter(|(size, _)| *size < new.size).collect();
+    let (mut low, mut high) = (0, candidates.len());
+    while low < high {
+        let middle = low + (high - low) / 2;
+        let (size, root) = candidates[middle];
+        let holds = match client.consistency(size, new.size).await {
+            Ok(proof) => {
+                let hashes: Vec<Hash> = proof.hashes.into_iter().map(Hash::from).collect();
+                consistency::verify(size, &root, new.size, &new.root, &hashes).is_ok()
+            }
+            Err(_) => false,
+        };
+        if holds {
+            (good, low) = (size.get(), middle + 1);
+        } else {
+            (bad, high) = (size.get(), middle);
+        }
+    }
+    let reason = format!(
+        "{}; the first entry that differs is one of {good} to {}",
+        finding.reason,
+        bad.saturating_sub(1)
+    );
+    Finding { reason, place: ENTRIES.to_owned(), index: Some(good), ..finding }
+}

@@ -1,0 +1,8 @@
+//! Programs that check a ledger from outside and trust no node: audit, monitor, witness.
+
+pub mod audit;
+pub mod later;
+pub mod monitor;
+pub mod source;
+mod states;
+pub mod witness;

@@ -1,0 +1,15 @@
+//! A running node of Scribe Ledger: it orders writes with Raft, and publishes checkpoints. It serves no HTTP.
+//!
+//! This is an inner part of the crate `scribe-ledger`. Depend on that crate: only its paths are promised.
+
+#![warn(missing_docs)]
+#![warn(clippy::unwrap_used)]
+
+mod aliases;
+pub mod cluster;
+pub mod consensus;
+pub mod node;
+pub mod publisher;
+pub mod sequencer;
+
+use scribe_store::{access, archive, codec, keys, ledger, limits, store, world};

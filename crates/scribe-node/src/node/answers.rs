@@ -1,0 +1,350 @@
+//! Answers about keys, proved under a checkpoint that ends with a state entry (see [`scribe_proof::answer`]).
+//!
+//! A state entry is made when a caller needs it: the leader begins one at most every second. Nothing here is on the way
+//! to an acknowledgement.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use scribe_proof::answer::{ANSWER_LENGTH_MAX, Found, to_text};
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::SystemKind;
+use scribe_proof::order::State;
+use scribe_proof::policy::{Checked, PolicyReport, Trust as _};
+use scribe_proof::{Answer, AsOf, Claim, Question, Receipt, SignedCheckpoint};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::{Feature, Node, PublishError, Published, ReadError, outcome};
+use crate::consensus::Leadership;
+use crate::limits;
+use crate::publisher::announced;
+use crate::publisher::state_entries::state_in;
+use crate::sequencer::Reply;
+use crate::store::order::Sorted;
+
+/// Least time between the beginnings of two states.
+const STATE_INTERVAL: Duration = Duration::from_secs(1);
+const ASK_AGAIN: Duration = Duration::from_millis(100);
+
+/// A checkpoint that ends with a state entry, with the runs of that state.
+#[derive(Debug)]
+pub(crate) struct ProvedState {
+    published: Arc<Published>,
+    receipt: Receipt,
+    sorted: Sorted,
+    /// The checkpoint, and the signature of the ledger's newest key on it.
+    signed: SignedCheckpoint,
+    report: PolicyReport,
+    /// The size up to the ledger's last entry about itself when the signature was checked. A later one may replace the key.
+    system_size: TreeSize,
+}
+
+impl ProvedState {
+    fn covers(&self, size: TreeSize) -> bool {
+        size <= self.sorted.state.covered
+    }
+}
+
+/// An answer as text, and what it says.
+#[derive(Debug, Clone)]
+pub struct Answered {
+    /// The answer.
+    pub text: String,
+    /// What it says, verified.
+    pub found: AsOf<Found>,
+}
+
+impl Node {
+    /// Answers a question as of the first `at` leaves; without `at`, as of all that the newest state covers. That state
+    /// covers at least `covers` leaves. An answer has at most [`limits::PAGE_LIMIT_MAX`] versions or keys: a longer history
+    /// begins later, and a longer list ends earlier. The question in the answer says where.
+    ///
+    /// # Errors
+    /// No state was made in time, or the answer is too long.
+    pub async fn answer(
+        &self,
+        question: Question,
+        at: Option<TreeSize>,
+        covers: TreeSize,
+    ) -> Result<Answered, ReadError> {
+        let mut covers = at.unwrap_or(covers);
+        // Behind what a state covers comes the state entry. It is no reason for another one.
+        if at.is_none()
+            && let Ok(Some(state)) = self.proved_state().await
+            && covers == state.published.size
+            && covers == state.sorted.state.covered.grown_by(1)
+        {
+            covers = state.sorted.state.covered;
+        }
+        let mut is_again = false;
+        loop {
+            let state = self.state_covering(covers).await;
+            let state = state.map_err(|error| ReadError::Unavailable(error.to_string()))?;
+            // From warm caches, this answer takes less time than the way to another thread and back.
+            if question.claim() == Claim::Latest
+                && let Ok(answered) = self.prove_answer(&state, question.clone(), at, true)
+            {
+                return Ok(answered);
+            }
+            let (node, asked) = (self.clone(), question.clone());
+            let answered =
+                crate::world::blocking::run(move || node.prove_answer(&state, asked, at, false));
+            match answered.await.map_err(|error| ReadError::Unavailable(error.to_string()))? {
+                // The runs are made again now.
+                Err(ReadError::Damaged(reason)) if !is_again => {
+                    tracing::warn!(reason, "an answer is made again");
+                    is_again = true;
+                }
+                answered => return answered,
+            }
+        }
+    }
+
+    /// How many state entries end the ledger, counted up to `most`. 0 unless the ledger has exactly `size` entries.
+    pub async fn states_at_end(&self, size: TreeSize, most: u64) -> Result<u64, ReadError> {
+        if size != self.applied_size() {
+            return Ok(0);
+        }
+        let mut count = 0;
+        for index in (size.get().saturating_sub(most)..size.get()).rev().map(LeafIndex::new) {
+            let entry = self.read_entry(index).await?;
+            if entry.is_none_or(|entry| state_in(&entry.leaf, index).is_none()) {
+                break;
+            }
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    /// With `memory_only`, the latest version is proved without a wait for the disk or the sorter, or not at all.
+    fn prove_answer(
+        &self,
+        state: &ProvedState,
+        mut question: Question,
+        at: Option<TreeSize>,
+        memory_only: bool,
+    ) -> Result<Answered, ReadError> {
+        let store = &self.inner.store;
+        let not_in_memory = || ReadError::Unavailable("the answer needs the disk".to_owned());
+        let failed = |error: &dyn std::fmt::Display| match memory_only {
+            true => not_in_memory(),
+            false => self.sort_again(&error.to_string()),
+        };
+        let at = at.unwrap_or(state.sorted.state.covered);
+        // One more than fits shows where the answer must begin or end.
+        let most = limits::PAGE_LIMIT_MAX;
+        match question.claim() {
+            Claim::Latest => {}
+            Claim::History => {
+                let versions = store.history(question.key(), at, most + 1)?;
+                if let Some(beyond) = versions.get(most) {
+                    let since = beyond.index.next().max(question.since());
+                    question = Question::history(question.key(), since);
+                }
+            }
+            Claim::List => {
+                let keys = self.scan(question.key(), question.end(), at, most + 1)?;
+                if let Some((beyond, _)) = keys.get(most) {
+                    question = Question::list(question.key(), Some(beyond));
+                }
+            }
+        }
+        let (mut shown, mut latest) = (Vec::new(), None);
+        for run in state.sorted.runs.iter().rev() {
+            if latest.is_none() && question.concerns(&run.leaves, at) {
+                let part = run.show(&question, at, memory_only, &mut shown);
+                latest = part.map_err(|error| failed(&error))?;
+            }
+        }
+        let version = match latest {
+            Some(index) if memory_only => {
+                let entry = store.entry_in_memory(index).ok_or_else(not_in_memory)?;
+                Some(self.receipt_in_memory(&entry, &state.published)?.ok_or_else(not_in_memory)?)
+            }
+            Some(index) => {
+                let entry = self.entry(index)?.ok_or_else(|| wrong("names a missing entry"))?;
+                Some(self.receipt(&entry, &state.published)?)
+            }
+            None => None,
+        };
+        let text = to_text(&question, at, &state.receipt, &shown, version.as_ref());
+        if text.len() > ANSWER_LENGTH_MAX {
+            return Err(ReadError::Invalid(format!(
+                "the answer has {} bytes, allowed are {ANSWER_LENGTH_MAX}: ask for fewer keys",
+                text.len()
+            )));
+        }
+        // A run may be damaged, so no answer leaves unverified.
+        let trust = Checked { signed: &state.signed, report: &state.report };
+        let found = Answer::parse(&text)
+            .and_then(|answer| answer.verify(&trust, &question, Some(at)))
+            .map_err(|error| failed(&error))?;
+        Ok(Answered { text, found })
+    }
+
+    /// Forgets the sorted runs, because one of them is damaged.
+    fn sort_again(&self, reason: &str) -> ReadError {
+        *self.inner.proved_state.lock() = None;
+        self.inner.store.forget_sorted();
+        wrong(reason)
+    }
+
+    /// Waits for a state that covers so many leaves, and has one made if needed.
+    async fn state_covering(&self, size: TreeSize) -> Result<Arc<ProvedState>, PublishError> {
+        if self.follows_archive() {
+            let reason =
+                "this node follows an archive, and writes no state entry: ask a node of the ledger";
+            return Err(PublishError::Unavailable(reason.to_owned()));
+        }
+        let deadline = Instant::now() + Duration::from_millis(limits::STATE_WAIT_MS);
+        loop {
+            let reason = match self.proved_state().await {
+                Ok(Some(state)) if state.covers(size) => return Ok(state),
+                Ok(_) => {
+                    let leadership = *self.inner.leadership.borrow();
+                    let asked = async {
+                        match leadership {
+                            Leadership::Leading { .. } => self.make_state(size).await.map(drop),
+                            Leadership::Waiting { leader: Some(leader) } => {
+                                self.inner.publisher.fetch_state(leader, size).await
+                            }
+                            _ => Err("there is no leader".to_owned()),
+                        }
+                    };
+                    match tokio::time::timeout_at(deadline, asked).await {
+                        Ok(Ok(())) => continue,
+                        Ok(Err(reason)) => reason,
+                        Err(_) => return Err(PublishError::NotPublished),
+                    }
+                }
+                Err(reason) => reason,
+            };
+            if Instant::now() + ASK_AGAIN >= deadline {
+                return Err(PublishError::Unavailable(reason));
+            }
+            tokio::time::sleep(ASK_AGAIN).await;
+        }
+    }
+
+    /// The newest state that a published checkpoint ends with, if the ledger's newest key signed that checkpoint.
+    async fn proved_state(&self) -> Result<Option<Arc<ProvedState>>, String> {
+        let Some(published) = self.inner.publisher.newest_state() else {
+            return Ok(None);
+        };
+        let system_size = self.inner.store.system_size();
+        let known = self.inner.proved_state.lock().clone();
+        let known = known.filter(|known| known.published.note == published.note);
+        if known.as_ref().is_some_and(|known| known.system_size == system_size) {
+            return Ok(known);
+        }
+        let index = published.size.last_index().unwrap_or_default();
+        let entry = self.read_entry(index).await.map_err(|error| error.to_string())?;
+        let Some((entry, state)) = entry.and_then(|entry| {
+            let state = state_in(&entry.leaf, index)?;
+            Some((entry, state))
+        }) else {
+            return Ok(None);
+        };
+        let state = state.map_err(|error| error.to_string())?;
+        let sorted = match known {
+            Some(known) => known.sorted.clone(),
+            None => self.inner.publisher.sorted_at(state.covered).await?,
+        };
+        if sorted.state != state {
+            return Err("this node has sorted its entries differently than the others".to_owned());
+        }
+        let node = self.clone();
+        let proved = crate::world::blocking::run(move || {
+            let keys = announced::ledger_keys(&node.inner.store, &node.inner.keys.origin)?;
+            let (Some(keys), Ok(signed)) = (keys, SignedCheckpoint::parse(&published.note)) else {
+                return Ok(None);
+            };
+            let Ok(report) = keys.newest().evaluate(&signed) else { return Ok(None) };
+            let receipt = node.receipt(&entry, &published)?;
+            let state = ProvedState { published, receipt, sorted, signed, report, system_size };
+            Ok::<_, ReadError>(Some(Arc::new(state)))
+        });
+        let proved = proved.await.map_err(|error| error.to_string())?;
+        let proved = proved.map_err(|error| error.to_string())?;
+        self.inner.proved_state.lock().clone_from(&proved);
+        Ok(proved)
+    }
+
+    /// As leader, writes a state entry and publishes the tree head that ends with it, unless the newest state covers
+    /// `size` leaves.
+    pub(crate) async fn make_state(&self, size: TreeSize) -> Result<Arc<Published>, String> {
+        let inner = &self.inner;
+        let mut next = inner.next_state.lock().await;
+        if let Some(state) = self.proved_state().await?
+            && state.covers(size)
+        {
+            return Ok(Arc::clone(&state.published));
+        }
+        if let Some(next) = *next {
+            tokio::time::sleep_until(next).await;
+        }
+        self.expect_none_too_old(Feature::STATES).await.map_err(|error| error.to_string())?;
+        let began = Instant::now();
+        let state = inner.publisher.agree_on_state().await?;
+        *next = Some(began + STATE_INTERVAL);
+        inner.publisher.publish_state(self.write_state(&state)).await
+    }
+
+    /// Appends a state entry. Returns the tree size behind it.
+    async fn write_state(&self, state: &State) -> Result<TreeSize, String> {
+        let (sender, receiver) = oneshot::channel();
+        let kind = SystemKind::State as u16;
+        let unit = self.inner.preparer.system(kind, state.to_body().into(), Reply::One(sender));
+        self.inner.sequencer.submit(unit);
+        let appended = outcome(receiver).await.map_err(|error| error.to_string())?;
+        Ok(appended.first.tree_size())
+    }
+}
+
+fn wrong(reason: &str) -> ReadError {
+    ReadError::Damaged(format!(
+        "the sorted entries gave a wrong answer, and are sorted again: {reason}"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::access::rules::Writer;
+    use crate::node::options::NodeOptions;
+    use crate::sequencer::{Condition, Write, WriteKind};
+
+    /// Else a node that leads again later would insist on a tree head that the voters have left behind.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn state_that_was_given_up_does_not_end_a_later_checkpoint() {
+        let directory = tempfile::tempdir().unwrap();
+        let options = NodeOptions {
+            data_dir: directory.path().join("data"),
+            key_dir: directory.path().join("keys"),
+            disk_reserve_bytes: 0,
+            publish_interval_ms: 3_600_000,
+            ..NodeOptions::default()
+        };
+        let node = Node::start(options).await.unwrap();
+        let put = async || {
+            let write = Write {
+                key: "key".into(),
+                kind: WriteKind::Put { metadata: Default::default(), value: "value".into() },
+                condition: Condition::None,
+                idempotency_key: None,
+                writer: Writer::Anyone,
+            };
+            node.append(write).await.unwrap().tree_size
+        };
+        node.publish(put().await).await.unwrap();
+        let publisher = &node.inner.publisher;
+        publisher.publish_state(async { Err("leadership moved".to_owned()) }).await.unwrap_err();
+
+        let state = publisher.agree_on_state().await.unwrap();
+        let behind_state = node.write_state(&state).await.unwrap();
+        node.publish(put().await).await.unwrap();
+        assert_ne!(publisher.newest_state().map(|shown| shown.size), Some(behind_state));
+        node.shutdown().await;
+    }
+}

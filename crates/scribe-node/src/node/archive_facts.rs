@@ -1,0 +1,256 @@
+//! The archive's place and `archive_first` are facts of the ledger. Members with another place do not lead.
+//!
+//! The leader records by itself what weakens no promise: a first archive, `archive_first`, and without it a place that
+//! every voter has moved to. Any other change takes the operator's `scribe archive record`. So does raising the format
+//! level of an older ledger.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use super::{AdminError, ArchiveFacts, Feature, Inner, MemberStatus, Node};
+use crate::archive::settings::Settings;
+use crate::cluster::messages::{AdminAnswer, AdminRequest, admin};
+use crate::consensus::{Leadership, Proposal, ProposalResult};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+const SAME_HINT: &str = "give each member the same `archive` and `archive_first`, and restart it";
+
+pub(super) async fn run(inner: Weak<Inner>) {
+    let mut said = None;
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let Some(node) = Node::of(&inner) else { return };
+        node.notice_older_members().await;
+        node.keep_archive_facts().await;
+        // A node that catches up passes facts of the past.
+        let differs = node.differs_from_facts().filter(|_| node.ready().is_ok());
+        if let Some(problem) = differs.as_ref().filter(|_| differs != said) {
+            tracing::error!("{problem}");
+        }
+        said = differs;
+    }
+}
+
+/// The `archive_first` to record with the leader's own place, if the voters' settings are to be recorded without an operator.
+/// A voter that does not say has `None`.
+fn due(
+    recorded: Option<Settings>,
+    own: Settings,
+    voters: &[Option<Settings>],
+    was_restored: bool,
+) -> Option<bool> {
+    if own == Settings::NONE {
+        return None;
+    }
+    let Some(recorded) = recorded else {
+        let alike = voters.iter().filter(|voter| **voter == Some(own)).count();
+        return (alike > voters.len() / 2).then_some(own.first);
+    };
+    let all =
+        |holds: &dyn Fn(Settings) -> bool| voters.iter().all(|voter| voter.is_some_and(holds));
+    let first = recorded.first || all(&|voter| voter.first);
+    let is_new = Settings { first, ..own } != recorded;
+    // The old place would look complete, and a restore from there would sign a second history.
+    let may_move = !recorded.first || own.place == recorded.place || was_restored;
+    (is_new && may_move && all(&|voter| voter.place == own.place)).then_some(first)
+}
+
+/// `None` if the member does not answer, or is too old to say.
+fn settings_of(member: &MemberStatus) -> Option<Settings> {
+    let said = member.status.as_ref().ok()?;
+    Some(Settings { place: said.archive_place?, first: said.archive_first })
+}
+
+/// The settings of all voters that answer. Fails if they differ.
+fn common_settings(members: &[MemberStatus]) -> Result<Settings, AdminError> {
+    let voters = members.iter().filter(|member| member.member.voter);
+    let mut said = voters.filter_map(|voter| Some((voter.member.node_id, settings_of(voter)?)));
+    let (one, settings) = said.next().unwrap_or((0, Settings::NONE));
+    match said.find(|(_, other)| *other != settings) {
+        None => Ok(settings),
+        Some((other, _)) => Err(AdminError::Refused {
+            rule: format!("the nodes {one} and {other} have different archive settings"),
+            hint: Some(SAME_HINT.to_owned()),
+        }),
+    }
+}
+
+impl Node {
+    /// What the ledger has recorded about its archive, as of the last frame that this node has applied.
+    pub fn archive_facts(&self) -> Option<Arc<ArchiveFacts>> {
+        self.inner.store.applied().archive
+    }
+
+    /// Records the voters' `archive` and `archive_first` as facts of the ledger; `None` if they have no archive. Raises the
+    /// format level to 3.
+    ///
+    /// # Errors
+    /// The voters' settings differ, a member does not know the level, or there is no leader.
+    pub async fn record_archive(&self) -> Result<Option<Arc<ArchiveFacts>>, AdminError> {
+        let unavailable = |error: &dyn ToString| AdminError::Unavailable(error.to_string());
+        self.barrier().await.map_err(|error| unavailable(&error))?;
+        // Before the level rises: it never falls.
+        let settings = common_settings(&self.cluster_status().await)?;
+        if settings == Settings::NONE && self.archive_facts().is_none() {
+            return Ok(None);
+        }
+        self.require_level(Feature::ARCHIVE_FACTS).await?;
+        let request = AdminRequest { action: admin::RECORD_ARCHIVE, ..AdminRequest::default() };
+        self.ask_leader(request).await?;
+        self.barrier().await.map_err(|error| unavailable(&error))?;
+        Ok(self.archive_facts())
+    }
+
+    /// As leader, carries out an operator's [`Node::record_archive`].
+    pub(super) async fn record_archive_here(&self) -> AdminAnswer {
+        match common_settings(&self.cluster_status().await) {
+            Ok(settings) => self.propose_facts(settings.first).await,
+            Err(error) => AdminAnswer {
+                hint: error.hint().map(str::to_owned),
+                ..AdminAnswer::refused(error.to_string())
+            },
+        }
+    }
+
+    /// Records this node's own place.
+    async fn propose_facts(&self, first: bool) -> AdminAnswer {
+        let Leadership::Leading { term } = *self.inner.leadership.borrow() else {
+            return AdminAnswer::unavailable("this node does not lead".to_owned());
+        };
+        if self.format_level() < Feature::ARCHIVE_FACTS.level {
+            return AdminAnswer::unavailable("the format level has not risen yet".to_owned());
+        }
+        let url = self.inner.archive.as_ref().map(|archive| archive.options.bucket.url());
+        let facts = url.map(|url| ArchiveFacts::new(url, first));
+        if facts.as_ref() == self.archive_facts().as_deref() {
+            return AdminAnswer::default();
+        }
+        let mut pending = self.inner.consensus.propose(Proposal::Archive(facts), term).await;
+        match pending.result().await {
+            ProposalResult::Applied(_) => {
+                tracing::info!(archive = url, first, "the ledger has recorded its archive");
+                AdminAnswer::default()
+            }
+            _ => AdminAnswer::unavailable("leadership moved meanwhile".to_owned()),
+        }
+    }
+
+    /// In a new ledger: notes a member that is too old for the facts. Its later upgrade must not raise the level.
+    async fn notice_older_members(&self) {
+        let began_ledger = &self.inner.began_ledger;
+        let may_raise = self.inner.archive.is_some() && !self.format_level().is_recorded();
+        if !may_raise || !began_ledger.load(Ordering::Relaxed) {
+            return;
+        }
+        let mut answers = self.cluster_status().await.into_iter().flat_map(|member| member.status);
+        if answers.any(|said| said.level_known() < Feature::ARCHIVE_FACTS.level) {
+            began_ledger.store(false, Ordering::Relaxed);
+        }
+    }
+
+    /// As leader: records what is due, or hands over if this node's place is not the recorded one.
+    pub(super) async fn keep_archive_facts(&self) {
+        let inner = &self.inner;
+        let leads = matches!(*inner.leadership.borrow(), Leadership::Leading { .. });
+        if !leads || inner.options.importing || inner.keys.withheld().is_some() {
+            return;
+        }
+        let own = self.archive_settings();
+        let recorded = self.archive_facts().as_deref().map(Settings::recorded);
+        let may_record =
+            self.format_level().is_recorded() || inner.began_ledger.load(Ordering::Relaxed);
+        let is_settled = match recorded {
+            Some(recorded) => own.place == recorded.place && (recorded.first || !own.first),
+            None => own == Settings::NONE || !may_record,
+        };
+        if is_settled {
+            return;
+        }
+        let members = self.cluster_status().await;
+        let voters = || members.iter().filter(|member| member.member.voter);
+        if let Some(first) =
+            due(recorded, own, &voters().map(settings_of).collect::<Vec<_>>(), inner.was_restored)
+        {
+            // After a failure, the next round is the next attempt.
+            if self.require_level(Feature::ARCHIVE_FACTS).await.is_ok() {
+                self.propose_facts(first).await;
+            }
+        } else if let Some(recorded) = recorded.filter(|recorded| recorded.place != own.place) {
+            // A node that is not ready would hand leadership back.
+            let fits = |voter: &&MemberStatus| {
+                settings_of(voter).is_some_and(|settings| settings.place == recorded.place)
+                    && voter.status.as_ref().is_ok_and(|said| said.not_ready.is_none())
+            };
+            if let Some(to) = voters().find(fits).map(|voter| voter.member.node_id) {
+                tracing::warn!(
+                    to,
+                    "this node hands leadership over: it lacks the ledger's archive"
+                );
+                let _ = inner.consensus.transfer_leader(to).await;
+            }
+        }
+    }
+
+    /// Why this member does not keep the archive that the ledger has recorded, if so.
+    pub(super) fn differs_from_facts(&self) -> Option<String> {
+        let facts = self.archive_facts().filter(|_| !self.follows_archive())?;
+        let own = self.inner.options.bucket().map(|bucket| bucket.url());
+        (own != Some(&facts.url)).then(|| {
+            let signs = if facts.first { ", and signs nothing new" } else { "" };
+            format!(
+                "the ledger's archive is {facts}, this node's `archive` is {}: as leader it archives nothing{signs}. \
+                 Correct the setting, or make it the ledger's with `scribe archive record`",
+                own.unwrap_or("not set")
+            )
+        })
+    }
+
+    /// Warnings about members whose archive settings are not the recorded ones, or else not the leader's.
+    pub fn archive_warnings(&self, members: &[MemberStatus]) -> Vec<String> {
+        let facts = self.archive_facts().filter(|_| !self.follows_archive());
+        let leader = self.health().current_leader;
+        let leaders = members.iter().find(|member| Some(member.member.node_id) == leader);
+        let warning = |member: &MemberStatus| {
+            let (id, own) = (member.member.node_id, settings_of(member)?);
+            match &facts {
+                Some(facts) => (own.place != Settings::recorded(facts).place).then(|| {
+                    format!(
+                        "the `archive` of node {id} is not the ledger's, {}: correct it, or see `scribe archive record`",
+                        facts.url
+                    )
+                }),
+                None => (own != settings_of(leaders?)?).then(|| {
+                    format!("node {id} has other archive settings than the leader: {SAME_HINT}")
+                }),
+            }
+        };
+        members.iter().filter_map(warning).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leader_records_by_itself_only_what_weakens_no_promise() {
+        let at = |place, first| Some(Settings { place, first });
+        let due = |recorded, voters: [Option<Settings>; 3]| {
+            due(recorded, voters[0].unwrap(), &voters, false)
+        };
+        let none = Some(Settings::NONE);
+        assert_eq!(due(None, [at(1, true), at(1, true), none]), Some(true));
+        assert_eq!(due(None, [at(1, true), at(1, false), None]), None);
+        // A move needs every voter, and with `archive_first` an operator or a restore.
+        assert_eq!(due(at(1, false), [at(2, false); 3]), Some(false));
+        assert_eq!(due(at(1, false), [at(2, false), at(2, false), None]), None);
+        assert_eq!(due(at(1, true), [at(2, true); 3]), None);
+        let other = Settings { place: 2, first: false };
+        assert_eq!(super::due(at(1, true), other, &[Some(other)], true), Some(true));
+        assert_eq!(due(at(1, false), [at(1, true); 3]), Some(true));
+        assert_eq!(due(at(1, false), [at(1, true), at(1, true), at(1, false)]), None);
+        assert_eq!(due(at(1, true), [at(1, false); 3]), None);
+        assert_eq!(due(at(1, false), [none; 3]), None);
+    }
+}

@@ -1,0 +1,403 @@
+//! All metrics of a node, as Prometheus text.
+//!
+//! Values are read on request, so they cost a write nothing. Names end in their unit; counters in `_total`.
+
+use std::fmt::Write as _;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::{Node, OutsideStats};
+use crate::cluster::peer::{PeerStats, ServerStats};
+
+/// Renders every metric of a node.
+pub fn render(node: &Node) -> String {
+    let mut text = String::with_capacity(16_384);
+    let out = &mut text;
+    let health = node.health();
+    let published = node.checkpoint().map_or(0, |published| published.size.get());
+    let last_log_index = health.last_log_index.map_or(0, |index| index.0);
+    let last_applied = health.last_applied.map_or(0, |index| index.0);
+    metric(out, "scribe_tree_size_leaves Leaves applied on this node", node.applied_size().get());
+    metric(out, "scribe_published_size_leaves Leaves covered by the newest checkpoint", published);
+    metric(out, "scribe_format_level Format level of the ledger", node.format_level().get());
+    let known = super::FormatLevel::KNOWN.get();
+    metric(out, "scribe_format_level_max Highest format level that this node knows", known);
+    metric(out, "scribe_raft_term Current Raft term", health.current_term);
+    metric(out, "scribe_raft_is_leader 1 if this node believes it leads", health.is_leader);
+    metric(out, "scribe_raft_last_log_index Last Raft log index in the log", last_log_index);
+    metric(out, "scribe_raft_last_applied_log_index Last Raft log index applied", last_applied);
+    metric(out, "scribe_ready 1 if the node should be sent traffic", node.ready().is_ok());
+    let log = node.log_stats();
+    metric(out, "scribe_log_written_bytes_total Bytes written to the log", log.bytes_written);
+    metric(out, "scribe_log_frames_total Frames written to the log", log.frames_written);
+    metric(out, "scribe_log_syncs_total Syncs of the log", log.syncs);
+    metric(
+        out,
+        "scribe_log_sync_microseconds_total Time spent in syncs of the log",
+        log.sync_us_total,
+    );
+    let sequencer = node.sequencer_stats();
+    for (head, counter) in [
+        ("scribe_sequencer_frames_total Frames proposed", &sequencer.frames),
+        ("scribe_sequencer_leaves_total Leaves proposed", &sequencer.leaves),
+        (
+            "scribe_sequencer_rewinds_total Times the sequencer proposed its frames again",
+            &sequencer.rewinds,
+        ),
+        ("scribe_sequencer_overloaded_total Writes not admitted", &sequencer.overloaded),
+        ("scribe_sequencer_refusals_total Writes whose condition failed", &sequencer.refusals),
+        ("scribe_sequencer_replays_total Outcomes replayed by idempotency key", &sequencer.replays),
+    ] {
+        metric(out, head, load(counter));
+    }
+    metric(
+        out,
+        "scribe_sequencer_waiting_bytes Bytes of writes admitted and not answered",
+        node.admitted_bytes() as u64,
+    );
+    metric(out, "scribe_sealed_segments Sealed segments", node.sealed_segments() as u64);
+    repairs(out, node);
+    metric(
+        out,
+        "scribe_restoring 1 while this node resyncs the lost end of its log, and does not vote",
+        node.consensus().restoring().is_some(),
+    );
+    metric(
+        out,
+        "scribe_votes_withheld_total Votes and leadership that this node refused meanwhile",
+        load(node.consensus().votes_withheld()),
+    );
+    metric(
+        out,
+        "scribe_disk_free_bytes Free bytes on the data directory's file system",
+        node.free_bytes(),
+    );
+    metric(out, "scribe_disk_full 1 while writes are refused for lack of space", node.disk_full());
+    archive(out, node);
+    metric(
+        out,
+        "scribe_clock_ahead_seconds This machine's clock minus the ledger's time",
+        node.clock_ahead_ms() / 1_000,
+    );
+    metric(
+        out,
+        "scribe_entries_ahead_seconds Time of the newest entry minus the ledger's time, if it is later: a clock was wrong \
+         once",
+        node.entries_ahead_ms() / 1_000,
+    );
+    cluster(out, node);
+    outside_witnesses(out, node);
+    text
+}
+
+/// Damage found, and what became of it.
+fn repairs(out: &mut String, node: &Node) {
+    let (scrub, repaired) = (node.scrub_stats(), node.repair_stats());
+    for (head, counter) in [
+        ("scribe_scrub_bytes_total Bytes of sealed segments checked by the scrubber", &scrub.bytes),
+        ("scribe_scrub_damaged_total Times a sealed segment was found damaged", &scrub.damaged),
+        (
+            "scribe_scrub_unreadable_total Times a sealed segment could not be read",
+            &scrub.unreadable,
+        ),
+        (
+            "scribe_damaged_segments_total Sealed segments found damaged or missing",
+            &repaired.segments_damaged,
+        ),
+        ("scribe_mended_segments_total Sealed segments repaired", &repaired.segments_repaired),
+        ("scribe_mended_bytes_total Bytes of repaired segments", &repaired.repaired_bytes),
+        (
+            "scribe_mended_tree_segments_total Segments whose tree hashes were rebuilt",
+            &repaired.tree_segments_rebuilt,
+        ),
+        ("scribe_mend_failures_total Failed attempts at a repair", &repaired.failures),
+        (
+            "scribe_mended_indexes_total Times the key index was completed or rebuilt",
+            &repaired.indexes_repaired,
+        ),
+    ] {
+        metric(out, head, load(counter));
+    }
+    metric(
+        out,
+        "scribe_index_damaged 1 while the key index is damaged or lacks segments, and is being repaired",
+        node.index_is_damaged(),
+    );
+    let (done, total) = repaired.progress();
+    metric(
+        out,
+        "scribe_mending_done_bytes Bytes repaired of the segments that are damaged now",
+        done,
+    );
+    metric(out, "scribe_mending_bytes Bytes of the segments that are damaged now", total);
+}
+
+/// Metrics of the archive; none without one.
+fn archive(out: &mut String, node: &Node) {
+    if node.archive_facts().is_some() {
+        metric(
+            out,
+            "scribe_archive_setting_differs 1 while this node's `archive` is not the place that the ledger has recorded",
+            u64::from(node.differs_from_facts().is_some()),
+        );
+    }
+    if let Some((evicted, reads)) = node.evicted() {
+        for (head, value) in [
+            (
+                "scribe_evicted_segments Sealed segments whose entries are read from the archive",
+                evicted as u64,
+            ),
+            ("scribe_evicted_reads_total Reads of evicted segments", load(&reads.reads)),
+            (
+                "scribe_evicted_read_microseconds_total Time that reads of evicted segments took",
+                load(&reads.reads_us),
+            ),
+        ] {
+            metric(out, head, value);
+        }
+    }
+    if let Some(age) = node.follow_age() {
+        metric(
+            out,
+            "scribe_copy_age_seconds How long ago this copy for reading last had all of the archive",
+            age.as_secs(),
+        );
+    }
+    let (Some(status), Some(stats)) = (node.archive_status(), node.archive_stats()) else {
+        return;
+    };
+    for (head, value) in [
+        ("scribe_archive_size_leaves Leaves that the archive holds", status.size.get()),
+        (
+            "scribe_archive_behind_seconds How long the oldest entry has waited for the archive",
+            status.behind_ms / 1_000,
+        ),
+        (
+            "scribe_archive_failing 1 while the archive does not go on",
+            u64::from(status.problem.is_some()),
+        ),
+        (
+            "scribe_archive_taken 1 while another copy of the ledger has the archive's next name",
+            u64::from(status.taken),
+        ),
+        (
+            "scribe_archive_incomplete 1 while the archive lacks objects that no member can create again",
+            u64::from(status.incomplete),
+        ),
+        (
+            "scribe_archive_failures_total Requests to the object store that failed",
+            load(&stats.failures),
+        ),
+        (
+            "scribe_archive_sent_bytes_total Bytes of objects sent to the object store",
+            load(&stats.sent_bytes),
+        ),
+        (
+            "scribe_archive_received_bytes_total Bytes of objects received from the object store",
+            load(&stats.received_bytes),
+        ),
+    ] {
+        metric(out, head, value);
+    }
+    let requests = [("put", &stats.puts), ("get", &stats.gets), ("list", &stats.lists)];
+    let requests = requests.map(|(kind, counter)| (kind, load(counter)));
+    family(out, "scribe_archive_requests_total Requests to the object store", "kind", requests);
+}
+
+/// Metrics of outside witnesses. Only the leader submits checkpoints, so only it has all values.
+fn outside_witnesses(out: &mut String, node: &Node) {
+    let mut each = |head: &str, read: fn(&OutsideStats) -> u64| {
+        let witnesses = node.outside_witnesses();
+        let values = witnesses.map(|(witness, stats)| (label(witness.name()), read(stats)));
+        family(out, head, "witness", values);
+    };
+    each(
+        "scribe_outside_witness_cosigned_size_leaves Largest tree size that a witness cosigned",
+        |stats| load(&stats.cosigned_size),
+    );
+    each(
+        "scribe_outside_witness_cosigned_timestamp_seconds When the witness cosigned it, by its own clock",
+        |stats| load(&stats.cosigned_at_s),
+    );
+    each(
+        "scribe_outside_witness_failures_total Submissions that brought no cosignature",
+        |stats| load(&stats.failures),
+    );
+    each(
+        "scribe_outside_witness_forks_total Submissions refused because the witness holds another history of this ledger",
+        |stats| load(&stats.forks),
+    );
+    each(
+        "scribe_outside_witness_failing 1 if the last submission brought no cosignature",
+        |stats| u64::from(stats.failing.load(Ordering::Relaxed)),
+    );
+}
+
+fn cluster(out: &mut String, node: &Node) {
+    let consensus = node.consensus();
+    let own = consensus.node_id();
+    let members = consensus.members();
+    let voters = members.iter().filter(|member| member.voter).count() as u64;
+    let itself = members.iter().find(|member| member.node_id == own);
+    let (fetched, to_fetch) = consensus.catch_up().bytes();
+    metric(
+        out,
+        "scribe_cluster_members Members this node knows of, itself among them",
+        members.len() as u64,
+    );
+    metric(out, "scribe_cluster_voters Voters this node knows of, itself among them", voters);
+    metric(out, "scribe_cluster_is_member 1 if this node is a member", itself.is_some());
+    metric(
+        out,
+        "scribe_cluster_is_voter 1 if this node is a voter",
+        itself.is_some_and(|member| member.voter),
+    );
+    metric(
+        out,
+        "scribe_catch_up_fetched_bytes Bytes of segments fetched in the current or last transfer",
+        fetched,
+    );
+    metric(
+        out,
+        "scribe_catch_up_bytes Bytes of segments to fetch in the current or last transfer",
+        to_fetch,
+    );
+    let matched = members
+        .iter()
+        .filter(|member| member.node_id != own)
+        .filter_map(|member| Some((member.node_id, member.matched?.0)));
+    family(
+        out,
+        "scribe_peer_matched_log_index Last log index a peer is known to have; on the leader alone",
+        "peer",
+        matched,
+    );
+    calls(out, &consensus.peer_stats());
+    if let Some(stats) = node.peer_server_stats() {
+        answers(out, &stats);
+    }
+}
+
+/// Connections from this node to its peers.
+fn calls(out: &mut String, peers: &[PeerStats]) {
+    let mut each = |head: &str, read: fn(&PeerStats) -> u64| {
+        family(out, head, "peer", peers.iter().map(|peer| (peer.target, read(peer))));
+    };
+    each("scribe_peer_connections_opened_total Connections ever opened to a peer", |peer| {
+        peer.connections_opened
+    });
+    each("scribe_peer_connections_open Open connections to a peer", |peer| peer.connections_open);
+    each("scribe_peer_calls_total Calls to a peer", |peer| peer.calls);
+    each("scribe_peer_call_failures_total Calls to a peer that got no answer", |peer| {
+        peer.failures
+    });
+    each("scribe_peer_sent_bytes_total Bytes sent to a peer, before encryption", |peer| {
+        peer.bytes_sent
+    });
+    each("scribe_peer_received_bytes_total Bytes received from a peer, after decryption", |peer| {
+        peer.bytes_received
+    });
+    each(
+        "scribe_peer_last_call_microseconds How long the last answered call to a peer took",
+        |peer| peer.last_rtt_us,
+    );
+}
+
+/// Connections from other nodes to this one.
+fn answers(out: &mut String, stats: &ServerStats) {
+    for (head, value) in [
+        (
+            "scribe_peer_server_connections_accepted_total Connections accepted from other nodes",
+            stats.accepted,
+        ),
+        ("scribe_peer_server_connections_open Open connections from other nodes", stats.open),
+        ("scribe_peer_server_handshaking Connections in their handshake", stats.handshaking),
+        ("scribe_peer_server_requests_total Requests of other nodes", stats.requests),
+        (
+            "scribe_peer_server_displaced_total Connections closed to make room for newer ones",
+            stats.displaced,
+        ),
+        (
+            "scribe_peer_server_received_bytes_total Bytes received on connections from other nodes",
+            stats.bytes_received,
+        ),
+        (
+            "scribe_peer_server_sent_bytes_total Bytes sent on connections from other nodes",
+            stats.bytes_sent,
+        ),
+    ] {
+        metric(out, head, value);
+    }
+    let refused = stats.refused.iter().map(|(code, count)| (code.name(), *count));
+    family(
+        out,
+        "scribe_peer_server_refused_total Connections refused, by reason",
+        "reason",
+        refused,
+    );
+}
+
+fn load(counter: &AtomicU64) -> u64 {
+    counter.load(Ordering::Relaxed)
+}
+
+/// Escapes the value of a label.
+pub fn label(value: &str) -> String {
+    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+}
+
+/// Writes a metric without labels. `head` is its name, a space and its help text, as in the output.
+pub fn metric(out: &mut String, head: &str, value: impl Into<i128>) {
+    family(out, head, "", [("", value)]);
+}
+
+/// Writes one metric: a line for each value of a label, or one line if the label has no name. Nothing without values.
+pub fn family<T: std::fmt::Display>(
+    out: &mut String,
+    head: &str,
+    label: &str,
+    values: impl IntoIterator<Item = (T, impl Into<i128>)>,
+) {
+    let mut values = values.into_iter().peekable();
+    if values.peek().is_none() {
+        return;
+    }
+    let name = head.split(' ').next().unwrap_or_default();
+    let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
+    // Writing to a String cannot fail.
+    let _ = writeln!(out, "# HELP {head}\n# TYPE {name} {kind}");
+    for (which, value) in values {
+        let value: i128 = value.into();
+        let _ = match label {
+            "" => writeln!(out, "{name} {value}"),
+            label => writeln!(out, "{name}{{{label}=\"{which}\"}} {value}"),
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_peer_has_a_line_under_one_head() {
+        let peer = |target, calls| PeerStats {
+            target,
+            connections_opened: 1,
+            connections_open: 1,
+            calls,
+            failures: 0,
+            bytes_sent: 0,
+            bytes_received: 0,
+            last_rtt_us: 0,
+        };
+        let mut out = String::new();
+        calls(&mut out, &[peer(2, 7), peer(3, 9)]);
+        assert!(out.contains(
+            "# HELP scribe_peer_calls_total Calls to a peer\n# TYPE scribe_peer_calls_total counter\n\
+             scribe_peer_calls_total{peer=\"2\"} 7\nscribe_peer_calls_total{peer=\"3\"} 9\n"
+        ));
+        let mut none = String::new();
+        calls(&mut none, &[]);
+        assert_eq!(none, "");
+    }
+}

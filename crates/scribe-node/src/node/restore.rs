@@ -1,0 +1,257 @@
+//! Makes a ledger from its archive, in an empty data directory.
+//!
+//! Sealed segments are fetched, checked and installed as those of another node are, and the frames behind them are
+//! appended. Behind the last frame goes a membership with one new node, in a higher term. The archive is only read: the
+//! first start appends that frame to it, see `take_over_archive`. If another node has written there since, the start is
+//! refused. So a forgotten node of the old cluster and the restored one cannot both go on.
+
+mod error;
+mod fetch;
+mod first_start;
+mod room;
+
+use std::io;
+use std::path::Path;
+
+use scribe_proof::hash::Hash;
+use scribe_proof::index::TreeSize;
+
+use self::fetch::{Fetched, append, expect_same_job, fetch, on_disk};
+use self::first_start::{BEGINS, CUT, FOLLOWS, UNFINISHED, mark};
+use self::room::Room;
+use super::opening::open_stopped;
+use super::options::{NodeOptions, StartError};
+use super::restriction::Restriction;
+use crate::archive::bucket::{Bucket, Owner};
+use crate::archive::cursor::{Cursor, Place};
+use crate::archive::fetch::FetchError;
+use crate::archive::progress::ArchiveOptions;
+use crate::consensus::{self, NodeId, PeerAddress};
+use crate::keys::KeyDir;
+use crate::sequencer::current_rules::CurrentRules;
+use crate::store::Store;
+use crate::store::error::IoContext as _;
+use crate::store::log::files::vote::{give_to, read_identity};
+use crate::store::log::options::LogIdentity;
+use crate::store::segment::format::SegmentHeader;
+use crate::store::segment::frame::{LogId, Vote};
+use crate::world::blocking;
+use crate::world::disk::real::RealDisk;
+
+pub use self::error::RestoreError;
+pub use self::fetch::Until;
+pub use self::first_start::RESTORED_FILE;
+pub(super) use self::first_start::{is_pending, refuse_unfinished, take_over_archive};
+
+/// Id of a node that is no member. No member has it.
+const FOLLOWER: NodeId = 0;
+
+/// What was restored.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Restored {
+    /// Name of the ledger when its archive was begun.
+    pub origin: String,
+    /// Number of entries.
+    pub size: TreeSize,
+    /// Whether the archive goes on after them. Then only new keys may sign for the directory.
+    pub cut: bool,
+    /// Root hash over them.
+    pub root: Hash,
+    /// Time of the newest entry, milliseconds since 1970.
+    pub newest_ms: u64,
+    /// Id of the new node.
+    pub node_id: NodeId,
+    /// Names of those who have rights by the last access entry.
+    pub principals: Vec<String>,
+}
+
+/// Restores a ledger into the data directory of `options`. An interrupted restore goes on where it stopped. `progress` gets
+/// the bytes done and the bytes in all.
+///
+/// No key signs for the directory before [`trust_checkpoint`](super::repair::trust_checkpoint) or
+/// [`new_keys`](super::repair::new_keys) has succeeded.
+///
+/// # Errors
+/// See [`RestoreError`]. The archive and the key directory are never changed.
+pub async fn restore(
+    options: &NodeOptions,
+    bucket: &Bucket,
+    until: Until,
+    progress: impl FnMut(u64, u64),
+) -> Result<Restored, RestoreError> {
+    restore_at_least(options, bucket, None, until, TreeSize::EMPTY, progress).await
+}
+
+/// As [`restore`], for a ledger that is known to have signed `signed` entries. If fewer are restored, only new keys may sign.
+/// The sealed segments are copied to `new_archive`, where the ledger is to go on under new keys.
+pub async fn restore_at_least(
+    options: &NodeOptions,
+    bucket: &Bucket,
+    new_archive: Option<&Bucket>,
+    until: Until,
+    signed: TreeSize,
+    mut progress: impl FnMut(u64, u64),
+) -> Result<Restored, RestoreError> {
+    // The last file is written after the store has given up its lock.
+    let _visit = crate::world::owners::Visit::begin(&options.data_dir);
+    let data_dir = &options.data_dir;
+    let shown = bucket.checkpoint().await?.and_then(Result::ok);
+    let shown = shown.as_ref().map(|shown| shown.checkpoint());
+    let signed = shown.map_or(signed, |shown| shown.size.max(signed));
+    let owner = owner_of(bucket, shown.map(|shown| &shown.origin[..])).await?;
+    let store = open(options, bucket, &owner, until, UNFINISHED).await?;
+    let address =
+        PeerAddress { raft_addr: options.raft_addr.clone(), http_addr: options.http_addr.clone() };
+    let filled = async {
+        let room = match new_archive {
+            Some(new) => Room::in_new_archive(options, &store, bucket, new, &owner).await?,
+            // A ledger that is cut goes on in another archive, so it evicts nothing to this one.
+            None if until != Until::END => Room::on_disk(&store)?,
+            None => Room::in_archive(options, bucket),
+        };
+        let Fetched { cut, .. } = fetch(&store, bucket, until, &room, &mut progress).await?;
+        // The old archive would not keep the old nodes from going on.
+        let cut = cut || new_archive.is_some();
+        let end = on_disk(&store, move |store| finish(store, address)).await?;
+        let rules = CurrentRules::new(store.clone()).get().await;
+        Ok::<_, RestoreError>((cut, end, rules.context("read the access rules in", data_dir)?))
+    };
+    let filled = filled.await;
+    close(&store).await?;
+    let (cut, End { size, root, newest_ms, node_id, term }, rules) = filled?;
+    let restriction = if cut || size < signed { Restriction::Cut } else { Restriction::Untrusted };
+    restriction.store(data_dir, None)?;
+    // Crash here: the directory is of no node. The next restore fetches the end again.
+    give_to(&RealDisk, data_dir, node_id, Vote { term, node_id, committed: true })?;
+    mark(data_dir, &format!("{}{node_id}\n", if cut { CUT } else { BEGINS }))?;
+    let principals =
+        rules.to_wire().principals.into_iter().map(|known| known.principal.name).collect();
+    Ok(Restored { origin: owner.origin, size, cut, root, newest_ms, node_id, principals })
+}
+
+/// Fills the data directory of a node that follows an archive. Returns the place behind what it has.
+///
+/// # Errors
+/// See [`RestoreError`].
+pub async fn follow(
+    options: &NodeOptions,
+    bucket: &Bucket,
+    mut progress: impl FnMut(u64, u64),
+) -> Result<Cursor, RestoreError> {
+    let owner = bucket.owner().await?.ok_or_else(|| no_archive(bucket))?;
+    let store = open(options, bucket, &owner, Until::END, FOLLOWS).await?;
+    let room = Room::in_archive(options, bucket);
+    let fetched = fetch(&store, bucket, Until::END, &room, &mut progress).await;
+    close(&store).await?;
+    // Keys of its own: it shows what the ledger's keys signed, and signs nothing that leaves it.
+    KeyDir::open_or_create(&options.key_dir, Some(&owner.origin), FOLLOWER)
+        .map_err(StartError::from)?;
+    match fetched {
+        Ok(fetched) => Ok(fetched.cursor),
+        Err(RestoreError::Partly { error, .. }) => Err(RestoreError::Fetch(*error)),
+        Err(error) => Err(error),
+    }
+}
+
+fn no_archive(bucket: &Bucket) -> RestoreError {
+    RestoreError::NoArchive { url: bucket.url().to_owned() }
+}
+
+/// Whose log an archive holds. If the store has lost the object `ledger`, the first segment's header has the id, too.
+async fn owner_of(bucket: &Bucket, origin: Option<&str>) -> Result<Owner, RestoreError> {
+    let (owner, first) = (bucket.owner().await?, Place { segment: 0, offset: 0 });
+    let Some(piece) = bucket.read(&first.name()).await? else {
+        return Err(match bucket.pieces_from(0).await?.is_empty() {
+            true => no_archive(bucket),
+            false => FetchError::missing(first).into(),
+        });
+    };
+    let from_header = || {
+        let cluster_id = SegmentHeader::parse(&piece).ok()?.cluster_id;
+        Some(Owner { origin: origin.unwrap_or("a ledger of unknown name").to_owned(), cluster_id })
+    };
+    owner.or_else(from_header).ok_or_else(|| no_archive(bucket))
+}
+
+/// Opens the store in an empty directory, or in one whose restore is to go on. Marks the directory with `state`.
+async fn open(
+    options: &NodeOptions,
+    bucket: &Bucket,
+    owner: &Owner,
+    until: Until,
+    state: &str,
+) -> Result<Store, RestoreError> {
+    let data_dir = &options.data_dir;
+    let identity = begin(data_dir, owner, state)?;
+    // Evicted segments are read from this archive, whatever the settings name.
+    let archive = ArchiveOptions {
+        bucket: bucket.clone(),
+        interval_ms: 0,
+        keep_bytes: None,
+        tiles: false,
+        first: false,
+    };
+    let reading = NodeOptions { archive: Some(archive), ..options.clone() };
+    let opened = blocking::run(move || open_stopped(&reading, identity)).await;
+    let store = opened.map_err(io::Error::other).context("open", data_dir)??.store;
+    // Only now: the store has locked the directory.
+    let marked =
+        expect_same_job(&store, bucket, until).await.and_then(|()| Ok(mark(data_dir, state)?));
+    if marked.is_err() {
+        close(&store).await?;
+    }
+    marked.map(|()| store)
+}
+
+async fn close(store: &Store) -> Result<(), RestoreError> {
+    on_disk(store, |store| {
+        store.shutdown();
+        Ok(())
+    })
+    .await
+}
+
+/// Prepares an empty directory. Changes nothing in one whose restore is to go on.
+fn begin(data_dir: &Path, owner: &Owner, state: &str) -> Result<LogIdentity, RestoreError> {
+    let new = LogIdentity { cluster_id: owner.cluster_id, node_id: FOLLOWER };
+    let path = data_dir.display().to_string();
+    let found = std::fs::read_to_string(data_dir.join(RESTORED_FILE));
+    // A directory that follows is not restored into, and the other way round.
+    if found.is_ok_and(|found| (found == FOLLOWS) == (state == FOLLOWS)) {
+        let identity = read_identity(&RealDisk, data_dir)?.unwrap_or(new);
+        if identity.cluster_id != owner.cluster_id {
+            let reason = format!("it is of another ledger than `{}`", owner.origin);
+            return Err(RestoreError::OtherRestore { path, reason });
+        }
+        return Ok(identity);
+    }
+    std::fs::create_dir_all(data_dir).context("create", data_dir)?;
+    let mut files = std::fs::read_dir(data_dir).context("list", data_dir)?;
+    // A new volume has this folder.
+    if files.any(|file| !file.is_ok_and(|file| file.file_name() == "lost+found")) {
+        return Err(RestoreError::NotEmpty { path });
+    }
+    mark(data_dir, state)?;
+    Ok(new)
+}
+
+struct End {
+    size: TreeSize,
+    root: Hash,
+    newest_ms: u64,
+    node_id: NodeId,
+    term: u64,
+}
+
+/// Applies the rest of the log, and makes a new node its only member.
+fn finish(store: &Store, address: PeerAddress) -> io::Result<End> {
+    consensus::replay(store)?;
+    let applied = store.applied();
+    let root = store.root_at(applied.tree_size)?;
+    let last = store.log().last();
+    let voted = store.log().vote().map_or(0, |vote| vote.term);
+    let term = last.map_or(0, |last: LogId| last.term).max(voted) + 1;
+    let (node_id, frames) = consensus::only_member(last, term, address)?;
+    append(store.log(), frames)?;
+    Ok(End { size: applied.tree_size, root, newest_ms: applied.last_timestamp_ms, node_id, term })
+}

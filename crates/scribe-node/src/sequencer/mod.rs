@@ -1,0 +1,892 @@
+//! The leader's only proposer: puts waiting writes into frames, proposes the frames, and answers every writer.
+//!
+//! One task does all of it, only while this node leads and has applied an entry of its own term: earlier entries are
+//! settled then. Each rule below prevents a schedule that would lose or double a write:
+//!
+//! - **The leader decides.** It judges conditions and idempotency keys against the applied state and the frames in
+//!   flight. Leaf indexes, timestamps and salts are in the frame. Followers judge nothing.
+//! - **Frames keep their order.** They enter the Raft log in the order they were built, bound to this term. After a
+//!   refused, void or unknown frame, the task waits for every frame in flight and starts over from the applied state.
+//!   It proposes only those writes again that *certainly* were not written.
+//! - **A refusal is a read.** A failed condition is reported once the versions it saw are applied, and after a read
+//!   barrier that began later, on the same leader in the same term. A replayed outcome is applied already and needs
+//!   no barrier.
+//! - **A refusal with an idempotency key is a write.** It is reported once the log says that the key is used up. An
+//!   earlier attempt that arrives late, at any leader, then gets the same answer and is not written.
+//! - **The leader judges who may write**, by the access entries before the write. Behind a change of the access rules,
+//!   no frame is built until the change is applied. So no entry of a principal follows its removal.
+//! - **Back-pressure happens here.** Above a limit of bytes and writes, a write is refused at once. No write waits
+//!   for sealing.
+
+mod building;
+pub mod clock;
+pub mod current_rules;
+mod draft;
+pub mod error;
+pub mod forward;
+pub mod job;
+mod overlay;
+mod repeated;
+mod rights;
+mod room;
+mod submission;
+
+#[doc(hidden)]
+pub use crate::aliases::in_sequencer::*;
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use clock::LedgerTime;
+use draft::Draft;
+use overlay::{InFlightState, Overlay};
+use scribe_proof::hash::Hash;
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::{LeafKind, Prev};
+use scribe_proof::tree::HashReader as _;
+use tokio::sync::{mpsc, watch};
+
+pub use crate::ledger::opening::ImportedEntry;
+pub use room::DiskRoom;
+pub(crate) use submission::UnitAppended;
+pub use submission::{
+    Appended, Condition, Operation, Transaction, TransactionAppended, Write, WriteKind, check_key,
+};
+pub(crate) use submission::{Collector, Permit, Preparer, Reply, Unit, UnitOutcome};
+use submission::{Content, Idempotency, Prepared};
+
+use self::current_rules::CurrentRules;
+use self::error::AppendError;
+use self::rights::{Written, judge_writer};
+use crate::access::rules::Rules;
+use crate::consensus::{
+    AppliedOutcome, ConsensusNode, Leadership, PendingProposal, Proposal, ProposalResult,
+};
+use crate::ledger::EntriesFrame;
+use crate::ledger::batch::{BatchBuilder, IdempotencyDigest, REFUSALS_TERM};
+use crate::limits;
+use crate::store::Store;
+
+/// Pause before proposing again after the leader's lease had lapsed, as right after an election.
+const LEASE_RETRY_PAUSE: Duration = Duration::from_millis(5);
+const OVERLOADED_RETRY_MS: u64 = 50;
+
+/// Counters, for metrics.
+#[derive(Debug, Default)]
+pub struct SequencerStats {
+    /// Frames proposed.
+    pub frames: AtomicU64,
+    /// Leaves in them.
+    pub leaves: AtomicU64,
+    /// Times it started over from the applied state.
+    pub rewinds: AtomicU64,
+    /// Writes not admitted.
+    pub overloaded: AtomicU64,
+    /// Conditions that did not hold.
+    pub refusals: AtomicU64,
+    /// Outcomes replayed by idempotency key.
+    pub replays: AtomicU64,
+}
+
+/// The queue of the sequencer. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Sequencer {
+    sender: mpsc::Sender<Unit>,
+    admitted_bytes: Arc<AtomicUsize>,
+    stats: Arc<SequencerStats>,
+}
+
+impl Sequencer {
+    /// Starts the task. It ends when every handle is dropped.
+    pub fn start(
+        consensus: ConsensusNode,
+        store: Store,
+        time: LedgerTime,
+        disk_room: Arc<DiskRoom>,
+        rules: CurrentRules,
+    ) -> (Self, tokio::task::JoinHandle<()>) {
+        let (sender, receiver) = mpsc::channel(limits::SEQUENCER_SUBMISSIONS_MAX);
+        let stats = Arc::new(SequencerStats::default());
+        let task = Task {
+            leadership: consensus.leadership(),
+            consensus,
+            store,
+            time,
+            receiver,
+            pending: VecDeque::new(),
+            term: 0,
+            disk_room,
+            rules,
+            written: Written::default(),
+            stats: Arc::clone(&stats),
+        };
+        let handle = tokio::spawn(task.run());
+        (Self { sender, admitted_bytes: Arc::default(), stats }, handle)
+    }
+
+    /// Resolves once the task has ended, at shutdown or after a failure.
+    pub async fn ended(&self) {
+        self.sender.closed().await;
+    }
+
+    /// Counters.
+    pub fn stats(&self) -> &SequencerStats {
+        &self.stats
+    }
+
+    /// Bytes admitted and not yet answered.
+    pub fn admitted_bytes(&self) -> usize {
+        self.admitted_bytes.load(Ordering::Acquire)
+    }
+
+    /// Admits a unit, or answers it with `overloaded`.
+    pub(crate) fn submit(&self, mut unit: Unit) {
+        // Each unit counts a little more than its bytes, which bounds millions of empty writes, too.
+        let bytes = unit.byte_length + 128;
+        let before = self.admitted_bytes.fetch_add(bytes, Ordering::AcqRel);
+        unit.permit = Some(Permit { bytes, admitted: Arc::clone(&self.admitted_bytes) });
+        // A client that fills the queue must not keep the operator from removing it.
+        let urgent = unit.if_epoch.is_some();
+        if before > 0 && before + bytes > limits::SEQUENCER_BYTES_MAX && !urgent {
+            self.stats.overloaded.fetch_add(1, Ordering::Relaxed);
+            return answer(
+                unit,
+                &Err(AppendError::Overloaded { retry_after_ms: OVERLOADED_RETRY_MS }),
+            );
+        }
+        match self.sender.try_send(unit) {
+            Ok(()) => {}
+            Err(mpsc::error::TrySendError::Full(unit)) => {
+                self.stats.overloaded.fetch_add(1, Ordering::Relaxed);
+                answer(unit, &Err(AppendError::Overloaded { retry_after_ms: OVERLOADED_RETRY_MS }));
+            }
+            Err(mpsc::error::TrySendError::Closed(unit)) => {
+                answer(
+                    unit,
+                    &Err(AppendError::Unavailable("the node is shutting down".to_owned())),
+                );
+            }
+        }
+    }
+}
+
+fn answer(mut unit: Unit, outcome: &UnitOutcome) {
+    let mut replies = std::mem::take(&mut unit.replies).into_iter();
+    if let Some(first) = replies.next() {
+        first.send(outcome.clone());
+    }
+    // Writers that repeated the request learn that their answer is a replay.
+    for reply in replies {
+        let mut outcome = outcome.clone();
+        if let Ok(appended) = &mut outcome {
+            appended.replayed = true;
+        }
+        reply.send(outcome);
+    }
+}
+
+struct Task {
+    consensus: ConsensusNode,
+    store: Store,
+    time: LedgerTime,
+    leadership: watch::Receiver<Leadership>,
+    receiver: mpsc::Receiver<Unit>,
+    /// Units that are in no frame yet, oldest first.
+    pending: VecDeque<Unit>,
+    /// The term served now, or last.
+    term: u64,
+    /// Whether new entries are refused for lack of space. A repeated write still gets its outcome.
+    disk_room: Arc<DiskRoom>,
+    rules: CurrentRules,
+    written: Written,
+    stats: Arc<SequencerStats>,
+}
+
+enum Ended {
+    /// Serve again if this node still leads.
+    Rewind { pause: bool },
+    /// Every handle was dropped.
+    Closed,
+}
+
+struct InFlight {
+    number: u64,
+    pending: PendingProposal,
+    first: LeafIndex,
+    units: Vec<Placed>,
+    /// Refusals that rest on this frame, reported once it is applied.
+    refusals: Vec<Refusal>,
+}
+
+struct Placed {
+    unit: Unit,
+    /// Position of its first leaf in the frame.
+    start: usize,
+    count: usize,
+    timestamp_ms: u64,
+}
+
+struct Refusal {
+    unit: Unit,
+    error: AppendError,
+}
+
+enum Verdict {
+    Accept(Vec<Prev>),
+    /// An earlier request has this outcome already.
+    Replay(UnitAppended),
+    /// The same request is in flight: it gets the same outcome.
+    Join {
+        frame: u64,
+        unit: usize,
+    },
+    /// It must not be written. `saw` is the newest frame in flight that the refusal rests on.
+    Refuse {
+        error: AppendError,
+        saw: Option<u64>,
+    },
+    /// It must not be written, and no earlier attempt with its idempotency key may be written later.
+    RefuseForGood(AppendError),
+}
+
+impl Task {
+    async fn run(mut self) {
+        loop {
+            let leadership = *self.leadership.borrow_and_update();
+            let ended = match leadership {
+                Leadership::Leading { term } => self.serve(term).await,
+                Leadership::Waiting { leader } => self.wait(leader).await,
+                Leadership::Stopped => {
+                    self.refuse_all("consensus has stopped").await;
+                    return;
+                }
+            };
+            match ended {
+                Ended::Rewind { pause: true } => tokio::time::sleep(LEASE_RETRY_PAUSE).await,
+                Ended::Rewind { pause: false } => {}
+                Ended::Closed => return,
+            }
+        }
+    }
+
+    /// Another node leads, or none: refuses writes until that changes.
+    async fn wait(&mut self, leader: Option<u64>) -> Ended {
+        let error = match leader {
+            Some(id) => AppendError::NotLeader {
+                leader: self.consensus.peer_address(id).map(|address| address.http_addr),
+            },
+            None => AppendError::Unavailable("no leader is known yet".to_owned()),
+        };
+        for unit in self.pending.drain(..) {
+            answer(unit, &Err(error.clone()));
+        }
+        tokio::select! {
+            changed = self.leadership.changed() => {
+                if changed.is_err() { Ended::Closed } else { Ended::Rewind { pause: false } }
+            }
+            unit = self.receiver.recv() => match unit {
+                Some(unit) => {
+                    answer(unit, &Err(error));
+                    Ended::Rewind { pause: false }
+                }
+                None => Ended::Closed,
+            },
+        }
+    }
+
+    async fn refuse_all(&mut self, reason: &str) {
+        let error = AppendError::Unavailable(reason.to_owned());
+        for unit in self.pending.drain(..) {
+            answer(unit, &Err(error.clone()));
+        }
+        while let Some(unit) = self.receiver.recv().await {
+            answer(unit, &Err(error.clone()));
+        }
+    }
+
+    /// Serves as the leader of `term` until anything goes wrong.
+    async fn serve(&mut self, term: u64) -> Ended {
+        self.term = term;
+        tokio::select! {
+            () = self.time.settled() => {}
+            changed = self.leadership.changed() => {
+                return if changed.is_ok() { Ended::Rewind { pause: false } } else { Ended::Closed };
+            }
+        }
+        let applied = self.store.applied();
+        let mut overlay = Overlay {
+            next_index: applied.tree_size.next_index(),
+            last_timestamp_ms: applied.last_timestamp_ms,
+            next_frame: 0,
+            frames: VecDeque::new(),
+            keys: HashMap::new(),
+            idempotency: HashMap::new(),
+        };
+        let mut incoming = Vec::new();
+        loop {
+            while self.is_worth_a_frame(&overlay) {
+                self.propose_frame(term, &mut overlay).await;
+            }
+            let room = overlay.frames.len() < limits::FRAMES_IN_FLIGHT_MAX
+                && self.pending.len() < limits::FRAME_OPERATIONS_MAX;
+            tokio::select! {
+                biased;
+                result = front_result(&mut overlay.frames), if !overlay.frames.is_empty() => {
+                    if let Some(ended) = self.settle(&mut overlay, result).await {
+                        return ended;
+                    }
+                }
+                changed = self.leadership.changed() => {
+                    let same = changed.is_ok() && *self.leadership.borrow_and_update() == Leadership::Leading { term };
+                    if !same {
+                        self.rewind(&mut overlay).await;
+                        return if changed.is_ok() { Ended::Rewind { pause: false } } else { Ended::Closed };
+                    }
+                }
+                count = self.receiver.recv_many(&mut incoming, limits::FRAME_OPERATIONS_MAX), if room => {
+                    if count == 0 {
+                        self.rewind(&mut overlay).await;
+                        return Ended::Closed;
+                    }
+                    self.pending.extend(incoming.drain(..));
+                }
+            }
+        }
+    }
+
+    /// With no frame in flight: at once, so that a lone write never waits. Otherwise only a frame as full as the
+    /// fullest in flight, so that a busy leader proposes few large frames. Results trigger the next check, no timer.
+    fn is_worth_a_frame(&self, overlay: &Overlay) -> bool {
+        if self.pending.is_empty() || overlay.frames.len() >= limits::FRAMES_IN_FLIGHT_MAX {
+            return false;
+        }
+        // Writes after a change of the access rules are judged by the new rules.
+        if overlay.frames.iter().any(InFlight::changes_rules) {
+            return false;
+        }
+        let fullest = overlay
+            .frames
+            .iter()
+            .map(|frame| frame.units.len().max(frame.refusals.len()))
+            .max()
+            .unwrap_or(0);
+        let enough = fullest.min(limits::FRAME_OPERATIONS_MAX / 2);
+        self.pending.len() >= enough
+            || self.pending.iter().map(|unit| unit.byte_length).sum::<usize>()
+                >= limits::FRAME_BYTES_TARGET
+    }
+
+    /// Proposes a frame of waiting units. The others are answered, or wait for a frame in flight.
+    async fn propose_frame(&mut self, term: u64, overlay: &mut Overlay) {
+        // The ledger and its operators write also when an access entry is damaged.
+        let rules = self.rules.get().await.map_err(|error| {
+            AppendError::Unavailable(format!("the access rules cannot be read: {error}"))
+        });
+        let number = overlay.next_frame;
+        // Refusals that use up their keys go into a second frame, after this one.
+        let refusals_frame = number + 1;
+        let first = overlay.next_index;
+        let mut draft = Draft {
+            builder: BatchBuilder::new(),
+            first,
+            last_timestamp_ms: overlay.last_timestamp_ms,
+            now_ms: self.time.now_ms().unwrap_or_default(),
+            leaves: Vec::new(),
+            ends: Vec::new(),
+        };
+        let unsure = self.time.unsure();
+        let mut units: Vec<Placed> = Vec::new();
+        let mut refusals = Vec::new();
+        let mut settled_refusals = Vec::new();
+        let mut refused_for_good = Vec::new();
+        let mut used_up: Vec<IdempotencyDigest> = Vec::new();
+        while let Some(unit) = self.pending.front()
+            && used_up.len() < limits::FRAME_OPERATIONS_MAX
+        {
+            let leaves = unit.leaf_count();
+            let full = draft.builder.count() + leaves > limits::FRAME_OPERATIONS_MAX
+                || draft.builder.byte_length() + unit.byte_length > limits::FRAME_BYTES_TARGET;
+            if full && draft.builder.count() > 0 {
+                break;
+            }
+            let Some(mut unit) = self.pending.pop_front() else {
+                break;
+            };
+            let now_ms = draft.now_ms.max(draft.last_timestamp_ms);
+            let verdict = match self.judge(&unit, &rules, now_ms, overlay, &units) {
+                Ok(verdict) => verdict,
+                Err(error) => {
+                    answer(unit, &Err(AppendError::Unavailable(error.to_string())));
+                    continue;
+                }
+            };
+            match verdict {
+                Verdict::Replay(outcome) => {
+                    self.stats.replays.fetch_add(1, Ordering::Relaxed);
+                    answer(unit, &Ok(outcome));
+                }
+                Verdict::Join { frame, unit: position } => {
+                    let target = if frame == number {
+                        units.get_mut(position)
+                    } else {
+                        overlay.frame_mut(frame).and_then(|frame| frame.units.get_mut(position))
+                    };
+                    if let Some(placed) = target {
+                        placed.unit.replies.append(&mut unit.replies);
+                    } else {
+                        answer(unit, &Err(AppendError::UnknownOutcome));
+                    }
+                }
+                Verdict::Refuse { error, saw } => {
+                    self.stats.refusals.fetch_add(1, Ordering::Relaxed);
+                    let refusal = Refusal { unit, error };
+                    match saw {
+                        None => settled_refusals.push(refusal),
+                        Some(frame) if frame == number => refusals.push(refusal),
+                        Some(frame) if frame == refusals_frame => {
+                            refused_for_good.push(refusal);
+                        }
+                        Some(frame) => match overlay.frame_mut(frame) {
+                            Some(frame) => frame.refusals.push(refusal),
+                            None => settled_refusals.push(refusal),
+                        },
+                    }
+                }
+                Verdict::Accept(_) | Verdict::RefuseForGood(_)
+                    if self.disk_room.is_full() && unit.if_epoch.is_none() =>
+                {
+                    answer(unit, &Err(self.disk_room.refusal()));
+                }
+                Verdict::Accept(_) if unsure.is_some() => {
+                    let reason = unsure.as_deref().unwrap_or_default();
+                    answer(unit, &Err(AppendError::Unavailable(reason.to_owned())));
+                }
+                Verdict::RefuseForGood(error) => {
+                    if let Err(error) = self.written.count_refusal(&mut unit, &rules, now_ms) {
+                        answer(unit, &Err(error));
+                        continue;
+                    }
+                    self.stats.refusals.fetch_add(1, Ordering::Relaxed);
+                    if let Some(idempotency) = unit.idempotency {
+                        overlay.refuse(idempotency, refusals_frame, &error);
+                        used_up.push(IdempotencyDigest {
+                            first: draft.builder.count() as u16,
+                            count: 0,
+                            key_hash: idempotency.key_hash,
+                            fingerprint: idempotency.fingerprint,
+                        });
+                    }
+                    refused_for_good.push(Refusal { unit, error });
+                }
+                Verdict::Accept(prevs) => {
+                    if let Err(error) = self.written.count(&mut unit, &rules, now_ms) {
+                        answer(unit, &Err(error));
+                        continue;
+                    }
+                    let start = draft.builder.count();
+                    let timestamp_ms = match draft.push_unit(&unit, &prevs) {
+                        Ok(timestamp_ms) => timestamp_ms,
+                        Err(error) => {
+                            answer(unit, &Err(error));
+                            continue;
+                        }
+                    };
+                    overlay.place(&unit, number, units.len());
+                    if let Some(Idempotency { key_hash, fingerprint, .. }) = unit.idempotency {
+                        draft.builder.push_digest(IdempotencyDigest {
+                            first: start as u16,
+                            count: leaves as u16,
+                            key_hash,
+                            fingerprint,
+                        });
+                    }
+                    let changes_rules = unit.if_epoch.is_some();
+                    units.push(Placed { unit, start, count: leaves, timestamp_ms });
+                    if changes_rules {
+                        break;
+                    }
+                }
+            }
+        }
+        self.report_refusals(settled_refusals);
+        overlay.next_frame = refusals_frame + 1;
+        let count = draft.builder.count();
+        if units.is_empty() {
+            // None: a refusal rests on this frame only if a unit is in it.
+            self.report_refusals(refusals);
+        } else {
+            let (public, private) = draft.builder.finish();
+            let proposal = Proposal::Entries(EntriesFrame {
+                sequencing_term: term,
+                first_leaf: first,
+                count: count as u32,
+                public,
+                private,
+            });
+            // Crash here: the frame is lost. No client has been answered.
+            let pending = self.consensus.propose(proposal, term).await;
+            overlay.last_timestamp_ms = draft.last_timestamp_ms;
+            overlay.frames.push_back(InFlight { number, pending, first, units, refusals });
+            self.stats.frames.fetch_add(1, Ordering::Relaxed);
+            self.stats.leaves.fetch_add(count as u64, Ordering::Relaxed);
+        }
+        if used_up.is_empty() {
+            return;
+        }
+        let mut builder = BatchBuilder::new();
+        for digest in used_up {
+            builder.push_digest(IdempotencyDigest { first: count as u16 - digest.first, ..digest });
+        }
+        let (public, private) = builder.finish();
+        let proposal = Proposal::Entries(EntriesFrame {
+            sequencing_term: REFUSALS_TERM,
+            first_leaf: overlay.next_index,
+            count: 0,
+            public,
+            private,
+        });
+        // Crash here: the keys are not used up. No client has been told of a refusal.
+        let pending = self.consensus.propose(proposal, term).await;
+        overlay.frames.push_back(InFlight {
+            number: refusals_frame,
+            pending,
+            first: overlay.next_index,
+            units: Vec::new(),
+            refusals: refused_for_good,
+        });
+    }
+
+    /// `placed` are the units of the frame being built.
+    fn judge(
+        &self,
+        unit: &Unit,
+        rules: &Result<Arc<Rules>, AppendError>,
+        now_ms: u64,
+        overlay: &Overlay,
+        placed: &[Placed],
+    ) -> std::io::Result<Verdict> {
+        if unit.overtakes() {
+            let error =
+                AppendError::Unavailable("leadership changed during this upload".to_owned());
+            return Ok(Verdict::Refuse { error, saw: None });
+        }
+        // First: without the right, a client may not even learn the outcome of an earlier request.
+        if let Err(error) = judge_writer(unit, rules, now_ms) {
+            return Ok(Verdict::Refuse { error, saw: None });
+        }
+        if let Some(idempotency) = &unit.idempotency
+            && let Some(verdict) = self.judge_idempotency(unit, idempotency, overlay)?
+        {
+            return Ok(verdict);
+        }
+        if let Some(prepared) = unit.unless_repeated() {
+            return self.judge_repeated(unit, prepared, overlay, placed);
+        }
+        let judged = judge_conditions(unit, |key| self.current_version(key, overlay))?;
+        Ok(match judged {
+            Ok(prevs) => Verdict::Accept(prevs),
+            Err((error, _)) if unit.idempotency.is_some() => Verdict::RefuseForGood(error),
+            Err((error, saw)) => Verdict::Refuse { error, saw },
+        })
+    }
+
+    /// Judges a write without idempotency key: if it repeats the newest version, that version is the answer.
+    fn judge_repeated(
+        &self,
+        unit: &Unit,
+        prepared: &Prepared,
+        overlay: &Overlay,
+        placed: &[Placed],
+    ) -> std::io::Result<Verdict> {
+        let accept = Verdict::Accept(vec![Prev::NotAsserted]);
+        let Some(version) = overlay.keys.get(&prepared.key) else {
+            let repeated = unit.repeats(prepared, &self.store)?;
+            return Ok(repeated.map_or(accept, Verdict::Replay));
+        };
+        let frame = overlay.frames.iter().find(|f| f.number == version.frame);
+        let units = frame.map_or(placed, |frame| &frame.units);
+        let newest = units.get(version.unit);
+        Ok(match newest {
+            Some(newest) if newest.unit.is_repeated_by(unit, prepared) => {
+                Verdict::Join { frame: version.frame, unit: version.unit }
+            }
+            _ => accept,
+        })
+    }
+
+    fn judge_idempotency(
+        &self,
+        unit: &Unit,
+        wanted: &Idempotency,
+        overlay: &Overlay,
+    ) -> std::io::Result<Option<Verdict>> {
+        let own = self.judge_idempotency_key(unit, wanted, overlay)?;
+        let (None, Some(key_hash)) = (&own, wanted.key_hash_before) else {
+            return Ok(own);
+        };
+        let before = Idempotency { key_hash, key_hash_before: None, ..*wanted };
+        let before = self.judge_idempotency_key(unit, &before, overlay)?;
+        // Another request under the key of another client says nothing.
+        let mismatch = |verdict: &Verdict| {
+            matches!(verdict, Verdict::Refuse { error: AppendError::IdempotencyMismatch, .. })
+        };
+        Ok(before.filter(|verdict| !mismatch(verdict)))
+    }
+
+    fn judge_idempotency_key(
+        &self,
+        unit: &Unit,
+        wanted: &Idempotency,
+        overlay: &Overlay,
+    ) -> std::io::Result<Option<Verdict>> {
+        if let Some(write) = overlay.idempotency.get(&wanted.key_hash) {
+            if write.fingerprint != wanted.fingerprint {
+                let error = AppendError::IdempotencyMismatch;
+                return Ok(Some(Verdict::Refuse { error, saw: Some(write.frame) }));
+            }
+            return Ok(Some(match &write.state {
+                InFlightState::Placed { unit } => Verdict::Join { frame: write.frame, unit: *unit },
+                InFlightState::Refused(error) => {
+                    Verdict::Refuse { error: error.clone(), saw: Some(write.frame) }
+                }
+            }));
+        }
+        let Some(remembered) = self.store.idempotent(&wanted.key_hash)? else {
+            return Ok(None);
+        };
+        if remembered.fingerprint != wanted.fingerprint {
+            return Ok(Some(Verdict::Refuse {
+                error: AppendError::IdempotencyMismatch,
+                saw: None,
+            }));
+        }
+        if remembered.count == 0 {
+            // Judged again at the same tree size: the answer is the same.
+            let size = remembered.first.tree_size();
+            let judged = judge_conditions(unit, |key| Ok((self.version_at(key, size)?, None)))?;
+            return Ok(judged.err().map(|(error, saw)| Verdict::Refuse { error, saw }));
+        }
+        let mut leaf_hashes = Vec::new();
+        let count = usize::from(remembered.count);
+        // Only the hashes: reading values would hold up all writes.
+        self.store.read(0, remembered.first.get(), count, &mut leaf_hashes)?;
+        Ok(Some(Verdict::Replay(UnitAppended {
+            first: remembered.first,
+            timestamp_ms: remembered.timestamp_ms,
+            leaf_hashes,
+            replayed: true,
+        })))
+    }
+
+    /// The newest version of a key (leaf index, whether it is a tombstone), and the frame in flight that writes it.
+    #[expect(clippy::type_complexity, reason = "three facts about one version, used once")]
+    fn current_version(
+        &self,
+        key: &Bytes,
+        overlay: &Overlay,
+    ) -> std::io::Result<(Option<(LeafIndex, bool)>, Option<u64>)> {
+        if let Some(version) = overlay.keys.get(key) {
+            return Ok((Some((version.index, version.deleted)), Some(version.frame)));
+        }
+        let applied = self.store.applied_size();
+        Ok((self.version_at(key, applied)?, None))
+    }
+
+    /// The newest version of a key in the first `size` leaves: its leaf index, and whether it is a tombstone.
+    fn version_at(
+        &self,
+        key: &Bytes,
+        size: TreeSize,
+    ) -> std::io::Result<Option<(LeafIndex, bool)>> {
+        let version = self.store.latest(key, size)?;
+        Ok(version.map(|version| (version.index, version.kind == LeafKind::Delete)))
+    }
+
+    async fn settle(&mut self, overlay: &mut Overlay, result: ProposalResult) -> Option<Ended> {
+        match result {
+            ProposalResult::Applied(AppliedOutcome::Entries { first, leaf_hashes }) => {
+                let frame = overlay.frames.pop_front()?;
+                overlay.forget(&frame);
+                self.acknowledge(frame, first, &leaf_hashes);
+                None
+            }
+            ProposalResult::Applied(AppliedOutcome::Refused) => {
+                let frame = overlay.frames.pop_front()?;
+                overlay.forget(&frame);
+                refuse_for_good(frame);
+                None
+            }
+            other => {
+                let mut requeue = VecDeque::new();
+                let mut pause = false;
+                if let Some(frame) = overlay.frames.pop_front() {
+                    pause |= self.settle_frame(frame, other, &mut requeue);
+                }
+                pause |= self.drain(overlay, &mut requeue).await;
+                self.requeue(requeue);
+                Some(Ended::Rewind { pause })
+            }
+        }
+    }
+
+    fn acknowledge(&self, frame: InFlight, first: LeafIndex, leaf_hashes: &[Hash]) {
+        debug_assert_eq!(frame.first, first, "frames are answered in the order they were proposed");
+        self.report_refusals(frame.refusals);
+        for placed in frame.units {
+            let hashes =
+                leaf_hashes.get(placed.start..placed.start + placed.count).unwrap_or_default();
+            let appended = UnitAppended {
+                first: LeafIndex::new(first.get() + placed.start as u64),
+                timestamp_ms: placed.timestamp_ms,
+                leaf_hashes: hashes.to_vec(),
+                replayed: false,
+            };
+            answer(placed.unit, &Ok(appended));
+        }
+    }
+
+    async fn rewind(&mut self, overlay: &mut Overlay) {
+        let mut requeue = VecDeque::new();
+        self.drain(overlay, &mut requeue).await;
+        self.requeue(requeue);
+    }
+
+    fn requeue(&mut self, mut requeue: VecDeque<Unit>) {
+        self.stats.rewinds.fetch_add(1, Ordering::Relaxed);
+        requeue.append(&mut self.pending);
+        self.pending = requeue;
+    }
+
+    async fn drain(&mut self, overlay: &mut Overlay, requeue: &mut VecDeque<Unit>) -> bool {
+        let mut pause = false;
+        while let Some(mut frame) = overlay.frames.pop_front() {
+            let result = frame.pending.result().await;
+            pause |= self.settle_frame(frame, result, requeue);
+        }
+        pause
+    }
+
+    /// Answers the writes of one frame after serving has ended. Writes that were surely not written go to `requeue`.
+    /// Returns whether to wait before the next proposal.
+    fn settle_frame(
+        &self,
+        frame: InFlight,
+        result: ProposalResult,
+        requeue: &mut VecDeque<Unit>,
+    ) -> bool {
+        let mut pause = false;
+        match result {
+            ProposalResult::Applied(AppliedOutcome::Entries { first, leaf_hashes }) => {
+                self.acknowledge(frame, first, &leaf_hashes);
+                return false;
+            }
+            ProposalResult::Applied(AppliedOutcome::Refused) => {
+                refuse_for_good(frame);
+                return false;
+            }
+            // A void frame never takes leaves: its writes may be sequenced again.
+            ProposalResult::Applied(_) => {
+                requeue.extend(frame.units.into_iter().map(|placed| placed.unit))
+            }
+            // A lapsed lease or a change of leader: without a pause, the same refusal would come at once.
+            ProposalResult::Refused { .. } => {
+                pause = true;
+                requeue.extend(frame.units.into_iter().map(|placed| placed.unit));
+            }
+            // The frame may still commit, and a second one could write twice. Only the idempotency key can tell.
+            ProposalResult::Unknown(reason) => {
+                tracing::warn!(first = %frame.first, %reason, "the outcome of a frame is unknown");
+                for placed in frame.units {
+                    answer(placed.unit, &Err(AppendError::UnknownOutcome));
+                }
+            }
+        }
+        // The versions that these refusals saw may never be applied: judge again.
+        requeue.extend(frame.refusals.into_iter().map(|refusal| refusal.unit));
+        pause
+    }
+
+    /// Reports refusals after a read barrier that starts now, on this leader in the term that judged them. With a
+    /// barrier of another leader, an old judgement would look current.
+    fn report_refusals(&self, refusals: Vec<Refusal>) {
+        if refusals.is_empty() {
+            return;
+        }
+        let (consensus, term) = (self.consensus.clone(), self.term);
+        tokio::spawn(async move {
+            let barrier = consensus.leader_barrier(term).await;
+            for Refusal { unit, error } in refusals {
+                let error = match &barrier {
+                    Ok(()) => error,
+                    Err(failed) => AppendError::Unavailable(failed.to_string()),
+                };
+                answer(unit, &Err(error));
+            }
+        });
+    }
+}
+
+/// A majority has these used-up keys on disk, which also proves that this node led when it judged the writes.
+fn refuse_for_good(frame: InFlight) {
+    for Refusal { unit, error } in frame.refusals {
+        answer(unit, &Err(error));
+    }
+}
+
+/// The versions that the leaves name as those before; or the first failed condition, and the frame in flight it rests
+/// on.
+#[expect(clippy::type_complexity, reason = "as for `Task::current_version`")]
+fn judge_conditions(
+    unit: &Unit,
+    current_version: impl Fn(&Bytes) -> std::io::Result<(Option<(LeafIndex, bool)>, Option<u64>)>,
+) -> std::io::Result<Result<Vec<Prev>, (AppendError, Option<u64>)>> {
+    let mut prevs = Vec::with_capacity(unit.operations.len());
+    for (operation, prepared) in unit.operations.iter().enumerate() {
+        if matches!(prepared.condition, Condition::None | Condition::Changes) {
+            prevs.push(Prev::NotAsserted);
+            continue;
+        }
+        let (current, saw) = current_version(&prepared.key)?;
+        let holds = match (prepared.condition, current) {
+            (Condition::Absent, None | Some((_, true))) => true,
+            (Condition::Version(wanted), Some((index, _))) => wanted == index,
+            _ => false,
+        };
+        if !holds {
+            let error = AppendError::ConditionFailed {
+                operation,
+                key: prepared.key.clone(),
+                current_index: current.map(|(index, _)| index),
+                deleted: current.is_some_and(|(_, deleted)| deleted),
+            };
+            return Ok(Err((error, saw)));
+        }
+        prevs.push(current.map_or(Prev::None, |(index, _)| Prev::Version(index)));
+    }
+    Ok(Ok(prevs))
+}
+
+async fn front_result(frames: &mut VecDeque<InFlight>) -> ProposalResult {
+    match frames.front_mut() {
+        Some(frame) => frame.pending.result().await,
+        None => std::future::pending().await,
+    }
+}
+
+impl InFlight {
+    fn changes_rules(&self) -> bool {
+        self.units.iter().any(|placed| placed.unit.if_epoch.is_some())
+    }
+}
+
+impl Unit {
+    fn leaf_count(&self) -> usize {
+        self.operations
+            .iter()
+            .filter(|prepared| !matches!(prepared.content, Content::Check))
+            .count()
+    }
+}

@@ -1,0 +1,130 @@
+//! Writes without an idempotency key that repeat the newest version of their key. For writes with one, see
+//! `judge_idempotency` in the module above.
+//!
+//! A proxy that loses the answer to a PUT or DELETE sends it again. The write is compared
+//! with the newest version, if possible on the caller's task: large values must not hold up the sequencer.
+
+use std::io;
+
+use scribe_proof::hash::leaf_hash;
+use scribe_proof::index::TreeSize;
+use scribe_proof::leaf::LeafKind;
+
+use super::submission::{Compared, Condition, Content, Prepared, Unit, UnitAppended};
+use crate::access::rules::Writer;
+use crate::store::{Entry, Store, Version};
+
+impl Unit {
+    /// Compares the unit with the applied state, before it is submitted. After an error the sequencer compares.
+    pub(crate) async fn compare(&mut self, store: &Store) {
+        let Some(prepared) = self.unless_repeated() else {
+            return;
+        };
+        let size = store.applied_size();
+        let same = match possibly_same(store, prepared, size) {
+            Ok(Some(newest)) => match store.read_entry_of(newest).await {
+                Ok(entry) => repeats(prepared, &self.writer, &entry),
+                Err(error) => Err(error),
+            },
+            Ok(None) => Ok(None),
+            Err(error) => Err(error),
+        };
+        self.compared = same.ok().map(|same| Compared { size, same });
+    }
+
+    /// The operation of a unit that is written only if it changes its key.
+    pub(super) fn unless_repeated(&self) -> Option<&Prepared> {
+        match self.operations.as_slice() {
+            [one] if one.condition == Condition::Changes => Some(one),
+            _ => None,
+        }
+    }
+
+    /// Whether this unit, which is in flight, writes the same and nothing else.
+    pub(super) fn is_repeated_by(&self, unit: &Unit, prepared: &Prepared) -> bool {
+        match self.operations.as_slice() {
+            _ if self.writer.author() != unit.writer.author() => false,
+            [one] => one.key == prepared.key && one.content.is_same(&prepared.content),
+            _ => false,
+        }
+    }
+
+    /// The newest applied version, if this unit repeats it.
+    pub(super) fn repeats(
+        &self,
+        prepared: &Prepared,
+        store: &Store,
+    ) -> io::Result<Option<UnitAppended>> {
+        if let Some(compared) = &self.compared
+            && store.is_unchanged_since(&prepared.key, compared.size)
+        {
+            return Ok(compared.same.clone());
+        }
+        let size = store.applied_size();
+        match (store.latest(&prepared.key, size)?, &self.compared) {
+            (None, _) => Ok(None),
+            (Some(newest), Some(compared)) if compared.size.contains(newest.index) => {
+                Ok(compared.same.clone())
+            }
+            // Written since `compare`, and still in memory.
+            _ => match possibly_same(store, prepared, size)? {
+                Some(newest) => repeats(prepared, &self.writer, &store.entry_of(&newest)?),
+                None => Ok(None),
+            },
+        }
+    }
+}
+
+impl Content {
+    fn is_same(&self, other: &Self) -> bool {
+        self.opening().is_some_and(|opening| other.opening() == Some(opening))
+    }
+
+    fn opening(&self) -> Option<(LeafKind, &[u8], &[u8])> {
+        match self {
+            Self::Put { metadata, value, .. } => Some((LeafKind::Put, metadata, value)),
+            Self::Delete { metadata, .. } => Some((LeafKind::Delete, metadata, b"")),
+            _ => None,
+        }
+    }
+}
+
+/// The newest version of the key; `None` if its kind or length shows that the write changes the key.
+fn possibly_same(
+    store: &Store,
+    prepared: &Prepared,
+    size: TreeSize,
+) -> io::Result<Option<Version>> {
+    let newest = store.latest(&prepared.key, size)?;
+    let Some((kind, _, value)) = prepared.content.opening() else {
+        return Ok(None);
+    };
+    // A frame is longer than the values in it.
+    Ok(newest
+        .filter(|newest| newest.kind == kind && newest.position.length as usize >= value.len()))
+}
+
+/// Only for the same author: to another, the answer would tell what the value is.
+fn repeats(
+    prepared: &Prepared,
+    writer: &Writer,
+    entry: &Entry,
+) -> io::Result<Option<UnitAppended>> {
+    let (Some(private), Some((_, metadata, value))) = (&entry.private, prepared.content.opening())
+    else {
+        return Ok(None);
+    };
+    if private.metadata != metadata || private.value != value {
+        return Ok(None);
+    }
+    let leaf = entry.parsed()?;
+    if leaf.author != &writer.author()[..] {
+        return Ok(None);
+    }
+    Ok(Some(UnitAppended {
+        first: entry.index,
+        timestamp_ms: leaf.timestamp_ms,
+        leaf_hashes: vec![leaf_hash(&entry.leaf)],
+        replayed: true,
+    }))
+}

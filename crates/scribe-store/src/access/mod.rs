@@ -1,0 +1,15 @@
+//! Who may do what, pure: principals, the keys they reach, and limits of their speed.
+//!
+//! The ledger's own entries say it ([`scribe_client::wire::AccessRecord`]). Folded in order, they give
+//! [`rules::Rules`], the same on every node. The leader judges each write with the rules of the entries before it, so no entry by a principal
+//! follows the entry that removed it. Reads are judged by the node that answers.
+//!
+//! An operator is not judged here: a process that can open the socket beside the node's keys may do everything.
+
+#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
+pub mod not_allowed;
+pub mod rate;
+pub mod reach;
+pub mod rules;

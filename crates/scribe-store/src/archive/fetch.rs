@@ -1,0 +1,139 @@
+//! Reads the pieces of an archive back, in order, some ahead of the reader.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{StreamExt as _, stream};
+use tokio::sync::mpsc;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::bucket::{Bucket, BucketError};
+use super::cursor::{Misfit, Place};
+use crate::limits;
+
+/// Why an archive cannot be read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum FetchError {
+    /// The store refused or did not answer.
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
+    /// An object is missing, or does not have the length that the store's list says.
+    #[error("the archive is incomplete: `{name}` {reason}")]
+    Incomplete {
+        /// The object.
+        name: String,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// Bytes that no log can have there.
+    #[error("the archive is damaged: {0}")]
+    Damaged(#[from] Misfit),
+}
+
+impl FetchError {
+    /// An object that is missing.
+    pub fn missing(place: Place) -> Self {
+        Self::Incomplete { name: place.name(), reason: "is missing".to_owned() }
+    }
+}
+
+/// The pieces that an archive holds, in order.
+#[derive(Debug, Clone)]
+pub struct Pieces(Arc<Vec<(Place, u64)>>);
+
+impl Pieces {
+    /// Lists the pieces of an archive.
+    ///
+    /// # Errors
+    /// The store does not answer, or a piece before the last one is missing.
+    pub async fn list(bucket: &Bucket) -> Result<Self, FetchError> {
+        match Self::list_to_gap(bucket, 0).await? {
+            (pieces, None) => Ok(pieces),
+            (_, Some(gap)) => Err(FetchError::missing(gap)),
+        }
+    }
+
+    /// Lists the pieces from a segment on, up to the first missing one. Also returns the place of that one.
+    pub async fn list_to_gap(
+        bucket: &Bucket,
+        segment: u32,
+    ) -> Result<(Self, Option<Place>), BucketError> {
+        let mut pieces = bucket.pieces_from(segment).await?;
+        let mut next = Place { segment, offset: 0 };
+        let mut gap = None;
+        for (count, (place, length)) in pieces.iter().enumerate() {
+            // Only the footer of a segment says where it ends: the reader checks that.
+            let new_segment = Place { segment: next.segment + 1, offset: 0 };
+            if *place != next && (*place != new_segment || next.offset == 0) {
+                let within = place.segment == next.segment || next.offset == 0;
+                gap = Some(if within { next } else { new_segment });
+                pieces.truncate(count);
+                break;
+            }
+            next = Place { segment: place.segment, offset: place.offset + length };
+        }
+        Ok((Self(Arc::new(pieces)), gap))
+    }
+
+    /// Bytes from a segment on.
+    pub fn bytes_from(&self, segment: u32) -> u64 {
+        self.from(segment).iter().map(|(_, length)| length).sum()
+    }
+
+    /// The newest segment with a piece; `None` if the archive is empty.
+    pub fn newest_segment(&self) -> Option<u32> {
+        self.0.last().map(|(place, _)| place.segment)
+    }
+
+    /// All places, in order.
+    pub fn places(&self) -> impl Iterator<Item = Place> {
+        self.0.iter().map(|(place, _)| *place)
+    }
+
+    fn from(&self, segment: u32) -> &[(Place, u64)] {
+        let start = self.0.partition_point(|(place, _)| place.segment < segment);
+        &self.0[start..]
+    }
+
+    /// Reads all pieces from a segment on, in order. Ends with the first error, and when the receiver is dropped.
+    pub fn read(
+        &self,
+        bucket: &Bucket,
+        segment: u32,
+    ) -> mpsc::Receiver<Result<(Place, Bytes), FetchError>> {
+        let pieces = self.from(segment).to_vec();
+        let average = self.bytes_from(segment) / (pieces.len() as u64).max(1);
+        let ahead = limits::ARCHIVE_READ_AHEAD_BYTES / average.max(1);
+        let ahead = ahead.clamp(2, limits::ARCHIVE_READ_AHEAD_MAX) as usize;
+        let (sender, receiver) = mpsc::channel(1);
+        let bucket = bucket.clone();
+        tokio::spawn(async move {
+            // A task for each piece: it must go on while this one waits for the reader.
+            let reads = stream::iter(pieces).map(|(place, length)| {
+                AbortOnDropHandle::new(tokio::spawn(read(bucket.clone(), place, length)))
+            });
+            let mut reads = std::pin::pin!(reads.buffered(ahead));
+            while let Some(read) = reads.next().await {
+                let read = read.unwrap_or_else(|error| {
+                    Err(BucketError { message: format!("a read stopped: {error}"), hint: None }
+                        .into())
+                });
+                let failed = read.is_err();
+                if sender.send(read).await.is_err() || failed {
+                    return;
+                }
+            }
+        });
+        receiver
+    }
+}
+
+async fn read(bucket: Bucket, place: Place, length: u64) -> Result<(Place, Bytes), FetchError> {
+    let name = place.name();
+    let bytes = bucket.read(&name).await?.ok_or_else(|| FetchError::missing(place))?;
+    if bytes.len() as u64 != length {
+        let reason = format!("has {} bytes, the store's list says {length}", bytes.len());
+        return Err(FetchError::Incomplete { name, reason });
+    }
+    Ok((place, bytes))
+}

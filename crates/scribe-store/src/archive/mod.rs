@@ -1,0 +1,37 @@
+//! The archive: the log again, as one series of objects in an object store. Format in `docs/format-archive.md`.
+//!
+//! ```text
+//! <prefix>/ledger                        whose archive this is; created once
+//! <prefix>/log/0000000017/0000000000     bytes of segment 17 from offset 0
+//! <prefix>/log/0000000017/0016777144     from there on; the last piece ends with the segment's footer
+//! ```
+//!
+//! A **piece** is a run of whole, committed frames, byte for byte as in a segment file. Each piece is created once and
+//! begins where the last one ended. So two histories need the same next name, and the store gives it to one of them:
+//! the name is commit, manifest and fence in one.
+//!
+//! | File | What it does |
+//! |---|---|
+//! | [`cursor`] | what must follow at a place of the series. Pure |
+//! | [`bucket`] | the object store, and whose archive it holds |
+//! | [`source`] | the log that is archived |
+//! | [`upload`] | finds the end of the archive and goes on there |
+//! | [`fetch`] | reads the pieces back |
+//! | [`check`] | checks all of them |
+//! | [`progress`] | how far the archive is |
+//! | [`remote`] | files whose reads go to the archive: evicted segments |
+
+pub mod bucket;
+pub mod check;
+pub mod cursor;
+pub mod fetch;
+pub mod progress;
+pub mod remote;
+mod service;
+pub mod settings;
+pub mod source;
+#[cfg(test)]
+mod tests;
+pub mod upload;
+
+pub use self::bucket::{Bucket, BucketError};

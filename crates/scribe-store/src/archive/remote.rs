@@ -1,0 +1,338 @@
+//! Files whose reads are requests to the archive.
+//!
+//! The store reads on threads that may block. The requests run on a thread of their own, so that no worker of the node can
+//! wait for itself. The simulated world has one thread: there, the store answers such a request at once or not at all.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, IoSlice};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+use sha2::{Digest as _, Sha256};
+use tokio::runtime::Handle;
+use tokio::sync::Notify;
+use tokio::time::{Duration, Instant};
+
+use super::bucket::{Bucket, BucketError};
+use super::cursor::Place;
+use super::fetch::FetchError;
+use crate::limits;
+use crate::store::log::evicted::Elsewhere;
+use crate::store::segment::format::SealedSegment;
+use crate::store::{Finished, Missing, Repair, Staging};
+use crate::world::blocking;
+use crate::world::disk::DiskFile;
+
+/// Beginnings and lengths of a segment's pieces.
+type Places = Arc<Vec<(u64, u64)>>;
+
+/// The archive as a source of segment files.
+#[derive(Debug)]
+pub struct Remote {
+    this: Weak<Self>,
+    bucket: Bucket,
+    requests: Handle,
+    /// Of each segment that was read or evicted since the start: then a read needs no list.
+    pieces: Mutex<BTreeMap<u32, Places>>,
+    reads: Mutex<BTreeMap<u32, (Instant, u32)>>,
+    /// Segments that are read often, and should be here again.
+    wanted: Mutex<BTreeSet<u32>>,
+    /// Rung for each of them.
+    pub asked: Notify,
+    /// Counters since the start.
+    pub stats: RemoteStats,
+}
+
+/// Counters of reads of evicted segments.
+#[derive(Debug, Default)]
+pub struct RemoteStats {
+    /// Reads.
+    pub reads: AtomicU64,
+    /// Time they took, microseconds.
+    pub reads_us: AtomicU64,
+}
+
+impl Remote {
+    /// Starts the thread for the requests.
+    ///
+    /// # Errors
+    /// The system starts no thread.
+    #[cfg(not(feature = "simulation"))]
+    pub fn start(bucket: Bucket) -> io::Result<Arc<Self>> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let remote = Self::new(bucket, runtime.handle().clone());
+        let this = Arc::downgrade(&remote);
+        std::thread::Builder::new().name("archive".to_owned()).spawn(move || {
+            runtime.block_on(async {
+                // Ends with the node.
+                while this.strong_count() > 0 {
+                    tokio::time::sleep(Duration::from_secs(1)).await;
+                }
+            });
+        })?;
+        Ok(remote)
+    }
+
+    /// Uses the runtime of the simulated machine.
+    ///
+    /// # Errors
+    /// None.
+    #[cfg(feature = "simulation")]
+    pub fn start(bucket: Bucket) -> io::Result<Arc<Self>> {
+        Ok(Self::new(bucket, Handle::current()))
+    }
+
+    fn new(bucket: Bucket, requests: Handle) -> Arc<Self> {
+        Arc::new_cyclic(|this: &Weak<Self>| Self {
+            this: this.clone(),
+            bucket,
+            requests,
+            pieces: Mutex::default(),
+            reads: Mutex::default(),
+            wanted: Mutex::default(),
+            asked: Notify::new(),
+            stats: RemoteStats::default(),
+        })
+    }
+
+    /// Takes a segment that should be here again.
+    pub fn next_wanted(&self) -> Option<u32> {
+        self.wanted.lock().pop_first()
+    }
+
+    /// Runs a request on the thread for requests, and waits for it.
+    fn wait<T: Send + 'static>(
+        &self,
+        request: impl Future<Output = Result<T, BucketError>> + Send + 'static,
+    ) -> io::Result<T> {
+        let answer = blocking::wait(&self.requests, request);
+        let answer = answer.ok_or_else(|| unreachable_archive(&"the node is stopping"))?;
+        answer.map_err(|error| unreachable_archive(&error))
+    }
+
+    fn pieces_of(&self, segment: u32) -> io::Result<Places> {
+        if let Some(known) = self.pieces.lock().get(&segment) {
+            return Ok(Arc::clone(known));
+        }
+        let bucket = self.bucket.clone();
+        let found = self.wait(async move { bucket.pieces(&Place::folder(segment)).await })?;
+        let found: Vec<_> =
+            found.into_iter().map(|(place, length)| (place.offset, length)).collect();
+        let found = Arc::new(found);
+        self.pieces.lock().insert(segment, Arc::clone(&found));
+        Ok(found)
+    }
+
+    fn read(&self, segment: u32, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        let began = Instant::now();
+        let pieces = self.pieces_of(segment)?;
+        let at = pieces.partition_point(|(start, _)| *start <= offset);
+        let piece = at.checked_sub(1).and_then(|at| pieces.get(at)).copied();
+        let missing = || {
+            // The leader may create the object again, with another length.
+            self.pieces.lock().remove(&segment);
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("the archive lacks byte {offset} of segment {segment}"),
+            )
+        };
+        let (start, length) = piece.ok_or_else(missing)?;
+        let end = (start + length).min(offset + buffer.len() as u64);
+        if end <= offset {
+            return Err(missing());
+        }
+        let (bucket, name) = (self.bucket.clone(), Place { segment, offset: start }.name());
+        let range = offset - start..end - start;
+        let found = self.wait(async move { bucket.read_range(&name, range).await })?;
+        let found = found.ok_or_else(missing)?;
+        let read = found.len().min(buffer.len());
+        buffer[..read].copy_from_slice(&found[..read]);
+        self.count(segment, began);
+        Ok(read)
+    }
+
+    fn count(&self, segment: u32, began: Instant) {
+        self.stats.reads.fetch_add(1, Ordering::Relaxed);
+        self.stats.reads_us.fetch_add(began.elapsed().as_micros() as u64, Ordering::Relaxed);
+        let mut reads = self.reads.lock();
+        let (since, count) = reads.entry(segment).or_insert((began, 0));
+        if since.elapsed() > Duration::from_millis(limits::EVICTED_READS_MS) {
+            (*since, *count) = (began, 0);
+        }
+        *count += 1;
+        if *count == limits::EVICTED_READS_MAX {
+            self.wanted.lock().insert(segment);
+            self.asked.notify_one();
+        }
+    }
+
+    /// All bytes of a segment file, piece after piece. `take` adds each to `into`, on a thread that may block.
+    async fn fetch<T: Send + 'static>(
+        &self,
+        segment: &SealedSegment,
+        mut into: T,
+        take: fn(&mut T, u64, &[u8]) -> io::Result<()>,
+    ) -> Result<T, FetchError> {
+        let (mut end, mut places) = (0, Vec::new());
+        for (place, length) in self.bucket.pieces(&Place::folder(segment.number)).await? {
+            if place.offset != end {
+                break;
+            }
+            let bytes = self.bucket.read(&place.name()).await?;
+            let bytes = bytes.ok_or_else(|| FetchError::missing(place))?;
+            let taken = blocking::io(move || take(&mut into, end, &bytes).map(|()| into));
+            into = taken.await.map_err(|error| FetchError::Incomplete {
+                name: place.name(),
+                reason: error.to_string(),
+            })?;
+            places.push((end, length));
+            end += length;
+        }
+        if end != segment.file_length {
+            return Err(FetchError::missing(Place { segment: segment.number, offset: end }));
+        }
+        self.pieces.lock().insert(segment.number, Arc::new(places));
+        Ok(into)
+    }
+
+    /// Reads a whole segment back, and compares it with the own record. Only then may the own file be deleted.
+    ///
+    /// # Errors
+    /// The store does not answer, a piece is missing, or has other bytes.
+    pub async fn confirm(&self, segment: &SealedSegment) -> Result<(), FetchError> {
+        if self.bucket.owner().await?.is_none_or(|owner| owner.cluster_id != segment.cluster_id) {
+            let message = format!("{} is not this ledger's archive now", self.bucket.url());
+            return Err(BucketError { message, hint: None }.into());
+        }
+        let parts = (Sha256::new(), Vec::new(), segment.body_length);
+        let read = self.fetch(segment, parts, |(body, footer, body_length), offset, bytes| {
+            let left = body_length.saturating_sub(offset) as usize;
+            let (frames, behind) = bytes.split_at(left.min(bytes.len()));
+            body.update(frames);
+            footer.extend_from_slice(behind);
+            Ok(())
+        });
+        let (body, footer, _) = read.await?;
+        if body.finalize()[..] == segment.body_sha256.0 && footer == segment.encode_footer() {
+            return Ok(());
+        }
+        let reason = "is not the segment that this node has".to_owned();
+        Err(FetchError::Incomplete { name: Place::folder(segment.number), reason })
+    }
+
+    /// Fetches a segment that this node lacks, and checks it against the leader's record of it.
+    pub async fn stage(&self, staging: Staging, wanted: Missing) -> Result<(), FetchError> {
+        let segment = wanted.segment.clone();
+        let filled = self.fetch(&segment, (staging, wanted), |(staging, wanted), offset, bytes| {
+            let known = wanted.have.saturating_sub(offset);
+            match bytes.get(known as usize..) {
+                None | Some([]) => Ok(()),
+                Some(new) => staging.write(wanted.segment.number, offset + known, new),
+            }
+        });
+        let (staging, wanted) = filled.await?;
+        let finished = blocking::io(move || staging.finish(&wanted.segment, |_, _| {})).await;
+        finished.map_err(|error| FetchError::Incomplete {
+            name: Place::folder(segment.number),
+            reason: error.to_string(),
+        })
+    }
+
+    /// Fills a repair from the archive. Returns the bytes of the file that is in its place then.
+    ///
+    /// # Errors
+    /// The store does not answer, a piece is missing, or has other bytes.
+    pub async fn refill(&self, repair: Repair) -> Result<u64, FetchError> {
+        let segment = repair.segment().clone();
+        let name = Place::folder(segment.number);
+        let failed = |error: &dyn std::fmt::Display| FetchError::Incomplete {
+            name: name.clone(),
+            reason: error.to_string(),
+        };
+        let filled = self.fetch(&segment, repair, |repair, offset, bytes| {
+            if offset == 0 {
+                repair.clear();
+            }
+            // Behind the frames there is the footer, which the repair makes itself.
+            if offset < repair.wanted() { repair.append(offset, bytes) } else { Ok(()) }
+        });
+        let repair = filled.await?;
+        let finished = blocking::io(move || repair.finish()).await;
+        self.reads.lock().remove(&segment.number);
+        match finished.map_err(|error| failed(&error))? {
+            Finished::Repaired(bytes) => Ok(bytes),
+            Finished::Wrong(reason) => Err(failed(&reason)),
+        }
+    }
+}
+
+impl Elsewhere for Remote {
+    fn open(&self, segment: &SealedSegment) -> Arc<dyn DiskFile> {
+        Arc::new(RemoteFile {
+            remote: self.this.clone(),
+            segment: segment.number,
+            length: segment.file_length,
+        })
+    }
+}
+
+/// The file of one evicted segment.
+#[derive(Debug)]
+struct RemoteFile {
+    remote: Weak<Remote>,
+    segment: u32,
+    length: u64,
+}
+
+/// No damage: the bytes are there, and cannot be asked for now.
+fn unreachable_archive(reason: &dyn std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::HostUnreachable, format!("the archive does not answer: {reason}"))
+}
+
+fn read_only() -> io::Error {
+    io::Error::new(io::ErrorKind::ReadOnlyFilesystem, "an evicted segment is only read")
+}
+
+impl DiskFile for RemoteFile {
+    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        if offset >= self.length || buffer.is_empty() {
+            return Ok(0);
+        }
+        let remote = self.remote.upgrade();
+        let remote = remote.ok_or_else(|| unreachable_archive(&"the node is stopping"))?;
+        remote.read(self.segment, buffer, offset)
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        Ok(self.length)
+    }
+
+    fn write_all_at(&self, _: &[u8], _: u64) -> io::Result<()> {
+        Err(read_only())
+    }
+
+    fn write_all_vectored_at(&self, _: &[IoSlice<'_>], _: u64) -> io::Result<()> {
+        Err(read_only())
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        Err(read_only())
+    }
+
+    fn sync_all(&self) -> io::Result<()> {
+        Err(read_only())
+    }
+
+    fn set_len(&self, _: u64) -> io::Result<()> {
+        Err(read_only())
+    }
+
+    fn allocate(&self, _: u64, _: u64) -> io::Result<()> {
+        Err(read_only())
+    }
+
+    fn zero_range(&self, _: u64, _: u64) -> io::Result<()> {
+        Err(read_only())
+    }
+}

@@ -1,0 +1,51 @@
+//! Small encodings as text: lowercase hexadecimal, and an error with its hint.
+
+use std::fmt;
+
+/// Bytes that print as hexadecimal.
+#[derive(Debug, Clone, Copy)]
+pub struct Hex<'a>(pub &'a [u8]);
+
+impl fmt::Display for Hex<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+    }
+}
+
+/// The text of [`Hex`].
+pub fn hex(bytes: &[u8]) -> String {
+    Hex(bytes).to_string()
+}
+
+/// Reads exactly `N` bytes written as hexadecimal digits.
+pub fn parse_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
+    // Only digits: `from_str_radix` also reads a plus sign.
+    if text.len() != 2 * N || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return None;
+    }
+    let mut bytes = [0; N];
+    for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
+        *byte = u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()?;
+    }
+    Some(bytes)
+}
+
+/// The rule of a message, and its hint. An error that travels as text has its hint on a last line.
+pub fn split_hint(message: &str) -> (&str, Option<&str>) {
+    message.split_once("\nhint: ").map_or((message, None), |(rule, hint)| (rule, Some(hint)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hex_has_two_lowercase_digits_for_each_byte() {
+        assert_eq!(hex(&[0, 1, 0xab, 0xff]), "0001abff");
+        assert_eq!(hex(&[]), "");
+        assert_eq!(parse_hex("0001AbfF"), Some([0, 1, 0xab, 0xff]));
+        for wrong in ["", "0001abf", "0001abfff", "+001abff", "0001abfg"] {
+            assert_eq!(parse_hex::<4>(wrong), None, "{wrong}");
+        }
+    }
+}

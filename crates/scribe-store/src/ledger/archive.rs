@@ -1,0 +1,69 @@
+//! What a ledger records about its archive. It stands in a frame and in each later footer, never in a leaf.
+
+use std::fmt;
+
+use bytes::Bytes;
+
+use crate::limits;
+
+const FIRST: u8 = 0x01;
+
+/// The archive's facts. They hold for every member, whatever its settings say.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ArchiveFacts {
+    /// The archive's place.
+    pub url: String,
+    /// Whether the ledger signs only what the archive holds.
+    pub first: bool,
+}
+
+impl ArchiveFacts {
+    /// The facts of an archive at this URL.
+    pub fn new(url: &str, first: bool) -> Self {
+        Self { url: url.to_owned(), first }
+    }
+
+    /// `flags ‖ URL`; no bytes for a ledger without an archive.
+    pub fn encode(facts: Option<&Self>) -> Bytes {
+        let Some(Self { url, first }) = facts else { return Bytes::new() };
+        [&[if *first { FIRST } else { 0 }], url.as_bytes()].concat().into()
+    }
+
+    /// The reverse of [`Self::encode`].
+    pub fn parse(bytes: &[u8]) -> Result<Option<Self>, String> {
+        let Some((flags, url)) = bytes.split_first() else { return Ok(None) };
+        if flags & !FIRST != 0 {
+            return Err(format!("the archive's flags are {flags:#04x}, allowed 0x00 and 0x01"));
+        }
+        if !(1..=limits::ARCHIVE_URL_LENGTH_MAX).contains(&url.len()) {
+            let (found, allowed) = (url.len(), limits::ARCHIVE_URL_LENGTH_MAX);
+            return Err(format!("the archive's URL has {found} bytes, allowed 1 to {allowed}"));
+        }
+        let url = str::from_utf8(url).map_err(|_| "the archive's URL is not UTF-8")?;
+        Ok(Some(Self { url: url.to_owned(), first: *flags == FIRST }))
+    }
+}
+
+impl fmt::Display for ArchiveFacts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.url, if self.first { " with `archive_first`" } else { "" })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn facts_have_one_encoding() {
+        let facts = ArchiveFacts { url: "s3://b/l".to_owned(), first: true };
+        assert_eq!(ArchiveFacts::encode(Some(&facts)), &b"\x01s3://b/l"[..]);
+        assert_eq!(ArchiveFacts::parse(b"\x01s3://b/l"), Ok(Some(facts)));
+        assert_eq!(ArchiveFacts::parse(&ArchiveFacts::encode(None)), Ok(None));
+        let long = vec![0; limits::ARCHIVE_URL_LENGTH_MAX + 2];
+        for wrong in [&b"\x02s3://b"[..], b"\x00", b"\x00\xff", &long] {
+            ArchiveFacts::parse(wrong).unwrap_err();
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! Rules for all readers of frames. A second copy could differ, and replicas would fork in silence.
+
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
+
+use super::batch::REFUSALS_TERM;
+
+/// Whether a frame of entries adds its leaves to a tree of this size; otherwise the frame is void.
+///
+/// `term` is the term in the frame's log id, `sequencing_term` that of the leader who chose its leaf indexes.
+pub fn takes_leaves(
+    term: u64,
+    sequencing_term: u64,
+    first_leaf: LeafIndex,
+    tree_size: TreeSize,
+) -> bool {
+    term == sequencing_term && first_leaf == tree_size.next_index()
+}
+
+/// Whether a frame of entries uses up the idempotency keys of refused writes.
+pub fn takes_refusals(
+    count: u32,
+    sequencing_term: u64,
+    first_leaf: LeafIndex,
+    tree_size: TreeSize,
+) -> bool {
+    count == 0 && sequencing_term == REFUSALS_TERM && first_leaf == tree_size.next_index()
+}
+
+/// The key a leaf is indexed under.
+///
+/// System leaves have the empty key, which no client can write: its history lists them. A key named inside a
+/// system leaf gets no new version. State entries are not indexed: a busy ledger writes one a second, and each checkpoint
+/// reads the history of the empty key.
+pub fn indexed_key<'a>(leaf: &Leaf<'a>) -> Option<&'a [u8]> {
+    match leaf.kind {
+        LeafKind::System if leaf.system_kind() == Some(SystemKind::State) => None,
+        LeafKind::System => Some(&[]),
+        LeafKind::Put | LeafKind::Delete => Some(leaf.key),
+    }
+}

@@ -1,0 +1,16 @@
+//! What Scribe Ledger stores, and the rules for it. It knows no Raft and no other node.
+//!
+//! This is an inner part of the crate `scribe-ledger`. Depend on that crate: only its paths are promised.
+
+#![warn(missing_docs)]
+#![warn(clippy::unwrap_used)]
+
+pub mod access;
+mod aliases;
+pub mod archive;
+pub mod codec;
+pub mod keys;
+pub mod ledger;
+pub mod limits;
+pub mod store;
+pub mod world;

@@ -1,0 +1,12 @@
+//! The bytes of a segment file: header, frames, footer.
+
+pub(crate) mod check;
+pub mod footer;
+pub mod format;
+pub mod frame;
+pub mod reader;
+pub(crate) mod torn_end;
+pub(crate) mod transfer;
+
+#[doc(hidden)]
+pub use crate::aliases::in_store_segment::*;

@@ -1,0 +1,103 @@
+//! The entries that the ledger writes about itself.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::{Leaf, SystemKind};
+
+use super::system_copies::Reader;
+use super::view::Store;
+use super::view::types::KeyEntries;
+use crate::limits;
+
+/// A system entry.
+#[derive(Debug, Clone, Copy)]
+pub struct SystemEntry<'a> {
+    /// Its leaf index.
+    pub index: LeafIndex,
+    /// Its time, in milliseconds since 1970-01-01 UTC.
+    pub timestamp_ms: u64,
+    /// Its kind, a [`scribe_proof::leaf::SystemKind`].
+    pub subtype: u16,
+    /// Its body.
+    pub body: &'a [u8],
+}
+
+impl<'a> SystemEntry<'a> {
+    fn parse(index: LeafIndex, leaf: &'a [u8]) -> Option<Self> {
+        let Leaf { timestamp_ms, subtype, body, .. } = Leaf::parse(leaf).ok()?;
+        Some(Self { index, timestamp_ms, subtype, body })
+    }
+
+    fn names_a_key(&self) -> bool {
+        [SystemKind::LedgerKey as u16, SystemKind::NodeKey as u16].contains(&self.subtype)
+    }
+}
+
+/// Calls `visit` with every system entry from index `since` on, newest first, until it returns `true`. State entries are
+/// left out. If an entry is damaged, the error is of kind `InvalidData`.
+pub fn system_entries(
+    store: &Store,
+    since: LeafIndex,
+    mut visit: impl FnMut(&SystemEntry<'_>) -> bool,
+) -> io::Result<()> {
+    system_leaves(store, since, store.applied_size(), |index, leaf| {
+        SystemEntry::parse(index, leaf).is_some_and(|entry| visit(&entry))
+    })
+}
+
+/// As [`system_entries`], for all entries that name a key of the ledger or of a node. Each checkpoint and health check
+/// asks for them, so they stay in memory and each system entry is read only once.
+pub fn key_entries(
+    store: &Store,
+    mut visit: impl FnMut(&SystemEntry<'_>) -> bool,
+) -> io::Result<()> {
+    let size = store.system_size();
+    let mut known = Arc::clone(&store.0.key_entries.lock());
+    let mut read = Ok(());
+    if known.size < size {
+        let mut leaves = Vec::new();
+        read = system_leaves(store, known.size.next_index(), size, |index, leaf| {
+            if SystemEntry::parse(index, leaf).is_some_and(|entry| entry.names_a_key()) {
+                leaves.push((index, Bytes::copy_from_slice(leaf)));
+            }
+            false
+        });
+        if read.is_ok() {
+            leaves.extend_from_slice(&known.leaves);
+        }
+        known = Arc::new(KeyEntries { size, leaves });
+        let mut kept = store.0.key_entries.lock();
+        // Another thread may have read more.
+        if read.is_ok() && kept.size < size {
+            *kept = Arc::clone(&known);
+        }
+    }
+    // A damaged entry does not matter to a caller that needs only newer ones.
+    let mut entries =
+        known.leaves.iter().filter_map(|(index, leaf)| SystemEntry::parse(*index, leaf));
+    if entries.any(|entry| visit(&entry)) { Ok(()) } else { read }
+}
+
+fn system_leaves(
+    store: &Store,
+    since: LeafIndex,
+    mut below: TreeSize,
+    mut visit: impl FnMut(LeafIndex, &[u8]) -> bool,
+) -> io::Result<()> {
+    let mut reader = Reader::new(store);
+    loop {
+        let page = store.history_since(b"", since, below, limits::PAGE_LIMIT_DEFAULT)?;
+        let Some(oldest) = page.last() else {
+            return Ok(());
+        };
+        below = TreeSize::new(oldest.index.get());
+        for version in &page {
+            if version.index < since || visit(version.index, &reader.leaf(version)?) {
+                return Ok(());
+            }
+        }
+    }
+}

@@ -1,0 +1,756 @@
+//! The key index on disk: two keyspaces of a fjall database in `index/`.
+//!
+//! Whole sorted tables are *ingested*, one batch per sealed segment, so the database's journal and memtables stay
+//! empty. So it opens in milliseconds, and a batch and its watermark become visible in one step, or not at all.
+//!
+//! `versions` is scanned by key prefix, where the database's filters do not help: `known_keys` has one. `remembered` is read by single
+//! keys, most of them missing, where filters answer almost always. It is ingested first. A segment is in the index
+//! when both keyspaces have its watermark.
+//!
+//! Tables are merged by a thread of this module. The database's own worker would use up the reserve of free space,
+//! and end silently at its first error. After a failed merge the database is opened again, which removes what the
+//! merge left, and merging goes on. Damage is reported to the store, which fills a new index beside this one.
+//!
+//! The database is one person's project, pinned to an exact version. Only this module uses it.
+
+mod known_keys;
+mod merge;
+pub mod options;
+
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use fjall::compaction::filter::Factory;
+use fjall::{AbstractTree as _, Database, Keyspace, KeyspaceCreateOptions, UserKey};
+use parking_lot::RwLock;
+use scribe_proof::index::{LeafIndex, TreeSize};
+
+use self::known_keys::KnownKeys;
+use self::merge::{Forget, Merger};
+use self::options::{IndexOptions, damaged, index_error};
+use super::{
+    IndexedSegment, KeyIndex, ScanRange, SegmentBatch, TAG_SEGMENT, TAG_VERSION, encode_remembered,
+    encode_segment, encode_version, escape_into, parse_remembered, parse_segment, parse_version,
+    parse_version_key, segment_key, version_key_into,
+};
+use crate::store::damage::corrupt;
+use crate::store::view::key_filter::KeyHash;
+use crate::store::view::types::{Remembered, Version};
+use crate::world::disk::Disk as _;
+use crate::world::disk::real::RealDisk;
+
+/// How long an open waits until an earlier instance in this process has closed the directory.
+const CLOSE_WAIT: Duration = Duration::from_secs(120);
+/// Versions of one key that a scan skips one by one before it seeks to the next key.
+const SCAN_STEPS_MAX: usize = 8;
+/// The database's minimum.
+const FILES_OPEN_MIN: usize = 10;
+
+/// The index in a directory of its own.
+pub struct FjallIndex {
+    directory: PathBuf,
+    options: IndexOptions,
+    /// Idempotency keys of leaves below this leaf index may be dropped.
+    expired: Arc<AtomicU64>,
+    open: RwLock<Option<Arc<Open>>>,
+    /// Set under the lock of `open`. A rebuild that runs on must not touch the index of the next process.
+    closed: AtomicBool,
+}
+
+struct Open {
+    /// These two are dropped first: their threads use the others.
+    merger: Merger,
+    keys: KnownKeys,
+    _database: Database,
+    versions: Keyspace,
+    remembered: Keyspace,
+}
+
+impl std::fmt::Debug for FjallIndex {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("FjallIndex").field("directory", &self.directory).finish_non_exhaustive()
+    }
+}
+
+impl FjallIndex {
+    /// Opens or creates the index in `directory`.
+    ///
+    /// If this fails, the caller deletes the index with [`FjallIndex::remove`] and fills a new one.
+    pub fn open(directory: &Path, options: IndexOptions) -> io::Result<Self> {
+        remove_dir(&deleting(directory))?;
+        remove_dir(&beside(directory))?;
+        let expired = Arc::new(AtomicU64::new(0));
+        let open = open_database(directory, &options, &expired)?;
+        Ok(Self {
+            directory: directory.to_owned(),
+            options,
+            expired,
+            open: RwLock::new(Some(Arc::new(open))),
+            closed: AtomicBool::new(false),
+        })
+    }
+
+    /// Deletes the index in `directory`, if there is one.
+    ///
+    /// Renames it first: an interrupted deletion must not leave an index that opens and lacks a keyspace.
+    pub fn remove(directory: &Path) -> io::Result<()> {
+        let deleting = deleting(directory);
+        remove_dir(&deleting)?;
+        match std::fs::rename(directory, &deleting) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            renamed => renamed?,
+        }
+        sync_parent(directory)?;
+        // Crash here: parts of the index under a name that is never opened. The next open deletes them.
+        remove_dir(&deleting)
+    }
+
+    /// Visits every version's record, key and value, unparsed and unchecked. Visits table by table, each in key
+    /// order: no key is in two tables, and merging them would double the work.
+    pub fn visit_records(&self, visit: &mut dyn FnMut(&[u8], &[u8])) -> io::Result<()> {
+        let open = self.handle()?;
+        let range = UserKey::from([TAG_VERSION])..UserKey::from([TAG_VERSION + 1]);
+        for table in open.versions.tree.current_version().iter_tables() {
+            for item in table.range(range.clone()) {
+                let item = item.map_err(|error| index_error(error.into()))?;
+                // Ingested keys are never deleted, only merged.
+                if item.is_tombstone() {
+                    return Err(damaged("a deletion"));
+                }
+                visit(&item.key.user_key, &item.value);
+            }
+        }
+        Ok(())
+    }
+
+    #[cfg(test)]
+    pub(crate) fn forget_remembered(&self) {
+        self.handle().unwrap().remembered.clear().unwrap();
+    }
+
+    /// Reads from the index, and reports damage to the store.
+    fn read<T>(&self, read: impl FnOnce(&Open) -> io::Result<T>) -> io::Result<T> {
+        let open = self.handle()?;
+        let found = read(&open);
+        if let Err(error) = &found {
+            self.options.notice(error);
+        }
+        found
+    }
+
+    /// Closes the database, calls `change`, and opens it again. Readers wait.
+    fn reopen(&self, change: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        let mut open = self.open.write();
+        if self.closed.load(Ordering::Acquire) {
+            return Err(io::Error::other("the key index is closed"));
+        }
+        wait_and_close(open.take());
+        change()?;
+        let database = open_database(&self.directory, &self.options, &self.expired)?;
+        *open = Some(Arc::new(database));
+        Ok(())
+    }
+
+    fn handle(&self) -> io::Result<Arc<Open>> {
+        self.open.read().clone().ok_or_else(|| io::Error::other("the key index is closed"))
+    }
+}
+
+/// The name of an index that is being deleted.
+fn deleting(directory: &Path) -> PathBuf {
+    let mut name = directory.as_os_str().to_owned();
+    name.push(".deleting");
+    name.into()
+}
+
+/// The name of an index that is being filled to replace a damaged one.
+fn beside(directory: &Path) -> PathBuf {
+    let mut name = directory.as_os_str().to_owned();
+    name.push(".new");
+    name.into()
+}
+
+fn sync_parent(directory: &Path) -> io::Result<()> {
+    match directory.parent() {
+        Some(parent) if parent.as_os_str().is_empty() => File::open(".")?.sync_all(),
+        Some(parent) => File::open(parent)?.sync_all(),
+        None => Ok(()),
+    }
+}
+
+fn remove_dir(directory: &Path) -> io::Result<()> {
+    match std::fs::remove_dir_all(directory) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
+fn open_database(
+    directory: &Path,
+    options: &IndexOptions,
+    expired: &Arc<AtomicU64>,
+) -> io::Result<Open> {
+    let started = Instant::now();
+    loop {
+        match check_lists(directory) {
+            Ok(true) => {}
+            // An earlier instance in this process, as below.
+            Ok(false) if started.elapsed() < CLOSE_WAIT => {
+                std::thread::sleep(Duration::from_millis(2));
+                continue;
+            }
+            Ok(false) => return Err(io::Error::other("key index: it is open elsewhere")),
+            Err(error) => return Err(error),
+        }
+        // The database can panic on damage.
+        let result =
+            catch_unwind(AssertUnwindSafe(|| try_open(directory, options, expired.clone())));
+        match result {
+            Ok(Ok(open)) => return Ok(open),
+            // `LOCK` keeps other processes out: this is an earlier instance in this process, about to end.
+            Ok(Err(::fjall::Error::Locked)) if started.elapsed() < CLOSE_WAIT => {
+                std::thread::sleep(Duration::from_millis(2));
+            }
+            Ok(Err(error)) => return Err(index_error(error)),
+            Err(_) => {
+                return Err(corrupt("key index: the database panicked while it opened"));
+            }
+        }
+    }
+}
+
+/// Checks the list of tables of each keyspace. `Ok(false)` while another instance has the database open.
+///
+/// The database does not, and with a flipped bit it can reserve more memory than there is: the process dies.
+fn check_lists(directory: &Path) -> io::Result<bool> {
+    let lock = match File::open(directory.join("lock")) {
+        Ok(lock) => lock,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(true),
+        Err(error) => return Err(error),
+    };
+    match lock.try_lock() {
+        Ok(()) => {}
+        Err(TryLockError::WouldBlock) => return Ok(false),
+        Err(TryLockError::Error(error)) => return Err(error),
+    }
+    for keyspace in fs::read_dir(directory.join("keyspaces"))? {
+        let keyspace = keyspace?.path();
+        let current = match fs::read(keyspace.join("current")) {
+            Ok(current) => current,
+            // A keyspace that was never finished: the database deletes it.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            Err(error) => return Err(error),
+        };
+        let (number, rest) =
+            current.split_first_chunk::<8>().ok_or_else(|| damaged("a list of tables"))?;
+        let list = keyspace.join(format!("v{}", u64::from_le_bytes(*number)));
+        let list = fs::read(&list).map_err(|_| damaged("the name of a list of tables"))?;
+        let checksum = xxhash_rust::xxh3::xxh3_128(&list).to_le_bytes();
+        // 0 is the kind of checksum.
+        if rest != [&checksum[..], &[0]].concat() {
+            return Err(damaged("a list of tables"));
+        }
+    }
+    Ok(true)
+}
+
+fn try_open(
+    directory: &Path,
+    options: &IndexOptions,
+    expired: Arc<AtomicU64>,
+) -> ::fjall::Result<Open> {
+    let forget: Arc<dyn Factory> = Arc::new(Forget { expired });
+    let database = Database::builder(directory)
+        .cache_size(options.cache_bytes)
+        .worker_threads_unchecked(0)
+        .max_cached_files(Some(options.files_open_max.max(FILES_OPEN_MIN)))
+        .with_compaction_filter_factories(Arc::new(move |keyspace: &str| {
+            (keyspace == "remembered").then(|| forget.clone())
+        }))
+        .open()?;
+    let versions = database
+        .keyspace("versions", || KeyspaceCreateOptions::default().expect_point_read_hits(true))?;
+    let remembered = database.keyspace("remembered", KeyspaceCreateOptions::default)?;
+    let keyspaces = [versions.clone(), remembered.clone()];
+    Ok(Open {
+        merger: Merger::start(&database, keyspaces, directory, options)?,
+        keys: KnownKeys::of(&versions),
+        _database: database,
+        versions,
+        remembered,
+    })
+}
+
+impl KeyIndex for FjallIndex {
+    fn segments(&self) -> io::Result<Vec<IndexedSegment>> {
+        self.read(|open| {
+            let mut segments = Vec::new();
+            for item in open.versions.range([TAG_SEGMENT]..[TAG_VERSION]) {
+                let (key, value) = item.into_inner().map_err(index_error)?;
+                let segment = parse_segment(&key, &value).ok_or_else(|| damaged("a watermark"))?;
+                let other = open.remembered.get(&key).map_err(index_error)?;
+                if other.as_deref() != Some(&value[..]) {
+                    return Err(corrupt(format!(
+                        "key index: the idempotency keys of segment {} are not in it",
+                        segment.number
+                    )));
+                }
+                segments.push(segment);
+            }
+            Ok(segments)
+        })
+    }
+
+    fn ingest(&self, batch: SegmentBatch<'_, '_>) -> io::Result<()> {
+        let merging_failed = self.handle()?.merger.failed.load(Ordering::Acquire);
+        if merging_failed && !*self.options.trouble.borrow() {
+            self.reopen(|| Ok(()))?;
+        }
+        let open = self.handle()?;
+        self.expired.fetch_max(batch.expired.get(), Ordering::Relaxed);
+
+        // Both keyspaces have the watermark, so a lost or empty one is noticed. The watermark's key is shorter than
+        // any idempotency key, and is written at its place in their order.
+        let mark_key = segment_key(batch.segment.number);
+        let mark = encode_segment(&batch.segment);
+        let mut ingestion = open.remembered.start_ingestion().map_err(index_error)?;
+        let mut marked = false;
+        for (key_hash, value) in batch.remembered {
+            if !marked && mark_key[..] < key_hash[..] {
+                ingestion.write(mark_key, mark).map_err(index_error)?;
+                marked = true;
+            }
+            ingestion.write(key_hash, encode_remembered(&value)).map_err(index_error)?;
+        }
+        if !marked {
+            ingestion.write(mark_key, mark).map_err(index_error)?;
+        }
+        ingestion.finish().map_err(index_error)?;
+
+        // Crash here: only idempotency keys, without a watermark in `versions`. The batch is repeated.
+        let mut ingestion = open.versions.start_ingestion().map_err(index_error)?;
+        ingestion.write(mark_key, mark).map_err(index_error)?;
+        let (mut index_key, mut keys) = (Vec::new(), Vec::new());
+        for (key, version) in batch.versions {
+            keys.push(KeyHash::of(key));
+            version_key_into(key, version.index, &mut index_key);
+            ingestion.write(index_key.as_slice(), encode_version(&version)).map_err(index_error)?;
+        }
+        open.keys.add(&keys);
+        // The database syncs table files and their directory before the version that names them.
+        ingestion.finish().map_err(index_error)?;
+        open.merger.wake();
+        Ok(())
+    }
+
+    fn may_have(&self, key: &[u8]) -> bool {
+        self.open.read().as_ref().is_none_or(|open| open.keys.may_have(key))
+    }
+
+    fn latest(&self, key: &[u8], below: TreeSize) -> io::Result<Option<Version>> {
+        let mut out = Vec::with_capacity(1);
+        self.versions(key, below, 1, &mut out)?;
+        Ok(out.pop())
+    }
+
+    fn versions(
+        &self,
+        key: &[u8],
+        below: TreeSize,
+        limit: usize,
+        out: &mut Vec<Version>,
+    ) -> io::Result<()> {
+        let Some(newest) = below.get().checked_sub(1) else {
+            return Ok(());
+        };
+        self.read(|open| {
+            let mut low = Vec::with_capacity(key.len() + 16);
+            version_key_into(key, LeafIndex::new(newest), &mut low);
+            let prefix = low.len() - 8;
+            let mut high = low.clone();
+            high[prefix..].fill(0xff);
+            for item in open.versions.range(low..=high).take(limit) {
+                let (index_key, value) = item.into_inner().map_err(index_error)?;
+                out.push(version_of(&index_key, prefix, &value)?);
+            }
+            Ok(())
+        })
+    }
+
+    fn version(&self, key: &[u8], index: LeafIndex) -> io::Result<Option<Version>> {
+        self.read(|open| {
+            let mut index_key = Vec::with_capacity(key.len() + 16);
+            version_key_into(key, index, &mut index_key);
+            match open.versions.get(&index_key).map_err(index_error)? {
+                Some(value) => {
+                    parse_version(index, &value).map(Some).ok_or_else(|| damaged("a version"))
+                }
+                None => Ok(None),
+            }
+        })
+    }
+
+    fn scan(
+        &self,
+        range: &ScanRange,
+        at: TreeSize,
+        limit: usize,
+    ) -> io::Result<Vec<(Bytes, Version)>> {
+        let mut found = Vec::new();
+        if limit == 0 || at.get() == 0 {
+            return Ok(found);
+        }
+        self.read(|open| {
+            let mut low = vec![TAG_VERSION];
+            escape_into(&range.start, &mut low);
+            let mut high = vec![TAG_VERSION];
+            match &range.end {
+                Some(end) => escape_into(end, &mut high),
+                None => high[0] += 1,
+            }
+            'seek: while low < high {
+                let mut steps = 0;
+                let mut current: Vec<u8> = Vec::new(); // the last key returned or skipped
+                let mut current_done = false;
+                for item in open.versions.range(low.as_slice()..high.as_slice()) {
+                    let (index_key, value) = item.into_inner().map_err(index_error)?;
+                    let prefix = index_key.len().checked_sub(8).ok_or_else(|| damaged("a key"))?;
+                    if current != index_key[..prefix] {
+                        current.clear();
+                        current.extend_from_slice(&index_key[..prefix]);
+                        (current_done, steps) = (false, 0);
+                    }
+                    if current_done
+                        || version_of(&index_key, prefix, &value)?.index.get() >= at.get()
+                    {
+                        steps += 1;
+                        if steps > SCAN_STEPS_MAX {
+                            // Many versions: seek to the wanted one, or behind the key's last one.
+                            low.clear();
+                            low.extend_from_slice(&current);
+                            if current_done {
+                                low.extend_from_slice(&[0xff; 9]);
+                            } else {
+                                low.extend_from_slice(&(!(at.get() - 1)).to_be_bytes());
+                            }
+                            continue 'seek;
+                        }
+                        continue;
+                    }
+                    let version = version_of(&index_key, prefix, &value)?;
+                    let (key, _) = parse_version_key(&index_key).ok_or_else(|| damaged("a key"))?;
+                    found.push((Bytes::from(key), version));
+                    if found.len() == limit {
+                        break 'seek;
+                    }
+                    current_done = true;
+                }
+                break;
+            }
+            Ok(found)
+        })
+    }
+
+    fn remembered(&self, key_hash: &[u8; 16]) -> io::Result<Option<Remembered>> {
+        self.read(|open| match open.remembered.get(key_hash).map_err(index_error)? {
+            Some(value) => {
+                parse_remembered(&value).map(Some).ok_or_else(|| damaged("an idempotency key"))
+            }
+            None => Ok(None),
+        })
+    }
+
+    fn visit(&self, visit: &mut dyn FnMut(&[u8], Version) -> io::Result<()>) -> io::Result<()> {
+        self.read(|open| {
+            for item in open.versions.range([TAG_VERSION]..[TAG_VERSION + 1]) {
+                let (index_key, value) = item.into_inner().map_err(index_error)?;
+                let (key, index) = parse_version_key(&index_key).ok_or_else(|| damaged("a key"))?;
+                let version = parse_version(index, &value).ok_or_else(|| damaged("a version"))?;
+                visit(&key, version)?;
+            }
+            Ok(())
+        })
+    }
+
+    fn clear(&self) -> io::Result<()> {
+        self.reopen(|| Self::remove(&self.directory))?;
+        self.options.trouble.send_replace(false);
+        Ok(())
+    }
+
+    fn beside(&self) -> io::Result<Option<Box<dyn KeyIndex>>> {
+        let directory = beside(&self.directory);
+        remove_dir(&directory)?;
+        // Twice the size, because its tables are merged while it is filled.
+        let needed = (2 * self.disk_bytes()).saturating_add(self.options.disk_reserve_bytes);
+        if RealDisk.free_bytes(&self.directory)? < needed {
+            return Ok(None);
+        }
+        Ok(Some(Box::new(Self::open(&directory, self.options.clone())?)))
+    }
+
+    fn switch(&self) -> io::Result<()> {
+        self.reopen(|| {
+            Self::remove(&self.directory)?;
+            // Crash here: no index. The next start fills one.
+            fs::rename(beside(&self.directory), &self.directory)?;
+            sync_parent(&self.directory)
+        })
+    }
+
+    fn disk_bytes(&self) -> u64 {
+        self.open
+            .read()
+            .as_ref()
+            .map_or(0, |open| open.versions.disk_space() + open.remembered.disk_space())
+    }
+
+    fn close(&self) {
+        let mut open = self.open.write();
+        self.closed.store(true, Ordering::Release);
+        let open = open.take();
+        // Dropping the database waits for a running merge. Another thread does it, so that the process can end at
+        // once.
+        let aside = std::thread::Builder::new().name("index-close".into());
+        let _ = aside.spawn(move || drop(open));
+    }
+}
+
+impl Drop for FjallIndex {
+    /// Waits for background work, unlike [`KeyIndex::close`].
+    fn drop(&mut self) {
+        wait_and_close(self.open.get_mut().take());
+    }
+}
+
+/// Closes the database after its last read has ended: while it is open, its threads may write to its directory.
+fn wait_and_close(open: Option<Arc<Open>>) {
+    if let Some(mut open) = open {
+        while Arc::get_mut(&mut open).is_none() {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
+}
+
+fn version_of(index_key: &[u8], prefix: usize, value: &[u8]) -> io::Result<Version> {
+    let inverted: [u8; 8] = index_key
+        .get(prefix..)
+        .and_then(|bytes| bytes.try_into().ok())
+        .ok_or_else(|| damaged("a key"))?;
+    let index = LeafIndex::new(!u64::from_be_bytes(inverted));
+    parse_version(index, value).ok_or_else(|| damaged("a version"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn answers_like_the_model() {
+        let dir = tempfile::tempdir().unwrap();
+        let index = FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
+        crate::store::view::index::tests::check_like_model(&index);
+    }
+
+    #[test]
+    fn garbage_in_the_directory_is_an_error_not_a_panic() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("index");
+        drop(FjallIndex::open(&path, IndexOptions::default()).unwrap());
+        // The second open waits until the first instance has closed.
+        FjallIndex::open(&path, IndexOptions::default()).unwrap().close();
+        drop(FjallIndex::open(&path, IndexOptions::default()).unwrap());
+        let mut files = vec![path.clone()];
+        while let Some(file) = files.pop() {
+            if file.is_dir() {
+                files.extend(std::fs::read_dir(&file).unwrap().map(|e| e.unwrap().path()));
+            } else if file.file_name().is_some_and(|name| name != "lock") {
+                std::fs::write(&file, b"not a database").unwrap();
+            }
+        }
+        assert!(FjallIndex::open(&path, IndexOptions::default()).is_err());
+        FjallIndex::remove(&path).unwrap();
+        FjallIndex::open(&path, IndexOptions::default()).unwrap();
+    }
+
+    #[test]
+    fn any_flipped_bit_of_a_list_of_tables_is_an_error() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("index");
+        drop(FjallIndex::open(&path, IndexOptions::default()).unwrap());
+        for keyspace in ["0", "1", "2"] {
+            let keyspace = path.join("keyspaces").join(keyspace);
+            let current = keyspace.join("current");
+            let number = u64::from_le_bytes(*fs::read(&current).unwrap().first_chunk().unwrap());
+            for file in [current, keyspace.join(format!("v{number}"))] {
+                let good = fs::read(&file).unwrap();
+                for at in 0..good.len() {
+                    let mut bad = good.clone();
+                    bad[at] ^= 0x10;
+                    fs::write(&file, &bad).unwrap();
+                    assert!(check_lists(&path).is_err(), "{file:?} {at}");
+                }
+                fs::write(&file, &good).unwrap();
+            }
+        }
+        assert!(check_lists(&path).unwrap());
+        let open = FjallIndex::open(&path, IndexOptions::default()).unwrap();
+        assert!(!check_lists(&path).unwrap(), "another instance has it open");
+        drop(open);
+        FjallIndex::open(&path, IndexOptions::default()).unwrap();
+    }
+
+    fn ingest(index: &FjallIndex, number: u32) {
+        let segment = IndexedSegment {
+            number,
+            end_size: TreeSize::new(u64::from(number) + 1),
+            end_root: scribe_proof::hash::Hash([1; 32]),
+            versions: 0,
+        };
+        let batch = SegmentBatch {
+            segment,
+            versions: &mut std::iter::empty(),
+            remembered: &mut std::iter::once((
+                [9; 16],
+                Remembered {
+                    first: LeafIndex::new(u64::from(number)),
+                    count: 1,
+                    fingerprint: [1; 16],
+                    timestamp_ms: 1_000,
+                },
+            )),
+            expired: TreeSize::EMPTY,
+        };
+        index.ingest(batch).unwrap();
+    }
+
+    #[test]
+    fn no_key_is_missed_before_during_or_after_the_filter_is_read() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
+        let key = |number: u32| format!("key\0{number:05}").into_bytes();
+        let ingest_keys = |index: &FjallIndex, number: u32| {
+            let keys: Vec<_> = (number * 1_000..(number + 1) * 1_000).map(key).collect();
+            let version = crate::store::view::index::tests::version(number.into());
+            let end_size = TreeSize::new(u64::from(number) + 1);
+            let batch = SegmentBatch {
+                segment: IndexedSegment {
+                    number,
+                    end_size,
+                    end_root: Default::default(),
+                    versions: 1_000,
+                },
+                versions: &mut keys.iter().map(|key| (key.as_slice(), version)),
+                remembered: &mut std::iter::empty(),
+                expired: TreeSize::EMPTY,
+            };
+            index.ingest(batch).unwrap();
+        };
+        let found = |index: &FjallIndex, numbers: std::ops::Range<u32>| {
+            numbers.filter(|number| index.may_have(&key(*number))).count()
+        };
+        let index = open();
+        (0..3).for_each(|number| ingest_keys(&index, number));
+        assert_eq!((found(&index, 0..3_000), found(&index, 9_000..9_100)), (3_000, 0));
+        drop(index);
+
+        let index = open();
+        ingest_keys(&index, 3);
+        assert_eq!(found(&index, 0..4_000), 4_000);
+        ingest_keys(&index, 4);
+        let started = Instant::now();
+        while !index.handle().unwrap().keys.is_complete() {
+            assert!(started.elapsed() < CLOSE_WAIT, "the tables were not read");
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        assert_eq!((found(&index, 0..5_000), found(&index, 9_000..9_100)), (5_000, 0));
+    }
+
+    fn tables(index: &FjallIndex) -> usize {
+        index.handle().unwrap().remembered.table_count()
+    }
+
+    #[test]
+    fn tables_are_merged_after_a_failure_and_spare_the_reserve() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("index");
+        let without_room = IndexOptions { disk_reserve_bytes: u64::MAX, ..IndexOptions::default() };
+        let index = FjallIndex::open(&path, without_room).unwrap();
+        (0..20).for_each(|number| ingest(&index, number));
+        assert_eq!(tables(&index), 20);
+        drop(index);
+
+        let index = FjallIndex::open(&path, IndexOptions::default()).unwrap();
+        let failed = index.handle().unwrap().merger.failed.clone();
+        failed.store(true, Ordering::Release);
+        let mut number = 20;
+        while tables(&index) > 10 {
+            ingest(&index, number);
+            number += 1;
+            assert!(number < 200, "nothing is merged");
+        }
+        assert!(!index.handle().unwrap().merger.failed.load(Ordering::Acquire));
+        assert_eq!(index.segments().unwrap().len(), number as usize);
+    }
+
+    #[test]
+    fn one_keyspace_without_the_other_is_damage() {
+        let dir = tempfile::tempdir().unwrap();
+        let index = FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
+        let segment = IndexedSegment {
+            number: 0,
+            end_size: TreeSize::new(1),
+            end_root: scribe_proof::hash::Hash([1; 32]),
+            versions: 0,
+        };
+        let remembered = Remembered {
+            first: LeafIndex::new(0),
+            count: 1,
+            fingerprint: [1; 16],
+            timestamp_ms: 1_000,
+        };
+        // Keys on both sides of the watermark.
+        let hashes = [[0; 16], [9; 16]];
+        for _ in 0..2 {
+            index
+                .ingest(SegmentBatch {
+                    segment,
+                    versions: &mut std::iter::empty(),
+                    remembered: &mut hashes.map(|hash| (hash, remembered)).into_iter(),
+                    expired: TreeSize::EMPTY,
+                })
+                .unwrap();
+        }
+        assert_eq!(index.segments().unwrap(), [segment]);
+        for hash in &hashes {
+            assert_eq!(index.remembered(hash).unwrap(), Some(remembered));
+        }
+        index.forget_remembered();
+        let error = index.segments().unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::InvalidData);
+        assert!(error.to_string().contains("idempotency keys of segment 0"));
+    }
+
+    #[test]
+    fn open_finishes_an_interrupted_deletion() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("index");
+        let left = dir.path().join("index.deleting");
+        drop(FjallIndex::open(&path, IndexOptions::default()).unwrap());
+        std::fs::create_dir_all(left.join("versions")).unwrap();
+        FjallIndex::remove(&path).unwrap();
+        assert!(!path.exists() && !left.exists());
+        std::fs::create_dir_all(left.join("versions")).unwrap();
+        let index = FjallIndex::open(&path, IndexOptions::default()).unwrap();
+        assert!(path.exists() && !left.exists());
+        index.clear().unwrap();
+        assert!(path.exists() && !left.exists());
+        assert_eq!(index.segments().unwrap(), []);
+    }
+}

@@ -1,0 +1,114 @@
+//! The filter of all keys in the index. It is in memory only: after an open, a thread reads the tables once.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::thread::{self, JoinHandle};
+
+use fjall::{AbstractTree as _, Keyspace};
+use parking_lot::RwLock;
+
+use crate::limits;
+use crate::store::view::index::{TAG_VERSION, parse_version_key};
+use crate::store::view::key_filter::{KeyFilter, KeyHash};
+
+/// Keys that are added while readers wait.
+const KEYS_PER_LOCK: usize = 256;
+
+pub(super) struct KnownKeys {
+    shared: Arc<Shared>,
+    versions: Keyspace,
+    /// Started by the first question: many commands open a store and never ask.
+    reader: OnceLock<Option<JoinHandle<()>>>,
+}
+
+struct Shared {
+    filter: RwLock<KeyFilter>,
+    /// Whether the filter has the keys that the index had when it was opened.
+    is_complete: AtomicBool,
+    is_closing: AtomicBool,
+}
+
+impl KnownKeys {
+    pub(super) fn of(versions: &Keyspace) -> Self {
+        let records = versions.approximate_len();
+        let room = records + records / 2 + 4 * limits::SEGMENT_LEAVES_MAX as usize;
+        let shared = Shared {
+            filter: RwLock::new(KeyFilter::new(room, limits::KEY_FILTER_BYTES_MAX)),
+            is_complete: AtomicBool::new(versions.table_count() == 0),
+            is_closing: AtomicBool::new(false),
+        };
+        Self { shared: Arc::new(shared), versions: versions.clone(), reader: OnceLock::new() }
+    }
+
+    /// `false` only if the index has no version of the key.
+    pub(super) fn may_have(&self, key: &[u8]) -> bool {
+        if self.is_complete() {
+            return self.shared.filter.read().may_have(KeyHash::of(key));
+        }
+        self.reader.get_or_init(|| {
+            let (shared, versions) = (Arc::clone(&self.shared), self.versions.clone());
+            // After a failure every question costs a search, which also reports the damage.
+            let read = move || {
+                let is_complete = shared.read_tables(&versions).is_some();
+                shared.is_complete.store(is_complete, Ordering::Release);
+            };
+            thread::Builder::new().name("index-filter".into()).spawn(read).ok()
+        });
+        true
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.shared.is_complete.load(Ordering::Acquire)
+    }
+
+    /// The caller adds keys before the index shows them.
+    pub(super) fn add(&self, keys: &[KeyHash]) {
+        self.shared.add(keys);
+    }
+}
+
+impl Shared {
+    fn add(&self, keys: &[KeyHash]) {
+        for some in keys.chunks(KEYS_PER_LOCK) {
+            let mut filter = self.filter.write();
+            some.iter().for_each(|key| filter.add(*key));
+        }
+    }
+
+    /// Adds the keys of all tables. `None` if it did not see all of them.
+    fn read_tables(&self, versions: &Keyspace) -> Option<()> {
+        let mut keys = Vec::with_capacity(KEYS_PER_LOCK);
+        for table in versions.tree.current_version().iter_tables() {
+            let mut records = 0;
+            // A scan leaves the block cache alone.
+            for item in table.scan().ok()? {
+                let record = item.ok()?.key.user_key;
+                records += 1;
+                if record.first() == Some(&TAG_VERSION) {
+                    keys.push(KeyHash::of(&parse_version_key(&record)?.0));
+                }
+                if keys.len() == KEYS_PER_LOCK {
+                    if self.is_closing.load(Ordering::Acquire) {
+                        return None;
+                    }
+                    self.add(&keys);
+                    keys.clear();
+                }
+            }
+            if records != table.metadata.item_count {
+                return None;
+            }
+        }
+        self.add(&keys);
+        Some(())
+    }
+}
+
+impl Drop for KnownKeys {
+    fn drop(&mut self) {
+        self.shared.is_closing.store(true, Ordering::Release);
+        if let Some(reader) = self.reader.take().flatten() {
+            let _ = reader.join();
+        }
+    }
+}

@@ -1,0 +1,340 @@
+//! The view: what applied frames mean. Tree, versions of keys and idempotency keys, all derived from the frames.
+//!
+//! On disk for sealed segments (`tree/`, `index/`), in memory for open ones ([`open_segment`]).
+
+mod applier;
+pub mod cache;
+pub mod entry;
+pub mod index;
+mod key_filter;
+mod open;
+pub mod open_segment;
+pub mod options;
+pub mod proofs;
+mod read;
+pub mod rebuild;
+pub(crate) mod sealer;
+mod tiles;
+pub mod tree;
+pub mod types;
+mod window;
+
+#[doc(hidden)]
+pub use crate::aliases::in_store_view::*;
+
+use std::collections::VecDeque;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use parking_lot::{Mutex, RwLock};
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::LeafKind;
+use tokio::sync::{Semaphore, watch};
+
+use self::applier::Applier;
+use self::cache::Caches;
+use self::index::KeyIndex;
+use self::open_segment::{OpenSegment, SealJob};
+use self::tree::TreeFiles;
+use self::types::KeyEntries;
+pub use self::types::{Applied, ApplyTicket, Effects, Remembered, Version};
+use super::error::StoreError;
+use super::log::Log;
+use super::order::Sorter;
+use super::segment::frame::{Frame, FramePosition};
+use super::segment::transfer::Transfers;
+use crate::limits;
+use crate::world::worker::{Bell, Worker};
+
+/// The store of one node. Clone = another handle.
+#[derive(Debug, Clone)]
+pub struct Store(pub(crate) Arc<View>);
+
+/// **Order of locks**: `indexing`, `staging`, `sealing`, `working`, `index_readers`, `applier`, `view`, the log's.
+#[derive(Debug)]
+pub(crate) struct View {
+    pub(crate) log: Log,
+    pub(crate) directory: PathBuf,
+    pub(crate) tree: TreeFiles,
+    pub(crate) index: Box<dyn KeyIndex>,
+    /// The leaves sorted by key, for answers.
+    pub(crate) order: Sorter,
+    /// Set while the index is being rebuilt or lacks a segment: sealed keys cannot be read then.
+    pub(crate) index_rebuilding: AtomicBool,
+    /// Set when the index is damaged or lacks segments: see [`Store::repair_index`].
+    index_trouble: watch::Sender<bool>,
+    /// Held while the index is completed or rebuilt, beside sealing.
+    indexing: Mutex<()>,
+    /// Shared by readers of the index, which is not cleared under them.
+    index_readers: RwLock<()>,
+    /// Held while segments are sealed, checked or installed, or the index is rebuilt: one at a time.
+    pub(crate) sealing: Mutex<()>,
+    pub(crate) staging: Mutex<Transfers>,
+    /// Held while segments are repaired, or a resync ends. Nothing changes these files once the store has stopped.
+    pub(crate) working: Mutex<()>,
+    pub(crate) applier: Mutex<Applier>,
+    pub(crate) view: RwLock<Recent>,
+    pub(crate) caches: Caches,
+    /// The system entries that name keys, as far as they were read.
+    pub(crate) key_entries: Mutex<Arc<KeyEntries>>,
+    /// For [`limits::ENTRY_READERS_MAX`] reads at once.
+    entry_readers: Semaphore,
+    /// For as many reads of evicted entries.
+    evicted_readers: Semaphore,
+    /// Idempotency keys of leaves below this leaf index have expired.
+    expired: AtomicU64,
+    pub(crate) applied: watch::Sender<Applied>,
+    /// Number of full segments that are not sealed yet.
+    pub(crate) waiting: watch::Sender<usize>,
+    seal_jobs: Mutex<VecDeque<SealJob>>,
+    sealer_bell: Bell,
+    sealer: Mutex<Option<Worker>>,
+    failed: AtomicBool,
+    failure: Mutex<Option<String>>,
+    pub(crate) stopping: AtomicBool,
+}
+
+/// The state that readers see: how far the ledger is applied, and the segments in memory.
+#[derive(Debug)]
+pub(crate) struct Recent {
+    pub(crate) applied: Applied,
+    pub(crate) sealed: Applied,
+    /// See [`Store::system_size`].
+    pub(crate) system_size: TreeSize,
+    /// Full segments that are not sealed yet, oldest first.
+    pub(crate) complete: VecDeque<Arc<OpenSegment>>,
+    /// The segment of the last applied frame; `None` until the first frame after open.
+    pub(crate) current: Option<OpenSegment>,
+}
+
+impl Recent {
+    /// Leaves below this size are in sealed segments: on disk.
+    fn sealed_size(&self) -> TreeSize {
+        self.sealed.tree_size
+    }
+
+    fn newest_first(&self) -> impl Iterator<Item = &OpenSegment> {
+        let complete = self.complete.iter().rev().map(|segment| &**segment);
+        self.current.iter().chain(complete)
+    }
+}
+
+impl Store {
+    /// The Raft log.
+    pub fn log(&self) -> &Log {
+        &self.0.log
+    }
+
+    /// The data directory.
+    pub fn directory(&self) -> &Path {
+        &self.0.directory
+    }
+
+    /// The state after the last applied frame.
+    pub fn applied(&self) -> Applied {
+        self.0.view.read().applied.clone()
+    }
+
+    /// The applied tree size. Every read asks for it, so it copies nothing else.
+    pub fn applied_size(&self) -> TreeSize {
+        self.0.view.read().applied.tree_size
+    }
+
+    /// Tree size after the newest system entry, or after a later entry if the store was opened since. While it stays the
+    /// same, there are no new system entries.
+    pub fn system_size(&self) -> TreeSize {
+        self.0.view.read().system_size
+    }
+
+    /// The state after the last sealed segment, which a restart begins with.
+    pub fn sealed_applied(&self) -> Applied {
+        self.0.view.read().sealed.clone()
+    }
+
+    /// Follows the applied state.
+    pub fn watch_applied(&self) -> watch::Receiver<Applied> {
+        self.0.applied.subscribe()
+    }
+
+    /// Waits while more than [`limits::SEGMENTS_UNSEALED_MAX`] full segments are unsealed, unless the store fails.
+    ///
+    /// Called before each apply: this bounds memory and the time of a restart.
+    pub async fn apply_room(&self) {
+        let mut waiting = self.0.waiting.subscribe();
+        let room = waiting.wait_for(|waiting| {
+            *waiting <= limits::SEGMENTS_UNSEALED_MAX || self.0.failed.load(Ordering::Acquire)
+        });
+        // The only error is a dropped sender, which this handle keeps.
+        let _ = room.await;
+    }
+
+    /// Waits until all full segments are sealed, or the store fails.
+    pub async fn all_sealed(&self) {
+        let mut waiting = self.0.waiting.subscribe();
+        let idle = waiting.wait_for(|waiting| *waiting == 0 || self.poisoned().is_some());
+        drop(idle.await);
+    }
+
+    /// Bytes the key index takes on disk.
+    pub fn index_disk_bytes(&self) -> u64 {
+        self.0.index.disk_bytes()
+    }
+
+    /// Stops sealing, for tools that read a log whose end may not be committed.
+    pub fn stop_sealing(&self) {
+        let sealer = self.0.sealer.lock().take();
+        if let Some(sealer) = sealer {
+            sealer.stop();
+        }
+    }
+
+    /// Number of full segments that are not sealed yet.
+    pub fn segments_waiting(&self) -> usize {
+        *self.0.waiting.borrow()
+    }
+
+    /// The error that stopped the store, if it has stopped.
+    pub fn poisoned(&self) -> Option<String> {
+        let own = self.0.failure.lock().clone();
+        own.or_else(|| self.0.log.poisoned())
+    }
+
+    /// Applies the next frame to the view. Called by one task, for every frame, in log order.
+    ///
+    /// # Errors
+    /// Kind `Other` if the store has stopped; kind `InvalidInput`, and nothing was changed, if the frame or its
+    /// effects do not follow from the state before.
+    pub fn apply(
+        &self,
+        frame: &Frame,
+        position: FramePosition,
+        effects: Effects,
+    ) -> io::Result<ApplyTicket> {
+        self.0.check_healthy()?;
+        let mut applier = self.0.applier.lock();
+        applier.check(frame, position, &effects)?;
+
+        let ticket = ApplyTicket {
+            log_id: frame.log_id,
+            first_leaf: applier.applied.tree_size.next_index(),
+            count: match &effects {
+                Effects::Entries(leaves, _) => leaves.len() as u32,
+                _ => 0,
+            },
+            tree_size: match &effects {
+                Effects::Entries(leaves, _) => {
+                    applier.applied.tree_size.grown_by(leaves.len() as u64)
+                }
+                _ => applier.applied.tree_size,
+            },
+        };
+        // The first frame of a segment completes the segment before.
+        let boundary = (applier.segment != Some(position.segment))
+            .then(|| (applier.applied.clone(), applier.builder.root()));
+        // All hashing happens here, before the lock keeps readers out.
+        applier.advance(frame, position, &effects);
+
+        let complete = {
+            let mut view = self.0.view.write();
+            let mut complete = None;
+            let mut system_size = None;
+            if let Some((state, root)) = &boundary {
+                let segment = OpenSegment::new(position.segment, state.tree_size, *root);
+                complete = view.current.replace(segment).map(Arc::new);
+                view.complete.extend(complete.clone());
+            }
+            if let (Effects::Entries(leaves, digests), Some(current)) =
+                (&effects, view.current.as_mut())
+            {
+                current.push_frame(position);
+                for (slot, leaf) in leaves.iter().enumerate() {
+                    let key = leaf.key.as_deref();
+                    let version = Version {
+                        index: LeafIndex::new(ticket.first_leaf.get() + slot as u64),
+                        kind: leaf.kind,
+                        position,
+                        slot: slot as u16,
+                    };
+                    if leaf.kind == LeafKind::System {
+                        system_size = Some(version.index.tree_size());
+                    }
+                    if let Some(key) = key {
+                        self.0.caches.replace_latest(key, version);
+                    }
+                    current.push_leaf(key, leaf.kind, leaf.timestamp_ms);
+                }
+                applier.move_hashes(current, ticket.first_leaf);
+                for digest in digests {
+                    let first = usize::from(digest.first);
+                    let remembered = Remembered {
+                        first: LeafIndex::new(ticket.first_leaf.get() + first as u64),
+                        count: digest.count,
+                        fingerprint: digest.fingerprint,
+                        timestamp_ms: leaves[first].timestamp_ms,
+                    };
+                    current.push_remembered(digest.key_hash, remembered);
+                }
+            }
+            if let (Effects::Refusals(digests), Some(current)) = (&effects, view.current.as_mut()) {
+                for digest in digests {
+                    let remembered = Remembered::refused(digest, ticket.tree_size);
+                    current.push_remembered(digest.key_hash, remembered);
+                }
+            }
+            view.applied = applier.applied.clone();
+            view.system_size = system_size.unwrap_or(view.system_size);
+            complete
+        };
+        self.0.applied.send_replace(applier.applied.clone());
+        if let (Some(segment), Some((state, end_root))) = (complete, boundary) {
+            self.0.waiting.send_modify(|waiting| *waiting += 1);
+            self.0.hand_to_sealer(SealJob { segment, end_root, state });
+        }
+        Ok(ticket)
+    }
+
+    /// Stops the threads and closes the files. The sealer finishes its segment; the index is not waited for.
+    pub fn shutdown(&self) {
+        self.0.stopping.store(true, Ordering::Release);
+        let sealer = self.0.sealer.lock().take();
+        if let Some(sealer) = sealer {
+            sealer.stop();
+        }
+        // Waits for a repair or the end of a resync: another process may open the directory after this.
+        drop(self.0.working.lock());
+        self.0.index.close();
+        self.0.log.shutdown();
+    }
+}
+
+impl View {
+    pub(crate) fn check_healthy(&self) -> io::Result<()> {
+        let first = if self.failed.load(Ordering::Acquire) {
+            self.failure.lock().clone()
+        } else {
+            self.log.poisoned()
+        };
+        first.map_or(Ok(()), |first| Err(StoreError::Poisoned { first }.into()))
+    }
+
+    /// Stops the store with its first error: nothing is applied or sealed any more. The node is not ready from now on. The
+    /// next append or apply returns the error to the Raft core, which ends the process.
+    pub(crate) fn fail(&self, error: &dyn std::fmt::Display) {
+        self.log.poison(&error.to_string());
+        let mut failure = self.failure.lock();
+        if failure.is_none() {
+            *failure = Some(error.to_string());
+        }
+        drop(failure);
+        self.failed.store(true, Ordering::Release);
+        // Wakes tasks in [`Store::apply_room`].
+        self.waiting.send_modify(|_| ());
+    }
+
+    fn hand_to_sealer(&self, job: SealJob) {
+        self.seal_jobs.lock().push_back(job);
+        self.sealer_bell.ring();
+    }
+}

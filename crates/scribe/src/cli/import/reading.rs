@@ -1,0 +1,107 @@
+//! Reads the lines of a file that is imported.
+
+use std::io::{BufRead, Read as _};
+
+use serde::Deserialize;
+
+use crate::cli::output::Failure;
+use crate::ledger::level::FormatLevel;
+use crate::limits;
+
+/// Reads a line of at most [`limits::BULK_LINE_LENGTH_MAX`] bytes, without its newline; `false` at the end.
+///
+/// # Errors
+/// The file cannot be read, or the line is longer.
+pub(super) fn read_line(
+    reader: &mut impl BufRead,
+    line: &mut Vec<u8>,
+    number: u64,
+) -> Result<bool, Failure> {
+    line.clear();
+    let allowed = limits::BULK_LINE_LENGTH_MAX;
+    let read = reader
+        .by_ref()
+        .take(allowed as u64 + 1)
+        .read_until(b'\n', line)
+        .map_err(|error| Failure::io(format!("cannot read line {number}: {error}"), &error))?;
+    if read == 0 {
+        return Ok(false);
+    }
+    if number == 1 {
+        let mark = line.len() - plain_text(line)?.len();
+        line.drain(..mark);
+        refuse_later_export(line)?;
+    }
+    if line.last() == Some(&b'\n') {
+        line.pop();
+        if line.last() == Some(&b'\r') {
+            line.pop();
+        }
+    } else if line.len() > allowed {
+        return Err(Failure::user(format!(
+            "line {number} has more than the {allowed} bytes allowed"
+        )));
+    }
+    Ok(true)
+}
+
+/// The text without its byte order mark.
+///
+/// # Errors
+/// The text is UTF-16.
+fn plain_text(text: &[u8]) -> Result<&[u8], Failure> {
+    match text {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, 0, _, ..] | [_, 0, _, 0, ..] => {
+            Err(Failure::user("text must be UTF-8, found UTF-16").hint(
+                "`iconv -f UTF-16 -t UTF-8` converts it, or choose UTF-8 where the file is saved",
+            ))
+        }
+        [0xef, 0xbb, 0xbf, text @ ..] => Ok(text),
+        text => Ok(text),
+    }
+}
+
+/// Refuses the first line of an export of a later format level. Its other fields may have changed, too.
+fn refuse_later_export(line: &[u8]) -> Result<(), Failure> {
+    #[derive(Deserialize)]
+    struct Versioned {
+        scribe_export: u32,
+    }
+    let Ok(Versioned { scribe_export }) = serde_json::from_slice(line) else { return Ok(()) };
+    let level = FormatLevel::of_version(scribe_export);
+    level.map(drop).map_err(|newer| Failure::needs_newer(format!("the export {newer}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn byte_order_marks_and_crlf_are_removed() {
+        let lines = |text: &[u8]| -> Result<Vec<Vec<u8>>, Failure> {
+            let (mut reader, mut line, mut lines) = (text, Vec::new(), Vec::new());
+            while read_line(&mut reader, &mut line, lines.len() as u64 + 1)? {
+                lines.push(line.clone());
+            }
+            Ok(lines)
+        };
+        let excel = lines(b"\xef\xbb\xbfa,1\r\nb,2\r\n\r\n\xef\xbb\xbf").unwrap();
+        assert_eq!(excel, [&b"a,1"[..], b"b,2", b"", b"\xef\xbb\xbf"]);
+        assert_eq!(lines(b"a").unwrap(), [b"a"]);
+        for wrong in [&b"\xff\xfea\0"[..], b"\xfe\xff\0a", b"a\0,\0", b"\0a\0,"] {
+            let error = lines(wrong).unwrap_err();
+            assert!(error.message.contains("UTF-16"), "{}", error.message);
+        }
+    }
+
+    #[test]
+    fn lines_end_at_newline_or_end_of_file() {
+        let mut reader = &b"a\n\nlast"[..];
+        let mut line = Vec::new();
+        let mut lines = Vec::new();
+        while read_line(&mut reader, &mut line, 1).unwrap() {
+            lines.push(line.clone());
+        }
+        assert_eq!(lines, [&b"a"[..], b"", b"last"]);
+    }
+}

@@ -1,0 +1,342 @@
+//! The table of routes. One row gives a route its handler, its right, its parameters, its metrics and its description.
+
+use std::sync::LazyLock;
+
+use axum::Router;
+use axum::routing::{MethodRouter, delete, get, post};
+use bytes::Bytes;
+use http::{Method, StatusCode, Uri};
+use scribe_client::wire;
+use utoipa::openapi::HttpMethod;
+
+use super::openapi::{self, Described};
+use super::{
+    access, answer, bulk, cluster, entries, health, ledger, metrics, proofs, receipts,
+    transactions, watch,
+};
+use crate::http::app::App;
+use crate::http::reply::error::{ApiError, Reply, json_bytes};
+use crate::http::request::caller::Needs;
+use crate::http::request::query::Query;
+use crate::http::server::counters::Route;
+use crate::node::Purpose;
+
+/// One operation.
+pub(crate) struct RouteSpec {
+    method: HttpMethod,
+    pub(crate) path: &'static str,
+    id: &'static str,
+    summary: &'static str,
+    /// The right that a request needs on a closed ledger.
+    pub(crate) needs: Needs,
+    /// How current the rules of access must be. `Other` is for writes and for routes that tell of no key.
+    purpose: Purpose,
+    /// Its name in metrics and logs.
+    pub(crate) label: Route,
+    /// The handler; `None` for keys and tiles, which avoid the router.
+    serve: Option<fn() -> MethodRouter<App>>,
+    /// All other parameters are refused.
+    pub(crate) query: &'static [&'static str],
+    headers: &'static [&'static str],
+    /// Media type and schema; no schema name means bytes.
+    body: Option<(&'static str, &'static str)>,
+    status: StatusCode,
+    /// Media type and schema; no schema name means bytes.
+    answer: (&'static str, &'static str),
+}
+
+const JSON: &str = "application/json";
+const BYTES: &str = "application/octet-stream";
+const READ_HEADERS: &[&str] = &["Scribe-Min-Index"];
+const WRITE_HEADERS: &[&str] =
+    &["Idempotency-Key", "If-Match", "If-None-Match", "Content-Type", "Scribe-Meta-*"];
+
+/// The first row that matches a request counts.
+#[rustfmt::skip]
+pub(crate) const ROUTES: &[RouteSpec] = &[
+    RouteSpec { method: HttpMethod::Put, path: "/v1/keys/{key}", id: "put", summary: "Append a version of a key",
+        needs: Needs::Write, purpose: Purpose::Other, label: Route::Put, serve: None,
+        query: &["key_encoding", "wait"], headers: WRITE_HEADERS, body: Some((BYTES, "")),
+        status: StatusCode::CREATED, answer: (JSON, "Appended") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/keys/{key}", id: "get", summary: "Read a key's value",
+        needs: Needs::Read, purpose: Purpose::Read, label: Route::Get, serve: None,
+        query: &["key_encoding", "index", "at", "consistency"],
+        headers: &["Scribe-Min-Index", "If-None-Match", "If-Match", "Range", "If-Range"], body: None,
+        status: StatusCode::OK, answer: (BYTES, "") },
+    RouteSpec { method: HttpMethod::Delete, path: "/v1/keys/{key}", id: "delete", summary: "Append a tombstone",
+        needs: Needs::Write, purpose: Purpose::Other, label: Route::Delete, serve: None,
+        query: &["key_encoding", "wait"], headers: &["Idempotency-Key", "If-Match", "If-None-Match"], body: None,
+        status: StatusCode::CREATED, answer: (JSON, "Appended") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/keys/{key}/history", id: "history", summary: "List a key's versions, newest first",
+        needs: Needs::List, purpose: Purpose::Read, label: Route::History, serve: None,
+        query: &["key_encoding", "limit", "cursor", "at", "consistency"], headers: READ_HEADERS, body: None,
+        status: StatusCode::OK, answer: (JSON, "History") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/keys/{key}/receipt", id: "receipt", summary: "The receipt (tlog-proof) of a version",
+        needs: Needs::Receipts, purpose: Purpose::Read, label: Route::Receipt, serve: None,
+        query: &["key_encoding", "index", "at", "consistency"], headers: READ_HEADERS, body: None,
+        status: StatusCode::OK, answer: ("text/plain", "") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/answer", id: "answer", summary: "The latest version of a key, all of its versions, or all keys of a range, with proof",
+        needs: Needs::Names, purpose: Purpose::Read, label: Route::Other, serve: Some(|| get(answer::answer)),
+        query: &["proves", "key", "since", "prefix", "start", "end", "at", "consistency", "key_encoding"], headers: READ_HEADERS, body: None,
+        status: StatusCode::OK, answer: ("text/plain", "") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/keys", id: "list_keys", summary: "List keys in byte order",
+        needs: Needs::List, purpose: Purpose::Read, label: Route::List, serve: Some(|| get(transactions::list)),
+        query: &["prefix", "start", "end", "delimiter", "details", "at", "limit", "cursor", "key_encoding", "consistency"], headers: READ_HEADERS, body: None,
+        status: StatusCode::OK, answer: (JSON, "KeyList") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/keys:get", id: "get_keys", summary: "Read many keys in one consistent read",
+        needs: Needs::Read, purpose: Purpose::Read, label: Route::KeysGet, serve: Some(|| post(transactions::keys_get)),
+        query: &["consistency"], headers: READ_HEADERS, body: Some((JSON, "KeysGetRequest")),
+        status: StatusCode::OK, answer: (JSON, "KeysGetResponse") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/receipts", id: "receipts", summary: "The receipts of many versions under one checkpoint",
+        needs: Needs::Receipts, purpose: Purpose::Read, label: Route::Receipts, serve: Some(|| post(receipts::receipts)),
+        query: &["consistency"], headers: READ_HEADERS, body: Some((JSON, "ReceiptsRequest")),
+        status: StatusCode::OK, answer: (JSON, "ReceiptsResponse") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/transactions", id: "transact", summary: "Append several entries, all or nothing",
+        needs: Needs::Write, purpose: Purpose::Other, label: Route::Transaction, serve: Some(|| post(transactions::transaction)),
+        query: &["wait"], headers: &["Idempotency-Key"], body: Some((JSON, "TransactionRequest")),
+        status: StatusCode::CREATED, answer: (JSON, "TransactionResponse") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/entries", id: "upload", summary: "Append many entries, one line each",
+        needs: Needs::Write, purpose: Purpose::Other, label: Route::Bulk, serve: Some(|| post(bulk::upload)),
+        query: &["wait", "results"], headers: &[], body: Some((wire::MEDIA_NDJSON, "BulkLine")),
+        status: StatusCode::OK, answer: (wire::MEDIA_NDJSON, "BulkDone") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/entries/{index}", id: "entry", summary: "One entry by its leaf index",
+        needs: Needs::Hashes, purpose: Purpose::Read, label: Route::Entries, serve: Some(|| get(entries::entry)),
+        query: &["raw", "consistency"], headers: READ_HEADERS, body: None,
+        status: StatusCode::OK, answer: (JSON, "EntryView") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/entries", id: "entries", summary: "The ledger in order",
+        needs: Needs::Read, purpose: Purpose::Read, label: Route::Entries, serve: Some(|| get(entries::page)),
+        query: &["from", "from_time", "limit", "raw", "consistency"], headers: READ_HEADERS, body: None,
+        status: StatusCode::OK, answer: (JSON, "EntryPage") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/watch", id: "watch", summary: "Entries as server-sent events",
+        needs: Needs::Read, purpose: Purpose::Read, label: Route::Watch, serve: Some(|| get(watch::watch)),
+        query: &["from", "prefix", "key", "key_encoding"], headers: &["Last-Event-ID"], body: None,
+        status: StatusCode::OK, answer: ("text/event-stream", "") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/proofs/inclusion", id: "inclusion", summary: "An inclusion proof (RFC 6962)",
+        needs: Needs::Hashes, purpose: Purpose::Hashes, label: Route::Proof, serve: Some(|| get(proofs::inclusion)),
+        query: &["index", "tree_size", "consistency"], headers: &[], body: None,
+        status: StatusCode::OK, answer: (JSON, "InclusionProof") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/proofs/consistency", id: "consistency", summary: "A consistency proof (RFC 6962)",
+        needs: Needs::Hashes, purpose: Purpose::Hashes, label: Route::Proof, serve: Some(|| get(proofs::consistency)),
+        query: &["old", "new", "consistency"], headers: &[], body: None,
+        status: StatusCode::OK, answer: (JSON, "ConsistencyProof") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/ledger", id: "ledger", summary: "Origin, verifier keys and policy",
+        needs: Needs::Hashes, purpose: Purpose::Hashes, label: Route::Other, serve: Some(|| get(ledger::ledger)),
+        query: &["consistency"], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "LedgerInfo") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/witnesses", id: "witnesses", summary: "The outside witnesses, and what they cosigned last",
+        needs: Needs::Hashes, purpose: Purpose::Hashes, label: Route::Other, serve: Some(|| get(ledger::witnesses)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "Witnesses") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/archive", id: "archive", summary: "How far the archive is",
+        needs: Needs::Status, purpose: Purpose::Hashes, label: Route::Other, serve: Some(|| get(ledger::archive)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "ArchiveState") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/archive/record", id: "record_archive", summary: "Make the voters' archive settings facts of the ledger; from the node's own machine alone",
+        needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| post(cluster::record_archive)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "ArchiveRecord") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/cluster", id: "cluster", summary: "Every member of the cluster and how it is",
+        needs: Needs::Status, purpose: Purpose::Other, label: Route::Other, serve: Some(|| get(cluster::cluster)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "Cluster") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/cluster/members", id: "members", summary: "The members alone",
+        needs: Needs::Status, purpose: Purpose::Other, label: Route::Other, serve: Some(|| get(cluster::members)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "Members") },
+    RouteSpec { method: HttpMethod::Delete, path: "/v1/cluster/members/{id}", id: "remove_member", summary: "Remove a member for good; from the node's own machine alone",
+        needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| delete(cluster::remove)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "ClusterChanged") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/cluster/members/{id}/promote", id: "promote_member", summary: "Make a learner a voter; from the node's own machine alone",
+        needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| post(cluster::promote)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "ClusterChanged") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/cluster/members/{id}/replace", id: "replace_member", summary: "Put a learner in a voter's place; from the node's own machine alone",
+        needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| post(cluster::replace)),
+        query: &[], headers: &[], body: Some((JSON, "ReplaceRequest")),
+        status: StatusCode::OK, answer: (JSON, "ClusterChanged") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/cluster/leader", id: "leader", summary: "Who leads",
+        needs: Needs::Status, purpose: Purpose::Other, label: Route::Other, serve: Some(|| get(cluster::leader)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "Leader") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/cluster/leader", id: "transfer_leader", summary: "Hand leadership to a voter; from the node's own machine alone",
+        needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| post(cluster::transfer)),
+        query: &[], headers: &[], body: Some((JSON, "LeaderRequest")),
+        status: StatusCode::OK, answer: (JSON, "ClusterChanged") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/cluster/tokens", id: "join_token", summary: "Make a token with which one node can join; from the node's own machine alone",
+        needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| post(cluster::token)),
+        query: &[], headers: &[], body: Some((JSON, "ClusterTokenRequest")),
+        status: StatusCode::CREATED, answer: (JSON, "ClusterToken") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/cluster/ledger-key", id: "rotate_ledger_key", summary: "Put a new key in the place of the ledger's; from the node's own machine alone",
+        needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| post(cluster::rotate_key)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "KeyRotated") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/access", id: "access", summary: "Who may do what",
+        needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| get(access::show)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "Access") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/access", id: "change_access", summary: "Change who may do what; through the operator's socket alone",
+        needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| post(access::change)),
+        query: &[], headers: &[], body: Some((JSON, "AccessRequest")),
+        status: StatusCode::CREATED, answer: (JSON, "AccessChanged") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/access/log", id: "access_log", summary: "All changes of who may do what",
+        needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| get(access::log)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "AccessLog") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/access/self", id: "access_self", summary: "What the token in the request may do",
+        needs: Needs::Hashes, purpose: Purpose::Hashes, label: Route::Other, serve: Some(|| get(access::own)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "AccessSelf") },
+    RouteSpec { method: HttpMethod::Get, path: "/checkpoint", id: "checkpoint", summary: "The newest checkpoint (c2sp.org/tlog-checkpoint)",
+        needs: Needs::Hashes, purpose: Purpose::Hashes, label: Route::Checkpoint, serve: None,
+        query: &["consistency"], headers: &["If-None-Match"], body: None, status: StatusCode::OK, answer: ("text/plain", "") },
+    RouteSpec { method: HttpMethod::Get, path: "/tile/entries/{place}", id: "entry_bundle", summary: "256 leaves, or .p/W of them, each after its length (c2sp.org/tlog-tiles)",
+        needs: Needs::Names, purpose: Purpose::Read, label: Route::Tile, serve: None,
+        query: &["consistency"], headers: &["If-None-Match"], body: None, status: StatusCode::OK, answer: (BYTES, "") },
+    RouteSpec { method: HttpMethod::Get, path: "/tile/{level}/{place}", id: "tile", summary: "256 hashes of a level of the tree, or .p/W of them (c2sp.org/tlog-tiles)",
+        needs: Needs::Hashes, purpose: Purpose::Hashes, label: Route::Tile, serve: None,
+        query: &["consistency"], headers: &["If-None-Match"], body: None, status: StatusCode::OK, answer: (BYTES, "") },
+    RouteSpec { method: HttpMethod::Get, path: "/health/live", id: "live", summary: "The process answers",
+        needs: Needs::Nothing, purpose: Purpose::Other, label: Route::Other, serve: Some(|| get(health::live)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "Health") },
+    RouteSpec { method: HttpMethod::Get, path: "/health/ready", id: "ready", summary: "The node takes reads and writes",
+        needs: Needs::Nothing, purpose: Purpose::Other, label: Route::Other, serve: Some(|| get(health::ready)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "Health") },
+    RouteSpec { method: HttpMethod::Get, path: "/metrics", id: "metrics", summary: "Prometheus text",
+        needs: Needs::Status, purpose: Purpose::Other, label: Route::Other, serve: Some(|| get(metrics::metrics)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: ("text/plain", "") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/diagnosis", id: "diagnosis", summary: "The node's version, its settings and the end of its log",
+        needs: Needs::Operator, purpose: Purpose::Other, label: Route::Other, serve: Some(|| get(health::diagnosis)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "Diagnosis") },
+    RouteSpec { method: HttpMethod::Get, path: "/openapi.json", id: "openapi", summary: "This document",
+        needs: Needs::Nothing, purpose: Purpose::Other, label: Route::Other, serve: Some(|| get(description)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "") },
+];
+
+/// The routes of the table, but for keys and tiles.
+pub(crate) fn router() -> Router<App> {
+    let served = ROUTES.iter().filter_map(|route| Some((route.path, (route.serve?)())));
+    served.fold(Router::new(), |router, (path, serve)| router.route(path, serve))
+}
+
+/// The operation that answers a request, if there is one.
+pub(crate) fn route_of(method: &Method, path: &str) -> Option<&'static RouteSpec> {
+    let method = if *method == Method::HEAD { &Method::GET } else { method };
+    ROUTES.iter().find(|route| route.method_name() == method.as_str() && route.matches(path))
+}
+
+/// What a request is for. A read that has no route needs current rules.
+pub(crate) fn purpose_of(route: Option<&RouteSpec>, method: &Method, uri: &Uri) -> Purpose {
+    let is_stale = |query: &str| query.split('&').any(|pair| pair == "consistency=stale");
+    let purpose = match route {
+        Some(route) => route.purpose,
+        None if matches!(*method, Method::GET | Method::HEAD) => Purpose::Read,
+        None => Purpose::Other,
+    };
+    match purpose != Purpose::Other && uri.query().is_some_and(is_stale) {
+        true => Purpose::StaleRead,
+        false => purpose,
+    }
+}
+
+impl Route {
+    /// The label of a request.
+    pub fn of(method: &Method, path: &str) -> Route {
+        route_of(method, path).map_or(Route::Other, |route| route.label)
+    }
+}
+
+/// The methods of a path, as in `Allow`.
+pub(crate) fn methods_of(path: &str) -> String {
+    let routes = ROUTES.iter().filter(|route| route.matches(path));
+    let mut methods: Vec<_> = routes
+        .map(|route| match route.method {
+            HttpMethod::Get => "GET, HEAD",
+            _ => route.method_name(),
+        })
+        .collect();
+    methods.sort_unstable();
+    methods.join(", ")
+}
+
+static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| {
+    let document = openapi::document(ROUTES.iter().map(RouteSpec::described));
+    Bytes::from(document.to_json().unwrap_or_default())
+});
+
+/// `GET /openapi.json`
+async fn description() -> Reply {
+    Ok(json_bytes(StatusCode::OK, DOCUMENT.clone()))
+}
+
+impl RouteSpec {
+    /// Refuses all parameters on a route that has none. The other handlers call [`Query::of`].
+    pub(crate) fn check_query(&self, query: Option<&str>) -> Result<(), ApiError> {
+        if self.query.is_empty() {
+            Query::parse(query, &[])?;
+        }
+        Ok(())
+    }
+
+    fn method_name(&self) -> &'static str {
+        match self.method {
+            HttpMethod::Put => "PUT",
+            HttpMethod::Post => "POST",
+            HttpMethod::Delete => "DELETE",
+            _ => "GET",
+        }
+    }
+
+    fn matches(&self, path: &str) -> bool {
+        let mut asked = path.split('/');
+        let same = self.path.split('/').all(|part| {
+            asked.next().is_some_and(|asked| match part {
+                // The handler says what is wrong with an empty key.
+                "{key}" => true,
+                _ => part == asked || (part.starts_with('{') && !asked.is_empty()),
+            })
+        });
+        // The place of a tile has slashes.
+        same && (asked.next().is_none() || self.path.ends_with("{place}"))
+    }
+
+    fn described(&self) -> Described {
+        let RouteSpec { path, id, summary, needs, query, headers, body, status, answer, .. } =
+            *self;
+        let (method, needs) = (self.method.clone(), needs.in_words());
+        Described { method, path, id, summary, needs, query, headers, body, status, answer }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_reference_has_its_schema() {
+        let json: serde_json::Value = serde_json::from_slice(&DOCUMENT).unwrap();
+        let schemas = json["components"]["schemas"].as_object().unwrap();
+        let text = std::str::from_utf8(&DOCUMENT).unwrap();
+        let mut references = 0;
+        for rest in text.split("\"#/components/schemas/").skip(1) {
+            let name = rest.split('"').next().unwrap();
+            assert!(schemas.contains_key(name), "{name}");
+            references += 1;
+        }
+        assert!(references > ROUTES.len());
+        let operations: usize = json["paths"]
+            .as_object()
+            .unwrap()
+            .values()
+            .map(|item| item.as_object().unwrap().len())
+            .sum();
+        assert_eq!(operations, ROUTES.len());
+    }
+
+    #[test]
+    fn a_request_finds_its_row() {
+        let id = |path| route_of(&Method::HEAD, path).map(|route| route.id);
+        assert_eq!(id("/tile/entries/x001/067.p/5"), Some("entry_bundle"));
+        assert_eq!(id("/tile/0/x001/067.p/5"), Some("tile"));
+        assert_eq!(id("/v1/keys/history"), Some("get"));
+        assert_eq!(id("/v1/keys/a/history"), Some("history"));
+        assert_eq!(id("/v1/keys/"), Some("get"));
+        assert_eq!((id("/v1/keys/a/b"), id("/v1/entries/"), id("/tile/0")), (None, None, None));
+    }
+
+    #[test]
+    fn a_route_that_shows_keys_needs_current_rules() {
+        for route in ROUTES {
+            let shows_keys =
+                matches!(route.needs, Needs::Read | Needs::List | Needs::Names | Needs::Receipts);
+            assert!(!shows_keys || route.purpose == Purpose::Read, "{}", route.id);
+        }
+    }
+}
