@@ -18,8 +18,8 @@ use crate::store::error::StoreError;
 /// Check or repair the data of a stopped node
 ///
 /// A node recovers from a crash or a power cut by itself. Use this command when bytes on the disk are damaged, or
-/// after data or keys were restored from a backup. --check changes nothing. Copy the data directory before
-/// --accept-loss.
+/// after data or keys were restored from a backup. --check changes only what a start would repair. Copy the data
+/// directory before --accept-loss.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: check that no acknowledged entry is missing or damaged
   $ scribe repair --data-dir ./scribe-data --check
