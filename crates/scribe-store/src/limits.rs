@@ -152,7 +152,7 @@ pub const TILE_READERS_MAX: usize = 8;
 pub const INDEX_FILES_OPEN_MAX: usize = 256;
 /// Disk space that merging tables of the key index needs, nearly always: about ten tables of 64 MiB.
 pub const INDEX_MERGE_BYTES_MAX: u64 = 1_024 * MIB as u64;
-/// Memory for the filter of all keys, which takes 1.5 bytes for each. With more keys, more new keys cost a search.
+/// Most memory for the filter of all keys. Once it is full, more and more new keys cost a search.
 pub const KEY_FILTER_BYTES_MAX: usize = 256 * MIB;
 /// Memory for the block cache of the key index.
 pub const INDEX_CACHE_BYTES: u64 = 64 * MIB as u64;

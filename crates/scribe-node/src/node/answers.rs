@@ -102,6 +102,7 @@ impl Node {
     }
 
     /// How many state entries end the ledger, counted up to `most`. 0 unless the ledger has exactly `size` entries.
+    #[doc(hidden)]
     pub async fn states_at_end(&self, size: TreeSize, most: u64) -> Result<u64, ReadError> {
         if size != self.applied_size() {
             return Ok(0);

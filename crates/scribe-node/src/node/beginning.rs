@@ -249,6 +249,7 @@ impl Node {
     }
 
     /// The public key that signs after an import: the newest of the entries, unless they do not name this node's keys.
+    #[doc(hidden)]
     pub fn key_after_import(&self) -> VerifierKey {
         let (named, own) = (self.named_keys(), self.inner.keys.ledger.first());
         if named.names(own) { named.newest() } else { own }.clone()

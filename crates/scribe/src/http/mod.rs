@@ -163,7 +163,10 @@ impl Site for Server {
         let purpose = table::purpose_of(spec, request.method(), request.uri());
         let (route, answer) = match self.caller(&request, watch, purpose).await {
             Ok(caller) => {
-                let label = spec.map_or(Route::Other, |spec| spec.label);
+                let label = spec.map_or_else(
+                    || Route::of(request.method(), request.uri().path()),
+                    |spec| spec.label,
+                );
                 (label, self.answer_to(&caller, request, watch, spec, purpose).await)
             }
             Err(error) => (Route::Other, Err(error.leaving_request_unread())),

@@ -137,7 +137,10 @@ impl Node {
     }
 
     /// Stores a key of this ledger. It is on disk when this returns.
-    pub async fn keep_key(&self, key: SigningKey) -> Result<Arc<SigningKey>, ConsensusError> {
+    pub(crate) async fn keep_key(
+        &self,
+        key: SigningKey,
+    ) -> Result<Arc<SigningKey>, ConsensusError> {
         let keys = Arc::clone(&self.inner.keys);
         crate::world::blocking::run(move || keys.ledger.keep(key))
             .await

@@ -171,6 +171,7 @@ impl Store {
     }
 
     /// Waits until all full segments are sealed, or the store fails.
+    #[doc(hidden)]
     pub async fn all_sealed(&self) {
         let mut waiting = self.0.waiting.subscribe();
         let idle = waiting.wait_for(|waiting| *waiting == 0 || self.poisoned().is_some());

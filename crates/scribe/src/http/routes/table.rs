@@ -227,9 +227,11 @@ pub(crate) fn purpose_of(route: Option<&RouteSpec>, method: &Method, uri: &Uri) 
 }
 
 impl Route {
-    /// The label of a request.
+    /// The label of a request. With a method that the path lacks, it is the label of the path.
     pub fn of(method: &Method, path: &str) -> Route {
-        route_of(method, path).map_or(Route::Other, |route| route.label)
+        let of_path =
+            || ROUTES.iter().find(|route| !route.path.contains("{key}") && route.matches(path));
+        route_of(method, path).or_else(of_path).map_or(Route::Other, |route| route.label)
     }
 }
 
@@ -329,6 +331,7 @@ mod tests {
         assert_eq!(id("/v1/keys/a/history"), Some("history"));
         assert_eq!(id("/v1/keys/"), Some("get"));
         assert_eq!((id("/v1/keys/a/b"), id("/v1/entries/"), id("/tile/0")), (None, None, None));
+        assert_eq!(Route::of(&Method::OPTIONS, "/checkpoint"), Route::Checkpoint);
     }
 
     #[test]

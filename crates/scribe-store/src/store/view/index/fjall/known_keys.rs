@@ -47,10 +47,12 @@ impl KnownKeys {
         }
         self.reader.get_or_init(|| {
             let (shared, versions) = (Arc::clone(&self.shared), self.versions.clone());
-            // After a failure every question costs a search, which also reports the damage.
             let read = move || {
                 let is_complete = shared.read_tables(&versions).is_some();
                 shared.is_complete.store(is_complete, Ordering::Release);
+                if !is_complete && !shared.is_closing.load(Ordering::Acquire) {
+                    tracing::warn!("cannot read all of the key index: until a restart, each new key costs a search");
+                }
             };
             thread::Builder::new().name("index-filter".into()).spawn(read).ok()
         });
