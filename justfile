@@ -32,6 +32,11 @@ tidy:
 bench *arguments:
     cargo bench --workspace {{arguments}}
 
+# PUT and GET of the working tree beside a release, in alternating runs (builds that release once)
+speed release="e116450" *arguments:
+    cargo build --release
+    benches/speed "$(releases/build {{release}})" target/release/scribe {{arguments}}
+
 # The same load on etcd and on scribe, and what HTTP and the disk allow; see --help
 peers *arguments:
     benches/peers/compare {{arguments}}

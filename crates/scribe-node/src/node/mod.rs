@@ -343,17 +343,27 @@ impl Node {
         at: TreeSize,
         limit: usize,
     ) -> Result<Vec<(Bytes, VersionSummary)>, ReadError> {
+        Ok(self.scan_steps(start, end, at, limit, usize::MAX)?.0)
+    }
+
+    /// As [`Self::scan`], but stops after about `steps` keys, also if they are newer than `at`. Returns the key to
+    /// continue from, unless the range has ended.
+    #[expect(clippy::type_complexity, reason = "the result of `scan`, and a key")]
+    pub fn scan_steps(
+        &self,
+        start: &[u8],
+        end: Option<&[u8]>,
+        at: TreeSize,
+        limit: usize,
+        steps: usize,
+    ) -> Result<(Vec<(Bytes, VersionSummary)>, Option<Bytes>), ReadError> {
         self.within(at)?;
-        // The index has system entries under the empty key, which no user can have.
-        let start = if start.is_empty() { &[0][..] } else { start };
         let range = ScanRange { start: start.to_vec(), end: end.map(<[u8]>::to_vec) };
-        let found = self.inner.store.scan(&range, at, limit)?;
-        Ok(found
-            .into_iter()
-            .map(|(key, version)| {
-                (key, VersionSummary { index: version.index, kind: version.kind })
-            })
-            .collect())
+        let found = self.inner.store.scan_steps(&range, at, limit, steps)?;
+        let keys = found.keys.into_iter().map(|(key, version)| {
+            (key, VersionSummary { index: version.index, kind: version.kind })
+        });
+        Ok((keys.collect(), found.next.map(Bytes::from)))
     }
 
     /// The entry at a leaf index.

@@ -185,7 +185,7 @@ async fn run(verb: Verb) -> Result<(), Failure> {
         Verb::Archive(arguments) => archive::run(arguments).await,
         Verb::Restore(arguments) => restore::run(*arguments).await,
         Verb::Access(arguments) => access::run(*arguments).await,
-        Verb::Cluster(arguments) => cluster::run(*arguments).await,
+        Verb::Cluster(arguments) => cluster::run(*arguments, command()).await,
         Verb::Top(arguments) => top::run(arguments).await,
         Verb::Diagnose(arguments) => diagnose::run(arguments).await,
         Verb::Witness(arguments) => witness::run(*arguments).await,

@@ -8,8 +8,6 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use clap::{Args as _, FromArgMatches as _};
-
 use super::args::SettingArgs;
 use super::common::certificates::{Certificates, load_tls};
 use super::common::node::{node_options, scheme, start_node};
@@ -169,20 +167,6 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     };
     node.shutdown().await;
     outcome
-}
-
-pub(super) fn config_of(flags: &[String]) -> Result<Config, Failure> {
-    let command = Arguments::augment_args(clap::Command::new("scribe serve").no_binary_name(true));
-    let arguments = command
-        .try_get_matches_from(flags)
-        .and_then(|matches| Arguments::from_arg_matches(&matches));
-    match arguments {
-        Ok(arguments) => arguments.settings.load(),
-        Err(error) => {
-            let text = error.to_string();
-            Err(Failure::user(text.trim_start_matches("error: ").trim_end()))
-        }
-    }
 }
 
 /// Fetches what an archive has, and sets the options of a node that follows it.

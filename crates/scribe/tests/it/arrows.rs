@@ -76,10 +76,8 @@ fn no_command_imports_another_command() {
     };
     for (from, uses) in house.arrows() {
         for (to, name) in uses {
-            // `cluster up` runs `scribe serve`, and lets it check its own flags first.
             if let (Some(user), Some(used)) = (command_of(&from), command_of(&to))
                 && user != used
-                && name != "config_of"
             {
                 broken.at(&house.files[&from], 1, format!("uses `{name}` of `{used}`"));
             }

@@ -66,6 +66,26 @@ async fn pages_of_a_listing_show_one_tree_size() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn page_of_the_past_ends_among_many_newer_keys() {
+    let server = TestServer::start().await;
+    for key in ["ka", "kz"] {
+        server.must_put(key, b"v").await;
+    }
+    let size = server.get("/v1/keys").await.json()["tree_size"].clone();
+    let lines: String =
+        (0..45_000).map(|n| format!("{{\"key\":\"kb{n}\",\"value\":\"\"}}\n")).collect();
+    server.send("POST", "/v1/entries", &[], Some(lines.as_bytes())).await;
+    let (mut pages, mut query) = (Vec::new(), format!("at={size}"));
+    while pages.len() < 10 {
+        let page = server.get(&format!("/v1/keys?prefix=k&{query}")).await.json();
+        pages.push(names(&page).concat());
+        let Some(next) = page["next"].as_str() else { break };
+        query = format!("cursor={next}");
+    }
+    assert_eq!(pages, ["ka", "", "kz"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn keys_below_a_delimiter_are_listed_as_folders() {
     let server = TestServer::start().await;
     for key in ["a", "b%2F1", "b%2F2%2Fx", "c", "d%2F", "gone%2F1", "%ff%2F1"] {

@@ -452,6 +452,19 @@ impl Model {
                         .map(|(key, version)| (key.to_vec(), version.index.get()))
                         .collect();
                     assert_eq!(found, expected, "scan of {range:?} at {at}");
+
+                    let (mut rest, mut in_steps) = (range.clone(), Vec::new());
+                    while in_steps.len() < limit {
+                        let left = limit - in_steps.len();
+                        let part = store.scan_steps(&rest, TreeSize::new(*at), left, 2).unwrap();
+                        let keys = part.keys.iter();
+                        in_steps
+                            .extend(keys.map(|(key, version)| (key.to_vec(), version.index.get())));
+                        let Some(next) = part.next else { break };
+                        assert!(next > rest.start, "a scan makes progress");
+                        rest.start = next;
+                    }
+                    assert_eq!(in_steps, expected, "scan of {range:?} at {at}, in steps");
                 }
             }
         }

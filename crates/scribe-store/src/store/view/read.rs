@@ -14,7 +14,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::tree::{HashReader, level_length, root_at};
 
 use super::entry::{Page, entry_from};
-use super::index::{KeyIndex, ScanRange};
+use super::index::{KeyIndex, ScanRange, Scanned};
 use super::types::{Entry, Remembered, Version};
 use super::{Store, View};
 use crate::store::damage::{invalid, is_damage};
@@ -141,7 +141,22 @@ impl Store {
         at: TreeSize,
         limit: usize,
     ) -> io::Result<Vec<(Bytes, Version)>> {
-        let mut range = range.clone();
+        Ok(self.scan_steps(range, at, limit, usize::MAX)?.keys)
+    }
+
+    /// As [`Self::scan`], but looks at about `steps` keys in each segment in memory and in the index: keys that are
+    /// newer than `at` are work, too. `next` is `None` only at the end of the range.
+    ///
+    /// # Errors
+    /// What the index cannot read.
+    pub fn scan_steps(
+        &self,
+        range: &ScanRange,
+        at: TreeSize,
+        limit: usize,
+        steps: usize,
+    ) -> io::Result<Scanned> {
+        let (mut range, steps) = (range.clone(), steps.max(1));
         if range.start.is_empty() {
             // The smallest key. The empty key has the system leaves.
             range.start.push(0);
@@ -156,17 +171,17 @@ impl Store {
                 (view.sealed_size(), complete, current)
             };
             if let Some(number) = current {
-                let Some(found) = self.scan_current(number, &range, at, limit) else {
+                let Some(found) = self.scan_current(number, &range, at, limit, steps) else {
                     continue; // sealed meanwhile: start again
                 };
                 parts.push(found);
             }
             for segment in complete.iter().rev() {
-                let mut found = Vec::new();
-                segment.scan(&range, at, limit, usize::MAX, &mut found);
-                parts.push(found);
+                let mut keys = Vec::new();
+                let next = segment.scan(&range, at, limit, steps, &mut keys);
+                parts.push(Scanned { keys, next });
             }
-            parts.push(self.0.index()?.scan(&range, at.min(sealed_size), limit)?);
+            parts.push(self.0.index()?.scan_steps(&range, at.min(sealed_size), limit, steps)?);
             return Ok(merge(parts, limit));
         }
     }
@@ -178,18 +193,21 @@ impl Store {
         range: &ScanRange,
         at: TreeSize,
         limit: usize,
-    ) -> Option<Vec<(Bytes, Version)>> {
-        let mut found = Vec::new();
+        mut steps: usize,
+    ) -> Option<Scanned> {
+        let mut keys = Vec::new();
         let mut range = range.clone();
-        while found.len() < limit {
+        while keys.len() < limit && steps > 0 {
             let view = self.0.view.read();
             let segment = view.newest_first().find(|open| open.number() == number)?;
-            match segment.scan(&range, at, limit, SCAN_STEPS, &mut found) {
+            let now = steps.min(SCAN_STEPS);
+            steps -= now;
+            match segment.scan(&range, at, limit, now, &mut keys) {
                 Some(next) => range.start = next,
-                None => break,
+                None => return Some(Scanned { keys, next: None }),
             }
         }
-        Some(found)
+        Some(Scanned { keys, next: Some(range.start) })
     }
 
     /// The entry at a leaf index; `None` at or beyond the tree size.
@@ -444,14 +462,18 @@ impl Deref for IndexRead<'_> {
 }
 
 /// Merges lists sorted by key. If several have a key, the version of the first list counts.
-fn merge(parts: Vec<Vec<(Bytes, Version)>>, limit: usize) -> Vec<(Bytes, Version)> {
-    let mut parts: Vec<_> = parts.into_iter().map(|part| part.into_iter().peekable()).collect();
+fn merge(parts: Vec<Scanned>, limit: usize) -> Scanned {
+    // From there on, one part may have keys or newer versions that it did not return.
+    let stop = parts.iter().filter_map(|part| part.next.clone()).min();
+    let mut parts: Vec<_> =
+        parts.into_iter().map(|part| part.keys.into_iter().peekable()).collect();
     let mut out: Vec<(Bytes, Version)> = Vec::new();
     while out.len() < limit {
         let smallest =
             parts.iter_mut().filter_map(|part| part.peek().map(|(key, _)| key.clone())).min();
-        let Some(smallest) = smallest else {
-            break;
+        let is_passed = |key: &Bytes| stop.as_ref().is_none_or(|stop| key[..] < stop[..]);
+        let Some(smallest) = smallest.filter(is_passed) else {
+            return Scanned { keys: out, next: stop };
         };
         let mut newest = None;
         for part in &mut parts {
@@ -461,5 +483,6 @@ fn merge(parts: Vec<Vec<(Bytes, Version)>>, limit: usize) -> Vec<(Bytes, Version
         }
         out.extend(newest);
     }
-    out
+    let next = out.last().map(|(key, _)| [&key[..], &[0]].concat());
+    Scanned { keys: out, next }
 }

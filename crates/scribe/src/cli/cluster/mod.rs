@@ -71,10 +71,10 @@ enum Verb {
 
 /// # Errors
 /// Those of its verbs.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub async fn run(arguments: Arguments, program: clap::Command) -> Result<(), Failure> {
     match arguments.verb {
         Verb::Init(arguments) => init::run(&arguments),
-        Verb::Up(arguments) => up::run(arguments).await,
+        Verb::Up(arguments) => up::run(arguments, &program).await,
         Verb::Status(arguments) => status::run(arguments).await,
         Verb::Token(arguments) => token::run(arguments).await,
         Verb::Change(change) => change::run(change).await,

@@ -5,6 +5,7 @@ use std::net::TcpListener;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::FromArgMatches as _;
 use scribe_client::wire::LedgerInfo;
 use scribe_client::{Client, Error, TransportError};
 use tokio::sync::mpsc;
@@ -12,11 +13,11 @@ use tokio::time::Instant;
 
 use super::children::{self, Ended, Node};
 use super::seeds::{self, Members};
-use crate::cli::args::{TrustArgs, socket_client};
+use crate::cli::args::{SettingArgs, TrustArgs, socket_client};
 use crate::cli::common::node::scheme;
 use crate::cli::common::signals::stop_signal;
 use crate::cli::output::{Failure, print_raw, say};
-use crate::cli::serve::config_of;
+use crate::cli::settings::Config;
 use crate::cluster::files;
 use crate::consensus::{NodeId, PeerAddress};
 use crate::http::server::operators::SOCKET_FILE;
@@ -75,9 +76,21 @@ pub struct Arguments {
     settings: Vec<String>,
 }
 
+/// The settings that `scribe serve` takes from these flags.
+fn config_of(program: &clap::Command, flags: &[String]) -> Result<Config, Failure> {
+    let words = ["scribe", "serve"].into_iter().chain(flags.iter().map(String::as_str));
+    let settings = program.clone().try_get_matches_from(words).and_then(|matches| {
+        SettingArgs::from_arg_matches(matches.subcommand_matches("serve").unwrap_or(&matches))
+    });
+    let refused = |error: clap::Error| {
+        Failure::user(error.to_string().trim_start_matches("error: ").trim_end())
+    };
+    settings.map_err(refused)?.load()
+}
+
 /// # Errors
 /// Ports in use (exit 1), or nodes that end before the cluster is ready.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub async fn run(arguments: Arguments, program: &clap::Command) -> Result<(), Failure> {
     // First, so that a signal while nodes start is not lost.
     let stop = stop_signal()?;
     let members = prepare(&arguments)?;
@@ -101,7 +114,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         flags.extend(["--join=", "--raft-listen=", "--http-advertise-addr="].map(str::to_owned));
         flags.extend(arguments.settings.iter().cloned());
         // Parsed here first, so that a mistake is reported once, before any node runs.
-        let url = format!("{}://{}", scheme(&config_of(&flags)?), address.http_addr);
+        let url = format!("{}://{}", scheme(&config_of(program, &flags)?), address.http_addr);
         let client = arguments.trust.client(&url)?;
         let socket = seeds::key_dir(&arguments.data_dir, id).join(SOCKET_FILE);
         cluster.members.insert(id, Member { address, client, socket });

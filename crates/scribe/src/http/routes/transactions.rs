@@ -28,7 +28,7 @@ use crate::limits;
 use crate::node::Node;
 use crate::sequencer::Transaction;
 
-/// Keys scanned for one page: deleted keys are skipped, and a page must end even among very many of them.
+/// Keys scanned for one page: deleted and newer keys are skipped, and a page must end even among very many of them.
 const SCAN_KEYS_MAX: usize = 20_000;
 
 /// Reads a JSON body.
@@ -271,8 +271,8 @@ fn scan_page(
         // A folder ends the look at the keys that were found, so few are asked for.
         let most = if folders.is_some() { 64 } else { limits::PAGE_LIMIT_MAX };
         let wanted = (limit - keys.len() - prefixes.len()).clamp(64, most);
-        let found = node.scan(&start, end.as_deref(), size, wanted)?;
-        let exhausted = found.len() < wanted;
+        let (found, rest) = node.scan_steps(&start, end.as_deref(), size, wanted, SCAN_KEYS_MAX)?;
+        let is_short = found.len() < wanted;
         for (key, version) in found {
             looked_at += 1;
             if keys.len() + prefixes.len() == limit || looked_at > SCAN_KEYS_MAX {
@@ -295,8 +295,9 @@ fn scan_page(
             keys.push(key_version(node, &key, version.index, details)?);
             start = after(&key);
         }
-        if exhausted {
-            break None;
+        // Short with a rest: the scan has passed many keys that are newer than `size`.
+        if is_short {
+            break rest.map(|key| KeysCursor::before(size, prefix, &key, key.clone()));
         }
     };
     Ok(KeyList { keys, prefixes, next: next.map(|cursor| cursor.encode()), tree_size: size.get() })

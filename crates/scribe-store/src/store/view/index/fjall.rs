@@ -35,9 +35,9 @@ use self::known_keys::KnownKeys;
 use self::merge::{Forget, Merger};
 use self::options::{IndexOptions, damaged, index_error};
 use super::{
-    IndexedSegment, KeyIndex, ScanRange, SegmentBatch, TAG_SEGMENT, TAG_VERSION, encode_remembered,
-    encode_segment, encode_version, escape_into, parse_remembered, parse_segment, parse_version,
-    parse_version_key, segment_key, version_key_into,
+    IndexedSegment, KeyIndex, ScanRange, Scanned, SegmentBatch, TAG_SEGMENT, TAG_VERSION,
+    encode_remembered, encode_segment, encode_version, escape_into, parse_remembered,
+    parse_segment, parse_version, parse_version_key, segment_key, version_key_into,
 };
 use crate::store::damage::corrupt;
 use crate::store::view::key_filter::KeyHash;
@@ -402,9 +402,19 @@ impl KeyIndex for FjallIndex {
         at: TreeSize,
         limit: usize,
     ) -> io::Result<Vec<(Bytes, Version)>> {
-        let mut found = Vec::new();
+        Ok(self.scan_steps(range, at, limit, usize::MAX)?.keys)
+    }
+
+    fn scan_steps(
+        &self,
+        range: &ScanRange,
+        at: TreeSize,
+        limit: usize,
+        steps_max: usize,
+    ) -> io::Result<Scanned> {
+        let (mut found, mut looked_at) = (Vec::new(), 0);
         if limit == 0 || at.get() == 0 {
-            return Ok(found);
+            return Ok(Scanned::default());
         }
         self.read(|open| {
             let mut low = vec![TAG_VERSION];
@@ -414,14 +424,20 @@ impl KeyIndex for FjallIndex {
                 Some(end) => escape_into(end, &mut high),
                 None => high[0] += 1,
             }
+            let mut current: Vec<u8> = Vec::new(); // the last key returned or skipped
             'seek: while low < high {
                 let mut steps = 0;
-                let mut current: Vec<u8> = Vec::new(); // the last key returned or skipped
                 let mut current_done = false;
                 for item in open.versions.range(low.as_slice()..high.as_slice()) {
                     let (index_key, value) = item.into_inner().map_err(index_error)?;
                     let prefix = index_key.len().checked_sub(8).ok_or_else(|| damaged("a key"))?;
                     if current != index_key[..prefix] {
+                        if looked_at == steps_max {
+                            let (key, _) =
+                                parse_version_key(&index_key).ok_or_else(|| damaged("a key"))?;
+                            return Ok(Scanned { keys: found, next: Some(key) });
+                        }
+                        looked_at += 1;
                         current.clear();
                         current.extend_from_slice(&index_key[..prefix]);
                         (current_done, steps) = (false, 0);
@@ -453,7 +469,7 @@ impl KeyIndex for FjallIndex {
                 }
                 break;
             }
-            Ok(found)
+            Ok(Scanned { keys: found, next: None })
         })
     }
 

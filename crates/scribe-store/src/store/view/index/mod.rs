@@ -75,6 +75,16 @@ impl ScanRange {
     }
 }
 
+/// A part of a range of keys.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Scanned {
+    /// Keys in byte order, each with its version.
+    pub keys: Vec<(Bytes, Version)>,
+    /// Where the scan continues, if it stopped early. It has passed all keys before this one.
+    pub next: Option<Vec<u8>>,
+}
+
 /// An index database.
 ///
 /// Calls block. All may run at the same time, but only one [`KeyIndex::ingest`] or [`KeyIndex::clear`].
@@ -106,6 +116,16 @@ pub trait KeyIndex: Send + Sync + std::fmt::Debug {
         at: TreeSize,
         limit: usize,
     ) -> io::Result<Vec<(Bytes, Version)>>;
+    /// As [`KeyIndex::scan`], but may stop after it has looked at `steps` keys, even if all of them were too new.
+    fn scan_steps(
+        &self,
+        range: &ScanRange,
+        at: TreeSize,
+        limit: usize,
+        _steps: usize,
+    ) -> io::Result<Scanned> {
+        Ok(Scanned { keys: self.scan(range, at, limit)?, next: None })
+    }
     /// The newest write with an idempotency key, even if the key has expired.
     fn remembered(&self, key_hash: &[u8; 16]) -> io::Result<Option<Remembered>>;
     /// Visits every version, in key order.
