@@ -292,9 +292,9 @@ pub const ARCHIVE_STEP_LENGTH: usize = 128 * 1_024;
 pub const ARCHIVE_OBJECT_LENGTH_MAX: u64 = 128 * MIB as u64;
 /// How long the object store may take to accept a connection …
 pub const ARCHIVE_CONNECT_MS: u64 = 10_000;
-/// … to send the next bytes of an answer …
-pub const ARCHIVE_PROGRESS_MS: u64 = 30_000;
-/// … and to answer a request without a body. With a body, it also has the time that …
+/// … to send the next bytes of an answer, before the request is repeated …
+pub const ARCHIVE_PROGRESS_MS: u64 = 14_000;
+/// … and to answer a request without a body, in all attempts. With a body, it also has the time that …
 pub const ARCHIVE_REQUEST_MS: u64 = 30_000;
 /// … a connection of this speed needs.
 pub const ARCHIVE_BYTES_PER_SECOND_MIN: u64 = 64 * 1_024;
@@ -303,7 +303,7 @@ pub const ARCHIVE_BYTES_PER_SECOND_MIN: u64 = 64 * 1_024;
 pub const ARCHIVE_RETRIES_MAX: usize = 10;
 /// … because this is the longest one.
 pub const ARCHIVE_RETRY_PAUSE_MAX_MS: u64 = 1_000;
-/// No attempt begins later than this after the first one. It allows for one silence, and the signature is still valid.
+/// No attempt begins later than this after the first one. The signature is still valid then.
 pub const ARCHIVE_RETRY_MS: u64 = 40_000;
 /// How long a node that stops waits for the archive to take its last entries.
 pub const ARCHIVE_STOP_WAIT_MS: u64 = 5_000;

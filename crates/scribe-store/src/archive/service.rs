@@ -129,7 +129,8 @@ fn while_it_moves(body: reqwest::Body) -> HttpResponseBody {
 
 fn silent(wait: Duration) -> HttpError {
     let reason = format!("no answer within {} s", wait.as_secs());
-    HttpError::new(HttpErrorKind::Timeout, std::io::Error::other(reason))
+    // The library would not repeat a create after `Timeout`.
+    HttpError::new(HttpErrorKind::Request, std::io::Error::other(reason))
 }
 
 /// An object that cannot be deleted for a while, as S3 says it.
@@ -172,7 +173,42 @@ fn refused(error: reqwest::Error) -> HttpError {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead as _, BufReader, Write as _};
+
+    use object_store::aws::AmazonS3Builder;
+
     use super::*;
+    use crate::archive::Bucket;
+
+    /// A store that never answers its first request, and has no object.
+    fn store_that_loses_a_request() -> Bucket {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let endpoint = format!("http://{}", listener.local_addr().unwrap());
+        std::thread::spawn(move || {
+            let _lost = listener.accept().unwrap();
+            let (mut stream, _) = listener.accept().unwrap();
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+            let status = if head[0].starts_with("PUT") { "200 OK" } else { "404 Not Found" };
+            write!(stream, "HTTP/1.1 {status}\r\netag: \"1\"\r\ncontent-length: 0\r\n\r\n")
+                .unwrap();
+        });
+        let store = AmazonS3Builder::new()
+            .with_bucket_name("bucket")
+            .with_access_key_id("dummy")
+            .with_secret_access_key("dummy")
+            .with_endpoint(endpoint)
+            .with_allow_http(true)
+            .with_http_connector(Connector { world: World::real(), stats: Arc::default() });
+        Bucket::in_store(Arc::new(store.build().unwrap()))
+    }
+
+    #[tokio::test]
+    async fn request_without_a_response_is_repeated() {
+        let (one, other) = (store_that_loses_a_request(), store_that_loses_a_request());
+        let (created, found) = tokio::join!(one.create("a", "".into()), other.has("a"));
+        assert_eq!((created, found), (Ok(true), Ok(false)));
+    }
 
     #[test]
     fn dates_of_answers_are_read() {

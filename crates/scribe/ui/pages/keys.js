@@ -36,9 +36,12 @@ export class Keys extends Page {
     // Later pages are of the same entries as the first.
     const known = cursor ? this.found.value.known : trust.record?.size ?? 0;
     return this.found.run(async (signal) => {
-      const { keys, prefixes = [], ...found } = await json("v1/keys", { signal, query: {
-        prefix: toBase64Url(prefix), key_encoding: "base64url", delimiter: toBase64Url("/"), details: true, limit: ROWS, at, cursor,
-      } });
+      const query = { prefix: toBase64Url(prefix), key_encoding: "base64url", delimiter: toBase64Url("/"), details: true, limit: ROWS, at };
+      let listed = { next: cursor };
+      // Among many deleted or newer keys, a page ends without a row.
+      do listed = await json("v1/keys", { signal, query: { ...query, cursor: listed.next } });
+      while (listed.next && !listed.keys.length && !listed.prefixes?.length);
+      const { keys, prefixes = [], ...found } = listed;
       const page = {
         ...found, folder, pages, start, at, known, keys: keys.map((row) => ({ ...row, bytes: toBytes(given(row)) })),
         prefixes: prefixes.map((row) => ({ bytes: toBytes(given(row, "prefix")) })),
