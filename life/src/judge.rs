@@ -252,8 +252,11 @@ impl Life<'_> {
 
     /// Checks that `archive_keep` bounds the log on a node's disk.
     pub fn judge_disk(&mut self, n: usize, during: &str) {
-        let (found, allowed) =
-            (self.nodes[n].log_bytes(), SEGMENTS_ON_DISK_MAX * self.segment_bytes);
+        let lengths = self.nodes[n].log_lengths();
+        // A segment ends with a whole frame, and one frame of an import is as long as many small segments.
+        let imported = lengths.iter().max().filter(|_| self.past.contains(&State::Imported));
+        let allowed = SEGMENTS_ON_DISK_MAX * self.segment_bytes + imported.unwrap_or(&0);
+        let found: u64 = lengths.iter().sum();
         if self.nodes[n].settings.contains_key("archive_keep") && found > allowed {
             let evidence =
                 format!("{} has {found} bytes of segments, allowed: {allowed}", self.nodes[n].name);

@@ -154,14 +154,14 @@ impl Node {
             .any(|(path, _)| path.extension().is_some_and(|extension| extension == "evicted"))
     }
 
-    /// Bytes of segments on the disk, also of those that are on their way.
-    pub fn log_bytes(&self) -> u64 {
+    /// Lengths of the segments on the disk, also of those that are on their way.
+    pub fn log_lengths(&self) -> Vec<u64> {
         let data = self.dir.join("data");
         let folders = fs::read_dir(&data).into_iter().flatten().flatten().map(|entry| entry.path());
         let derived =
             |path: &Path| ["index", "tree", "system"].iter().any(|name| path.ends_with(name));
         let files = folders.filter(|path| !derived(path)).flat_map(|path| files_below(&path));
-        files.map(|(_, length)| length).sum()
+        files.map(|(_, length)| length).collect()
     }
 }
 
