@@ -46,7 +46,7 @@ impl Background {
     /// # Errors
     /// None.
     #[cfg(feature = "simulation")]
-    pub(crate) fn start() -> io::Result<Background> {
+    pub fn start() -> io::Result<Background> {
         Ok(Background { handle: Handle::current(), _ends: None })
     }
 

@@ -31,7 +31,7 @@ pub async fn io<T: Send + 'static>(
 /// # Errors
 /// None: a panic ends the simulation.
 #[cfg(feature = "simulation")]
-pub(crate) async fn run<T: Send + 'static>(
+pub async fn run<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, JoinError> {
     // Other tasks may run first, as they do beside a real thread.
