@@ -81,7 +81,11 @@ impl Objects {
 }
 
 fn succeed(request: Message, address: SocketAddr) -> io::Result<Message> {
-    let response = request.send(address, WAIT);
+    let mut response = request.send(address, WAIT);
+    // SeaweedFS now and then never answers a request.
+    if response.status() == 0 {
+        response = request.send(address, WAIT);
+    }
     match response.status() {
         200..300 => Ok(response),
         _ => Err(io::Error::other(format!("{}: {}", request.line, response.text()))),
