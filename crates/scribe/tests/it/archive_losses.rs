@@ -162,6 +162,37 @@ async fn leader_fills_a_gap_from_a_member_that_has_the_segment() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_fills_a_gap_when_the_member_with_the_segment_is_back() {
+    let store = store();
+    let mut cluster = TestCluster::with(3, |options| {
+        let keep_bytes = (!options.data_dir.parent().unwrap().ends_with("node-1")).then_some(0);
+        options.archive = archive(&store).map(|archive| ArchiveOptions { keep_bytes, ..archive });
+    })
+    .await;
+    cluster.make_leader(3).await;
+    for key in 0..10 {
+        cluster.node(3).append(put(&key.to_string(), &"v".repeat(40_000))).await.unwrap();
+    }
+    for id in [2, 3] {
+        let size = cluster.node(id).barrier().await.unwrap();
+        cluster.node(id).wait_archived(size).await.unwrap();
+        eventually("it evicts", async || evicted(cluster.node(id)) > 0).await;
+    }
+    cluster.same_sealed().await;
+    cluster.stop(1).await;
+    store.delete(&"log/0000000000/0000000000".into()).await.unwrap();
+    cluster.make_leader(2).await;
+    let leader = cluster.node(2);
+    eventually("it notices", async || leader.archive_status().unwrap().incomplete).await;
+    // This takes longer than the first attempt to fetch the segment.
+    let size = leader.append(put("later", "v")).await.unwrap().tree_size;
+    leader.wait_archived(size).await.unwrap_err();
+    cluster.start(1).await;
+    eventually("the archive goes on", async || cluster.node(2).wait_archived(size).await.is_ok())
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn entry_in_a_store_that_was_emptied_is_archived_only_with_all_before_it() {
     let store = store();
     let ledger = archived(&store, 2).await;

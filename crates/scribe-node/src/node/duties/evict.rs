@@ -1,7 +1,7 @@
 //! Bounds the log on the disk: deletes segments that the archive holds, and fetches those again that are read often, that
 //! fit again, or that the archive has lost.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,6 +52,10 @@ struct Evictor {
     just_read: BTreeMap<u32, Instant>,
     /// When the store or the disk failed last.
     failed: Option<Instant>,
+    /// Segments that the archive has lost and that could not be fetched, and when to try again.
+    unfetched: Option<(BTreeSet<u32>, Instant)>,
+    /// The pause before that attempt. It doubles up to [`PAUSE`].
+    fetch_pause: Duration,
 }
 
 /// Starts the eviction. With `archive_keep`, it also bounds each catch-up.
@@ -72,6 +76,8 @@ pub(crate) fn start(
         damaged: BTreeMap::new(),
         just_read: BTreeMap::new(),
         failed: None,
+        unfetched: None,
+        fetch_pause: INTERVAL,
     })));
     if is_bounded {
         consensus.catch_up().bound_by(Arc::<Eviction>::downgrade(&eviction));
@@ -252,10 +258,15 @@ impl Evictor {
     }
 
     /// Fetches from other members what the archive has lost, so that this leader can upload it again.
-    async fn fetch_lacking(&self) {
-        let lacking = std::mem::take(&mut *self.archive.lacking.lock());
+    async fn fetch_lacking(&mut self) {
+        let mut lacking = std::mem::take(&mut *self.archive.lacking.lock());
+        // A member may have been away, or this disk full. The next list of the archive comes much later.
+        let due = self.unfetched.take_if(|(_, at)| !lacking.is_empty() || Instant::now() >= *at);
+        if let Some((again, _)) = due.filter(|_| lacking.is_empty() && self.archive.has_gap()) {
+            lacking = again;
+        }
         let mut fetched = false;
-        for number in lacking {
+        for &number in &lacking {
             let Some(repair) = self.begin_fetch(number).await else { continue };
             match self.consensus.repair_segment(repair, |_| {}).await {
                 Ok(_) => fetched = true,
@@ -268,7 +279,13 @@ impl Evictor {
                 }
             }
         }
+        lacking.retain(|number| self.store.log().is_evicted(*number));
+        if !lacking.is_empty() {
+            self.fetch_pause = (2 * self.fetch_pause).min(PAUSE);
+            self.unfetched = Some((lacking, Instant::now() + self.fetch_pause));
+        }
         if fetched {
+            self.fetch_pause = INTERVAL;
             self.archive.fetched.notify_one();
         }
     }

@@ -33,7 +33,7 @@ pub(crate) fn import_line(data: &[u8]) {
         assert_eq!(checked.size().get(), u64::from(good));
         if good {
             assert_eq!(checked.root(), scribe_proof::leaf_hash(&entry.leaf));
-            let written = Line::of(LeafIndex::new(0), &entry).expect("a good leaf");
+            let written = Line::of(LeafIndex::new(0), entry).expect("a good leaf");
             assert_eq!(written.entry(), Ok(entry));
         }
     }
@@ -49,7 +49,7 @@ pub(crate) fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
         made.push(("import_line", name, [&[how], line].concat()));
     };
     for (name, entry) in scribe_audit::export::fuzzing::entries() {
-        let line = Line::of(LeafIndex::new(0), &entry).expect("a good leaf");
+        let line = Line::of(LeafIndex::new(0), entry).expect("a good leaf");
         add(*name, 0, &serde_json::to_vec(&line).expect("JSON"));
     }
     add("header", 0, br#"{"scribe_export":1,"origin":"example.com/ledger","tree_size":3}"#);
