@@ -33,7 +33,7 @@ pub(crate) fn import_line(data: &[u8]) {
         assert_eq!(checked.size().get(), u64::from(good));
         if good {
             assert_eq!(checked.root(), scribe_proof::leaf_hash(&entry.leaf));
-            let written = Line::of(LeafIndex::new(0), entry).expect("a good leaf");
+            let written = Line::of(LeafIndex::new(0), &entry).expect("a good leaf");
             assert_eq!(written.entry(), Ok(entry));
         }
     }
