@@ -43,7 +43,6 @@
 #![warn(clippy::unwrap_used)]
 
 mod aliases;
-#[doc(hidden)]
 pub mod cli;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
