@@ -13,7 +13,7 @@ use object_store::{
     ObjectMeta, ObjectStore, PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult,
     Result,
 };
-use scribe::limits::ARCHIVE_PROGRESS_MS;
+use scribe::limits::ARCHIVE_SILENCE_MS;
 use scribe::world::is_blocked;
 use tokio::time::{sleep, timeout};
 
@@ -74,7 +74,7 @@ impl Link {
                 }
             };
             if !is_blocked() {
-                let _ = timeout(Duration::from_millis(ARCHIVE_PROGRESS_MS), silence).await;
+                let _ = timeout(Duration::from_millis(ARCHIVE_SILENCE_MS), silence).await;
             }
             return Err(self.failed("operation timed out"));
         }

@@ -1,7 +1,7 @@
 //! Sends the requests of the object store library with the HTTP client that the rest of the program uses.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -50,6 +50,8 @@ struct Service {
     background: Clients,
     world: World,
     stats: Arc<BucketStats>,
+    /// Whether the last response came late or never. A store that is slow for every request gets more time.
+    is_slow: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -80,6 +82,7 @@ impl HttpConnector for Connector {
             background: clients()?,
             world: self.world.clone(),
             stats: Arc::clone(&self.stats),
+            is_slow: AtomicBool::new(false),
         }))
     }
 }
@@ -88,12 +91,15 @@ impl HttpConnector for Connector {
 impl HttpService for Service {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         // The store answers only after the whole upload, so reqwest's `read_timeout` would end a slow one.
-        let wait = PROGRESS + time_to_send(request.body().content_length() as u64);
+        let sending = time_to_send(request.body().content_length() as u64);
+        let wait = sending + if self.is_slow.load(Ordering::Relaxed) { PROGRESS } else { SILENCE };
+        let began = tokio::time::Instant::now();
         let is_local = scribe_client::is_local(&request.uri().to_string());
         let request = reqwest::Request::try_from(request.map(reqwest::Body::wrap));
         let clients = if background::is_here() { &self.background } else { &self.http };
         let http = if is_local { &clients.local } else { &clients.remote };
         let response = tokio::time::timeout(wait, http.execute(request.map_err(refused)?)).await;
+        self.is_slow.store(began.elapsed() >= sending + SILENCE, Ordering::Relaxed);
         let response = response.map_err(|_| silent(wait))?.map_err(refused)?;
         if let Some(date) = response.headers().get(DATE)
             && let Some(store_s) = date.to_str().ok().and_then(seconds)
@@ -110,6 +116,7 @@ impl HttpService for Service {
     }
 }
 
+const SILENCE: Duration = Duration::from_millis(limits::ARCHIVE_SILENCE_MS);
 const PROGRESS: Duration = Duration::from_millis(limits::ARCHIVE_PROGRESS_MS);
 
 /// The time that the slowest allowed link needs for this many bytes.

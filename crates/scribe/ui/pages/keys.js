@@ -95,7 +95,8 @@ export class Keys extends Page {
       ${error ? html`${error.code === "future" ? note("wait", "That time has not come yet.") : problem(error)}
         ${[401, 403].includes(error.status) ? html`<a href="#/access">What you may read</a>` : nothing}` : !value ? nothing : html`
         ${value.keys.length || value.prefixes.length ? this.rows(value)
-          : html`<p class="empty">${filter ? "No key begins like that." : at ? "There was no key here yet."
+          : html`<p class="empty">${value.pages.length > 1 ? "There are no further keys."
+            : filter ? "No key begins like that." : at ? "There was no key here yet."
             : html`There is no key here yet. <a href="#/start">Append the first</a>`}</p>`}
         ${pager(`Page ${count(value.pages.length)}`, value.pages.length > 1 && turn(value.pages.slice(0, -1)),
           value.next && turn([...value.pages, [value.next, value.end]]))}${this.proved()}`}`;

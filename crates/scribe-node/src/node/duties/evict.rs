@@ -14,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::archive::fetch::FetchError;
 use crate::archive::progress::Archive;
 use crate::archive::remote::Remote;
-use crate::consensus::{ConsensusNode, DiskBound};
+use crate::consensus::{ConsensusNode, DiskBound, Leadership};
 use crate::limits;
 use crate::node::evicted_to;
 use crate::store::segment::format::SealedSegment;
@@ -262,7 +262,10 @@ impl Evictor {
         let mut lacking = std::mem::take(&mut *self.archive.lacking.lock());
         // A member may have been away, or this disk full. The next list of the archive comes much later.
         let due = self.unfetched.take_if(|(_, at)| !lacking.is_empty() || Instant::now() >= *at);
-        if let Some((again, _)) = due.filter(|_| lacking.is_empty() && self.archive.has_gap()) {
+        let leads = matches!(*self.consensus.leadership().borrow(), Leadership::Leading { .. });
+        let again = due.filter(|_| lacking.is_empty() && leads && self.archive.has_gap());
+        let is_again = again.is_some();
+        if let Some((again, _)) = again {
             lacking = again;
         }
         let mut fetched = false;
@@ -276,6 +279,10 @@ impl Evictor {
                         reasons,
                         "no member has a segment that the archive has lost"
                     );
+                    // Thousands may be lost, and each attempt holds up the eviction.
+                    if is_again {
+                        break;
+                    }
                 }
             }
         }
