@@ -268,11 +268,10 @@ impl Evictor {
         if let Some((again, _)) = again {
             lacking = again;
         }
-        let mut fetched = false;
         for &number in &lacking {
             let Some(repair) = self.begin_fetch(number).await else { continue };
             match self.consensus.repair_segment(repair, |_| {}).await {
-                Ok(_) => fetched = true,
+                Ok(_) => {}
                 Err(reasons) => {
                     tracing::error!(
                         segment = number,
@@ -286,7 +285,10 @@ impl Evictor {
                 }
             }
         }
+        // The repair of damaged segments may have been faster.
+        let before = lacking.len();
         lacking.retain(|number| self.store.log().is_evicted(*number));
+        let fetched = lacking.len() < before;
         if !lacking.is_empty() {
             self.fetch_pause = (2 * self.fetch_pause).min(PAUSE);
             self.unfetched = Some((lacking, Instant::now() + self.fetch_pause));
