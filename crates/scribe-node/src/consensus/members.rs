@@ -332,14 +332,42 @@ impl ConsensusNode {
         change: ChangeMembers<NodeId, PeerAddress>,
         retain: bool,
     ) -> Result<(), ConsensusError> {
-        let raft = self.raft.clone();
-        let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: judged.log_id };
+        let node = self.clone();
         let changing = tokio::spawn(async move {
-            let changed: Result<_, RaftError<TypeConfig, _>> =
-                raft.change_membership_if(change, retain, [unchanged]).await;
-            changed.map(drop).map_err(write_error)
+            let changed = node.change_once(judged, change, retain).await;
+            if changed.is_err() && node.judged().joint {
+                tokio::spawn(node.finish_later());
+            }
+            changed
         });
         changing.await.unwrap_or_else(|error| Err(ConsensusError::Unavailable(error.to_string())))
+    }
+
+    async fn change_once(
+        &self,
+        judged: Judged,
+        change: ChangeMembers<NodeId, PeerAddress>,
+        retain: bool,
+    ) -> Result<(), ConsensusError> {
+        let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: judged.log_id };
+        let changed: Result<_, RaftError<TypeConfig, _>> =
+            self.raft.change_membership_if(change, retain, [unchanged]).await;
+        changed.map(drop).map_err(write_error)
+    }
+
+    /// The second step of a change can fail while this node stays the leader. Then no new leader finishes it.
+    async fn finish_later(self) {
+        loop {
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            let judged = self.judged();
+            if !judged.joint || !self.is_leader() {
+                return;
+            }
+            let rest = ChangeMembers::AddVoterIds(BTreeSet::new());
+            if let Err(error) = self.change_once(judged, rest, false).await {
+                tracing::debug!(%error, "cannot finish a half-done change of the membership yet");
+            }
+        }
     }
 }
 
