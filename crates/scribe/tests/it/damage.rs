@@ -195,8 +195,8 @@ async fn damaged_key_index_is_rebuilt_while_the_node_runs() {
     let size = ledger.node.applied_size();
     wait_until(|| {
         damage_tables(&ledger.options.data_dir.join("index"));
-        // A missing key is in no cache.
-        let found = ledger.node.latest(b"key 1000", size);
+        // A history comes from no cache, and passes no filter of keys.
+        let found = ledger.node.history(b"key 1000", size, 1);
         matches!(found, Err(ReadError::Damaged(_)))
     })
     .await;
