@@ -1,7 +1,7 @@
 //! Says in memory that a key has no version, so that a new key costs no search.
 //!
-//! A Bloom filter whose bits for one key lie in one cache line. It may name a key that was never added, but it never
-//! misses one that was.
+//! A Bloom filter whose bits for one key lie in one cache line. It has false positives: it may name a key that was
+//! never added. It has no false negatives.
 
 use xxhash_rust::xxh3::xxh3_64;
 
