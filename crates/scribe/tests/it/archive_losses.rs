@@ -162,6 +162,26 @@ async fn leader_fills_a_gap_from_a_member_that_has_the_segment() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_that_cannot_read_its_newest_segment_hands_over() {
+    let store = store();
+    let cluster = TestCluster::with(3, |options| options.archive = archive(&store)).await;
+    cluster.make_leader(1).await;
+    let value = "the byte that flips";
+    let size = cluster.node(1).append(put("key", value)).await.unwrap().tree_size;
+    let newest = segment_files(&cluster.data_dir(1)).pop().unwrap();
+    let mut offset = None;
+    eventually("the leader has written it", async || {
+        let bytes = std::fs::read(&newest).unwrap();
+        offset = bytes.windows(value.len()).position(|bytes| bytes == value.as_bytes());
+        offset.is_some()
+    })
+    .await;
+    flip(&newest, offset.unwrap());
+    eventually("it is archived", async || cluster.node(2).wait_archived(size).await.is_ok()).await;
+    assert_ne!(cluster.leader().await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_fills_a_gap_when_the_member_with_the_segment_is_back() {
     let store = store();
     let mut cluster = TestCluster::with(3, |options| {

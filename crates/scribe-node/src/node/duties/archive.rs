@@ -23,6 +23,8 @@ use crate::store::view::types::Applied;
 /// First pause after a failure; each further one is twice as long, up to the longest.
 const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// From this pause on, a leader that cannot read its log hands over: nobody repairs a segment before it is sealed.
+const HAND_OVER_PAUSE: Duration = Duration::from_secs(8);
 /// How often the leader looks whether a piece is full or has waited long enough.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Shortest time between two pieces that clients wait for.
@@ -100,10 +102,13 @@ async fn keep(archive: &Arc<Archive>, store: &Store, consensus: &ConsensusNode, 
                     // The store may have lost more, so the next attempt lists it at once.
                     *archive.listed.lock() = None;
                 }
+                pause = if began.elapsed() > PAUSE_MAX { PAUSE } else { (pause * 2).min(PAUSE_MAX) };
                 if matches!(error, UploadError::Local(_)) {
                     find_lacking(archive, store).await;
+                    if pause >= HAND_OVER_PAUSE && archive.lacking.lock().is_empty() {
+                        archive.unreadable.notify_waiters();
+                    }
                 }
-                pause = if began.elapsed() > PAUSE_MAX { PAUSE } else { (pause * 2).min(PAUSE_MAX) };
                 tokio::time::sleep(pause).await;
             },
             changed = leadership.changed() => {

@@ -40,7 +40,7 @@ pub(crate) async fn run(inner: Weak<Inner>) {
             match now {
                 Leadership::Leading { .. } => loop {
                     match lead(&node).await {
-                        Ok(()) => return std::future::pending().await,
+                        Ok(()) => return hand_over_for_the_archive(&node).await,
                         Err(error) => {
                             tracing::warn!(%error, "the first entries are not written yet");
                             tokio::time::sleep(POLL_INTERVAL).await;
@@ -110,6 +110,17 @@ pub(crate) async fn lead(node: &Node) -> Result<(), StartError> {
         preparer: &inner.preparer,
     };
     first_entries.write(&inner.options, node_id, &inner.keys).await
+}
+
+/// As leader: lets another voter lead when this node cannot read what the archive needs next. Never returns.
+async fn hand_over_for_the_archive(node: &Node) {
+    let Some(archive) = &node.inner.archive else {
+        return std::future::pending().await;
+    };
+    loop {
+        archive.unreadable.notified().await;
+        node.hand_over().await;
+    }
 }
 
 /// As follower: tells the leader this node's address and key, and asks for a vote once the log has caught up.
