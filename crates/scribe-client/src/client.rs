@@ -14,6 +14,7 @@ mod read;
 mod receipts;
 mod sse;
 mod stream;
+mod upload;
 mod write;
 
 use std::borrow::Cow;

@@ -69,6 +69,8 @@ pub const PEER_CONTROL_LENGTH_MAX: usize = MIB;
 pub const SNAPSHOT_OFFER_LENGTH_MAX: usize = 96 * MIB;
 /// Segments in a snapshot offer: 12 TiB of frames.
 pub const SNAPSHOT_SEGMENTS_MAX: usize = 200_000;
+/// From so many sealed segments on, a node warns that it nears [`SNAPSHOT_SEGMENTS_MAX`].
+pub const SEGMENTS_WARNED: usize = SNAPSHOT_SEGMENTS_MAX / 2;
 /// Entries in one append to a peer.
 pub const APPEND_FRAMES_MAX: usize = 4_096;
 /// New nodes that one member admits at once: each costs a disk access and a log entry.
@@ -332,6 +334,9 @@ pub const SORTED_AT_ONCE_BYTES: usize = 4 * MIB;
 pub const RUN_IN_MEMORY_BYTES: u64 = if SIMULATED { 700 } else { MIB as u64 / 2 };
 /// Records of the smallest sorted run that is synced. A restart sorts the leaves of smaller runs again.
 pub const RUN_DURABLE_MIN: u64 = if SIMULATED { 64 } else { 1 << 18 };
+/// Records of the smallest sorted run that is merged before it is due: a power of eight. Smaller ones take a tenth of
+/// a second.
+pub const RUN_AHEAD_MIN: u64 = if SIMULATED { 1 << 12 } else { 1 << 18 };
 /// Sorted runs merged at once: each is an open file.
 pub const RUNS_MERGED_MAX: usize = if SIMULATED { 4 } else { 64 };
 /// Ledgers in the simulated world are short, and must have files of sorted runs, too.

@@ -21,8 +21,18 @@ impl Lines {
         self.buffer.extend_from_slice(piece);
     }
 
+    /// Bytes that are not taken yet.
+    pub(super) fn length(&self) -> usize {
+        self.buffer.len()
+    }
+
+    /// The last line so far, if it is whole.
+    pub(super) fn last(&self) -> Option<&[u8]> {
+        self.buffer.strip_suffix(b"\n")?.rsplit(|byte| *byte == b'\n').next()
+    }
+
     pub(super) fn next(&mut self) -> Result<Option<Bytes>, LineTooLong> {
-        let newline = self.buffer[self.searched..].iter().position(|byte| *byte == b'\n');
+        let newline = memchr::memchr(b'\n', &self.buffer[self.searched..]);
         let length = newline.map_or(self.buffer.len(), |at| self.searched + at);
         if length > LINE_LENGTH_MAX {
             return Err(LineTooLong);

@@ -1,227 +1,24 @@
-//! Bulk uploads and watches.
+//! Watches.
 
 use std::collections::VecDeque;
-use std::pin::Pin;
-use std::task::Poll;
 use std::time::Duration;
 
-use bytes::Bytes;
+use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
-use futures::{Stream, StreamExt as _};
-use reqwest::Method;
 
-use super::ndjson::Lines;
 use super::sse::{Event, Events};
-use super::{Call, Client, Wait};
-use crate::code::ErrorCode;
-use crate::error::{Error, TransportError, with_causes};
+use super::{Call, Client};
+use crate::error::Error;
 use crate::retry::{self, Failure, Safety};
-use crate::wire::{
-    BulkDone, BulkLine, BulkReply, BulkResult, EVENT_ENTRY, EVENT_ERROR, EVENT_PROGRESS,
-    MEDIA_NDJSON, WatchEvent,
-};
+use crate::wire::{EVENT_ENTRY, EVENT_ERROR, EVENT_PROGRESS, WatchEvent};
 
-/// An upload's parts are shorter than this, in bytes: nginx's default limit for a request body.
-const PART_LENGTH_MAX: usize = 1_024 * 1_024;
-/// A node appends the lines of a part in groups of this many, and waits for each group as the request asks.
-const GROUP_LINES: u64 = 1_024;
 /// A watch reconnects when nothing arrives for this long, not even a comment.
 const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Client {
-    /// Uploads many operations, in parts that are answered one after the other. A part holds the lines that are ready,
-    /// so results arrive while lines are still made. Lines are read only while results are read.
-    ///
-    /// Yields one [`BulkReply::Result`] per line, then [`BulkReply::Done`], or ends with an error. After
-    /// [`Error::OutcomeUnknown`], repeat lines without a result only under idempotency keys.
-    ///
-    /// # Errors
-    /// [`Error::InvalidArgument`]; other errors are in the stream.
-    pub async fn bulk<S>(
-        &self,
-        lines: S,
-        wait: Wait,
-    ) -> Result<BoxStream<'static, Result<BulkReply, Error>>, Error>
-    where
-        S: Stream<Item = BulkLine<'static>> + Send + 'static,
-    {
-        let mut call = Call::new(Method::POST, "/v1/entries");
-        wait.ask(&mut call);
-        call.header("content-type", MEDIA_NDJSON)?;
-        let upload = Upload {
-            client: self.clone(),
-            call,
-            wait,
-            lines: Box::pin(lines),
-            next_line: None,
-            part: None,
-            taken: 0,
-            total: BulkDone { done: true, lines: 0, failed: 0 },
-            ended: false,
-        };
-        Ok(stream::unfold(upload, |mut upload| async move {
-            if upload.ended {
-                return None;
-            }
-            let reply = upload.next().await;
-            if let Ok(BulkReply::Result(BulkResult { outcome: Ok(appended), .. })) = &reply {
-                upload.client.acknowledge(appended.index);
-            }
-            upload.ended = !matches!(reply, Ok(BulkReply::Result(_)));
-            Some((reply, upload))
-        })
-        .boxed())
-    }
-
     /// Follows the ledger: past entries from an index on, then new ones.
     pub fn watch(&self) -> Watch<'_> {
         Watch { client: self, from: None, prefix: None, is_patient: false }
-    }
-}
-
-fn unknown(last: Error) -> Error {
-    Error::OutcomeUnknown { idempotency_key: None, last: Box::new(last) }
-}
-
-struct Upload<S> {
-    client: Client,
-    call: Call,
-    wait: Wait,
-    lines: Pin<Box<S>>,
-    /// A line that did not fit into the last part.
-    next_line: Option<Vec<u8>>,
-    /// The part that is being answered.
-    part: Option<Part>,
-    /// Lines in all parts so far.
-    taken: u64,
-    total: BulkDone,
-    ended: bool,
-}
-
-struct Part {
-    response: reqwest::Response,
-    /// How long the node may be silent.
-    timeout: Duration,
-    replies: Lines,
-    lines: u64,
-    /// The node refused a line with a code that ends the upload.
-    stopped: bool,
-}
-
-impl<S: Stream<Item = BulkLine<'static>> + Send> Upload<S> {
-    async fn next(&mut self) -> Result<BulkReply, Error> {
-        loop {
-            let Some(part) = &mut self.part else {
-                let (body, lines) = self.collect().await?;
-                if lines == 0 && self.taken > 0 {
-                    return Ok(BulkReply::Done(self.total));
-                }
-                self.part = Some(self.send(body, lines).await?);
-                self.taken += lines;
-                continue;
-            };
-            match part.read().await? {
-                BulkReply::Result(mut result) => {
-                    result.line += self.taken - part.lines;
-                    if let Err(problem) = &result.outcome {
-                        part.stopped |= problem.error_code().is_some_and(ErrorCode::ends_upload);
-                    }
-                    return Ok(BulkReply::Result(result));
-                }
-                BulkReply::Done(done) => {
-                    self.total.lines += done.lines;
-                    self.total.failed += done.failed;
-                    if part.stopped || done.lines < part.lines || part.lines == 0 {
-                        return Ok(BulkReply::Done(self.total));
-                    }
-                    self.part = None;
-                }
-            }
-        }
-    }
-
-    /// Waits for a line and takes all lines that are ready. Returns no line at the end of the upload.
-    async fn collect(&mut self) -> Result<(Vec<u8>, u64), Error> {
-        let mut body = self.next_line.take().unwrap_or_default();
-        let mut count = u64::from(!body.is_empty());
-        std::future::poll_fn(|context| {
-            loop {
-                let line = match self.lines.as_mut().poll_next(context) {
-                    Poll::Ready(Some(line)) => line,
-                    // With lines in the part, do not wait for more.
-                    Poll::Pending if count == 0 => return Poll::Pending,
-                    Poll::Pending | Poll::Ready(None) => return Poll::Ready(Ok(())),
-                };
-                let mut text = match serde_json::to_vec(&line) {
-                    Ok(text) => text,
-                    Err(error) => return Poll::Ready(Err(error)),
-                };
-                text.push(b'\n');
-                if count > 0 && body.len() + text.len() >= PART_LENGTH_MAX {
-                    self.next_line = Some(text);
-                    return Poll::Ready(Ok(()));
-                }
-                body.append(&mut text);
-                count += 1;
-            }
-        })
-        .await
-        .map_err(|error| Error::InvalidArgument(format!("a line cannot be written: {error}")))?;
-        Ok((body, count))
-    }
-
-    /// Sends a part. Repeats it only if the node certainly took nothing of it.
-    async fn send(&mut self, body: Vec<u8>, lines: u64) -> Result<Part, Error> {
-        let (client, body) = (&self.client, Bytes::from(body));
-        let nodes = client.inner.servers.len();
-        // The answer begins when the node has taken all lines, so each further group adds time.
-        let policy = &client.inner.retry;
-        let per_group = match self.wait {
-            Wait::Appended => policy.attempt_timeout / 12,
-            _ => policy.attempt_timeout,
-        };
-        let further = u32::try_from(lines.saturating_sub(1) / GROUP_LINES).unwrap_or(u32::MAX);
-        let timeout =
-            policy.attempt_timeout(body.len()).saturating_add(per_group.saturating_mul(further));
-        let response = retry::run(policy, nodes, Safety::Write(None), || async {
-            let (request, server) = client.request(&self.call);
-            let request = request.body(body.clone());
-            client.open(request, server, timeout).await
-        });
-        Ok(Part {
-            response: response.await?,
-            timeout,
-            replies: Lines::default(),
-            lines,
-            stopped: false,
-        })
-    }
-}
-
-impl Part {
-    async fn read(&mut self) -> Result<BulkReply, Error> {
-        loop {
-            let line = self.replies.next().map_err(|_| {
-                unknown(Error::UnexpectedAnswer("a result line is too long".to_owned()))
-            })?;
-            if let Some(line) = line {
-                return serde_json::from_slice(&line).map_err(|error| {
-                    let text = format!("a result line cannot be read: {error}");
-                    unknown(Error::UnexpectedAnswer(text))
-                });
-            }
-            let piece = tokio::time::timeout(self.timeout, self.response.chunk()).await;
-            match piece.map_err(|_| unknown(super::timed_out(self.timeout).into()))? {
-                Ok(Some(piece)) => self.replies.push(&piece),
-                Ok(None) => {
-                    let text = "the answer ended before its last line".to_owned();
-                    return Err(unknown(TransportError::Broken(text).into()));
-                }
-                Err(error) => {
-                    return Err(unknown(TransportError::Broken(with_causes(&error)).into()));
-                }
-            }
-        }
     }
 }
 

@@ -86,16 +86,17 @@ impl FromStr for HexHash {
         if text.len() != 64 {
             return Err(refused);
         }
-        let digit = |byte: u8| match byte {
-            b'0'..=b'9' => Ok(byte - b'0'),
-            b'a'..=b'f' => Ok(byte - b'a' + 10),
-            _ => Err(refused),
+        // Without branches: the digits of a hash cannot be predicted.
+        let mut is_hex = true;
+        let mut digit = |byte: u8| {
+            is_hex &= byte.is_ascii_digit() | (b'a'..=b'f').contains(&byte);
+            ((byte & 15) + 9 * (byte >> 6)) & 15
         };
         let mut bytes = [0; 32];
         for (byte, pair) in bytes.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
-            *byte = digit(pair[0])? << 4 | digit(pair[1])?;
+            *byte = digit(pair[0]) << 4 | digit(pair[1]);
         }
-        Ok(HexHash(bytes))
+        is_hex.then_some(HexHash(bytes)).ok_or(refused)
     }
 }
 

@@ -216,7 +216,7 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
         Ok(UnitAppended {
             first: LeafIndex::new(7),
             timestamp_ms: 8,
-            leaf_hashes: vec![Hash([3; 32])],
+            leaf_hashes: [Hash([3; 32])].into(),
             replayed: false,
         }),
         Err(AppendError::Overloaded { retry_after_ms: 9 }),

@@ -1,7 +1,7 @@
 //! Answers about keys, proved under a checkpoint that ends with a state entry (see [`scribe_proof::answer`]).
 //!
-//! A state entry is made when a caller needs it: the leader begins one at most every second. Nothing here is on the way
-//! to an acknowledgement.
+//! A state entry is made when a caller needs it: `state_pace` bounds how often. No single write waits for
+//! anything here.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use scribe_proof::{Answer, AsOf, Claim, Question, Receipt, SignedCheckpoint};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::{Feature, Node, PublishError, Published, ReadError, outcome};
+use super::{Feature, Inner, Node, PublishError, Published, ReadError, outcome};
 use crate::consensus::Leadership;
 use crate::limits;
 use crate::publisher::announced;
@@ -23,8 +23,9 @@ use crate::publisher::state_entries::state_in;
 use crate::sequencer::Reply;
 use crate::store::order::Sorted;
 
-/// Least time between the beginnings of two states.
-const STATE_INTERVAL: Duration = Duration::from_secs(1);
+/// Longest wait of a batch of writes for the sorter, and the pause between two looks.
+const SORTER_WAIT_MAX: Duration = Duration::from_secs(1);
+const SORTER_LOOK: Duration = Duration::from_millis(5);
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 
 /// A checkpoint that ends with a state entry, with the runs of that state.
@@ -36,8 +37,8 @@ pub(crate) struct ProvedState {
     /// The checkpoint, and the signature of the ledger's newest key on it.
     signed: SignedCheckpoint,
     report: PolicyReport,
-    /// The size up to the ledger's last entry about itself when the signature was checked. A later one may replace the key.
-    system_size: TreeSize,
+    /// The size up to the ledger's last entry about rights or keys when the signature was checked. A later one may replace the key.
+    rules_size: TreeSize,
 }
 
 impl ProvedState {
@@ -216,6 +217,12 @@ impl Node {
                     match tokio::time::timeout_at(deadline, asked).await {
                         Ok(Ok(())) => continue,
                         Ok(Err(reason)) => reason,
+                        Err(_) if self.inner.store.sorter().is_in_first_sort() => {
+                            return Err(PublishError::Unavailable(format!(
+                                "this node sorts {} entries by key for the first time: ask again later",
+                                self.applied_size()
+                            )));
+                        }
                         Err(_) => return Err(PublishError::NotPublished),
                     }
                 }
@@ -233,10 +240,10 @@ impl Node {
         let Some(published) = self.inner.publisher.newest_state() else {
             return Ok(None);
         };
-        let system_size = self.inner.store.system_size();
+        let rules_size = self.inner.store.rules_size();
         let known = self.inner.proved_state.lock().clone();
         let known = known.filter(|known| known.published.note == published.note);
-        if known.as_ref().is_some_and(|known| known.system_size == system_size) {
+        if known.as_ref().is_some_and(|known| known.rules_size == rules_size) {
             return Ok(known);
         }
         let index = published.size.last_index().unwrap_or_default();
@@ -263,7 +270,7 @@ impl Node {
             };
             let Ok(report) = keys.newest().evaluate(&signed) else { return Ok(None) };
             let receipt = node.receipt(&entry, &published)?;
-            let state = ProvedState { published, receipt, sorted, signed, report, system_size };
+            let state = ProvedState { published, receipt, sorted, signed, report, rules_size };
             Ok::<_, ReadError>(Some(Arc::new(state)))
         });
         let proved = proved.await.map_err(|error| error.to_string())?;
@@ -276,20 +283,32 @@ impl Node {
     /// `size` leaves.
     pub(crate) async fn make_state(&self, size: TreeSize) -> Result<Arc<Published>, String> {
         let inner = &self.inner;
-        let mut next = inner.next_state.lock().await;
+        let mut pace = inner.state_pace.lock().await;
         if let Some(state) = self.proved_state().await?
             && state.covers(size)
         {
             return Ok(Arc::clone(&state.published));
         }
-        if let Some(next) = *next {
-            tokio::time::sleep_until(next).await;
+        let pause = pace.pause(Instant::now());
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
         }
         self.expect_none_too_old(Feature::STATES).await.map_err(|error| error.to_string())?;
         let began = Instant::now();
         let state = inner.publisher.agree_on_state().await?;
-        *next = Some(began + STATE_INTERVAL);
+        pace.count(began, Instant::now());
         inner.publisher.publish_state(self.write_state(&state)).await
+    }
+
+    /// Slows uploads while clients ask for answers: an upload can outrun the merges, and answers would wait for them.
+    pub(super) async fn let_sorter_keep_up(&self) {
+        let (Inner { store, publisher, .. }, began) = (&*self.inner, Instant::now());
+        while publisher.has_sorted_lately()
+            && store.sorter().is_outrun(store.applied_size())
+            && began.elapsed() < SORTER_WAIT_MAX
+        {
+            tokio::time::sleep(SORTER_LOOK).await;
+        }
     }
 
     /// Appends a state entry. Returns the tree size behind it.

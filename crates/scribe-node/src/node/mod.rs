@@ -27,6 +27,7 @@ pub mod restore;
 mod restriction;
 mod serving;
 mod starting;
+mod state_pace;
 pub mod stats;
 pub mod status;
 mod tiles;
@@ -192,8 +193,8 @@ pub(crate) struct Inner {
     raft_server: Mutex<Option<Server>>,
     /// The newest state, as answers use it.
     proved_state: Mutex<Option<Arc<answers::ProvedState>>>,
-    /// Locked while a state entry is made. Holds when the next may come.
-    next_state: tokio::sync::Mutex<Option<tokio::time::Instant>>,
+    /// Locked while a state entry is made.
+    state_pace: tokio::sync::Mutex<state_pace::StatePace>,
     gate: level::Gate,
     time_searches: tokio::sync::Semaphore,
     /// Locked while the ledger's key is rotated. Holds a key that no entry names yet, and the members that have it.

@@ -183,11 +183,12 @@ impl Node {
             options.witnesses.clone(),
             LastSigned::load(&options.key_dir)?.map_or(TreeSize::EMPTY, |last| last.size),
             ArchiveRule::new(archive.clone(), options.importing),
-            background,
+            Arc::clone(&background),
         );
         let disk_task = watch_disk(store.clone(), Arc::clone(&disk_room));
         let purge_task = follow_seals(store.clone(), consensus.clone());
-        let mut tasks = vec![sequencer_task, publisher_task, disk_task, purge_task];
+        let sort_task = tokio::spawn(duties::sort::run(store.clone(), background));
+        let mut tasks = vec![sequencer_task, publisher_task, disk_task, purge_task, sort_task];
         tasks.extend(archive.clone().map(|archive| {
             tokio::spawn(duties::archive::run(archive, store.clone(), consensus.clone(), owner))
         }));
@@ -239,7 +240,7 @@ impl Node {
                 tls,
                 raft_server: Mutex::new(None),
                 proved_state: Mutex::default(),
-                next_state: tokio::sync::Mutex::default(),
+                state_pace: tokio::sync::Mutex::default(),
                 gate: Default::default(),
                 time_searches: tokio::sync::Semaphore::new(reading::TIME_SEARCHES_MAX),
                 rotating: tokio::sync::Mutex::default(),

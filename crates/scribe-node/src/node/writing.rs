@@ -44,8 +44,13 @@ impl Node {
     /// order of two calls matters, make them one after another. On a node that runs alone ([`Self::is_alone`]) they
     /// may overlap, because it never retries.
     pub async fn append_many(&self, writes: Vec<Write>) -> Vec<Result<Appended, AppendError>> {
+        self.let_sorter_keep_up().await;
         let mut jobs: Vec<Job> = writes.into_iter().map(Job::Write).collect();
         let deadline = Instant::now() + REQUEST_TIMEOUT;
+        if self.is_alone() {
+            let outcomes = self.append_once(jobs, deadline).await.into_iter();
+            return outcomes.map(|outcome| first_entry(outcome?)).collect();
+        }
         let mut results: Vec<UnitOutcome> = Vec::with_capacity(jobs.len());
         // For each job: whether an earlier attempt had an unknown outcome.
         let mut unknown = vec![false; jobs.len()];
@@ -76,7 +81,7 @@ impl Node {
     ) -> Result<TransactionAppended, AppendError> {
         let appended = self.append_job(Job::Transaction(transaction)).await?;
         let (tree_size, replayed) = (appended.tree_size(), appended.replayed);
-        Ok(TransactionAppended { entries: appended.into_entries(), tree_size, replayed })
+        Ok(TransactionAppended { entries: appended.entries().collect(), tree_size, replayed })
     }
 
     /// Imports entries byte for byte, at most [`limits::FRAME_OPERATIONS_MAX`] at once. Only for an offline import.
@@ -102,7 +107,7 @@ impl Node {
     /// Appends one job on the leader.
     pub(super) async fn append_job(&self, job: Job) -> UnitOutcome {
         if self.is_alone() {
-            return self.append_one_here(job).await;
+            return outcome(self.submit(job).await).await;
         }
         if let Some(removed) = self.inner.consensus.removed() {
             return Err(AppendError::Unavailable(removed));
@@ -123,12 +128,15 @@ impl Node {
         }
     }
 
+    /// Tries once. The caller has a deadline.
     async fn append_one(&self, job: Job) -> UnitOutcome {
         let leadership = *self.inner.leadership.borrow();
         match leadership {
-            Leadership::Leading { .. } => self.append_one_here(job).await,
+            Leadership::Leading { .. } => {
+                self.submit(job).await.await.unwrap_or(Err(AppendError::UnknownOutcome))
+            }
             Leadership::Waiting { leader: Some(leader) } => {
-                self.inner.forwarder.append(leader, job).await
+                Box::pin(self.inner.forwarder.append(leader, job)).await
             }
             Leadership::Waiting { leader: None } => {
                 Err(AppendError::Unavailable("no leader is known yet".to_owned()))
@@ -139,12 +147,13 @@ impl Node {
         }
     }
 
-    async fn append_one_here(&self, job: Job) -> UnitOutcome {
+    async fn submit(&self, job: Job) -> oneshot::Receiver<UnitOutcome> {
         let (sender, receiver) = oneshot::channel();
-        if let Some(unit) = self.prepare(job, Reply::One(sender)).await {
+        if let Some(mut unit) = self.prepare(job, Reply::One(sender)) {
+            unit.compare(&self.inner.store).await;
             self.inner.sequencer.submit(unit);
         }
-        outcome(receiver).await
+        receiver
     }
 
     /// Tries once to append several jobs in order.
@@ -173,23 +182,28 @@ impl Node {
             return Vec::new();
         }
         let (collector, done) = Collector::new(jobs.len());
-        let mut units = stream::iter(jobs.into_iter().enumerate())
-            .map(|(slot, job)| {
-                self.prepare(job, Reply::Slot { collector: Arc::clone(&collector), slot })
-            })
-            .buffered(READS_IN_FLIGHT);
-        while let Some(unit) = units.next().await {
-            if let Some(unit) = unit {
-                self.inner.sequencer.submit(unit);
+        let slot = |slot| Reply::Slot { collector: Arc::clone(&collector), slot };
+        let prepare = |(at, job)| self.prepare(job, slot(at));
+        let units: Vec<Unit> = jobs.into_iter().enumerate().filter_map(prepare).collect();
+        let submit = |unit| self.inner.sequencer.submit(unit);
+        if units.iter().any(Unit::is_compared) {
+            let compared = stream::iter(units).map(|mut unit| async move {
+                unit.compare(&self.inner.store).await;
+                unit
+            });
+            let mut compared = compared.buffered(READS_IN_FLIGHT);
+            while let Some(unit) = compared.next().await {
+                submit(unit);
             }
+        } else {
+            units.into_iter().for_each(submit);
         }
-        drop(units);
         let _ = tokio::time::timeout_at(deadline, done).await;
         collector.take()
     }
 
     /// Checks a job as far as possible without the sequencer. `None` if that has answered it.
-    async fn prepare(&self, job: Job, reply: Reply) -> Option<Unit> {
+    fn prepare(&self, job: Job, reply: Reply) -> Option<Unit> {
         if self.follows_archive() {
             let reason = "this node follows an archive, and takes no writes".to_owned();
             reply.send(Err(AppendError::Unavailable(reason)));
@@ -220,7 +234,7 @@ impl Node {
         };
         match prepared {
             Ok(mut unit) => {
-                unit.compare(&self.inner.store).await;
+                unit.search(&self.inner.store);
                 Some(unit)
             }
             Err((error, reply)) => {
@@ -293,7 +307,7 @@ fn settled(
 }
 
 fn first_entry(appended: UnitAppended) -> Result<Appended, AppendError> {
-    appended.into_entries().into_iter().next().ok_or(AppendError::UnknownOutcome)
+    appended.entries().next().ok_or(AppendError::UnknownOutcome)
 }
 
 #[cfg(test)]

@@ -99,6 +99,10 @@ pub struct Publisher {
 struct Shared {
     /// Where entries are sorted.
     background: Arc<Background>,
+    /// Held while a state is sorted, also after its caller has given up: waiting callers must not take a thread each.
+    sorting: Arc<tokio::sync::Mutex<()>>,
+    /// When a caller last got a state.
+    sorted: Mutex<Option<tokio::time::Instant>>,
     consensus: ConsensusNode,
     store: Store,
     keys: Arc<Keys>,
@@ -208,6 +212,8 @@ impl Publisher {
         let leadership = consensus.leadership();
         let shared = Arc::new(Shared {
             background,
+            sorting: Arc::default(),
+            sorted: Mutex::default(),
             consensus,
             store,
             keys,
@@ -368,13 +374,6 @@ impl Shared {
     async fn root_at(&self, size: TreeSize) -> Result<Hash, SignError> {
         let store = self.store.clone();
         let root = crate::world::blocking::run(move || store.root_at(size)).await;
-        Ok(root.map_err(std::io::Error::other)??)
-    }
-
-    /// As [`Shared::root_at`], for a size whose root is known: damaged tree files are rebuilt first.
-    async fn known_root(&self, size: TreeSize, known: Hash) -> Result<Hash, SignError> {
-        let store = self.store.clone();
-        let root = crate::world::blocking::run(move || store.known_root(size, &known)).await;
         Ok(root.map_err(std::io::Error::other)??)
     }
 

@@ -33,15 +33,22 @@ impl Shared {
         if let Some(reason) = self.failed.borrow().clone() {
             return Err(SignError::Keys(reason));
         }
-        let Some(last) = self.last_signed().await? else {
+        let (key_dir, store) = (self.key_dir.clone(), self.store.clone());
+        // One way to another thread for both: each write with a receipt waits for this twice.
+        let read = blocking::run(move || -> Result<_, SignError> {
+            let Some(last) = LastSigned::load(&key_dir)? else { return Ok(None) };
+            // Rebuilds damaged tree files first.
+            let found = (last.size <= size).then(|| store.known_root(last.size, &last.root));
+            Ok(Some((last, found.transpose()?)))
+        });
+        let Some((last, found)) = read.await.map_err(std::io::Error::other)?? else {
             // It was there when this node started.
             let reason = "the record of what was signed last is gone from the key directory";
             return Err(SignError::Keys(reason.to_owned()));
         };
-        if last.size > size {
+        let Some(found) = found else {
             return Err(SignError::Behind { found: size, signed: last.size });
-        }
-        let found = self.known_root(last.size, last.root).await?;
+        };
         if found != last.root {
             return Err(SignError::Contradiction { size: last.size, found, signed: last.root });
         }

@@ -26,6 +26,8 @@ use crate::world::blocking;
 /// How long a tree head waits until the leaves before its state entry are sorted.
 const SORT_WAIT: Duration = Duration::from_secs(1);
 
+const LATELY: Duration = Duration::from_secs(10);
+
 /// The last entry of a tree head.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ending {
@@ -126,6 +128,11 @@ impl Publisher {
         self.shared.newest_state.lock().clone()
     }
 
+    /// Whether clients ask for answers at present, here or on the leader.
+    pub(crate) fn has_sorted_lately(&self) -> bool {
+        self.shared.sorted.lock().is_some_and(|sorted| sorted.elapsed() < LATELY)
+    }
+
     /// The leaves below a size sorted by key.
     ///
     /// # Errors
@@ -138,9 +145,19 @@ impl Publisher {
 impl Shared {
     async fn sorted_at(&self, covered: TreeSize) -> Result<Sorted, String> {
         let store = self.store.clone();
-        let sort = async move { blocking::io(move || store.sorted_at(covered)).await };
+        if let Some(sorted) = store.sorter().kept_at(covered) {
+            return Ok(sorted);
+        }
+        let sorting = Arc::clone(&self.sorting).lock_owned().await;
+        let sort = blocking::io(move || {
+            let _sorting = sorting;
+            store.sorted_at(covered)
+        });
         let sorted = self.background.run(sort).await.map_err(|error| error.to_string())?;
-        sorted.map_err(|error| format!("the ledger cannot be sorted by key: {error}"))
+        let sorted =
+            sorted.map_err(|error| format!("the ledger cannot be sorted by key: {error}"))?;
+        *self.sorted.lock() = Some(tokio::time::Instant::now());
+        Ok(sorted)
     }
 
     /// Whether the last of the first `size` leaves is a state entry, and whether it is what this node's own leaves give.

@@ -29,7 +29,7 @@ pub struct CurrentRules {
 #[derive(Debug, Clone, Default)]
 struct Read {
     rules: Arc<Rules>,
-    /// What [`Store::system_size`] was before the rules were read.
+    /// What [`Store::rules_size`] was before the rules were read.
     size: Option<TreeSize>,
 }
 
@@ -41,7 +41,7 @@ impl CurrentRules {
 
     /// The rules if they are in memory; `None` right after a system entry.
     pub fn in_memory(&self) -> Option<Arc<Rules>> {
-        let size = self.store.system_size();
+        let size = self.store.rules_size();
         let read = self.read.read();
         (read.size == Some(size)).then(|| Arc::clone(&read.rules))
     }
@@ -64,7 +64,7 @@ impl CurrentRules {
 
     fn read_entries(&self) -> io::Result<Arc<Rules>> {
         // First: an entry that is applied meanwhile makes the next call read again.
-        let size = self.store.system_size();
+        let size = self.store.rules_size();
         let known = self.read.read().clone();
         // Applied entries never go away, so the known rules only lack the newest entries.
         let since = known.size.unwrap_or_default().next_index().max(FIRST_INDEX);

@@ -29,6 +29,7 @@ mod overlay;
 mod repeated;
 mod rights;
 mod room;
+mod searched;
 mod submission;
 
 #[doc(hidden)]
@@ -39,14 +40,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use clock::LedgerTime;
 use draft::Draft;
 use overlay::{InFlightState, Overlay};
 use scribe_proof::hash::Hash;
-use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::{LeafKind, Prev};
-use scribe_proof::tree::HashReader as _;
+use scribe_proof::index::LeafIndex;
+use scribe_proof::leaf::Prev;
+use searched::Newest;
+use smallvec::{SmallVec, smallvec};
 use tokio::sync::{mpsc, watch};
 
 pub use crate::ledger::opening::ImportedEntry;
@@ -234,8 +235,11 @@ struct Refusal {
     error: AppendError,
 }
 
+/// What each leaf of a unit says about the version before it.
+type Prevs = SmallVec<[Prev; 1]>;
+
 enum Verdict {
-    Accept(Vec<Prev>),
+    Accept(Prevs),
     /// An earlier request has this outcome already.
     Replay(UnitAppended),
     /// The same request is in flight: it gets the same outcome.
@@ -352,6 +356,10 @@ impl Task {
                         return Ended::Closed;
                     }
                     self.pending.extend(incoming.drain(..));
+                    if !overlay.frames.is_empty() && !self.is_worth_a_frame(&overlay) {
+                        // Lets other writers run first. Else each of them would wake this task.
+                        tokio::task::yield_now().await;
+                    }
                 }
             }
         }
@@ -585,7 +593,7 @@ impl Task {
         if let Some(prepared) = unit.unless_repeated() {
             return self.judge_repeated(unit, prepared, overlay, placed);
         }
-        let judged = judge_conditions(unit, |key| self.current_version(key, overlay))?;
+        let judged = judge_conditions(unit, |at| self.current_version(unit, at, overlay))?;
         Ok(match judged {
             Ok(prevs) => Verdict::Accept(prevs),
             Err((error, _)) if unit.idempotency.is_some() => Verdict::RefuseForGood(error),
@@ -601,7 +609,7 @@ impl Task {
         overlay: &Overlay,
         placed: &[Placed],
     ) -> std::io::Result<Verdict> {
-        let accept = Verdict::Accept(vec![Prev::NotAsserted]);
+        let accept = Verdict::Accept(smallvec![Prev::NotAsserted]);
         let Some(version) = overlay.keys.get(&prepared.key) else {
             let repeated = unit.repeats(prepared, &self.store)?;
             return Ok(repeated.map_or(accept, Verdict::Replay));
@@ -624,10 +632,9 @@ impl Task {
         overlay: &Overlay,
     ) -> std::io::Result<Option<Verdict>> {
         let own = self.judge_idempotency_key(unit, wanted, overlay)?;
-        let (None, Some(key_hash)) = (&own, wanted.key_hash_before) else {
+        let (None, Some(before)) = (&own, wanted.before()) else {
             return Ok(own);
         };
-        let before = Idempotency { key_hash, key_hash_before: None, ..*wanted };
         let before = self.judge_idempotency_key(unit, &before, overlay)?;
         // Another request under the key of another client says nothing.
         let mismatch = |verdict: &Verdict| {
@@ -654,55 +661,24 @@ impl Task {
                 }
             }));
         }
-        let Some(remembered) = self.store.idempotent(&wanted.key_hash)? else {
-            return Ok(None);
-        };
-        if remembered.fingerprint != wanted.fingerprint {
-            return Ok(Some(Verdict::Refuse {
-                error: AppendError::IdempotencyMismatch,
-                saw: None,
-            }));
-        }
-        if remembered.count == 0 {
-            // Judged again at the same tree size: the answer is the same.
-            let size = remembered.first.tree_size();
-            let judged = judge_conditions(unit, |key| Ok((self.version_at(key, size)?, None)))?;
-            return Ok(judged.err().map(|(error, saw)| Verdict::Refuse { error, saw }));
-        }
-        let mut leaf_hashes = Vec::new();
-        let count = usize::from(remembered.count);
-        // Only the hashes: reading values would hold up all writes.
-        self.store.read(0, remembered.first.get(), count, &mut leaf_hashes)?;
-        Ok(Some(Verdict::Replay(UnitAppended {
-            first: remembered.first,
-            timestamp_ms: remembered.timestamp_ms,
-            leaf_hashes,
-            replayed: true,
-        })))
+        Ok(unit.earlier(wanted, &self.store)?.map(|earlier| match earlier {
+            Ok(appended) => Verdict::Replay(appended),
+            Err(error) => Verdict::Refuse { error, saw: None },
+        }))
     }
 
-    /// The newest version of a key (leaf index, whether it is a tombstone), and the frame in flight that writes it.
-    #[expect(clippy::type_complexity, reason = "three facts about one version, used once")]
+    /// The newest version of an operation's key, and the frame in flight that writes it.
     fn current_version(
         &self,
-        key: &Bytes,
+        unit: &Unit,
+        operation: usize,
         overlay: &Overlay,
-    ) -> std::io::Result<(Option<(LeafIndex, bool)>, Option<u64>)> {
+    ) -> std::io::Result<(Newest, Option<u64>)> {
+        let key = &unit.operations[operation].key;
         if let Some(version) = overlay.keys.get(key) {
             return Ok((Some((version.index, version.deleted)), Some(version.frame)));
         }
-        let applied = self.store.applied_size();
-        Ok((self.version_at(key, applied)?, None))
-    }
-
-    /// The newest version of a key in the first `size` leaves: its leaf index, and whether it is a tombstone.
-    fn version_at(
-        &self,
-        key: &Bytes,
-        size: TreeSize,
-    ) -> std::io::Result<Option<(LeafIndex, bool)>> {
-        let version = self.store.latest(key, size)?;
-        Ok(version.map(|version| (version.index, version.kind == LeafKind::Delete)))
+        Ok((unit.applied_version(operation, &self.store)?, None))
     }
 
     async fn settle(&mut self, overlay: &mut Overlay, result: ProposalResult) -> Option<Ended> {
@@ -741,7 +717,7 @@ impl Task {
             let appended = UnitAppended {
                 first: LeafIndex::new(first.get() + placed.start as u64),
                 timestamp_ms: placed.timestamp_ms,
-                leaf_hashes: hashes.to_vec(),
+                leaf_hashes: hashes.into(),
                 replayed: false,
             };
             answer(placed.unit, &Ok(appended));
@@ -838,18 +814,17 @@ fn refuse_for_good(frame: InFlight) {
 
 /// The versions that the leaves name as those before; or the first failed condition, and the frame in flight it rests
 /// on.
-#[expect(clippy::type_complexity, reason = "as for `Task::current_version`")]
 fn judge_conditions(
     unit: &Unit,
-    current_version: impl Fn(&Bytes) -> std::io::Result<(Option<(LeafIndex, bool)>, Option<u64>)>,
-) -> std::io::Result<Result<Vec<Prev>, (AppendError, Option<u64>)>> {
-    let mut prevs = Vec::with_capacity(unit.operations.len());
+    current_version: impl Fn(usize) -> std::io::Result<(Newest, Option<u64>)>,
+) -> std::io::Result<Result<Prevs, (AppendError, Option<u64>)>> {
+    let mut prevs = Prevs::with_capacity(unit.operations.len());
     for (operation, prepared) in unit.operations.iter().enumerate() {
-        if matches!(prepared.condition, Condition::None | Condition::Changes) {
+        if !prepared.condition.needs_version() {
             prevs.push(Prev::NotAsserted);
             continue;
         }
-        let (current, saw) = current_version(&prepared.key)?;
+        let (current, saw) = current_version(operation)?;
         let holds = match (prepared.condition, current) {
             (Condition::Absent, None | Some((_, true))) => true,
             (Condition::Version(wanted), Some((index, _))) => wanted == index,
@@ -878,7 +853,8 @@ async fn front_result(frames: &mut VecDeque<InFlight>) -> ProposalResult {
 
 impl InFlight {
     fn changes_rules(&self) -> bool {
-        self.units.iter().any(|placed| placed.unit.if_epoch.is_some())
+        // Such a unit ends its frame.
+        self.units.last().is_some_and(|placed| placed.unit.if_epoch.is_some())
     }
 }
 

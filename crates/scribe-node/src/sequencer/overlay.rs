@@ -87,9 +87,11 @@ impl Overlay {
     pub(super) fn forget(&mut self, frame: &InFlight) {
         for placed in &frame.units {
             for prepared in &placed.unit.operations {
-                if self.keys.get(&prepared.key).is_some_and(|version| version.frame == frame.number)
+                // A later frame seldom has the key, so one search is mostly enough.
+                if let Some((key, version)) = self.keys.remove_entry(&prepared.key)
+                    && version.frame != frame.number
                 {
-                    self.keys.remove(&prepared.key);
+                    self.keys.insert(key, version);
                 }
             }
             if let Some(Idempotency { key_hash, .. }) = &placed.unit.idempotency {

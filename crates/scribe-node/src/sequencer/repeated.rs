@@ -22,14 +22,20 @@ impl Unit {
         };
         let size = store.applied_size();
         let same = match possibly_same(store, prepared, size) {
-            Ok(Some(newest)) => match store.read_entry_of(newest).await {
+            // Boxed, because most keys are new, and the future of a write must stay small.
+            Ok(Some(newest)) => match Box::pin(store.read_entry_of(newest)).await {
                 Ok(entry) => repeats(prepared, &self.writer, &entry),
                 Err(error) => Err(error),
             },
             Ok(None) => Ok(None),
             Err(error) => Err(error),
         };
-        self.compared = same.ok().map(|same| Compared { size, same });
+        self.compared = same.ok().map(|same| Compared { size, same: same.map(Box::new) });
+    }
+
+    /// Whether [`Unit::compare`] has work.
+    pub(crate) fn is_compared(&self) -> bool {
+        self.unless_repeated().is_some()
     }
 
     /// The operation of a unit that is written only if it changes its key.
@@ -58,13 +64,13 @@ impl Unit {
         if let Some(compared) = &self.compared
             && store.is_unchanged_since(&prepared.key, compared.size)
         {
-            return Ok(compared.same.clone());
+            return Ok(compared.same.as_deref().cloned());
         }
         let size = store.applied_size();
         match (store.latest(&prepared.key, size)?, &self.compared) {
             (None, _) => Ok(None),
             (Some(newest), Some(compared)) if compared.size.contains(newest.index) => {
-                Ok(compared.same.clone())
+                Ok(compared.same.as_deref().cloned())
             }
             // Written since `compare`, and still in memory.
             _ => match possibly_same(store, prepared, size)? {
@@ -124,7 +130,7 @@ fn repeats(
     Ok(Some(UnitAppended {
         first: entry.index,
         timestamp_ms: leaf.timestamp_ms,
-        leaf_hashes: vec![leaf_hash(&entry.leaf)],
+        leaf_hashes: [leaf_hash(&entry.leaf)].into(),
         replayed: true,
     }))
 }

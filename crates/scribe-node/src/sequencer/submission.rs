@@ -10,9 +10,11 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::key::SigningKey;
 use scribe_proof::leaf::{Metadata, SALT_LENGTH, SystemKind, commitment};
 use scribe_proof::rotation::ROTATION_LENGTH_MAX;
+use smallvec::{SmallVec, smallvec};
 use tokio::sync::oneshot;
 
 use super::error::{AppendError, Part};
+use super::searched::Searched;
 use crate::access::rules::Writer;
 use crate::ledger::opening::ImportedEntry;
 use crate::limits;
@@ -123,7 +125,7 @@ pub struct TransactionAppended {
 pub(crate) struct UnitAppended {
     pub first: LeafIndex,
     pub timestamp_ms: u64,
-    pub leaf_hashes: Vec<Hash>,
+    pub leaf_hashes: SmallVec<[Hash; 1]>,
     pub replayed: bool,
 }
 
@@ -132,23 +134,14 @@ impl UnitAppended {
         TreeSize::new(self.first.get() + self.leaf_hashes.len() as u64)
     }
 
-    pub(crate) fn into_entries(self) -> Vec<Appended> {
-        let tree_size = self.tree_size();
-        let mut index = self.first;
-        self.leaf_hashes
-            .iter()
-            .map(|leaf_hash| {
-                let appended = Appended {
-                    index,
-                    timestamp_ms: self.timestamp_ms,
-                    leaf_hash: *leaf_hash,
-                    tree_size,
-                    replayed: self.replayed,
-                };
-                index = index.next();
-                appended
-            })
-            .collect()
+    pub(crate) fn entries(&self) -> impl Iterator<Item = Appended> {
+        (self.first.get()..).zip(&self.leaf_hashes).map(|(index, leaf_hash)| Appended {
+            index: LeafIndex::new(index),
+            timestamp_ms: self.timestamp_ms,
+            leaf_hash: *leaf_hash,
+            tree_size: self.tree_size(),
+            replayed: self.replayed,
+        })
     }
 }
 
@@ -163,7 +156,8 @@ pub(crate) struct Unit {
     pub if_epoch: Option<TreeSize>,
     pub idempotency: Option<Idempotency>,
     pub compared: Option<Compared>,
-    pub replies: Vec<Reply>,
+    pub searched: Option<Box<Searched>>,
+    pub replies: SmallVec<[Reply; 1]>,
     pub byte_length: usize,
     pub permit: Option<Permit>,
     /// Whether it was counted against its principal's limit. It may be sequenced several times.
@@ -347,10 +341,11 @@ impl Preparer {
                         allowed: self.value_length_max,
                     });
                 }
-                let metadata: Bytes = metadata
-                    .encode()
-                    .map_err(|error| AppendError::Invalid { rule: error.to_string(), hint: None })?
-                    .into();
+                let invalid = |rule| AppendError::Invalid { rule, hint: None };
+                let metadata: Bytes = match metadata == Metadata::default() {
+                    true => self.empty_metadata.clone(),
+                    false => metadata.encode().map_err(|error| invalid(error.to_string()))?.into(),
+                };
                 let commitment = commitment(&salt, &metadata, &value);
                 Ok(Content::Put { salt, commitment, metadata, value })
             }
@@ -555,7 +550,8 @@ fn unit(
         if_epoch: None,
         idempotency,
         compared: None,
-        replies: vec![reply],
+        searched: None,
+        replies: smallvec![reply],
         byte_length,
         permit: None,
         counted: false,
@@ -658,5 +654,5 @@ fn half(hash: Hash) -> [u8; 16] {
 pub(crate) struct Compared {
     /// Tree size at the comparison.
     pub(crate) size: TreeSize,
-    pub(crate) same: Option<UnitAppended>,
+    pub(crate) same: Option<Box<UnitAppended>>,
 }

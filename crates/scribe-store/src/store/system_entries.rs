@@ -54,7 +54,7 @@ pub fn key_entries(
     store: &Store,
     mut visit: impl FnMut(&SystemEntry<'_>) -> bool,
 ) -> io::Result<()> {
-    let size = store.system_size();
+    let size = store.rules_size();
     let mut known = Arc::clone(&store.0.key_entries.lock());
     let mut read = Ok(());
     if known.size < size {

@@ -157,7 +157,7 @@ struct Server {
 impl Site for Server {
     async fn answer(&self, request: Request<Incoming>, watch: &Arc<Watch>) -> Response<ReplyBody> {
         let started = Instant::now();
-        let id = request::id::request_id(request.headers());
+        let id = request::id::given_id(request.headers());
         let trace_id = request::id::trace_id(request.headers()).map(str::to_owned);
         let spec = table::route_of(request.method(), request.uri().path());
         let purpose = table::purpose_of(spec, request.method(), request.uri());
@@ -174,6 +174,7 @@ impl Site for Server {
         let mut reply = answer.unwrap_or_else(ApiError::into_reply);
         let (status, elapsed) = (reply.status().as_u16(), started.elapsed());
         self.app.metrics.record(route, status, elapsed);
+        let id = id.unwrap_or_else(request::id::random_id);
         let request_id = id.to_str().unwrap_or_default();
         let problem = name_request(&mut reply, request_id);
         // Never the path, and no detail of a client's mistake: both may name a key.

@@ -117,8 +117,12 @@ pub(crate) fn start_scrubber(
 pub(crate) fn follow_seals(store: Store, consensus: ConsensusNode) -> JoinHandle<()> {
     tokio::spawn(async move {
         let mut tick = tokio::time::interval(SEAL_WATCH_INTERVAL);
+        let mut warned = 0;
         loop {
             tick.tick().await;
+            if let Some(warning) = size_warning(store.log().sealed().len(), &mut warned) {
+                tracing::warn!(hint = "begin another ledger: see docs/performance.md", "{warning}");
+            }
             let Some(due) = store.log().purge_due() else {
                 continue;
             };
@@ -130,9 +134,26 @@ pub(crate) fn follow_seals(store: Store, consensus: ConsensusNode) -> JoinHandle
     })
 }
 
+/// A warning for each percent that a ledger nears its largest size. `warned` is the percent of the last one.
+fn size_warning(segments: usize, warned: &mut usize) -> Option<String> {
+    let most = limits::SNAPSHOT_SEGMENTS_MAX;
+    let percent = segments * 100 / most;
+    (segments >= limits::SEGMENTS_WARNED && std::mem::replace(warned, percent) < percent).then(
+        || format!("the ledger has {segments} segments; with more than {most}, no node can join"),
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn warning_comes_at_half_of_the_largest_size_and_at_each_further_percent() {
+        let mut warned = 0;
+        let sizes = [99_999, 100_000, 101_999, 102_000];
+        let warns = sizes.map(|segments| size_warning(segments, &mut warned).is_some());
+        assert_eq!(warns, [false, true, false, true]);
+    }
 
     #[test]
     fn disk_is_stalled_only_if_a_write_waits_and_none_finishes() {

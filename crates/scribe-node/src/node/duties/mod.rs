@@ -8,4 +8,5 @@ pub(crate) mod follow;
 pub(crate) mod mirror;
 pub(crate) mod repair;
 pub(crate) mod rotation;
+pub(crate) mod sort;
 pub(crate) mod upkeep;

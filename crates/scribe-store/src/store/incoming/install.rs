@@ -193,6 +193,7 @@ impl View {
             view.applied = applied.clone();
             view.sealed = applied.clone();
             view.system_size = applied.tree_size;
+            view.rules_size = applied.tree_size;
             // Under the lock of `view`: readers fill the caches under it.
             self.caches.clear();
             (std::mem::take(&mut view.complete), view.current.take())

@@ -40,6 +40,8 @@ const BUFFER_LENGTH: usize = 256 * 1_024;
 const CACHED_BLOCKS_BYTES: u64 = 2 << 20;
 /// Roots of a run's subtrees that stay in memory, about 100 bytes each.
 const CACHED_NODES: usize = 8_192;
+/// Records of the smallest run whose file has a [`Closer`].
+const CLOSED_ASIDE_RECORDS: u64 = 1 << 18;
 /// Bytes of a block's entry in the table without its hashes.
 const ENTRY_LENGTH: u64 = 16;
 
@@ -126,11 +128,27 @@ impl Entry {
 #[derive(Debug)]
 pub(super) struct FileRun {
     file: Arc<dyn DiskFile>,
+    /// After `file`, so that it is dropped later.
+    _closer: Closer,
     count: u64,
     /// Searches begin with the same blocks.
     blocks: Cache<u64, Block, BlockBytes>,
     /// Proofs end with the same hashes. By height and number.
     nodes: Cache<(u32, u64), Hash>,
+}
+
+/// Closes a large file on a thread of its own. The system frees a removed file then, which takes up to seconds, and
+/// the last user of a run may be a request.
+#[derive(Debug)]
+struct Closer(Option<Arc<dyn DiskFile>>);
+
+impl Drop for Closer {
+    fn drop(&mut self) {
+        if let Some(file) = self.0.take() {
+            // Without a thread, the file is closed here.
+            let _ = std::thread::Builder::new().name("run-close".into()).spawn(move || drop(file));
+        }
+    }
 }
 
 /// The records of a block.
@@ -160,7 +178,8 @@ impl FileRun {
 
     fn new(file: Arc<dyn DiskFile>, count: u64) -> FileRun {
         let blocks = Cache::with_weighter(1_024, CACHED_BLOCKS_BYTES, BlockBytes);
-        FileRun { file, count, blocks, nodes: Cache::new(CACHED_NODES) }
+        let _closer = Closer((count >= CLOSED_ASIDE_RECORDS).then(|| Arc::clone(&file)));
+        FileRun { file, _closer, count, blocks, nodes: Cache::new(CACHED_NODES) }
     }
 
     /// Length of all records.

@@ -3,7 +3,10 @@
 //! Nothing is sorted before a caller asks for a state. Then the runs are made from those of the state before and the
 //! leaves since: merged, not sorted again. Small runs stay in memory, large ones are files in `order/`. All of them are
 //! derived: a missing or damaged file is made again.
+//!
+//! From the first state on, the node keeps up with the ledger, and merges large runs before they are due (`ahead`).
 
+mod ahead;
 mod file;
 mod record;
 mod run;
@@ -17,12 +20,15 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Leaf;
 use scribe_proof::order::{MemoryRun, Record, State, runs};
 
+pub use self::ahead::Merge;
+use self::ahead::{Ahead, Coming, coming};
 use self::file::{FileRun, Purpose, RunWriter};
 use self::record::Encoded;
 pub use self::run::Run;
@@ -31,11 +37,13 @@ use crate::limits;
 use crate::store::damage::corrupt;
 use crate::world::disk::Disk;
 
-/// Leaves asked for at once.
+/// Leaves asked for at once, and records merged between two looks whether to go on.
 const PAGE_LEAVES: u64 = 4_096;
 
 /// Takes a leaf. The leaf is only lent: its bytes lie in a buffer with values, which may be large.
 pub type TakeLeaf<'a> = &'a mut dyn FnMut(LeafIndex, &[u8]) -> io::Result<()>;
+
+type Runs = Vec<Arc<Run>>;
 
 /// Where leaves come from.
 pub trait Leaves {
@@ -44,6 +52,14 @@ pub trait Leaves {
     /// # Errors
     /// They cannot be read, `take` fails, or the node is stopping.
     fn scan_leaves(&self, leaves: Range<u64>, take: TakeLeaf<'_>) -> io::Result<()>;
+
+    /// Lets a long merge end early.
+    ///
+    /// # Errors
+    /// The node is stopping.
+    fn go_on(&self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// The runs of a state, oldest first.
@@ -55,7 +71,7 @@ pub struct Sorted {
     pub runs: Vec<Arc<Run>>,
 }
 
-/// Makes states. One at a time: callers wait for each other.
+/// Makes states. One at a time: callers wait for each other, but not for a merge of a run that they do not need.
 #[derive(Debug)]
 pub struct Sorter {
     disk: Arc<dyn Disk>,
@@ -66,26 +82,60 @@ pub struct Sorter {
     in_memory_bytes: u64,
     /// Records of the smallest run that is kept over a restart.
     durable_min: u64,
+    /// Records of the smallest run that is merged ahead.
+    ahead_min: u64,
+    kept: Mutex<Kept>,
+    /// Changed only while `kept` is locked, and never locked for long.
+    ahead: Mutex<Vec<Arc<Ahead>>>,
+    /// The state that a caller got last, while its runs are kept. Locked as `ahead`.
+    last_asked: Mutex<Option<Sorted>>,
+    /// Where the newest runs end.
+    sorted_size: AtomicU64,
+    /// Whether a caller has ever asked for a state. Until then, writers pay nothing.
+    is_used: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct Kept {
     /// The newest runs, which adjoin from leaf 0 on.
-    newest: Mutex<Vec<Arc<Run>>>,
+    newest: Vec<Arc<Run>>,
+    /// The runs of an earlier state that callers may still ask for.
+    earlier: Vec<Arc<Run>>,
+    /// Places for coming runs so far.
+    aheads: u64,
+}
+
+impl Kept {
+    fn all(&self) -> Vec<Arc<Run>> {
+        [&self.newest[..], &self.earlier].concat()
+    }
+}
+
+fn end_of(runs: &[Arc<Run>]) -> u64 {
+    runs.last().map_or(0, |run| run.leaves.end)
 }
 
 impl Sorter {
     /// Takes the runs in a data directory, if they can be read.
     pub fn open(disk: Arc<dyn Disk>, data_dir: &Path) -> Sorter {
         let directory = data_dir.join("order");
-        let newest = find_runs(&disk, &directory).unwrap_or_else(|error| {
+        let (newest, others) = find_runs(&disk, &directory).unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot read the sorted runs; they are made again when needed");
-            Vec::new()
+            Default::default()
         });
-        let newest = Mutex::new(newest);
+        let ahead = others.into_iter().map(|run| Ahead::new(run.leaves.clone(), 0, Some(run)));
         Sorter {
+            is_used: AtomicBool::new(disk.exists(&directory).unwrap_or(false)),
             disk,
             directory,
             sorted_at_once: limits::SORTED_AT_ONCE,
             in_memory_bytes: limits::RUN_IN_MEMORY_BYTES,
             durable_min: limits::RUN_DURABLE_MIN,
-            newest,
+            ahead_min: limits::RUN_AHEAD_MIN,
+            sorted_size: AtomicU64::new(end_of(&newest)),
+            kept: Mutex::new(Kept { newest, ..Kept::default() }),
+            ahead: Mutex::new(ahead.collect()),
+            last_asked: Mutex::default(),
         }
     }
 
@@ -95,35 +145,134 @@ impl Sorter {
     /// # Errors
     /// Leaves cannot be read, or a run cannot be written.
     pub fn at(&self, covered: TreeSize, source: &dyn Leaves) -> io::Result<Sorted> {
-        let mut newest = self.newest.lock();
-        let made = match self.make(&mut newest, covered, source) {
+        self.is_used.store(true, Ordering::Relaxed);
+        self.advance(&mut self.kept.lock(), covered, source, false)
+    }
+
+    /// The state of the first `covered` leaves, if a caller has just made it. Does not block.
+    pub fn kept_at(&self, covered: TreeSize) -> Option<Sorted> {
+        self.last_asked.lock().clone().filter(|sorted| sorted.state.covered == covered)
+    }
+
+    /// Whether [`Sorter::catch_up`] has work in a ledger of this size. Does not block.
+    pub fn is_behind(&self, size: TreeSize) -> bool {
+        let whole = size.get() / self.ahead_min * self.ahead_min;
+        let lacks = |run: &Coming| self.ahead_of(&run.leaves).is_none();
+        self.is_used.load(Ordering::Relaxed)
+            && (self.sorted_size.load(Ordering::Relaxed) < whole
+                || coming(size.get(), self.ahead_min).iter().any(lacks))
+    }
+
+    /// Whether the first sort has begun and not ended. Does not block.
+    pub fn is_in_first_sort(&self) -> bool {
+        self.is_used.load(Ordering::Relaxed) && self.sorted_size.load(Ordering::Relaxed) == 0
+    }
+
+    /// Whether the ledger has grown so fast that a state may have to wait for a large merge. Does not block.
+    pub fn is_outrun(&self, size: TreeSize) -> bool {
+        coming(size.get(), self.ahead_min).iter().any(|run| {
+            let merged = self.ahead_of(&run.leaves).map_or(0, |ahead| ahead.merged());
+            size.get() > run.size_allowed(merged)
+        })
+    }
+
+    /// Sorts the first `size` leaves, so that the next state has little to do. Returns the merges of the coming runs:
+    /// give each to [`Sorter::merge_ahead`] on a thread of its own, because a short one may be due before a long one.
+    ///
+    /// # Errors
+    /// As [`Sorter::at`].
+    pub fn catch_up(&self, size: TreeSize, source: &dyn Leaves) -> io::Result<Vec<Merge>> {
+        let mut kept = self.kept.lock();
+        let size = size.max(TreeSize::new(end_of(&kept.newest)));
+        let from = self.advance(&mut kept, size, source, true)?.runs;
+        let mut merges = Vec::new();
+        for Coming { leaves, .. } in coming(size.get(), self.ahead_min) {
+            if self.ahead_of(&leaves).is_none() {
+                kept.aheads += 1;
+                let ahead = Ahead::new(leaves, kept.aheads, None);
+                self.ahead.lock().push(Arc::clone(&ahead));
+                merges.push(Merge { ahead, from: from.clone() });
+            }
+        }
+        Ok(merges)
+    }
+
+    /// Merges a coming run. After an error, the state that needs the run merges it.
+    ///
+    /// # Errors
+    /// A run cannot be read or written. Kind `Interrupted` if the run is not needed any more.
+    pub fn merge_ahead(&self, merge: &Merge, source: &dyn Leaves) -> io::Result<()> {
+        self.run_of(&merge.ahead, &merge.from, source).map(drop)
+    }
+
+    fn run_of(
+        &self,
+        ahead: &Ahead,
+        from: &[Arc<Run>],
+        source: &dyn Leaves,
+    ) -> io::Result<Arc<Run>> {
+        ahead.run_or(|| {
+            let reached = |merged| ahead.reached(merged).and_then(|()| source.go_on());
+            let (leaves, name) = (ahead.leaves.clone(), &ahead.temporary);
+            self.merge(leaves, from, Purpose::DurableState, name, &reached).inspect_err(|_| {
+                // The disk may be full, and the log needs it.
+                let _ = self.disk.remove(&self.directory.join(name));
+            })
+        })
+    }
+
+    fn ahead_of(&self, leaves: &Range<u64>) -> Option<Arc<Ahead>> {
+        self.ahead.lock().iter().find(|ahead| ahead.leaves == *leaves).cloned()
+    }
+
+    /// Makes the runs of a state, and keeps those that later states need. Nobody waits for a state that is `unasked`.
+    fn advance(
+        &self,
+        kept: &mut Kept,
+        covered: TreeSize,
+        source: &dyn Leaves,
+        unasked: bool,
+    ) -> io::Result<Sorted> {
+        // Open until their files are removed: else the removal would wait until a large file is freed.
+        let _open = (kept.all(), self.ahead.lock().clone());
+        let made = match self.make(kept, covered, source) {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 tracing::warn!(%error, "a sorted run is damaged; all of them are made again");
-                newest.clear();
-                self.remove_all_but(&newest);
-                self.make(&mut newest, covered, source)
+                self.clear(kept);
+                self.make(kept, covered, source)
             }
             made => made,
         };
+        if let Ok(sorted @ Sorted { runs, .. }) = &made {
+            // Else a state that nobody asks for again would keep the files of its runs.
+            let is_kept = |last: &Sorted| last.state.covered.get() >= end_of(&kept.newest);
+            let mut last = self.last_asked.lock();
+            *last = if unasked { last.take().filter(is_kept) } else { Some(sorted.clone()) };
+            drop(last);
+            if covered.get() < end_of(&kept.newest) {
+                kept.earlier.clone_from(runs);
+            } else {
+                let is_newer = covered.get() > end_of(&kept.newest);
+                let before = std::mem::replace(&mut kept.newest, runs.clone());
+                if is_newer {
+                    // A caller may have chosen its size just before an unasked state overtook it.
+                    kept.earlier = if unasked { before } else { Vec::new() };
+                }
+                self.sorted_size.store(covered.get(), Ordering::Relaxed);
+                self.keep_ahead(&coming(covered.get(), self.ahead_min));
+            }
+        }
         // Also after an error: the disk may be full, and the log needs it.
-        self.remove_all_but(&newest);
+        self.remove_all_but(&kept.all());
         made
     }
 
     /// [`io::ErrorKind::InvalidData`] means that a run cannot be read.
-    fn make(
-        &self,
-        newest: &mut Vec<Arc<Run>>,
-        covered: TreeSize,
-        source: &dyn Leaves,
-    ) -> io::Result<Sorted> {
-        let mut have = newest.clone();
-        loop {
-            let end = have.last().map_or(0, |run| run.leaves.end);
-            if end >= covered.get() {
-                break;
-            }
-            have.push(Arc::new(self.sort(end..covered.get(), source)?));
+    fn make(&self, kept: &Kept, covered: TreeSize, source: &dyn Leaves) -> io::Result<Sorted> {
+        let go_on = |_| source.go_on();
+        let mut have = kept.newest.clone();
+        while end_of(&have) < covered.get() {
+            have.push(Arc::new(self.sort(end_of(&have)..covered.get(), source)?));
             if have.len() > limits::RUNS_MERGED_MAX {
                 // The shortest neighbours: a long part is not written again and again.
                 let count = limits::RUNS_MERGED_MAX / 2;
@@ -131,41 +280,54 @@ impl Sorter {
                     |first: usize| have[first].leaves.start..have[first + count - 1].leaves.end;
                 let shortest = (0..=have.len() - count).min_by_key(|first| span(*first).count());
                 let first = shortest.unwrap_or_default();
-                let merged = self.merge(span(first), &have, Purpose::Part)?;
+                let merged = self.merge(span(first), &have, Purpose::Part, NEW_NAME, &go_on)?;
                 have.splice(first..first + count, [Arc::new(merged)]);
-                self.remove_all_but(&[&newest[..], &have].concat());
+                self.remove_all_but(&[kept.all(), have.clone()].concat());
             }
         }
         let mut made: Vec<Arc<Run>> = Vec::new();
         for leaves in runs(covered) {
-            let found =
-                newest.iter().chain(&have).find(|run| run.leaves == leaves && run.root.is_some());
+            let mut known = kept.newest.iter().chain(&kept.earlier).chain(&have);
+            let found = known.find(|run| run.leaves == leaves && run.root.is_some());
             let is_large = leaves.end - leaves.start >= self.durable_min;
             let purpose = if is_large { Purpose::DurableState } else { Purpose::State };
-            made.push(match found {
-                Some(run) => Arc::clone(run),
-                None => Arc::new(self.merge(leaves, &have, purpose)?),
+            made.push(match (found, self.ahead_of(&leaves)) {
+                (Some(run), _) => Arc::clone(run),
+                (None, Some(ahead)) => self.run_of(&ahead, &have, source)?,
+                (None, None) => Arc::new(self.merge(leaves, &have, purpose, NEW_NAME, &go_on)?),
             });
         }
         let state = State { covered, roots: made.iter().filter_map(|run| run.root).collect() };
-        // The runs of an older state than the newest are of no use later.
-        if newest.last().is_none_or(|run| run.leaves.end <= covered.get()) {
-            newest.clone_from(&made);
-        }
         Ok(Sorted { state, runs: made })
     }
 
     /// Forgets all runs, because one of them was wrong.
     pub fn forget(&self) {
-        let mut newest = self.newest.lock();
-        newest.clear();
-        self.remove_all_but(&newest);
+        self.clear(&mut self.kept.lock());
     }
 
-    /// Removes the files of all other runs. Answers that still read such a file have it open.
+    fn clear(&self, kept: &mut Kept) {
+        (kept.newest, kept.earlier) = Default::default();
+        *self.last_asked.lock() = None;
+        self.sorted_size.store(0, Ordering::Relaxed);
+        self.keep_ahead(&[]);
+        self.remove_all_but(&[]);
+    }
+
+    fn keep_ahead(&self, coming: &[Coming]) {
+        let is_over = |ahead: &mut Arc<Ahead>| coming.iter().all(|run| run.leaves != ahead.leaves);
+        self.ahead.lock().extract_if(.., is_over).for_each(|ahead| ahead.give_up());
+    }
+
+    /// Removes the files of all other runs, except coming ones. Answers that still read such a file have it open.
     fn remove_all_but(&self, kept: &[Arc<Run>]) {
+        let kept = kept.iter().filter(|run| run.is_file());
+        let mut names: Vec<String> = kept.map(|run| name(&run.leaves)).collect();
+        for ahead in self.ahead.lock().iter() {
+            names.extend([name(&ahead.leaves), ahead.temporary.clone()]);
+        }
         for found in self.disk.list(&self.directory).unwrap_or_default() {
-            if !kept.iter().any(|run| run.is_file() && name(&run.leaves) == found) {
+            if !names.contains(&found) {
                 // The next call removes a file that stays.
                 let _ = self.disk.remove(&self.directory.join(found));
             }
@@ -190,15 +352,23 @@ impl Sorter {
         let mut records = Vec::with_capacity((end - leaves.start) as usize);
         records.extend(Encoded::all(&bytes));
         records.sort_unstable_by(|one, other| one.order(*other));
-        let mut writer = self.begin(leaves.start..end, bytes.len() as u64, Purpose::Part)?;
+        let mut writer =
+            self.begin(leaves.start..end, bytes.len() as u64, Purpose::Part, NEW_NAME)?;
         for record in records {
             writer.push(record)?;
         }
-        self.finish(writer)
+        self.finish(writer, NEW_NAME)
     }
 
-    /// Merges runs, and keeps the records of these leaves.
-    fn merge(&self, leaves: Range<u64>, from: &[Arc<Run>], purpose: Purpose) -> io::Result<Run> {
+    /// Merges runs, and keeps the records of these leaves. Tells `reached` how many it has, and ends if that fails.
+    fn merge(
+        &self,
+        leaves: Range<u64>,
+        from: &[Arc<Run>],
+        purpose: Purpose,
+        temporary: &str,
+        reached: &dyn Fn(u64) -> io::Result<()>,
+    ) -> io::Result<Run> {
         let (mut scans, mut bytes) = (BinaryHeap::new(), 0);
         for run in from {
             let Range { start, end } = run.leaves;
@@ -208,39 +378,51 @@ impl Sorter {
                 bytes += run.bytes / (end - start) * shared;
             }
         }
-        let mut writer = self.begin(leaves.clone(), bytes, purpose)?;
+        reached(0)?;
+        let (mut writer, mut count) = (self.begin(leaves.clone(), bytes, purpose, temporary)?, 0);
         while let Some(mut least) = scans.peek_mut() {
             let record = least.0.record();
             if leaves.contains(&record.index()) {
                 writer.push(record)?;
+                count += 1;
+                if count % PAGE_LEAVES == 0 {
+                    // One less: the run is not ready before it is synced.
+                    reached(count - 1)?;
+                }
             }
             if !least.0.advance()? {
                 PeekMut::pop(least);
             }
         }
-        self.finish(writer)
+        self.finish(writer, temporary)
     }
 
     /// Begins a run whose records have about so many bytes.
-    fn begin(&self, leaves: Range<u64>, bytes: u64, purpose: Purpose) -> io::Result<Writer> {
+    fn begin(
+        &self,
+        leaves: Range<u64>,
+        bytes: u64,
+        purpose: Purpose,
+        temporary: &str,
+    ) -> io::Result<Writer> {
         let sink = if bytes <= self.in_memory_bytes {
             Sink::Memory(MemoryRun::default())
         } else {
             self.disk.create_dir_all(&self.directory)?;
-            let path = self.directory.join(NEW_NAME);
+            let path = self.directory.join(temporary);
             Sink::File(Box::new(RunWriter::create(&*self.disk, &path, leaves.clone(), purpose)?))
         };
         Ok(Writer { leaves, purpose, bytes: 0, sink })
     }
 
-    fn finish(&self, writer: Writer) -> io::Result<Run> {
+    fn finish(&self, writer: Writer, temporary: &str) -> io::Result<Run> {
         let Writer { leaves, purpose, bytes, sink } = writer;
         let run = match sink {
             Sink::Memory(run) => return Ok(Run::in_memory(leaves, run, bytes)),
             Sink::File(run) => run.finish()?,
         };
         // Crash here: the file has no name of a run, and the next start removes it.
-        self.disk.rename(&self.directory.join(NEW_NAME), &self.directory.join(name(&leaves)))?;
+        self.disk.rename(&self.directory.join(temporary), &self.directory.join(name(&leaves)))?;
         if purpose == Purpose::DurableState {
             self.disk.sync_dir(&self.directory)?;
         }
@@ -248,30 +430,29 @@ impl Sorter {
     }
 }
 
-/// The runs in `order/` that adjoin from leaf 0 on. Removes all other files there.
-fn find_runs(disk: &Arc<dyn Disk>, directory: &Path) -> io::Result<Vec<Arc<Run>>> {
-    let mut runs: Vec<Arc<Run>> = Vec::new();
+/// The runs in `order/` that adjoin from leaf 0 on, and the other complete ones. Removes all other files there.
+fn find_runs(disk: &Arc<dyn Disk>, directory: &Path) -> io::Result<(Runs, Runs)> {
+    let (mut runs, mut others) = (Runs::new(), Runs::new());
     if !disk.exists(directory)? {
-        return Ok(runs);
+        return Ok((runs, others));
     }
     let names = disk.list(directory)?;
     let mut found: Vec<(Range<u64>, &String)> =
         names.iter().filter_map(|name| Some((parse_name(name)?, name))).collect();
-    // Of several that begin at one leaf, the longest.
-    found.sort_by_key(|(leaves, _)| (leaves.start, Reverse(leaves.end)));
+    // Of several that begin at one leaf, the shortest: a longer one may not be due yet.
+    found.sort_by_key(|(leaves, _)| (leaves.start, leaves.end));
     let mut kept = Vec::new();
     for (leaves, name) in found {
-        if leaves.start == runs.last().map_or(0, |run| run.leaves.end)
-            && let Some(run) = FileRun::open(&**disk, &directory.join(name), &leaves)?
-        {
-            runs.push(Arc::new(Run::in_file(leaves, run, Purpose::DurableState)?));
+        if let Some(run) = FileRun::open(&**disk, &directory.join(name), &leaves)? {
+            let list = if leaves.start == end_of(&runs) { &mut runs } else { &mut others };
+            list.push(Arc::new(Run::in_file(leaves, run, Purpose::DurableState)?));
             kept.push(name);
         }
     }
     for name in names.iter().filter(|name| !kept.contains(name)) {
         disk.remove(&directory.join(name))?;
     }
-    Ok(runs)
+    Ok((runs, others))
 }
 
 /// A run that is being written.

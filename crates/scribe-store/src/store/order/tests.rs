@@ -72,7 +72,7 @@ impl Leaves for Made {
 /// Keeps only small runs in memory.
 fn open(disk: &SimDisk) -> Sorter {
     let order = Sorter::open(Arc::new(disk.clone()), Path::new("/data"));
-    Sorter { in_memory_bytes: 40_000, durable_min: 4_000, ..order }
+    Sorter { in_memory_bytes: 40_000, durable_min: 4_000, ahead_min: 4_096, ..order }
 }
 
 #[test]
@@ -90,31 +90,116 @@ fn state_is_the_same_on_every_way() {
         if chance.random_ratio(1, 3) {
             order = open(&disk);
         }
-        // An older state, and the files of the newest stay.
+        if chance.random_ratio(1, 2) {
+            for merge in order.catch_up(size, &made).unwrap() {
+                if chance.random_ratio(2, 3) {
+                    order.merge_ahead(&merge, &made).unwrap();
+                }
+            }
+        }
         let older = TreeSize::new(chance.random_range(1..=covered));
         assert_eq!(order.at(older, &made).unwrap().state, made.state(older));
-        for name in disk.list(&order.directory).unwrap_or_default() {
-            assert!(order.newest.lock().iter().any(|run| super::name(&run.leaves) == name));
-        }
     }
     let size = TreeSize::new(covered);
     assert_eq!(open(&SimDisk::new()).at(size, &made).unwrap().state, made.state(size));
 }
 
+/// Counts the looks that merges take, and lets each wait for a permit.
+struct Gated<'a> {
+    made: &'a Made,
+    looks: AtomicU64,
+    gate: Mutex<()>,
+}
+
+impl<'a> Gated<'a> {
+    fn new(made: &'a Made) -> Self {
+        Gated { made, looks: AtomicU64::new(0), gate: Mutex::new(()) }
+    }
+}
+
+impl Leaves for Gated<'_> {
+    fn scan_leaves(&self, leaves: Range<u64>, take: TakeLeaf<'_>) -> io::Result<()> {
+        self.made.scan_leaves(leaves, take)
+    }
+
+    fn go_on(&self) -> io::Result<()> {
+        self.looks.fetch_add(1, Ordering::Relaxed);
+        drop(self.gate.lock());
+        Ok(())
+    }
+}
+
+#[test]
+fn state_does_not_merge_a_run_that_was_merged_ahead_also_after_a_restart() {
+    let (made, disk) = (Made::new(75_000), SimDisk::new());
+    let [first, whole, due] = [60_000, 73_000, 73_728].map(TreeSize::new);
+    let order = open(&disk);
+    assert!(!order.is_behind(first), "nothing is sorted before the first state");
+    order.at(first, &made).unwrap();
+    assert!(order.is_behind(whole) && order.is_outrun(whole));
+    for merge in order.catch_up(whole, &made).unwrap() {
+        order.merge_ahead(&merge, &made).unwrap();
+    }
+    assert!(!order.is_behind(whole) && !order.is_outrun(whole));
+
+    let (order, source) = (open(&disk), Gated::new(&made));
+    assert_eq!(order.at(due, &source).unwrap().state, made.state(due));
+    // The large run would take 17 looks.
+    assert!(source.looks.into_inner() <= 4);
+    let mut files = disk.list(&order.directory).unwrap();
+    files.sort();
+    assert_eq!(files, ["0-65536.run", "65536-69632.run", "69632-73728.run"]);
+}
+
+#[test]
+fn states_go_on_beside_a_merge_and_outlive_it_when_it_is_given_up() {
+    let (made, disk) = (Made::new(75_000), SimDisk::new());
+    let [whole, later, due] = [66_000, 72_000, 73_728].map(TreeSize::new);
+    let (order, source) = (open(&disk), Gated::new(&made));
+    let large = order.catch_up(whole, &made).unwrap().pop().unwrap();
+    assert_eq!(large.ahead.leaves, 0..65_536);
+    std::thread::scope(|threads| {
+        let gate = source.gate.lock();
+        let merging = threads.spawn(|| order.merge_ahead(&large, &source));
+        while source.looks.load(Ordering::Relaxed) == 0 {
+            std::thread::yield_now();
+        }
+        assert_eq!(order.at(later, &made).unwrap().state, made.state(later));
+        order.forget();
+        drop(gate);
+        assert_eq!(merging.join().unwrap().unwrap_err().kind(), io::ErrorKind::Interrupted);
+    });
+    assert_eq!(disk.list(&order.directory).unwrap(), [""; 0]);
+    assert_eq!(order.at(due, &made).unwrap().state, made.state(due));
+}
+
+#[test]
+fn state_that_was_just_overtaken_finds_its_large_runs() {
+    let made = Made::new(75_000);
+    let [first, overtaken, due] = [73_000, 73_700, 73_728].map(TreeSize::new);
+    let (order, source) = (open(&SimDisk::new()), Gated::new(&made));
+    order.at(first, &made).unwrap();
+    order.catch_up(due, &made).unwrap();
+    assert_eq!(order.at(overtaken, &source).unwrap().state, made.state(overtaken));
+    assert_eq!(source.looks.into_inner(), 1);
+}
+
 /// Whatever a power cut leaves of the files, the next state is right.
 #[test]
 fn state_is_right_after_a_power_cut() {
-    let made = Made::new(9_000);
-    let (first, then) = (TreeSize::new(5_000), TreeSize::new(9_000));
-    let expected = made.state(then);
+    let made = Made::new(9_216);
+    let [first, then, due] = [5_000, 9_000, 9_216].map(TreeSize::new);
+    let (expected, expected_then) = (made.state(then), made.state(due));
     for operation in 0..200 {
         let disk = SimDisk::new();
         let order = open(&disk);
         disk.crash_at(operation);
-        let cut = order.at(first, &made).and_then(|_| order.at(then, &made)).is_err();
+        let merges = order.at(first, &made).and_then(|_| order.catch_up(then, &made));
+        let cut = merges.and_then(|merges| order.merge_ahead(&merges[0], &made)).is_err();
         let disk = disk.crash(operation);
         let order = open(&disk);
         assert_eq!(order.at(then, &made).unwrap().state, expected, "cut at {operation}");
+        assert_eq!(order.at(due, &made).unwrap().state, expected_then, "cut at {operation}");
         if !cut {
             return;
         }
@@ -157,7 +242,7 @@ fn only_synced_runs_count_after_a_restart() {
     let disk = SimDisk::new();
     let sorted = open(&disk).at(TreeSize::new(7_000), &Made::new(7_000)).unwrap();
     assert_eq!(sorted.runs.iter().filter(|run| run.is_file()).count(), 2);
-    let ends: Vec<_> = open(&disk).newest.lock().iter().map(|run| run.leaves.end).collect();
+    let ends: Vec<_> = open(&disk).kept.lock().newest.iter().map(|run| run.leaves.end).collect();
     assert_eq!(ends, [4_096]);
 }
 

@@ -14,6 +14,7 @@ pub mod proofs;
 mod read;
 pub mod rebuild;
 pub(crate) mod sealer;
+pub mod since;
 mod tiles;
 pub mod tree;
 pub mod types;
@@ -103,6 +104,8 @@ pub(crate) struct Recent {
     pub(crate) sealed: Applied,
     /// See [`Store::system_size`].
     pub(crate) system_size: TreeSize,
+    /// See [`Store::rules_size`].
+    pub(crate) rules_size: TreeSize,
     /// Full segments that are not sealed yet, oldest first.
     pub(crate) complete: VecDeque<Arc<OpenSegment>>,
     /// The segment of the last applied frame; `None` until the first frame after open.
@@ -146,6 +149,11 @@ impl Store {
     /// same, there are no new system entries.
     pub fn system_size(&self) -> TreeSize {
         self.0.view.read().system_size
+    }
+
+    /// As [`Self::system_size`], without state entries: they may come many times a second, and name no right or key.
+    pub fn rules_size(&self) -> TreeSize {
+        self.0.view.read().rules_size
     }
 
     /// The state after the last sealed segment, which a restart begins with.
@@ -240,7 +248,7 @@ impl Store {
         let complete = {
             let mut view = self.0.view.write();
             let mut complete = None;
-            let mut system_size = None;
+            let (mut system_size, mut rules_size) = (None, None);
             if let Some((state, root)) = &boundary {
                 let segment = OpenSegment::new(position.segment, state.tree_size, *root);
                 complete = view.current.replace(segment).map(Arc::new);
@@ -260,6 +268,7 @@ impl Store {
                     };
                     if leaf.kind == LeafKind::System {
                         system_size = Some(version.index.tree_size());
+                        rules_size = key.and(system_size).or(rules_size);
                     }
                     if let Some(key) = key {
                         self.0.caches.replace_latest(key, version);
@@ -286,6 +295,7 @@ impl Store {
             }
             view.applied = applier.applied.clone();
             view.system_size = system_size.unwrap_or(view.system_size);
+            view.rules_size = rules_size.unwrap_or(view.rules_size);
             complete
         };
         self.0.applied.send_replace(applier.applied.clone());

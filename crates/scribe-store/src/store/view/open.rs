@@ -103,6 +103,7 @@ impl Store {
                 applied: applied.clone(),
                 sealed: applied.clone(),
                 system_size: size,
+                rules_size: size,
                 complete: VecDeque::new(),
                 current: None,
             }),

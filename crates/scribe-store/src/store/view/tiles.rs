@@ -17,7 +17,7 @@ use super::entry::slice_of;
 use super::types::StoredTile;
 use super::{Store, View};
 use crate::store::damage::{corrupt, invalid, is_damage};
-use crate::store::order::{Leaves, Sorted, TakeLeaf};
+use crate::store::order::{Leaves, Sorted, Sorter, TakeLeaf};
 use crate::store::segment::format::SealedSegment;
 use crate::store::segment::frame::{self, FrameHeader, FramePosition, HEADER_LENGTH, damaged_at};
 
@@ -156,10 +156,15 @@ impl Store {
 
 impl Leaves for Store {
     fn scan_leaves(&self, leaves: Range<u64>, take: TakeLeaf<'_>) -> io::Result<()> {
-        if self.0.stopping.load(Ordering::Acquire) {
-            return Err(io::Error::new(io::ErrorKind::Interrupted, "the node is stopping"));
-        }
+        self.go_on()?;
         self.0.scan_leaves(leaves, take)
+    }
+
+    fn go_on(&self) -> io::Result<()> {
+        match self.0.stopping.load(Ordering::Acquire) {
+            true => Err(io::Error::new(io::ErrorKind::Interrupted, "the node is stopping")),
+            false => Ok(()),
+        }
     }
 }
 
@@ -170,6 +175,11 @@ impl Store {
     /// A leaf cannot be read, or a run cannot be written.
     pub fn sorted_at(&self, covered: TreeSize) -> io::Result<Sorted> {
         self.0.order.at(covered, self)
+    }
+
+    /// What sorts the leaves. Its source of leaves is this store.
+    pub fn sorter(&self) -> &Sorter {
+        &self.0.order
     }
 
     /// Makes all sorted runs again, because one of them gave a wrong answer.

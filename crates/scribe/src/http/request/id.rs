@@ -8,17 +8,20 @@ use crate::limits;
 /// <https://www.w3.org/TR/trace-context/>, section 3.2.
 const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 
-/// The id that a proxy or the client gave, else the trace id of `traceparent`, else 16 random hexadecimal digits.
+/// The id that a proxy or the client gave, else the trace id of `traceparent`.
 ///
 /// A malformed header is ignored: it must not fail a write, and it must not forge a log line.
-pub(crate) fn request_id(fields: &HeaderMap) -> HeaderValue {
+pub(crate) fn given_id(fields: &HeaderMap) -> Option<HeaderValue> {
     let given = fields.get(X_REQUEST_ID).map(HeaderValue::as_bytes).filter(|id| is_plain(id));
+    HeaderValue::from_bytes(given.or_else(|| trace_id(fields).map(str::as_bytes))?).ok()
+}
+
+/// 16 random hexadecimal digits.
+pub(crate) fn random_id() -> HeaderValue {
     let random = rand::random::<u64>();
-    let random: [u8; 16] =
+    let digits: [u8; 16] =
         std::array::from_fn(|at| b"0123456789abcdef"[(random >> (4 * at)) as usize & 15]);
-    let id = given.or_else(|| trace_id(fields).map(str::as_bytes)).unwrap_or(&random);
-    // All three have only characters that a header allows.
-    HeaderValue::from_bytes(id).unwrap_or(HeaderValue::from_static("-"))
+    HeaderValue::from_bytes(&digits).unwrap_or(HeaderValue::from_static("-"))
 }
 
 fn is_plain(id: &[u8]) -> bool {
@@ -48,7 +51,7 @@ mod tests {
     const TRACE: &str = "5b8aa5a2d2c872e8321cf37308d69df2";
 
     fn id_for(name: HeaderName, value: &str) -> HeaderValue {
-        request_id(&HeaderMap::from_iter([(name, value.parse().unwrap())]))
+        given_id(&HeaderMap::from_iter([(name, value.parse().unwrap())])).unwrap_or_else(random_id)
     }
 
     #[test]

@@ -50,6 +50,8 @@ const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 const LINGER_MS: u64 = 2_000;
 /// Read buffer of a connection: more than the largest head, and enough to stream a large body.
 const READ_BUFFER_MAX: usize = 64 * 1_024;
+/// Longest answer whose head and body are copied together.
+const JOINED_LENGTH_MAX: usize = 1_024;
 
 /// A server behind the connections: the ledger's API, or a witness.
 pub(crate) trait Site: Clone + Send + Sync + 'static {
@@ -113,7 +115,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Write for WatchedStream<S> {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let result = Pin::new(&mut self.io).poll_write_vectored(cx, bufs);
+        // Most answers are short. The kernel takes one buffer faster than a list.
+        let mut joined = [0; JOINED_LENGTH_MAX];
+        let mut rest = &mut joined[..];
+        let result = match bufs.iter().try_for_each(|buf| io::Write::write_all(&mut rest, buf)) {
+            Ok(()) => {
+                let length = JOINED_LENGTH_MAX - rest.len();
+                Pin::new(&mut self.io).poll_write(cx, &joined[..length])
+            }
+            Err(_) => Pin::new(&mut self.io).poll_write_vectored(cx, bufs),
+        };
         self.wrote(result)
     }
 

@@ -46,7 +46,7 @@ impl LineReader {
 
     /// The next line without its newline, and its memory. The last line needs no newline once the body has `ended`.
     pub(crate) fn take(&mut self, ended: bool) -> Option<(Bytes, Portion)> {
-        let found = self.buffer[self.searched..].iter().position(|byte| *byte == b'\n');
+        let found = memchr::memchr(b'\n', &self.buffer[self.searched..]);
         let line = match found {
             Some(place) => {
                 let mut line = self.buffer.split_to(self.searched + place + 1);

@@ -1,0 +1,125 @@
+//! What the key index says about a unit: the versions for its conditions, and earlier uses of its idempotency key.
+//!
+//! The caller's task searches, because that may read the disk. The sequencer then asks only memory what has changed
+//! since. It searches itself only if the key was used meanwhile, or if later frames are sealed already.
+
+use std::io;
+
+use scribe_proof::index::LeafIndex;
+use scribe_proof::leaf::LeafKind;
+use scribe_proof::tree::HashReader as _;
+
+use super::error::AppendError;
+use super::judge_conditions;
+use super::submission::{Condition, Idempotency, Unit, UnitAppended, UnitOutcome};
+use crate::store::view::since::{Mark, Since};
+use crate::store::{Store, Version};
+
+/// The newest version of a key: its leaf index, and whether it is a tombstone.
+pub(super) type Newest = Option<(LeafIndex, bool)>;
+
+/// The outcome of an earlier request with the same idempotency key.
+pub(super) type Earlier = Option<UnitOutcome>;
+
+#[derive(Debug)]
+pub(crate) struct Searched {
+    mark: Mark,
+    /// For each operation, if any has a condition.
+    versions: Vec<Newest>,
+    /// By the hash of the idempotency key. A key that is missing here was not used.
+    used: Vec<([u8; 16], UnitOutcome)>,
+}
+
+impl Condition {
+    pub(super) fn needs_version(self) -> bool {
+        !matches!(self, Condition::None | Condition::Changes)
+    }
+}
+
+impl Idempotency {
+    /// The same key of a client without a token.
+    pub(super) fn before(&self) -> Option<Idempotency> {
+        let key_hash = self.key_hash_before?;
+        Some(Idempotency { key_hash, key_hash_before: None, ..*self })
+    }
+}
+
+impl Unit {
+    /// Searches before the unit is submitted. After an error the sequencer searches, and reports it.
+    pub(crate) fn search(&mut self, store: &Store) {
+        let has_condition = self.operations.iter().any(|one| one.condition.needs_version());
+        if has_condition || self.idempotency.is_some() {
+            self.searched = self.try_search(store, has_condition).ok().map(Box::new);
+        }
+    }
+
+    fn try_search(&self, store: &Store, has_condition: bool) -> io::Result<Searched> {
+        let (mark, size) = store.mark();
+        let (mut versions, mut used) = (Vec::new(), Vec::new());
+        for prepared in self.operations.iter().filter(|_| has_condition) {
+            versions.push(match prepared.condition.needs_version() {
+                true => newest(store.latest(&prepared.key, size)?),
+                false => None,
+            });
+        }
+        let before = self.idempotency.as_ref().and_then(Idempotency::before);
+        for wanted in self.idempotency.iter().chain(&before) {
+            if let Some(earlier) = self.search_earlier(wanted, store)? {
+                used.push((wanted.key_hash, earlier));
+            }
+        }
+        Ok(Searched { mark, versions, used })
+    }
+
+    /// The newest applied version of an operation's key.
+    pub(super) fn applied_version(&self, operation: usize, store: &Store) -> io::Result<Newest> {
+        let key = &self.operations[operation].key;
+        if let Some(searched) = &self.searched {
+            match store.latest_since(key, searched.mark) {
+                Since::Unchanged => return Ok(searched.versions[operation]),
+                Since::Newest(version) => return Ok(newest(Some(version))),
+                Since::Unknown => {}
+            }
+        }
+        Ok(newest(store.latest(key, store.applied_size())?))
+    }
+
+    /// What an applied request with this idempotency key means for this one.
+    pub(super) fn earlier(&self, wanted: &Idempotency, store: &Store) -> io::Result<Earlier> {
+        match &self.searched {
+            Some(searched) if store.is_unused_since(&wanted.key_hash, searched.mark) => {
+                let used = searched.used.iter().find(|(hash, _)| *hash == wanted.key_hash);
+                Ok(used.map(|(_, earlier)| earlier.clone()))
+            }
+            _ => self.search_earlier(wanted, store),
+        }
+    }
+
+    fn search_earlier(&self, wanted: &Idempotency, store: &Store) -> io::Result<Earlier> {
+        let Some(remembered) = store.idempotent(&wanted.key_hash)? else {
+            return Ok(None);
+        };
+        if remembered.fingerprint != wanted.fingerprint {
+            return Ok(Some(Err(AppendError::IdempotencyMismatch)));
+        }
+        if remembered.count == 0 {
+            // Judged again at the same tree size: the answer is the same.
+            let size = remembered.first.tree_size();
+            let version = |at: usize| store.latest(&self.operations[at].key, size);
+            let judged = judge_conditions(self, |at| Ok((newest(version(at)?), None)))?;
+            return Ok(judged.err().map(|(error, _)| Err(error)));
+        }
+        let mut leaf_hashes = Vec::new();
+        store.read(0, remembered.first.get(), usize::from(remembered.count), &mut leaf_hashes)?;
+        Ok(Some(Ok(UnitAppended {
+            first: remembered.first,
+            timestamp_ms: remembered.timestamp_ms,
+            leaf_hashes: leaf_hashes.into(),
+            replayed: true,
+        })))
+    }
+}
+
+fn newest(version: Option<Version>) -> Newest {
+    version.map(|version| (version.index, version.kind == LeafKind::Delete))
+}
