@@ -1,4 +1,6 @@
-//! Computes state entries again, by a plain sort of the entries before them. Pure.
+//! Computes state entries again for the monitor, by a plain sort in memory of the entries before them. Pure.
+//!
+//! A monitor begins anywhere and may go back. An audit has all entries in order, and sorts them on disk.
 
 use std::ops::Range;
 
@@ -18,8 +20,6 @@ pub(crate) struct States {
     ends: Vec<u32>,
     /// The runs of the last state, oldest first.
     runs: Vec<Run>,
-    /// The first state entry with a run that begins before `first`.
-    not_computed: Option<LeafIndex>,
 }
 
 #[derive(Debug)]
@@ -35,7 +35,7 @@ impl States {
     pub(crate) fn new(bytes_max: usize) -> States {
         let bytes_max = bytes_max.min(u32::MAX as usize >> 1);
         let (records, ends, runs) = (Vec::new(), Vec::new(), Vec::new());
-        States { bytes_max, first: 0, records, ends, runs, not_computed: None }
+        States { bytes_max, first: 0, records, ends, runs }
     }
 
     /// Takes the next entry, or an earlier one again. The error says in words what is wrong with a state entry.
@@ -67,16 +67,10 @@ impl States {
             let run = match known {
                 Some(root) => Run { leaves, root, sorted: Vec::new() },
                 None if leaves.start >= self.first => self.sort(leaves),
-                None => {
-                    self.not_computed.get_or_insert(index);
-                    Run { leaves, root: *said, sorted: Vec::new() }
-                }
+                None => Run { leaves, root: *said, sorted: Vec::new() },
             };
             if run.root != *said {
-                return Err(format!(
-                    "the state entry says that entries {} to {} have root hash {said} when sorted by key, found {}",
-                    run.leaves.start, run.leaves.end, run.root
-                ));
+                return Err(false_root(&run.leaves, said, &run.root));
             }
             found.push(run);
         }
@@ -111,15 +105,14 @@ impl States {
         let start = place.checked_sub(1).map_or(0, |before| self.ends[before]);
         &self.records[start as usize..self.ends[place] as usize]
     }
+}
 
-    /// A note for the report, if not all runs were computed.
-    pub(crate) fn note(&self) -> Option<String> {
-        let index = self.not_computed?;
-        Some(format!(
-            "the sorted entries need more than {} MiB: from entry {index} on, states were computed again only in part",
-            self.bytes_max >> 20
-        ))
-    }
+/// Says that a state entry has another root hash for a run than its entries give.
+pub(crate) fn false_root(leaves: &Range<u64>, said: &Hash, found: &Hash) -> String {
+    format!(
+        "the state entry says that entries {} to {} have root hash {said} when sorted by key, found {found}",
+        leaves.start, leaves.end
+    )
 }
 
 #[cfg(test)]
@@ -149,12 +142,8 @@ mod tests {
         State { covered: TreeSize::new(covered), roots: roots.collect() }.to_body()
     }
 
-    /// Follows 12,000 entries with a state after every 977. Returns the first error, and the note.
-    fn follow(
-        first: u64,
-        bytes_max: usize,
-        forged_at: Option<u64>,
-    ) -> (Option<u64>, Option<String>) {
+    /// Follows 12,000 entries with a state after every 977. Returns the first error.
+    fn follow(first: u64, bytes_max: usize, forged_at: Option<u64>) -> Option<u64> {
         let mut states = States::new(bytes_max);
         let mut keys = Vec::new();
         for index in 0..12_000 {
@@ -172,29 +161,25 @@ mod tests {
                 false => leaf(LeafKind::Put, 0, key, b""),
             };
             if index >= first && states.follow(LeafIndex::new(index), &leaf).is_err() {
-                return (Some(index), states.note());
+                return Some(index);
             }
         }
-        (None, states.note())
+        None
     }
 
     #[test]
     fn every_false_state_is_found() {
-        assert_eq!(follow(0, 1 << 20, None), (None, None));
+        assert_eq!(follow(0, 1 << 20, None), None);
         for forged in [976, 5_861, 11_723] {
-            assert_eq!(follow(0, 1 << 20, Some(forged)), (Some(forged), None));
+            assert_eq!(follow(0, 1 << 20, Some(forged)), Some(forged));
         }
     }
 
     #[test]
     fn without_the_oldest_entries_newer_runs_are_computed() {
-        let (found, note) = follow(1_000, 1 << 20, Some(11_723));
-        assert_eq!(found, Some(11_723));
-        assert!(note.unwrap().contains("only in part"));
+        assert_eq!(follow(1_000, 1 << 20, Some(11_723)), Some(11_723));
         // Records of 4,000 entries fit.
-        let (found, note) = follow(0, 80_000, None);
-        assert_eq!(found, None);
-        assert!(note.unwrap().contains("only in part"));
+        assert_eq!(follow(0, 80_000, None), None);
     }
 
     #[test]
@@ -212,6 +197,5 @@ mod tests {
             assert!(states.follow(LeafIndex::new(3), &entry(&forged)).is_err());
             states.follow(LeafIndex::new(3), &entry(&good)).unwrap();
         }
-        assert_eq!(states.note(), None);
     }
 }

@@ -21,8 +21,9 @@ use crate::observers::audit::{self, AuditError, AuditOptions, AuditReport, Findi
 /// data directory of a stopped node, with its tree files and key index, or a tile directory (`scribe export
 /// --tiles`). The audit changes nothing.
 ///
-/// Of a URL or tiles it also sorts the entries by key, and compares that with the ledger's state entries, which answers
-/// (`scribe prove --latest`) rest on. An audit does not prove that there is no entry it was not shown.
+/// It also sorts the entries by key, and compares that with the previous versions that entries name and with the
+/// ledger's state entries, which answers (`scribe prove --latest`) rest on. A large ledger is sorted in temporary files
+/// in TMPDIR, or else in /var/tmp. An audit does not prove that there is no entry it was not shown.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: check a node with the key you know and a checkpoint you kept
   $ scribe audit http://127.0.0.1:8001 --vkey \"$VKEY\" --checkpoint checkpoint-2030-01-31.txt
@@ -48,7 +49,7 @@ pub struct Arguments {
     /// Key directory of the stopped node: the ledger must contain the tree head that was signed last
     #[arg(long, value_name = "DIR")]
     key_dir: Option<PathBuf>,
-    /// Skip the key index of a data directory: it takes as long as all other checks, and can be rebuilt
+    /// Skip the key index of a data directory: that saves time, and the index can be rebuilt
     #[arg(long)]
     skip_index: bool,
     /// Write the result to this file as JSON, also after a failed check
@@ -183,7 +184,10 @@ fn failure(error: AuditError) -> Failure {
         }
         AuditError::Newer(error) => Failure::needs_newer(error),
         AuditError::User { message, hint } => Failure::user(message).hint(hint),
-        AuditError::Unexpected(message) => Failure::unexpected(message),
+        AuditError::Unexpected(message) => match message.rsplit_once("; hint: ") {
+            Some((message, hint)) if !hint.is_empty() => Failure::unexpected(message).hint(hint),
+            _ => Failure::unexpected(message),
+        },
         AuditError::Client(error) => error.into(),
     }
 }

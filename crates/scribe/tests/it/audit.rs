@@ -13,7 +13,7 @@ use scribe::observers::audit::{
 use scribe_client::Client;
 use scribe_client::wire::bytes::{from_base64, to_base64};
 use scribe_proof::tree::MemoryTree;
-use scribe_proof::{Leaf, LeafIndex, Prev, SignedCheckpoint, TreeSize, leaf_hash};
+use scribe_proof::{Leaf, LeafIndex, Prev, Question, SignedCheckpoint, TreeSize, leaf_hash};
 
 use crate::audit_support::Kept;
 use crate::files::copy_dir;
@@ -332,8 +332,8 @@ async fn audit_command_reports_what_it_checked() {
     kept.audit_data().unwrap();
 }
 
-/// Changes the previous version that entry `index` claims, and all hashes that follow from it.
-fn with_other_prev(export: &str, index: usize, prev: Prev) -> String {
+/// Changes the leaf of entry `index`, and all hashes that follow from it.
+fn with_other_leaf(export: &str, index: usize, change: impl Fn(Leaf<'_>) -> Vec<u8>) -> String {
     let mut lines: Vec<serde_json::Value> =
         export.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let mut tree = MemoryTree::new();
@@ -341,7 +341,7 @@ fn with_other_prev(export: &str, index: usize, prev: Prev) -> String {
     for line in &mut lines[1..last] {
         let mut leaf = from_base64("leaf", line["leaf_base64"].as_str().unwrap()).unwrap();
         if line["index"] == index {
-            leaf = Leaf { prev, ..Leaf::parse(&leaf).unwrap() }.encode().unwrap();
+            leaf = change(Leaf::parse(&leaf).unwrap());
             line["leaf_base64"] = to_base64(&leaf).into();
         }
         tree.append(leaf_hash(&leaf));
@@ -385,7 +385,8 @@ async fn audit_finds_an_entry_with_a_false_previous_version() {
     .enumerate()
     {
         let index = lie.map_or(usize::MAX, |index| index.get() as usize);
-        fs::write(place.join("forged"), with_other_prev(&export, index, prev)).unwrap();
+        let change = |leaf: Leaf<'_>| Leaf { prev, ..leaf }.encode().unwrap();
+        fs::write(place.join("forged"), with_other_leaf(&export, index, change)).unwrap();
         let forged = tempfile::tempdir_in(place).unwrap();
         let forged = options(forged.path());
         let data = forged.data_dir.to_str().unwrap();
@@ -393,6 +394,8 @@ async fn audit_finds_an_entry_with_a_false_previous_version() {
         let arguments = ["import", "forged", "--data-dir", data, "--key-dir", keys];
         ok(&mut command(place, &arguments));
         let mut outcomes = vec![audit_directory(&forged.data_dir, &AuditOptions::default())];
+        let without_index = AuditOptions { skip_index: true, ..AuditOptions::default() };
+        outcomes.push(audit_directory(&forged.data_dir, &without_index));
         let node = start_again(&forged).await;
         let server = TestServer::over(&node).await;
         grow(&node, "later", 10).await;
@@ -414,4 +417,61 @@ async fn audit_finds_an_entry_with_a_false_previous_version() {
             }
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn audit_of_a_data_directory_finds_a_false_state() {
+    let ledger = TestLedger::start().await;
+    let mut states = Vec::new();
+    // One state in a sealed segment, and one in the open segment.
+    for (name, count) in [("first", 10), ("second", 600)] {
+        grow(&ledger.node, name, count).await;
+        let size = ledger.node.applied_size();
+        ledger.node.answer(Question::latest(b"k"), None, size).await.unwrap();
+        states.push(ledger.node.applied_size().get() - 1);
+    }
+    ledger.node.shutdown().await;
+    let place = ledger.directory.path();
+    let export = ["export", "--out", "export", "--data-dir", "data", "--key-dir", "keys"];
+    ok(&mut command(place, &export));
+    let export = fs::read_to_string(place.join("export")).unwrap();
+    for index in states {
+        let forged = with_other_leaf(&export, index as usize, |leaf| {
+            let mut body = leaf.body.to_vec();
+            *body.last_mut().unwrap() ^= 1;
+            Leaf { body: &body, ..leaf }.encode().unwrap()
+        });
+        fs::write(place.join("forged"), forged).unwrap();
+        let (data, keys) = (format!("data-{index}"), format!("keys-{index}"));
+        ok(&mut command(place, &["import", "forged", "--data-dir", &data, "--key-dir", &keys]));
+        let found = finding(audit_directory(&place.join(data), &AuditOptions::default()));
+        assert_eq!(found.index, Some(index), "{found}");
+        assert!(found.place.starts_with("log/") && found.offset.is_some(), "{found}");
+        assert!(found.reason.starts_with("the state entry says"), "{found}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn audit_without_room_for_temporary_files_says_so() {
+    let ledger = TestLedger::start().await;
+    // Keys so long that the first 4,096 do not stay in memory.
+    grow(&ledger.node, &"k".repeat(600), 4_200).await;
+    let server = TestServer::over(&ledger.node).await;
+    let (place, url) = (ledger.directory.path(), format!("http://{}", server.addr));
+    ok(&mut command(place, &["export", "--tiles", "tiles", "--server", &url]));
+    fs::create_dir(place.join("room")).unwrap();
+    let audit = |what: &str, no_room: &str| {
+        let (code, stdout, stderr) =
+            outcome(command(place, &["audit", what]).env("TMPDIR", no_room));
+        assert_eq!((code, stdout.as_str()), (2, ""), "{what}: {stderr}");
+        assert!(stderr.contains("\nhint: set TMPDIR"), "{what}: {stderr}");
+        ok(command(place, &["audit", what]).env("TMPDIR", place.join("room")));
+        assert_eq!(fs::read_dir(place.join("room")).unwrap().count(), 0);
+    };
+    audit(&url, "missing");
+    audit("tiles", "tiles/tile");
+    drop(server);
+    ledger.node.shutdown().await;
+    copy_dir(&ledger.options.data_dir, &place.join("copy"));
+    audit("copy", "missing");
 }

@@ -1,79 +1,177 @@
-//! Compares what entries say about other entries with those: the previous version of a key, and states. Pure.
+//! Compares what entries say about other entries with those: states, and the previous version of a key.
+//!
+//! Both follow from the entries sorted by key. A state is compared when it comes. Previous versions are compared at the
+//! end, in one pass over all sorted entries, where the versions of a key are neighbours.
 
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
+use std::io;
+use std::path::Path;
 
 use scribe_proof::LeafIndex;
-use scribe_proof::leaf::{Leaf, LeafKind, Prev};
+use scribe_proof::leaf::{Leaf, LeafKind, Prev, SystemKind};
+use scribe_proof::order::{Record, State};
 
-use crate::limits;
-use crate::observers::states::States;
+use super::roots::Roots;
+use super::scratch::Scratch;
+use super::sorter::{Item, Sizes, Sorter};
+use super::{AuditError, Finding};
 
-/// The newest version of every key so far. Entries come in order, from the first on.
-#[derive(Debug)]
-pub(crate) struct Lineage {
-    /// By the first half of the key's SHA-256.
-    newest: HashMap<[u8; 16], LeafIndex>,
-    keys_max: usize,
-    /// Set at the first key beyond `keys_max`: from this entry on, nothing is compared.
-    given_up: Option<LeafIndex>,
-    states: States,
+/// What [`Lineage`] needs of consecutive entries. Any thread can gather it.
+#[derive(Debug, Default)]
+pub(crate) struct Gathered {
+    items: Vec<u8>,
+    /// Leaf index, offset and body of each state entry.
+    states: Vec<(LeafIndex, Option<u64>, Vec<u8>)>,
 }
 
-impl Default for Lineage {
-    fn default() -> Lineage {
-        Lineage::with_keys_max(limits::AUDIT_KEYS_MAX)
+impl Gathered {
+    /// Takes the next entry. `offset` is where its leaf is, if it is in a file.
+    pub(crate) fn push(&mut self, index: LeafIndex, leaf: &Leaf<'_>, offset: Option<u64>) {
+        // An entry with a claim has it attached: 0 for no previous version or its leaf index + 1, then the offset.
+        let claim = match leaf.prev {
+            _ if leaf.kind == LeafKind::System => None,
+            Prev::NotAsserted => None,
+            Prev::None => Some(0),
+            Prev::Version(version) => Some(version.get().saturating_add(1)),
+        };
+        let words = [claim, offset].map(|word| word.unwrap_or(0).to_be_bytes());
+        let used = claim.map_or(0, |_| 1 + usize::from(offset.is_some()));
+        Item::encode(&Record::of_leaf(leaf, index), words[..used].as_flattened(), &mut self.items);
+        if leaf.system_kind() == Some(SystemKind::State) {
+            self.states.push((index, offset, leaf.body.to_vec()));
+        }
     }
+
+    pub(crate) fn clear(&mut self) {
+        self.items.clear();
+        self.states.clear();
+    }
+}
+
+/// The claim and the offset that [`Gathered::push`] has attached.
+fn claim_of(item: Item<'_>) -> (Prev, Option<u64>) {
+    let (words, _) = item.attachment().as_chunks::<8>();
+    let mut words = words.iter().map(|word| u64::from_be_bytes(*word));
+    let prev = match words.next() {
+        None => Prev::NotAsserted,
+        Some(0) => Prev::None,
+        Some(after) => Prev::Version(LeafIndex::new(after - 1)),
+    };
+    (prev, words.next())
+}
+
+/// All entries so far. They come in order, from the first on. Its methods wait for a disk, and so does dropping it.
+#[derive(Debug)]
+pub(crate) struct Lineage {
+    sorter: Sorter,
+    roots: Roots,
+    /// Tree size after the last entry with a claim about its previous version.
+    claims_end: u64,
+    /// A buffer, used again.
+    one: Gathered,
 }
 
 impl Lineage {
-    fn with_keys_max(keys_max: usize) -> Lineage {
-        let states = States::new(limits::AUDIT_SORTED_BYTES_MAX);
-        Lineage { newest: HashMap::new(), keys_max, given_up: None, states }
+    /// No temporary file will be in the `audited` directory.
+    pub(crate) fn new(audited: Option<&Path>) -> Lineage {
+        Lineage::with(Sizes::DEFAULT, Scratch::of_system(audited))
     }
 
-    /// Takes the next entry. The error says in words how its claim differs from the entries before it.
-    pub(crate) fn follow(&mut self, index: LeafIndex, leaf: &Leaf<'_>) -> Result<(), String> {
-        self.states.follow(index, leaf)?;
-        if leaf.kind == LeafKind::System || self.given_up.is_some() {
-            return Ok(());
+    fn with(sizes: Sizes, scratch: Scratch) -> Lineage {
+        let sorter = Sorter::new(sizes, scratch);
+        Lineage { sorter, roots: Roots::default(), claims_end: 0, one: Gathered::default() }
+    }
+
+    /// Takes the next entry, as [`Lineage::follow_all`] does.
+    pub(crate) fn follow(
+        &mut self,
+        leaf: &Leaf<'_>,
+        place: &str,
+        offset: Option<u64>,
+    ) -> Result<(), AuditError> {
+        let mut one = std::mem::take(&mut self.one);
+        one.clear();
+        one.push(LeafIndex::new(self.sorter.length()), leaf, offset);
+        let followed = self.follow_all(&one, place);
+        self.one = one;
+        followed
+    }
+
+    /// Takes the next entries, which are in the file or at the route `place`.
+    ///
+    /// # Errors
+    /// A false state, or a temporary file that failed.
+    pub(crate) fn follow_all(&mut self, entries: &Gathered, place: &str) -> Result<(), AuditError> {
+        let mut states = entries.states.iter().peekable();
+        for item in Item::all(&entries.items) {
+            let is_here = |(index, ..): &&(LeafIndex, _, _)| index.get() == item.index();
+            if let Some((index, offset, body)) = states.next_if(is_here) {
+                let difference = match State::parse(body, *index) {
+                    Ok(state) => self.roots.compare(&state, &self.sorter),
+                    Err(error) => Ok(Some(error.to_string())),
+                };
+                if let Some(reason) = difference.map_err(|error| self.failed(&error))? {
+                    return Err(finding(place, reason, item, *offset).into());
+                }
+            }
+            self.sorter.push(item).map_err(|error| self.failed(&error))?;
+            if !item.attachment().is_empty() {
+                self.claims_end = self.sorter.length();
+            }
         }
-        let mut key = [0; 16];
-        key.copy_from_slice(&scribe_proof::sha256(leaf.key).0[..16]);
-        let keys = self.newest.len();
-        let before = match self.newest.entry(key) {
-            Entry::Occupied(mut newest) => Some(newest.insert(index)),
-            Entry::Vacant(_) if keys == self.keys_max => {
-                self.given_up = Some(index);
-                self.newest = HashMap::new();
-                return Ok(());
-            }
-            Entry::Vacant(first) => {
-                first.insert(index);
-                None
-            }
-        };
-        match disagreement(leaf.prev, before) {
-            Some(reason) => Err(reason),
-            None => Ok(()),
+        Ok(())
+    }
+
+    /// Compares the previous versions that entries name, after a reading that ended with `outcome`. A false one comes
+    /// before a finding of the reading. `place` names the file or route of a leaf index.
+    pub(crate) fn conclude<T>(
+        self,
+        outcome: Result<T, AuditError>,
+        place: impl FnOnce(u64) -> String,
+    ) -> Result<T, AuditError> {
+        if !matches!(outcome, Ok(_) | Err(AuditError::Finding(_))) {
+            return outcome;
+        }
+        match self.first_false_claim() {
+            Ok(None) => outcome,
+            Ok(Some((index, found))) => Err(Finding { place: place(index), ..found }.into()),
+            // A finding holds without the temporary files.
+            Err(error) => outcome.and_then(|_| Err(self.failed(&error))),
         }
     }
 
-    /// Notes for the report, if something was not compared.
-    pub(crate) fn notes(&self) -> impl Iterator<Item = String> {
-        let keys = self.given_up.map(|index| {
-            format!(
-                "there are more than {} keys: from entry {index} on, the previous versions that entries name were not \
-                 compared",
-                self.keys_max
-            )
-        });
-        keys.into_iter().chain(self.states.note())
+    /// The false claim with the lowest leaf index.
+    fn first_false_claim(&self) -> io::Result<Option<(u64, Finding)>> {
+        let mut first: Option<(u64, Finding)> = None;
+        let (mut last_key, mut last) = (Vec::new(), None);
+        self.sorter.visit(&(0..self.claims_end), |item| {
+            // A system entry is no version of a key.
+            if item.subtype() != 0 {
+                return;
+            }
+            let before = last.replace(LeafIndex::new(item.index()));
+            let before = before.filter(|_| last_key == item.key());
+            item.key().clone_into(&mut last_key);
+            let (prev, offset) = claim_of(item);
+            if first.as_ref().is_none_or(|(index, _)| item.index() < *index)
+                && let Some(reason) = disagreement(prev, before)
+            {
+                first = Some((item.index(), finding("", reason, item, offset)));
+            }
+        })?;
+        Ok(first)
+    }
+
+    fn failed(&self, error: &io::Error) -> AuditError {
+        self.sorter.scratch.failed(error)
     }
 }
 
+fn finding(place: &str, reason: String, item: Item<'_>, offset: Option<u64>) -> Finding {
+    Finding { offset, ..Finding::new(place, reason).entry(item.index()).key(item.key()) }
+}
+
 /// How a claim about the previous version of a key differs from the real one; `None` if it does not.
-pub(crate) fn disagreement(prev: Prev, before: Option<LeafIndex>) -> Option<String> {
+fn disagreement(prev: Prev, before: Option<LeafIndex>) -> Option<String> {
     let found = || before.map_or("none".to_owned(), |index| format!("entry {index}"));
     match (prev, before) {
         (Prev::NotAsserted, _) | (Prev::None, None) => None,
@@ -89,39 +187,5 @@ pub(crate) fn disagreement(prev: Prev, before: Option<LeafIndex>) -> Option<Stri
 }
 
 #[cfg(test)]
-mod tests {
-
-    use super::*;
-
-    fn follow(lineage: &mut Lineage, index: u64, key: &[u8], prev: Prev) -> Result<(), String> {
-        let leaf = Leaf { timestamp_ms: 1, prev, key, ..Leaf::PUT };
-        lineage.follow(LeafIndex::new(index), &leaf)
-    }
-
-    #[test]
-    fn previous_version_is_the_newest_of_the_same_key() {
-        let version = |index| Prev::Version(LeafIndex::new(index));
-        let mut lineage = Lineage::default();
-        follow(&mut lineage, 1, b"a", Prev::None).unwrap();
-        follow(&mut lineage, 2, b"b", Prev::None).unwrap();
-        follow(&mut lineage, 3, b"a", Prev::NotAsserted).unwrap();
-        follow(&mut lineage, 4, b"a", version(3)).unwrap();
-        let error = follow(&mut lineage, 5, b"a", version(3)).unwrap_err();
-        assert!(error.contains("is entry 3, found entry 4"), "{error}");
-        let error = follow(&mut lineage, 6, b"b", Prev::None).unwrap_err();
-        assert!(error.contains("found entry 2"), "{error}");
-        let error = follow(&mut lineage, 7, b"c", version(2)).unwrap_err();
-        assert!(error.contains("found none"), "{error}");
-        assert_eq!(lineage.notes().next(), None);
-    }
-
-    #[test]
-    fn one_key_too_many_is_a_note_and_no_error() {
-        let mut lineage = Lineage::with_keys_max(1);
-        follow(&mut lineage, 1, b"a", Prev::None).unwrap();
-        follow(&mut lineage, 2, b"a", Prev::Version(LeafIndex::new(1))).unwrap();
-        follow(&mut lineage, 3, b"b", Prev::None).unwrap();
-        follow(&mut lineage, 4, b"a", Prev::Version(LeafIndex::new(2))).unwrap();
-        assert!(lineage.notes().next().unwrap().contains("from entry 3 on"));
-    }
-}
+#[path = "lineage_tests.rs"]
+mod tests;

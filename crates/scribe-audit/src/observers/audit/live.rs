@@ -18,6 +18,8 @@ use crate::observers::source::{Hashed, Page, SourceError, shows_no_values};
 
 const ENTRIES: &str = "/v1/entries";
 const CHECKPOINT: &str = "/checkpoint";
+/// Roots that are kept to tell where a wrong root began: 2.5 MiB.
+const MARKS_MAX: usize = 1 << 16;
 
 /// Audits the ledger of a running node. Progress is counted in entries.
 ///
@@ -61,18 +63,27 @@ pub async fn audit(
         }
     }
     let ledger = Ledger { expected, ..Ledger::empty() };
-    let ledger = match read(client, size, ledger, progress).await {
-        Ok(ledger) => ledger,
-        Err((AuditError::Finding(finding), ledger)) if finding.place == CHECKPOINT => {
+    let (outcome, mut ledger) = match read(client, size, ledger, progress).await {
+        Ok(ledger) => (Ok(()), ledger),
+        Err((error, ledger)) => (Err(error), ledger),
+    };
+    let lineage = std::mem::replace(&mut ledger.lineage, Lineage::new(None));
+    let conclude = move || lineage.conclude(outcome, |_| ENTRIES.to_owned());
+    let outcome = tokio::task::spawn_blocking(conclude).await;
+    match outcome.map_err(|error| AuditError::Unexpected(error.to_string()))? {
+        Ok(()) => {}
+        Err(AuditError::Finding(finding)) if finding.place == CHECKPOINT => {
             return Err(narrow(client, *finding, &ledger, &signed).await.into());
         }
-        Err((error, _)) => {
+        // The system failed, and no rule is broken.
+        Err(error @ AuditError::Unexpected(_)) => return Err(error),
+        Err(error) => {
             let pinned = options.pinned.iter().map(SignedCheckpoint::checkpoint);
             let signed: Vec<_> = pinned.chain([checkpoint]).collect();
             let later = later::ask(client, Frontier::new(), &signed).await;
             return Err(later.map(|later| later.after(&error).into()).unwrap_or(error));
         }
-    };
+    }
     ledger.expected.finish(ledger.tree.size(), ENTRIES)?;
     if let Some(reason) = ledger.rules.open_transaction() {
         return Err(Finding::new(ENTRIES, reason).into());
@@ -82,7 +93,6 @@ pub async fn audit(
     report.values = ledger.rules.values;
     report.system_entries = ledger.rules.system_entries;
     report.bytes = ledger.bytes;
-    report.notes.extend(ledger.lineage.notes());
     if ledger.without_values {
         report.values = 0;
         report.notes.push(
@@ -102,9 +112,30 @@ struct Ledger {
     lineage: Lineage,
     expected: Expected,
     bytes: u64,
-    /// Size and root after each page: they tell later where a wrong root began.
-    pages: Vec<(TreeSize, Hash)>,
+    marks: Marks,
     without_values: bool,
+}
+
+/// Size and root after some pages, evenly spread: they tell later where a wrong root began.
+#[derive(Default)]
+struct Marks {
+    kept: Vec<(TreeSize, Hash)>,
+    pages: u64,
+    /// How often every second mark was dropped.
+    halvings: u32,
+}
+
+impl Marks {
+    fn after_page(&mut self, tree: &Frontier) {
+        self.pages += 1;
+        if self.pages.trailing_zeros() >= self.halvings {
+            self.kept.push((tree.size(), tree.root()));
+        }
+        if self.kept.len() == MARKS_MAX {
+            self.kept = self.kept.iter().copied().skip(1).step_by(2).collect();
+            self.halvings += 1;
+        }
+    }
 }
 
 /// Reads entries up to `size`. Fetches the next page while it checks the last one.
@@ -142,8 +173,8 @@ async fn read(
                 return Err((AuditError::Unexpected(error.to_string()), Ledger::empty()));
             }
         };
-        if let Err(finding) = outcome {
-            return Err((finding.into(), ledger));
+        if let Err(error) = outcome {
+            return Err((error, ledger));
         }
         progress(ledger.tree.size().get(), size.get());
     }
@@ -173,15 +204,15 @@ impl Ledger {
         Ledger {
             tree: Frontier::new(),
             rules: EntryRules::default(),
-            lineage: Lineage::default(),
+            lineage: Lineage::new(None),
             expected: Expected::default(),
             bytes: 0,
-            pages: Vec::new(),
+            marks: Marks::default(),
             without_values: false,
         }
     }
 
-    fn page(&mut self, page: Page) -> Result<(), Finding> {
+    fn page(&mut self, page: Page) -> Result<(), AuditError> {
         self.without_values |= matches!(page, Page::Leaves(_));
         for entry in page.hashed() {
             let Hashed { leaf, hash, value_length } = entry.map_err(|wrong| {
@@ -190,24 +221,24 @@ impl Ledger {
             self.bytes += value_length;
             self.leaf(&leaf, hash)?;
         }
-        self.pages.push((self.tree.size(), self.tree.root()));
+        self.marks.after_page(&self.tree);
         Ok(())
     }
 
     /// Takes the next leaf, whose hash was computed.
-    fn leaf(&mut self, bytes: &[u8], hash: Hash) -> Result<(), Finding> {
+    fn leaf(&mut self, bytes: &[u8], hash: Hash) -> Result<(), AuditError> {
         let index = self.tree.size().next_index();
         let wrong = |reason: String| Finding::new(ENTRIES, reason).entry(index.get());
         let leaf = self.rules.leaf(bytes);
         let leaf = leaf.map_err(|broken| wrong(broken.reason).key(&broken.key))?;
-        self.lineage.follow(index, &leaf).map_err(|reason| wrong(reason).key(leaf.key))?;
+        self.lineage.follow(&leaf, ENTRIES, None)?;
         match leaf.kind {
             scribe_proof::LeafKind::System => self.rules.system_entries += 1,
             _ => self.rules.values += 1,
         }
         self.bytes += bytes.len() as u64;
         self.tree.append(hash);
-        self.compare()
+        Ok(self.compare()?)
     }
 
     fn compare(&mut self) -> Result<(), Finding> {
@@ -216,7 +247,7 @@ impl Ledger {
 }
 
 /// The entries are valid, but do not give the signed root. Searches for the page where the trees part, by consistency
-/// proofs from the root after each page to the signed one. If the node gives wrong proofs, the range stays large.
+/// proofs from the roots after pages to the signed one. If the node gives wrong proofs, the range stays large.
 async fn narrow(
     client: &Client,
     finding: Finding,
@@ -227,7 +258,7 @@ async fn narrow(
     let client = Arc::new(client.clone());
     let (mut good, mut bad) = (0, ledger.tree.size().get());
     let candidates: Vec<(TreeSize, Hash)> =
-        ledger.pages.iter().copied().filter(|(size, _)| *size < new.size).collect();
+        ledger.marks.kept.iter().copied().filter(|(size, _)| *size < new.size).collect();
     let (mut low, mut high) = (0, candidates.len());
     while low < high {
         let middle = low + (high - low) / 2;
@@ -251,4 +282,20 @@ async fn narrow(
         bad.saturating_sub(1)
     );
     Finding { reason, place: ENTRIES.to_owned(), index: Some(good), ..finding }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn marks_stay_few_and_evenly_spread() {
+        let (mut marks, mut tree) = (Marks::default(), Frontier::new());
+        for _ in 0..MARKS_MAX + 10 {
+            tree.append(Hash([1; 32]));
+            marks.after_page(&tree);
+        }
+        let sizes = marks.kept.iter().map(|(size, _)| size.get());
+        assert!(sizes.eq((2..=tree.size().get()).step_by(2)));
+    }
 }

@@ -7,7 +7,8 @@
 //! Each audit checks every commitment, builds the tree, and compares it with what is signed or stored. The first
 //! difference ends the audit as a [`Finding`]. An audit changes nothing, and its memory does not grow with the ledger.
 //!
-//! State entries, which answers rest on, are computed again by a plain sort (not of a data directory).
+//! State entries, which answers rest on, and the previous versions that entries name are compared with the entries
+//! sorted by key. A large ledger is sorted in temporary files: in `TMPDIR`, or else in `/var/tmp` or `/tmp`.
 //!
 //! Not proved: that a node hides no entry.
 
@@ -18,6 +19,9 @@ mod entries;
 mod lineage;
 pub mod live;
 mod parallel;
+mod roots;
+mod scratch;
+mod sorter;
 pub mod tiles;
 
 use std::collections::BTreeMap;
@@ -43,7 +47,7 @@ pub struct AuditOptions {
     pub pinned: Option<SignedCheckpoint>,
     /// Key directory of the stopped node: the ledger must have the tree head in `last-signed`.
     pub key_dir: Option<PathBuf>,
-    /// Whether to leave out the key index of a data directory: comparing it takes as long as all the rest.
+    /// Whether to leave out the key index of a data directory, which saves time.
     pub skip_index: bool,
 }
 

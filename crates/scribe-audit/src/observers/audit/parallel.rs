@@ -11,22 +11,24 @@ use parking_lot::{Condvar, Mutex};
 use super::AuditError;
 
 /// Calls `make` for 0 to `count` - 1 on as many threads as there are processors, and `take` with each result on this
-/// thread, in order. Threads run only a few numbers ahead, so that memory stays bounded.
+/// thread, in order. Threads run only a few numbers ahead, at most `ahead_max`, so that memory stays bounded.
 ///
 /// # Errors
 /// The first error in order, of `make` or of `take`. `take` is not called after it.
 pub(crate) fn in_order<T: Send>(
     count: u64,
+    ahead_max: u64,
     make: impl Fn(u64) -> Result<T, AuditError> + Sync,
     mut take: impl FnMut(u64, T) -> Result<(), AuditError>,
 ) -> Result<(), AuditError> {
     let workers = thread::available_parallelism().map_or(1, usize::from) as u64;
+    let ahead = ahead_max.min(2 * workers);
     let (next, stop) = (AtomicU64::new(0), AtomicBool::new(false));
     // How many results `take` has had.
     let (taken, changed) = (Mutex::new(0), Condvar::new());
     thread::scope(|scope| {
         let (sender, made) = mpsc::channel();
-        for _ in 0..workers.min(count) {
+        for _ in 0..workers.min(count).min(ahead + 1) {
             let sender = sender.clone();
             scope.spawn({
                 let (next, stop, taken, changed, make) = (&next, &stop, &taken, &changed, &make);
@@ -37,7 +39,7 @@ pub(crate) fn in_order<T: Send>(
                             return;
                         }
                         let mut done = taken.lock();
-                        while number > *done + 2 * workers && !stop.load(Ordering::Acquire) {
+                        while number > *done + ahead && !stop.load(Ordering::Acquire) {
                             changed.wait(&mut done);
                         }
                         drop(done);
@@ -92,7 +94,7 @@ mod tests {
     #[test]
     fn results_come_in_order_up_to_the_first_error() {
         let mut seen = Vec::new();
-        in_order(1_000, Ok, |at, piece| {
+        in_order(1_000, 3, Ok, |at, piece| {
             assert_eq!(at, piece);
             seen.push(piece);
             Ok(())
@@ -106,19 +108,19 @@ mod tests {
             _ => Ok(at),
         };
         let mut last = 0;
-        let error = in_order(1_000, bad, |at, _| {
+        let error = in_order(1_000, 3, bad, |at, _| {
             last = at;
             Ok(())
         })
         .unwrap_err();
         assert_eq!((error.to_string().as_str(), last), ("x: 40", 39));
-        in_order(0, Ok, |_, _: u64| Ok(())).unwrap();
+        in_order(0, 3, Ok, |_, _: u64| Ok(())).unwrap();
     }
 
     #[test]
     fn panic_in_a_thread_ends_the_audit() {
         let make = |at: u64| if at == 3 { panic!("piece {at}") } else { Ok(at) };
-        let error = in_order(1_000, make, |_, _| Ok(())).unwrap_err();
+        let error = in_order(1_000, 3, make, |_, _| Ok(())).unwrap_err();
         assert!(matches!(error, AuditError::Unexpected(_)), "{error}");
     }
 }

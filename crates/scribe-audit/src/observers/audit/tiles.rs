@@ -20,7 +20,7 @@ use scribe_proof::hash::{Hash, leaf_hash};
 use scribe_proof::leaf::Leaf;
 use scribe_proof::tile::{Tile, TilePath, parse_bundle};
 use scribe_proof::tree::{Frontier, LEVEL_MAX, TILE_WIDTH, TreeBuilder, tile_root};
-use scribe_proof::{LeafIndex, LeafKind, SignedCheckpoint, TreeSize};
+use scribe_proof::{LeafKind, SignedCheckpoint, TreeSize};
 
 use super::checkpoint::{evaluate, signatures};
 use super::entries::{Broken, EntryRules};
@@ -54,7 +54,17 @@ pub fn audit(
     if let Some(pinned) = &options.pinned {
         evaluate(pinned, policy, "the checkpoint given")?;
     }
-    check(directory, &signed, options, progress).map_err(|error| {
+    let mut lineage = Lineage::new(Some(directory));
+    let checked = check(directory, &signed, options, &mut lineage, progress);
+    let bundle_of = |index| {
+        let tile = Tile::at(0, index / WIDTH, signed.checkpoint().size);
+        tile.and_then(|tile| tile.entries_path()).unwrap_or_default()
+    };
+    lineage.conclude(checked, bundle_of).map_err(|error| {
+        // The system failed, and no rule is broken.
+        if matches!(error, AuditError::Unexpected(_)) {
+            return error;
+        }
         let later = later(directory, &signed, options.pinned.as_ref());
         later.map(|later| later.after(&error).into()).unwrap_or(error)
     })
@@ -85,6 +95,7 @@ fn check(
     directory: &Path,
     signed: &SignedCheckpoint,
     options: &AuditOptions,
+    lineage: &mut Lineage,
     progress: Progress<'_>,
 ) -> Result<AuditReport, AuditError> {
     let policy = options.policy.as_ref();
@@ -131,24 +142,22 @@ fn check(
     let mut tiles_done = [0; LEVEL_MAX as usize + 1];
     let mut builder = TreeBuilder::new();
     let mut rules = EntryRules::default();
-    let mut lineage = Lineage::default();
     let mut check_root =
         |builder: &TreeBuilder| expected.check(builder.size(), || builder.root(), CHECKPOINT);
     check_root(&builder)?;
     in_order(
         size.get().div_ceil(WIDTH),
+        u64::MAX,
         |index| reader.bundle(index),
         |index, bundle: Bundle| {
-            for (slot, leaf) in bundle.leaves.iter().enumerate() {
-                let place = LeafIndex::new(builder.size().get());
-                let leaf = rules.leaf(leaf).and_then(|leaf| {
-                    let followed = lineage.follow(place, &leaf);
-                    followed.map_err(|reason| Broken { key: leaf.key.to_vec(), reason })?;
-                    Ok(leaf)
-                });
-                let leaf = leaf.map_err(|broken| {
+            // Each leaf follows two bytes of length.
+            let mut offset = 2;
+            for (slot, bytes) in bundle.leaves.iter().enumerate() {
+                let leaf = rules.leaf(bytes).map_err(|broken| {
                     reader.broken(index, slot, &bundle.leaves, &bundle.name, broken)
                 })?;
+                lineage.follow(&leaf, &bundle.name, Some(offset))?;
+                offset += bytes.len() as u64 + 2;
                 if leaf.kind == LeafKind::System {
                     rules.system_entries += 1;
                 }
@@ -190,7 +199,6 @@ fn check(
     }
     report.tree_size = builder.size().get();
     report.root_hash = builder.root().to_hex();
-    report.notes.extend(lineage.notes());
     report.values = rules.values;
     report.system_entries = rules.system_entries;
     report.bytes = walk.bytes;

@@ -9,10 +9,11 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use scribe_proof::TreeSize;
 use scribe_proof::hash::Hash;
 use scribe_proof::tree::{HashReader, LEVEL_MAX, level_length};
-use scribe_proof::{LeafIndex, TreeSize};
 
+use crate::observers::audit::scratch::{Scratch, is_full};
 use crate::observers::audit::{AuditError, Finding};
 use crate::store::Remembered;
 use crate::store::segment::format::SealedSegment;
@@ -169,13 +170,19 @@ impl IndexCopy {
         if !original.is_dir() {
             return Err(Self::finding("it is missing").into());
         }
-        let failed = |error: io::Error| AuditError::io("index", &error);
-        let mut copy = IndexCopy { index: None, directory: temporary_directory().map_err(failed)? };
+        let mut scratch = Scratch::of_system(Some(directory));
+        let made = scratch.make(temporary_directory).map_err(|error| scratch.failed(&error))?;
+        let mut copy = IndexCopy { index: None, directory: made };
+        let failed = |error: io::Error| match is_full(&error) {
+            true => scratch.failed(&error),
+            false => AuditError::io("index", &error),
+        };
         let original = fs::canonicalize(&original).map_err(failed)?;
         copy_database(&original, &copy.directory).map_err(failed)?;
         // With a node's cache: in a smaller one, the lookup of each idempotency key reads a table's whole filter again.
         match FjallIndex::open(&copy.directory, IndexOptions::default()) {
             Ok(index) => copy.index = Some(index),
+            Err(error) if is_full(&error) => return Err(scratch.failed(&error)),
             Err(error) => return Err(Self::finding(error.to_string()).into()),
         }
         Ok(copy)
@@ -201,16 +208,6 @@ impl IndexCopy {
 
     pub(crate) fn remembered(&self, key_hash: &[u8; 16]) -> Result<Option<Remembered>, AuditError> {
         self.ask(|index| index.remembered(key_hash))
-    }
-
-    /// The newest version of a key before an entry.
-    pub(crate) fn before(
-        &self,
-        key: &[u8],
-        entry: LeafIndex,
-    ) -> Result<Option<LeafIndex>, AuditError> {
-        let found = self.ask(|index| index.latest(key, TreeSize::new(entry.get())))?;
-        Ok(found.map(|version| version.index))
     }
 
     /// The index must have these segments. It may have one more, if sealing was interrupted.
@@ -256,12 +253,12 @@ impl Drop for IndexCopy {
     }
 }
 
-fn temporary_directory() -> io::Result<PathBuf> {
+fn temporary_directory(place: &Path) -> io::Result<PathBuf> {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     loop {
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let name = format!("scribe-audit-{}-{number}", std::process::id());
-        let path = std::env::temp_dir().join(name);
+        let path = place.join(name);
         match fs::create_dir(&path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             Err(error) => return Err(error),

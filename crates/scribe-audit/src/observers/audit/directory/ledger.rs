@@ -11,6 +11,7 @@ use crate::ledger::archive::ArchiveFacts;
 use crate::ledger::level::FormatLevel;
 use crate::observers::audit::authors::Authors;
 use crate::observers::audit::checkpoint::Announced;
+use crate::observers::audit::lineage::{Gathered, Lineage};
 use crate::observers::audit::{AuditError, Expected, Finding};
 use crate::store::segment::format::{FooterState, SealedSegment};
 use crate::store::segment::frame::LogId;
@@ -34,12 +35,13 @@ pub(crate) struct Ledger {
     pub(crate) index_sum: u64,
     /// Number of versions in that sum.
     pub(crate) index_versions: u64,
-    /// The first entry that contradicts the index.
-    pub(crate) doubt: Option<Finding>,
+    lineage: Lineage,
+    /// The tree size before each segment file that `lineage` has, and its name.
+    files: Vec<(TreeSize, String)>,
 }
 
 impl Ledger {
-    pub(crate) fn new(expected: Expected) -> Ledger {
+    pub(crate) fn new(expected: Expected, lineage: Lineage) -> Ledger {
         Ledger {
             builder: TreeBuilder::new(),
             expected,
@@ -56,8 +58,28 @@ impl Ledger {
             heads: 0,
             index_sum: 0,
             index_versions: 0,
-            doubt: None,
+            lineage,
+            files: Vec::new(),
         }
+    }
+
+    /// Sorts the entries of the next segment file, which begins at tree size `start`, and compares its states.
+    pub(crate) fn follow(
+        &mut self,
+        gathered: &Gathered,
+        start: TreeSize,
+        name: &str,
+    ) -> Result<(), AuditError> {
+        self.files.push((start, name.to_owned()));
+        self.lineage.follow_all(gathered, name)
+    }
+
+    /// See [`Lineage::conclude`].
+    pub(crate) fn conclude<T>(self, outcome: Result<T, AuditError>) -> Result<T, AuditError> {
+        self.lineage.conclude(outcome, |index| {
+            let file = self.files.into_iter().rfind(|(start, _)| start.get() <= index);
+            file.map(|(_, name)| name).unwrap_or_default()
+        })
     }
 
     /// Appends leaf hashes and compares each expected root on the way. `store` gets the hashes of each level.
@@ -153,8 +175,6 @@ impl Ledger {
         self.index_sum = self.index_sum.wrapping_add(facts.sum);
         self.index_versions += facts.versions;
         self.previous = facts.last;
-        self.doubt = self.doubt.take().or(facts.doubt);
-        shared.give_back(facts.hashes);
 
         let Some((last_log_id, last_chain)) = facts.last else {
             return Err(Finding::new(name, "a sealed segment without a frame").into());
@@ -191,6 +211,8 @@ impl Ledger {
             let reason = format!("its record of segment {} does not match the file", sealed.number);
             return Err(Finding::new("MANIFEST", reason).into());
         }
+        self.follow(&facts.gathered, start_size, name)?;
+        shared.give_back(facts.hashes, facts.gathered);
         Ok(())
     }
 }

@@ -26,12 +26,16 @@ use self::ledger::Ledger;
 use self::segment::{Job, Shared};
 use self::tail::{OpenFacts, OpenJob};
 use super::checkpoint::{evaluate, signatures};
+use super::lineage::Lineage;
 use super::parallel::in_order;
 use super::{AuditError, AuditOptions, AuditReport, Expected, Finding, Progress};
 use crate::keys::LastSigned;
 use crate::limits;
 use crate::store::paths::file_name;
 use crate::store::segment::format::SealedSegment;
+
+/// Segments that are read before their turn. Each waits with 32 bytes for each entry and its records, about 20 MiB.
+const SEGMENTS_AHEAD_MAX: u64 = 7;
 
 /// Audits the data directory of a stopped node. Progress is counted in bytes.
 ///
@@ -50,7 +54,19 @@ pub fn audit(
     };
     let mut expected = Expected::default();
     expect_heads(options, &mut expected, &mut report)?;
+    let mut ledger = Ledger::new(expected, Lineage::new(Some(directory)));
+    let checked = check(directory, &inventory, options, &mut ledger, &mut report, progress);
+    ledger.conclude(checked).map(|()| report)
+}
 
+fn check(
+    directory: &Path,
+    inventory: &Inventory,
+    options: &AuditOptions,
+    ledger: &mut Ledger,
+    report: &mut AuditReport,
+    progress: Progress<'_>,
+) -> Result<(), AuditError> {
     let total = inventory.log_bytes(directory)?;
     let done = AtomicU64::new(0);
     let read = |bytes: u64| {
@@ -79,10 +95,9 @@ pub fn audit(
         spare: Mutex::default(),
     };
 
-    let mut ledger = Ledger::new(expected);
-    let open = OpenJob::first(directory, &inventory);
+    let open = OpenJob::first(directory, inventory);
     let (in_index, first_open) =
-        sealed_segments(directory, sealed, open.as_ref(), &shared, &mut ledger)?;
+        sealed_segments(directory, sealed, open.as_ref(), &shared, ledger)?;
     let files = tree.check_lengths()?;
     match &index {
         Some(index) => {
@@ -95,18 +110,13 @@ pub fn audit(
             }
             index.check_segments(sealed)?;
         }
-        None => report.notes.push(
-            "the key index was left out; without it the previous versions that sealed entries name were not compared"
-                .to_owned(),
-        ),
+        None => report.notes.push("the key index was left out".to_owned()),
     }
-    // The index matches the entries as a whole, so the entry that contradicts it is wrong.
-    if let Some(doubt) = ledger.doubt.take() {
-        return Err(doubt.into());
-    }
+    // Frees the buffers of the sealed segments.
+    drop(shared);
 
     let mut tree = tree;
-    tail::audit(directory, &inventory, first_open, &mut tree, index.as_ref(), &mut ledger, &read)?;
+    tail::audit(directory, inventory, first_open, &mut tree, ledger, &read)?;
 
     let size = ledger.builder.size();
     ledger.expected.finish(size, "log")?;
@@ -121,7 +131,7 @@ pub fn audit(
         report.signatures =
             signatures(pinned, options.policy.as_ref(), &ledger.announced, "the checkpoint given")?;
     }
-    Ok(report)
+    Ok(())
 }
 
 /// Adds the tree heads that the ledger must have: the user's checkpoint and `last-signed`.
@@ -206,6 +216,7 @@ fn sealed_segments(
         });
         let outcome = in_order(
             jobs.len() as u64 + u64::from(open.is_some()),
+            SEGMENTS_AHEAD_MAX,
             |number| match (jobs.get(number as usize), open) {
                 (Some(job), _) => Ok(Facts::Sealed(Box::new(job.run(shared)?))),
                 (None, Some(open)) => {

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use scribe_proof::hash::Hash;
-use scribe_proof::leaf::{LeafKind, Prev};
 use scribe_proof::{LeafIndex, TreeSize};
 use sha2::{Digest as _, Sha256};
 
@@ -21,7 +20,7 @@ use crate::ledger::batch::Batch;
 use crate::ledger::level::FormatLevel;
 use crate::ledger::rules::indexed_key;
 use crate::observers::audit::entries::EntryRules;
-use crate::observers::audit::lineage::disagreement;
+use crate::observers::audit::lineage::Gathered;
 use crate::observers::audit::{AuditError, Finding};
 use crate::store::segment::format::{
     SEGMENT_HEADER_LENGTH, SealedSegment, SegmentHeader, SparseBuilder, SparseEntry,
@@ -68,42 +67,7 @@ pub(crate) struct FrameRules<'a> {
     /// Number of versions in that sum.
     pub(crate) versions: u64,
     pub(crate) index_key: Vec<u8>,
-    /// Which entries add to `claims`.
-    pub(crate) keep: Keep,
-    pub(crate) claims: Vec<Claim>,
-}
-
-/// Which entries to compare with the previous version of their key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Keep {
-    /// None: there is no index to compare with.
-    None,
-    /// Those that name a previous version, or say that there is none.
-    Asserted,
-    /// All that are a version of a key.
-    All,
-}
-
-/// What an entry says about the previous version of its key.
-pub(crate) struct Claim {
-    pub(crate) index: LeafIndex,
-    pub(crate) key: Vec<u8>,
-    pub(crate) prev: Prev,
-    /// Where the entry's leaf is in the file.
-    pub(crate) offset: u64,
-}
-
-impl Claim {
-    /// Compares the claim with the real previous version.
-    pub(crate) fn compare(&self, name: &str, before: Option<LeafIndex>) -> Result<(), Finding> {
-        match disagreement(self.prev, before) {
-            None => Ok(()),
-            Some(reason) => Err(Finding::new(name, reason)
-                .at(self.offset)
-                .entry(self.index.get())
-                .key(&self.key)),
-        }
-    }
+    pub(crate) gathered: Gathered,
 }
 
 impl<'a> FrameRules<'a> {
@@ -176,19 +140,7 @@ impl<'a> FrameRules<'a> {
             let within = bytes.as_ptr() as usize - raw.as_ptr() as usize;
             let checked = self.entries.leaf(bytes).and_then(|leaf| {
                 self.entries.opening(&leaf, batch.opening(slot))?;
-                let keep = match self.keep {
-                    Keep::None => false,
-                    Keep::Asserted => leaf.prev != Prev::NotAsserted,
-                    Keep::All => true,
-                };
-                if keep && leaf.kind != LeafKind::System {
-                    self.claims.push(Claim {
-                        index: LeafIndex::new(index),
-                        key: leaf.key.to_vec(),
-                        prev: leaf.prev,
-                        offset: offset + within as u64,
-                    });
-                }
+                self.gathered.push(LeafIndex::new(index), &leaf, Some(offset + within as u64));
                 if let (Some((segment, hasher)), Some(key)) = (self.in_index, indexed_key(&leaf)) {
                     let version = Version {
                         index: LeafIndex::new(index),
@@ -286,8 +238,7 @@ pub(crate) struct Facts {
     pub(crate) sum: u64,
     /// Number of versions in that sum.
     pub(crate) versions: u64,
-    /// An entry that contradicts the index. Either may be wrong.
-    pub(crate) doubt: Option<Finding>,
+    pub(crate) gathered: Gathered,
 }
 
 pub(crate) struct Shared<'a> {
@@ -296,18 +247,19 @@ pub(crate) struct Shared<'a> {
     pub(crate) hasher: &'a RandomState,
     pub(crate) oldest_ms: u64,
     pub(crate) read: &'a (dyn Fn(u64) + Sync),
-    /// Buffers for hashes, used again.
-    pub(crate) spare: Mutex<Vec<Vec<Hash>>>,
+    /// Buffers for what each entry leaves behind, used again.
+    pub(crate) spare: Mutex<Vec<(Vec<Hash>, Gathered)>>,
 }
 
 impl Shared<'_> {
-    fn room(&self) -> Vec<Hash> {
+    fn room(&self) -> (Vec<Hash>, Gathered) {
         self.spare.lock().pop().unwrap_or_default()
     }
 
-    pub(crate) fn give_back(&self, mut hashes: Vec<Hash>) {
+    pub(crate) fn give_back(&self, mut hashes: Vec<Hash>, mut gathered: Gathered) {
         hashes.clear();
-        self.spare.lock().push(hashes);
+        gathered.clear();
+        self.spare.lock().push((hashes, gathered));
     }
 }
 
@@ -336,13 +288,14 @@ impl Job {
 
         let mut sha256 = Sha256::new();
         sha256.update(&header);
+        let (hashes, gathered) = shared.room();
         let mut rules = FrameRules {
             name,
             expected: reader::Expected::first(&wanted, self.previous),
             last: None,
             tree_size: sealed.footer.start_size,
             entries: EntryRules::after(0),
-            hashes: shared.room(),
+            hashes,
             heads: Vec::new(),
             membership: None,
             level: FormatLevel::BASE,
@@ -352,13 +305,8 @@ impl Job {
             sum: 0,
             versions: 0,
             index_key: Vec::new(),
-            keep: match shared.index {
-                Some(_) => Keep::Asserted,
-                None => Keep::None,
-            },
-            claims: Vec::new(),
+            gathered,
         };
-        let mut doubt = None;
         let mut sparse = SparseBuilder::new(sealed.footer.start_size);
         let start = SEGMENT_HEADER_LENGTH as u64;
         let mut scanner = Scanner::new(&open_as_disk_file(&self.path, name)?, sealed.body_length);
@@ -379,10 +327,6 @@ impl Job {
                 && let Some(index) = shared.index
             {
                 remembered(&batch, first, index, shared.oldest_ms)?;
-                for claim in rules.claims.drain(..) {
-                    let before = index.before(&claim.key, claim.index)?;
-                    doubt = doubt.or(claim.compare(name, before).err());
-                }
             }
             (shared.read)(found.raw.len() as u64);
         }
@@ -406,7 +350,7 @@ impl Job {
             footer,
             sum: rules.sum,
             versions: rules.versions,
-            doubt,
+            gathered: rules.gathered,
         })
     }
 }

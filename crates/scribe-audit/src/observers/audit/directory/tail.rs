@@ -1,21 +1,18 @@
 //! Checks the frames after the sealed segments, the blank rest of their files, and the length of the log.
 
-use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
+use scribe_proof::TreeSize;
 use scribe_proof::hash::Hash;
-use scribe_proof::leaf::Prev;
-use scribe_proof::{LeafIndex, TreeSize};
 
-use super::derived::{IndexCopy, TreeReader};
+use super::derived::TreeReader;
 use super::files::{Inventory, blank};
 use super::frames::{Found, locate};
 use super::ledger::Ledger;
-use super::segment::{
-    Claim, FrameRules, Head, Keep, expect_header, open_as_disk_file, open_file, read_header,
-};
+use super::segment::{FrameRules, Head, expect_header, open_as_disk_file, open_file, read_header};
 use crate::ledger::level::FormatLevel;
 use crate::observers::audit::entries::EntryRules;
+use crate::observers::audit::lineage::Gathered;
 use crate::observers::audit::{AuditError, Finding};
 use crate::store::paths::file_name;
 use crate::store::segment::format::{SEGMENT_HEADER_LENGTH, SegmentHeader};
@@ -38,7 +35,7 @@ pub(crate) struct OpenFacts {
     heads: Vec<Head>,
     entries: EntryRules,
     last: Option<(LogId, u32)>,
-    claims: Vec<Claim>,
+    gathered: Gathered,
 }
 
 impl OpenJob {
@@ -107,8 +104,7 @@ impl OpenJob {
             sum: 0,
             versions: 0,
             index_key: Vec::new(),
-            keep: Keep::All,
-            claims: Vec::new(),
+            gathered: Gathered::default(),
         };
         let end = self.frames(&mut rules, tree, read)?;
         read(blank(&self.path, name, end)?);
@@ -117,7 +113,7 @@ impl OpenJob {
             heads: rules.heads,
             entries: rules.entries,
             last: rules.last.or(self.previous),
-            claims: rules.claims,
+            gathered: rules.gathered,
         })
     }
 
@@ -178,14 +174,11 @@ pub(crate) fn audit(
     inventory: &Inventory,
     mut first: Option<OpenFacts>,
     tree: &mut TreeReader,
-    index: Option<&IndexCopy>,
     ledger: &mut Ledger,
     read: &(dyn Fn(u64) + Sync),
 ) -> Result<(), AuditError> {
     let mut next =
         inventory.sealed.last().map_or(LogIndex(0), |last| last.last_log_id.index.next());
-    // Newest version by key, in the open segments.
-    let mut newest: HashMap<Vec<u8>, LeafIndex> = HashMap::new();
     for (at, begins) in inventory.open.iter().enumerate() {
         let name = format!("log/{}", file_name(*begins));
         if *begins != next {
@@ -200,28 +193,10 @@ pub(crate) fn audit(
                 OpenJob::new(directory, inventory, at, previous, size, last_ms).run(tree, read)?
             }
         };
-        let mut stored: Vec<(u8, Hash)> = Vec::new();
-        ledger.append(&facts.hashes, &name, |level, hash| {
-            stored.push((level, hash));
-        })?;
-        for (level, hash) in stored {
-            tree.push(level, hash);
-        }
+        let start = ledger.builder.size();
+        ledger.append(&facts.hashes, &name, |level, hash| tree.push(level, hash))?;
         ledger.check_heads(&facts.heads, tree, &name)?;
-        for claim in facts.claims {
-            let in_sealed = index.filter(|_| !inventory.sealed.is_empty());
-            let known = newest.get(&claim.key).copied();
-            // Without the index, versions in sealed segments are unknown. The report says so.
-            let comparable = known.is_some() || in_sealed.is_some() || inventory.sealed.is_empty();
-            if comparable && claim.prev != Prev::NotAsserted {
-                let before = match (known, in_sealed) {
-                    (None, Some(index)) => index.before(&claim.key, claim.index)?,
-                    (known, _) => known,
-                };
-                claim.compare(&name, before)?;
-            }
-            newest.insert(claim.key, claim.index);
-        }
+        ledger.follow(&facts.gathered, start, &name)?;
         ledger.previous = facts.last;
         ledger.last_timestamp_ms = facts.entries.last_timestamp_ms;
         ledger.values += facts.entries.values;
