@@ -337,14 +337,13 @@ pub const RUNS_MERGED_MAX: usize = if SIMULATED { 4 } else { 64 };
 /// Ledgers in the simulated world are short, and must have files of sorted runs, too.
 const SIMULATED: bool = cfg!(feature = "simulation");
 
-/// Keys whose newest version an audit of tiles or of a live node remembers, about 40 bytes each. With more keys it
-/// stops comparing versions, and says so.
+/// Not used: an audit sorts on disk, and compares the versions of any number of keys. Released programs may name it.
 pub const AUDIT_KEYS_MAX: usize = 1 << 24;
 
-/// Sorted entries that an audit keeps, about 35 bytes each and 12 more that this does not count. With more, it computes
-/// states again only in part, and says so.
+/// Not used: an audit sorts on disk, and computes every state. Released programs may name it.
 pub const AUDIT_SORTED_BYTES_MAX: usize = 1 << 30;
-/// The same for a monitor.
+/// Sorted entries that a monitor keeps, about 35 bytes each and 12 more that this does not count. With more, it computes
+/// states again only in part.
 pub const MONITOR_SORTED_BYTES_MAX: usize = 64 * MIB;
 /// With more entries before the first state entry that it sees, a monitor does not read them.
 pub const MONITOR_SORTED_MAX: u64 = 1 << 20;
