@@ -24,6 +24,7 @@ mod leaves;
 mod many;
 mod pin;
 mod reads;
+mod signers;
 mod watch;
 mod writes;
 
@@ -34,7 +35,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use scribe_proof::{
     Checkpoint, Entry, Hash, Included, Metadata, Policy, Receipt, ReceiptError, SignedCheckpoint,
-    VerifierKey, consistency,
+    Trust as _, VerifierKey, consistency,
 };
 use tokio::sync::Mutex;
 
@@ -46,11 +47,13 @@ pub use pin::{FilePin, MemoryPin, PinStore};
 pub use watch::VerifiedWatch;
 pub use writes::Written;
 
+use self::signers::Signers;
 use crate::client::Client;
 use crate::code::ErrorCode;
 use crate::error::Error;
 #[doc(hidden)]
 pub use crate::error::VerificationError;
+use crate::wire::{ProofConsistency, ProofWanted};
 
 /// A version that is in the ledger, with its value and receipt. It need not be the key's latest version.
 #[derive(Clone, Debug)]
@@ -81,7 +84,7 @@ pub struct VerifyingClient {
 }
 
 struct Inner {
-    policy: Policy,
+    signers: Signers,
     store: Arc<dyn PinStore>,
     /// The largest checkpoint verified so far. Locked while another one is compared with it.
     pinned: Arc<Mutex<Option<SignedCheckpoint>>>,
@@ -93,7 +96,7 @@ impl std::fmt::Debug for VerifyingClient {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("VerifyingClient")
             .field("client", &self.client)
-            .field("policy", &self.inner.policy)
+            .field("policy", self.policy())
             .finish_non_exhaustive()
     }
 }
@@ -123,7 +126,8 @@ impl VerifyingClient {
             }
         }
         let (store, pinned) = (Arc::new(store), Arc::new(Mutex::new(pinned)));
-        let inner = Inner { policy, store, pinned, has_met: AtomicBool::new(false) };
+        let signers = Signers::new(policy);
+        let inner = Inner { signers, store, pinned, has_met: AtomicBool::new(false) };
         Ok(VerifyingClient { client, inner: Arc::new(inner) })
     }
 
@@ -150,7 +154,7 @@ impl VerifyingClient {
     /// The policy: whose signatures count.
     #[must_use]
     pub fn policy(&self) -> &Policy {
-        &self.inner.policy
+        &self.inner.signers.policy
     }
 
     /// The largest checkpoint verified so far.
@@ -165,6 +169,13 @@ impl VerifyingClient {
         size.max(self.client.acknowledged())
     }
 
+    /// Asks for the proof of so many entries. It comes under the checkpoint that a request for their receipts gets.
+    async fn proof_wanted(&self, entries: usize) -> ProofWanted {
+        let pinned = self.inner.pinned.lock().await;
+        let size = pinned.as_ref().map_or(0, |pinned| pinned.checkpoint().size.get());
+        ProofWanted::new(size, entries == 1)
+    }
+
     /// Finds a wrong address or key before the first write: another ledger would keep the write for ever. Returns how
     /// many entries come before the write at least.
     async fn meet(&self) -> Result<u64, Error> {
@@ -174,7 +185,7 @@ impl VerifyingClient {
                 // A new ledger has no checkpoint yet. Its word is enough: a node that lies has read the write anyway.
                 Err(error) if error.code() == Some(ErrorCode::NotPublished) => {
                     let told = self.client.ledger().await.map_err(not_missing)?;
-                    let mut trusted = self.inner.policy.log_keys().map(ToString::to_string);
+                    let mut trusted = self.policy().log_keys().map(ToString::to_string);
                     if !trusted.any(|key| told.verifier_keys.contains(&key)) {
                         return Err(VerificationError::UnknownLedger { origin: told.origin }.into());
                     }
@@ -195,9 +206,15 @@ impl VerifyingClient {
         receipt: &Receipt,
         key: &[u8],
     ) -> Result<Included<Entry>, Error> {
-        let entry = receipt.verify(&self.inner.policy).map_err(VerificationError::Receipt)?;
-        entry.check_key(key).map_err(VerificationError::Receipt)?;
+        let entry = self.included(receipt, key)?;
         self.accept(signed(&receipt.checkpoint_note)?).await?;
+        Ok(entry)
+    }
+
+    /// Verifies a receipt and its key. Its checkpoint is not yet compared with the remembered one.
+    fn included(&self, receipt: &Receipt, key: &[u8]) -> Result<Included<Entry>, Error> {
+        let entry = receipt.verify(&self.inner.signers).map_err(VerificationError::Receipt)?;
+        entry.check_key(key).map_err(VerificationError::Receipt)?;
         Ok(entry)
     }
 
@@ -208,24 +225,38 @@ impl VerifyingClient {
     /// [`Error::Verification`], or why a call failed.
     pub async fn checkpoint_verified(&self) -> Result<Checkpoint, Error> {
         let signed = self.client.checkpoint().await.map_err(not_missing)?;
-        self.inner.policy.evaluate(&signed).map_err(VerificationError::Checkpoint)?;
+        self.inner.signers.evaluate(&signed).map_err(VerificationError::Checkpoint)?;
         let checkpoint = signed.checkpoint().clone();
         self.accept(signed).await?;
         // One from the store may be signed by keys that are no longer trusted.
         let newer = self.pinned().await.filter(|pinned| {
-            pinned.checkpoint().size > checkpoint.size && self.inner.policy.evaluate(pinned).is_ok()
+            pinned.checkpoint().size > checkpoint.size
+                && self.inner.signers.evaluate(pinned).is_ok()
         });
         Ok(newer.map_or(checkpoint, |pinned| pinned.checkpoint().clone()))
     }
 
     /// Checks that a checkpoint is consistent with the remembered one, and remembers the larger.
     async fn accept(&self, found: SignedCheckpoint) -> Result<(), Error> {
-        self.remember(found).await?;
+        self.accept_with(found, None).await
+    }
+
+    /// As [`Self::accept`]. `link` is a consistency proof that came with the checkpoint.
+    async fn accept_with(
+        &self,
+        found: SignedCheckpoint,
+        link: Option<&ProofConsistency>,
+    ) -> Result<(), Error> {
+        self.remember(found, link).await?;
         self.inner.has_met.store(true, Ordering::Relaxed);
         Ok(())
     }
 
-    async fn remember(&self, found: SignedCheckpoint) -> Result<(), Error> {
+    async fn remember(
+        &self,
+        found: SignedCheckpoint,
+        link: Option<&ProofConsistency>,
+    ) -> Result<(), Error> {
         let mut pinned = Arc::clone(&self.inner.pinned).lock_owned().await;
         if let Some(pinned) = pinned.as_ref() {
             if pinned.checkpoint().origin != found.checkpoint().origin {
@@ -235,7 +266,7 @@ impl VerifyingClient {
                 }
                 .into());
             }
-            self.check_consistent(pinned, &found).await?;
+            self.check_consistent(pinned, &found, link).await?;
             if found.checkpoint().size <= pinned.checkpoint().size {
                 return Ok(());
             }
@@ -255,14 +286,20 @@ impl VerifyingClient {
         &self,
         pinned: &SignedCheckpoint,
         found: &SignedCheckpoint,
+        link: Option<&ProofConsistency>,
     ) -> Result<(), Error> {
         let (mut old, mut new) = (pinned.checkpoint(), found.checkpoint());
         if old.size > new.size {
             (old, new) = (new, old);
         }
+        // Another call may have moved the remembered checkpoint since the request.
+        let link =
+            link.filter(|link| (link.old_size, link.new_size) == (old.size.get(), new.size.get()));
         // Equal sizes and the empty tree need no proof.
         let proof: Vec<Hash> = if old.size == new.size || old.size.is_empty() {
             Vec::new()
+        } else if let Some(link) = link {
+            link.hashes.iter().copied().map(Hash::from).collect()
         } else {
             // Only the hashes are used: sizes and roots are the signed ones.
             match self.client.consistency(old.size, new.size).await {

@@ -14,6 +14,7 @@ pub mod cluster;
 mod format;
 mod history;
 pub mod json;
+mod proof;
 pub mod receipts;
 
 use std::collections::BTreeMap;
@@ -37,6 +38,8 @@ pub use cluster::{
 };
 pub use format::{Format, MemberFormat, WithFormat};
 pub use history::{AuthoredHistory, AuthoredVersion};
+pub(crate) use proof::WithProof;
+pub use proof::{HEADER_PROOF_LENGTH, HEADER_PROVE, Proof, ProofConsistency, ProofWanted};
 pub use receipts::{EntryReceipt, ReceiptWanted, ReceiptsRequest, ReceiptsResponse};
 
 use crate::code::ErrorCode;

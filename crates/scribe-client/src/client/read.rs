@@ -14,9 +14,9 @@ use crate::error::Error;
 use crate::retry::Safety;
 use crate::wire::{
     ArchiveState, At, AuthoredHistory, ConsistencyProof, EntryPage, EntryView, HEADER_INDEX,
-    HEADER_LEAF_HASH, HEADER_META_PREFIX, HEADER_MIN_INDEX, HEADER_TIMESTAMP, HEADER_TREE_SIZE,
-    Health, HexHash, History, InclusionProof, KeyList, KeysGetRequest, KeysGetResponse, LedgerInfo,
-    bytes::to_members,
+    HEADER_LEAF_HASH, HEADER_META_PREFIX, HEADER_MIN_INDEX, HEADER_PROOF_LENGTH, HEADER_PROVE,
+    HEADER_TIMESTAMP, HEADER_TREE_SIZE, Health, HexHash, History, InclusionProof, KeyList,
+    KeysGetRequest, KeysGetResponse, LedgerInfo, Proof, ProofWanted, bytes::to_members,
 };
 
 /// How long the client waits for a node's health. The node itself waits at most two seconds for others.
@@ -372,6 +372,24 @@ pub struct Get<'a> {
 
 impl Get<'_> {
     parameters!(index at stale min_index);
+
+    /// Reads the whole value and its index, with the proof if the node sends one.
+    pub(crate) async fn send_for_proof(
+        mut self,
+        wanted: ProofWanted,
+    ) -> Result<Option<(u64, Bytes, Option<Proof>)>, Error> {
+        self.call.header(HEADER_PROVE, &wanted.to_string())?;
+        let Some(mut answer) = self.client.version(&self.call).await? else {
+            return Ok(None);
+        };
+        let mut proof = None;
+        if answer.headers.contains_key(HEADER_PROOF_LENGTH) {
+            let length = answer.parsed::<usize>(HEADER_PROOF_LENGTH)?.min(answer.body.len());
+            let read = crate::wire::json::from_slice(&answer.body.split_to(length));
+            proof = Some(read.map_err(|error| not_understood(&self.call, &error))?);
+        }
+        Ok(Some((ValueHead::read(&answer)?.index, answer.body, proof)))
+    }
 
     /// Only these bytes of the value.
     pub fn range(mut self, bytes: std::ops::Range<u64>) -> Self {

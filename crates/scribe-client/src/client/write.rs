@@ -6,13 +6,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use reqwest::Method;
+use serde::de::DeserializeOwned;
 
 use super::{Call, Client, random_key};
 use crate::error::Error;
 use crate::retry::Safety;
 use crate::wire::{
     Appended, CheckOperation, DeleteOperation, HEADER_IDEMPOTENCY_KEY, HEADER_META_PREFIX,
-    Operation, PutOperation, TransactionRequest, TransactionResponse, bytes::to_members,
+    HEADER_PROVE, Operation, ProofWanted, PutOperation, TransactionRequest, TransactionResponse,
+    bytes::to_members,
 };
 
 /// What a write waits for.
@@ -63,15 +65,23 @@ pub(crate) struct How {
     /// An earlier call may have sent the idempotency key: it is the caller's, or a clone of the write was sent.
     is_used: Arc<AtomicBool>,
     wait: Wait,
+    proof: Option<ProofWanted>,
 }
 
 impl How {
     fn new() -> How {
-        How { idempotency_key: Some(random_key()), is_used: Arc::default(), wait: Wait::Appended }
+        How {
+            idempotency_key: Some(random_key()),
+            is_used: Arc::default(),
+            wait: Wait::Appended,
+            proof: None,
+        }
     }
 
-    /// Waits for a checkpoint at least. Returns the idempotency key, and whether the write's entry must be a new one.
-    pub(crate) fn for_proof(&mut self) -> (Option<String>, bool) {
+    /// Waits for a checkpoint at least, and asks for the proof. Returns the idempotency key, and whether the write's
+    /// entry must be a new one.
+    pub(crate) fn for_proof(&mut self, proof: ProofWanted) -> (Option<String>, bool) {
+        self.proof = Some(proof);
         if self.wait == Wait::Appended {
             self.wait = Wait::Published;
         }
@@ -183,11 +193,11 @@ impl Put<'_> {
     /// See [`Error`]. [`Error::OutcomeUnknown`] if the write may have been appended.
     pub async fn send(self) -> Result<Appended, Error> {
         let client = self.client;
-        self.transmit().await.inspect(|appended| client.acknowledge(appended.index))
+        self.transmit::<Appended>().await.inspect(|appended| client.acknowledge(appended.index))
     }
 
     /// As `send`, for a caller who verifies the answer before the client counts on it.
-    pub(crate) async fn transmit(self) -> Result<Appended, Error> {
+    pub(crate) async fn transmit<T: DeserializeOwned>(self) -> Result<T, Error> {
         let mut call = Call::for_key(Method::PUT, &self.key, "");
         if let Some(content_type) = &self.content_type {
             call.header("content-type", content_type)?;
@@ -231,10 +241,10 @@ impl Delete<'_> {
     /// See [`Error`]. [`Error::OutcomeUnknown`] if the write may have been appended.
     pub async fn send(self) -> Result<Appended, Error> {
         let client = self.client;
-        self.transmit().await.inspect(|appended| client.acknowledge(appended.index))
+        self.transmit::<Appended>().await.inspect(|appended| client.acknowledge(appended.index))
     }
 
-    pub(crate) async fn transmit(self) -> Result<Appended, Error> {
+    pub(crate) async fn transmit<T: DeserializeOwned>(self) -> Result<T, Error> {
         let mut call = Call::for_key(Method::DELETE, &self.key, "");
         self.condition.add_to(&mut call)?;
         send_write(self.client, call, self.how).await
@@ -259,26 +269,29 @@ impl Transact<'_> {
     /// See [`Error`]. [`Error::OutcomeUnknown`] if the write may have been appended.
     pub async fn send(self) -> Result<TransactionResponse, Error> {
         let client = self.client;
-        let response = self.transmit().await?;
+        let response: TransactionResponse = self.transmit().await?;
         response.entries.iter().for_each(|entry| client.acknowledge(entry.index));
         Ok(response)
     }
 
-    pub(crate) async fn transmit(self) -> Result<TransactionResponse, Error> {
+    pub(crate) async fn transmit<T: DeserializeOwned>(self) -> Result<T, Error> {
         let mut call = Call::new(Method::POST, "/v1/transactions");
         call.json(&self.request)?;
         send_write(self.client, call, self.how).await
     }
 }
 
-async fn send_write<T: serde::de::DeserializeOwned>(
+async fn send_write<T: DeserializeOwned>(
     client: &Client,
     mut call: Call,
     how: How,
 ) -> Result<T, Error> {
-    let How { idempotency_key, is_used, wait } = how;
+    let How { idempotency_key, is_used, wait, proof } = how;
     is_used.store(true, Ordering::Relaxed);
     wait.ask(&mut call);
+    if let Some(proof) = proof {
+        call.header(HEADER_PROVE, &proof.to_string())?;
+    }
     if let Some(key) = &idempotency_key {
         call.header(HEADER_IDEMPOTENCY_KEY, key)?;
     }

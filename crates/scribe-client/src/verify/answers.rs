@@ -91,7 +91,7 @@ impl VerifyingClient {
         let (question, size) =
             (question_answered(asked, &answer), at.as_ref().map(|_| answer.at()));
         let found = answer
-            .verify(&self.inner.policy, &question, size)
+            .verify(&self.inner.signers, &question, size)
             .map_err(VerificationError::Answer)?;
         self.accept(signed(answer.checkpoint_note())?).await?;
         let as_of = found.at().get();

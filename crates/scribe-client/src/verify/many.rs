@@ -22,6 +22,9 @@ impl VerifyingClient {
     /// Appends puts and deletes in their order, and yields an outcome for each line. The lines are no transaction: a
     /// refused one does not stop the others. Each entry is verified as [`VerifyingClient::put_verified`] does it.
     ///
+    /// While it verifies a part of up to 1,000 lines, it sends the next part if lines are ready. So two parts may be
+    /// appended that have no outcome yet.
+    ///
     /// The client sends a line again if that is needed, and the ledger appends it once. The stream ends after an error.
     /// After [`Error::OutcomeUnknown`], repeat lines without an outcome only if you gave them idempotency keys.
     pub fn bulk_verified(
@@ -32,6 +35,7 @@ impl VerifyingClient {
             verifying: self.clone(),
             lines: lines.boxed().fuse(),
             waiting: None,
+            ahead: None,
             ready: VecDeque::new(),
             has_failed: false,
         };
@@ -54,6 +58,8 @@ struct Upload {
     lines: Fuse<BoxStream<'static, BulkLine<'static>>>,
     /// A line that did not fit into the last part.
     waiting: Option<(Write, Line)>,
+    /// The part that was uploaded while the last one was verified.
+    ahead: Option<Part>,
     ready: VecDeque<Result<LineOutcome, Error>>,
     has_failed: bool,
 }
@@ -110,13 +116,74 @@ fn refused(why: String) -> Line {
     line
 }
 
+/// A part after its upload. Nothing of it is verified yet.
+struct Part {
+    writes: Vec<Write>,
+    lines: Vec<Line>,
+    /// How many entries come before its new ones at least.
+    known: u64,
+    uploaded: Result<(), Error>,
+}
+
+impl Part {
+    async fn upload(
+        verifying: &VerifyingClient,
+        writes: Vec<Write>,
+        mut lines: Vec<Line>,
+        known: u64,
+    ) -> Part {
+        let mut uploaded = verifying.client.upload_part(&mut lines).await;
+        if lines.iter().any(|line| line.attempts > 1) && reopen_overtaken(&writes, &mut lines) {
+            if uploaded.is_ok() {
+                uploaded = verifying.client.upload_part(&mut lines).await;
+            }
+            // A line that was opened again is in the ledger, whatever this error says.
+            uploaded = uploaded.map_err(|error| match error {
+                Error::OutcomeUnknown { .. } => error,
+                _ => Error::OutcomeUnknown { idempotency_key: None, last: Box::new(error) },
+            });
+        }
+        Part { writes, lines, known, uploaded }
+    }
+
+    /// The size up to its newest entry, by the node's word. `None` unless each line was appended.
+    fn end(&self) -> Option<u64> {
+        self.uploaded.as_ref().ok()?;
+        self.lines.iter().try_fold(0_u64, |end, line| {
+            Some(end.max(line.outcome.as_ref()?.as_ref().ok()?.index.saturating_add(1)))
+        })
+    }
+
+    /// Adds the outcomes of its lines to `ready`.
+    async fn verify(
+        self,
+        verifying: &VerifyingClient,
+        ready: &mut VecDeque<Result<LineOutcome, Error>>,
+    ) -> Result<(), Error> {
+        let (mut appended, mut refusals) = (Vec::new(), Vec::new());
+        for (write, line) in self.writes.into_iter().zip(self.lines) {
+            let Some(outcome) = line.outcome else { break };
+            if let Ok(told) = &outcome {
+                let (index, leaf_hash, replayed) = (told.index, told.leaf_hash, told.replayed);
+                let told = Told { index, leaf_hash, replayed, is_new: write.is_new() };
+                appended.push((write.sent, told));
+            }
+            refusals.push(outcome.err());
+        }
+        let mut written = verifying.confirm(appended, None, self.known, None).await?.into_iter();
+        let outcome = |refusal: Option<_>| refusal.map(Err).or_else(|| written.next().map(Ok));
+        ready.extend(refusals.into_iter().filter_map(outcome).map(Ok));
+        self.uploaded
+    }
+}
+
 impl Upload {
-    /// Waits for a line and takes the lines that are ready. Returns none at the end of the upload.
-    async fn collect(&mut self) -> (Vec<Write>, Vec<Line>) {
+    /// Takes the lines that are ready. With `wait` it waits for the first, and returns none only at the upload's end.
+    async fn collect(&mut self, wait: bool) -> (Vec<Write>, Vec<Line>) {
         let (mut writes, mut lines, mut length) = (Vec::new(), Vec::new(), 0);
         while lines.len() < RECEIPTS_MAX {
             let next = match self.waiting.take() {
-                None if lines.is_empty() => self.lines.next().await.map(Write::new),
+                None if wait && lines.is_empty() => self.lines.next().await.map(Write::new),
                 None => self.lines.next().now_or_never().flatten().map(Write::new),
                 waiting => waiting,
             };
@@ -132,37 +199,36 @@ impl Upload {
         (writes, lines)
     }
 
+    /// Verifies one part, and uploads the next meanwhile. Only one upload runs at a time, so the order is kept.
     async fn next_part(&mut self) -> Result<(), Error> {
-        let (writes, mut lines) = self.collect().await;
-        if lines.is_empty() {
-            return Ok(());
-        }
-        let known = self.verifying.meet().await?;
-        let mut uploaded = self.verifying.client.upload_part(&mut lines).await;
-        if lines.iter().any(|line| line.attempts > 1) && reopen_overtaken(&writes, &mut lines) {
-            if uploaded.is_ok() {
-                uploaded = self.verifying.client.upload_part(&mut lines).await;
+        let part = match self.ahead.take() {
+            Some(part) => part,
+            None => {
+                let (writes, lines) = self.collect(true).await;
+                if lines.is_empty() {
+                    return Ok(());
+                }
+                let known = self.verifying.meet().await?;
+                Part::upload(&self.verifying, writes, lines, known).await
             }
-            // A line that was opened again is in the ledger, whatever this error says.
-            uploaded = uploaded.map_err(|error| match error {
-                Error::OutcomeUnknown { .. } => error,
-                _ => Error::OutcomeUnknown { idempotency_key: None, last: Box::new(error) },
-            });
-        }
-        let (mut appended, mut refusals) = (Vec::new(), Vec::new());
-        for (write, line) in writes.into_iter().zip(lines) {
-            let Some(outcome) = line.outcome else { break };
-            if let Ok(told) = &outcome {
-                let (index, leaf_hash, replayed) = (told.index, told.leaf_hash, told.replayed);
-                let told = Told { index, leaf_hash, replayed, is_new: write.is_new() };
-                appended.push((write.sent, told));
+        };
+        // A caller may stop at a refusal, so nothing is sent ahead of one.
+        let Some(end) = part.end() else {
+            return part.verify(&self.verifying, &mut self.ready).await;
+        };
+        let (writes, lines) = self.collect(false).await;
+        // The next part is looked at only after `end` is proved.
+        let (verifying, known) = (&self.verifying, self.verifying.known().await.max(end));
+        let upload = async {
+            match lines.is_empty() {
+                true => None,
+                false => Some(Part::upload(verifying, writes, lines, known).await),
             }
-            refusals.push(outcome.err());
-        }
-        let mut written = self.verifying.confirm(appended, known, None).await?.into_iter();
-        let outcome = |refusal: Option<_>| refusal.map(Err).or_else(|| written.next().map(Ok));
-        self.ready.extend(refusals.into_iter().filter_map(outcome).map(Ok));
-        uploaded
+        };
+        let (ahead, verified) =
+            futures::future::join(upload, part.verify(verifying, &mut self.ready)).await;
+        self.ahead = ahead;
+        verified
     }
 }
 

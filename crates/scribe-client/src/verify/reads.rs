@@ -3,12 +3,11 @@
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use scribe_proof::answer::Version;
-use scribe_proof::policy::Checked;
-use scribe_proof::{Entry, Included, LeafKind, Receipt, SignedCheckpoint};
+use scribe_proof::{Entry, Included, LeafKind, Receipt};
 
 use super::{IncludedValue, VerifyingClient, not_missing, signed};
 use crate::error::{Error, VerificationError};
-use crate::wire::{At, RECEIPTS_MAX};
+use crate::wire::{At, Proof, ProofConsistency, RECEIPTS_MAX};
 
 /// A verified entry and its receipt.
 pub(super) type Proved = (Included<Entry>, Receipt);
@@ -63,11 +62,12 @@ impl VerifyingClient {
         if let Some(at) = at.clone() {
             get = get.at(at);
         }
-        let Some(found) = get.send().await? else {
+        let Some((told, value, proof)) = get.send_for_proof(self.proof_wanted(1).await).await?
+        else {
             return Ok(None);
         };
-        let index = index.unwrap_or(found.head.index);
-        let (entry, receipt) = self.prove_one(key, index).await?;
+        let index = index.unwrap_or(told);
+        let (entry, receipt) = self.prove_with(vec![(key, index)], proof).await?.swap_remove(0);
         if entry.kind != LeafKind::Put {
             return Err(VerificationError::NotAPut { index, kind: entry.kind }.into());
         }
@@ -79,7 +79,7 @@ impl VerifyingClient {
         if !is_before {
             return Err(not_asked(index, "it is after the size or time of the read"));
         }
-        Ok(Some(open((entry, receipt), found.bytes)?))
+        Ok(Some(open((entry, receipt), value)?))
     }
 
     /// The versions of `key`, newest first, without their values. Each is proved to be in the ledger. That none is
@@ -128,35 +128,58 @@ impl VerifyingClient {
             return Ok(vec![self.prove_one(key, index).await?]);
         }
         let mut proved: Vec<Proved> = Vec::with_capacity(wanted.len());
-        // The receipts of a batch share a checkpoint: its signatures are verified once.
-        let mut accepted: Option<SignedCheckpoint> = None;
         for wanted in wanted.chunks(RECEIPTS_MAX) {
             let mut batch = self.client.receipts();
             for (key, index) in wanted {
                 batch = batch.version(key, *index);
             }
             let receipts = batch.send().await.map_err(not_missing)?;
-            for (&(key, index), receipt) in wanted.iter().zip(receipts) {
+            for (&version, receipt) in wanted.iter().zip(receipts) {
                 let receipt =
                     receipt.map_err(|problem| not_missing(Error::Server(Box::new(problem))))?;
-                check_index(&receipt, index)?;
-                let entry = match (&accepted, proved.last()) {
-                    (Some(signed), Some((last, with)))
-                        if with.checkpoint_note == receipt.checkpoint_note =>
-                    {
-                        let entry = receipt.verify(&Checked { signed, report: last.report() });
-                        let entry = entry.and_then(|entry| entry.check_key(key).map(|()| entry));
-                        entry.map_err(VerificationError::Receipt)?
-                    }
-                    _ => {
-                        accepted = Some(signed(&receipt.checkpoint_note)?);
-                        self.verify_receipt(&receipt, key).await?
-                    }
-                };
-                proved.push((entry, receipt));
+                self.add_proved(&mut proved, version, receipt, None).await?;
             }
         }
         Ok(proved)
+    }
+
+    /// As [`Self::prove`], with the proof that came with a write or a read. Older nodes send none.
+    pub(super) async fn prove_with(
+        &self,
+        wanted: Vec<(&[u8], u64)>,
+        proof: Option<Proof>,
+    ) -> Result<Vec<Proved>, Error> {
+        let Some(Proof { receipts, consistency }) = proof else {
+            return self.prove(wanted).await;
+        };
+        if receipts.len() != wanted.len() {
+            let text = format!("{} entries have {} receipts", wanted.len(), receipts.len());
+            return Err(Error::UnexpectedAnswer(text));
+        }
+        let mut proved = Vec::with_capacity(wanted.len());
+        for (version, text) in wanted.into_iter().zip(receipts) {
+            let receipt = Receipt::parse(&text).map_err(VerificationError::Receipt)?;
+            self.add_proved(&mut proved, version, receipt, consistency.as_ref()).await?;
+        }
+        Ok(proved)
+    }
+
+    /// Verifies that a receipt proves this key and index, and adds it to those before it.
+    async fn add_proved(
+        &self,
+        proved: &mut Vec<Proved>,
+        (key, index): (&[u8], u64),
+        receipt: Receipt,
+        link: Option<&ProofConsistency>,
+    ) -> Result<(), Error> {
+        check_index(&receipt, index)?;
+        let entry = self.included(&receipt, key)?;
+        // The receipts of a batch share a checkpoint: it is compared with the remembered one once.
+        if proved.last().is_none_or(|(_, last)| last.checkpoint_note != receipt.checkpoint_note) {
+            self.accept_with(signed(&receipt.checkpoint_note)?, link).await?;
+        }
+        proved.push((entry, receipt));
+        Ok(())
     }
 
     /// The node's word for the value of a put that a proof names.

@@ -10,7 +10,9 @@ use super::reads::{Proved, open};
 use super::{IncludedValue, VerifyingClient};
 use crate::client::{Condition, Delete, Put, Transact};
 use crate::error::{Error, VerificationError};
-use crate::wire::{BytesError, HexHash, Operation};
+use crate::wire::{
+    Appended, BytesError, HexHash, Operation, Proof, TransactionResponse, WithProof,
+};
 
 /// A write that is in the ledger. A delete has the empty value.
 #[derive(Clone, Debug)]
@@ -63,11 +65,11 @@ impl VerifyingClient {
             condition: put.condition,
         };
         let known = self.meet().await?;
-        let (key, is_new) = put.how.for_proof();
-        let told = put.transmit().await?;
+        let (key, is_new) = put.how.for_proof(self.proof_wanted(1).await);
+        let WithProof::<Appended> { response: told, proof } = put.transmit().await?;
         let told =
             Told { index: told.index, leaf_hash: told.leaf_hash, replayed: told.replayed, is_new };
-        self.confirm_one(sent, told, known, key).await
+        self.confirm_one(sent, told, proof, known, key).await
     }
 
     /// As [`VerifyingClient::put_or_replay_verified`], for a delete (made by [`Client::delete`](crate::Client::delete)).
@@ -77,11 +79,11 @@ impl VerifyingClient {
     pub async fn delete_verified(&self, mut delete: Delete<'_>) -> Result<Written, Error> {
         let sent = Sent { key: delete.key.clone(), condition: delete.condition, ..Sent::default() };
         let known = self.meet().await?;
-        let (key, is_new) = delete.how.for_proof();
-        let told = delete.transmit().await?;
+        let (key, is_new) = delete.how.for_proof(self.proof_wanted(1).await);
+        let WithProof::<Appended> { response: told, proof } = delete.transmit().await?;
         let told =
             Told { index: told.index, leaf_hash: told.leaf_hash, replayed: told.replayed, is_new };
-        self.confirm_one(sent, told, known, key).await
+        self.confirm_one(sent, told, proof, known, key).await
     }
 
     /// Sends a transaction (made by [`Client::transaction`](crate::Client::transaction)). Verifies each put and delete as
@@ -99,8 +101,9 @@ impl VerifyingClient {
         let sent = sent.collect::<Result<Vec<_>, _>>();
         let sent = sent.map_err(|error| Error::InvalidArgument(error.to_string()))?;
         let known = self.meet().await?;
-        let (key, is_new) = transaction.how.for_proof();
-        let told = transaction.transmit().await?;
+        let (key, is_new) = transaction.how.for_proof(self.proof_wanted(sent.len()).await);
+        let WithProof::<TransactionResponse> { response: told, proof } =
+            transaction.transmit().await?;
         let (length, replayed) = (sent.len(), told.replayed);
         if told.entries.len() != length {
             let text = format!("{length} writes have {} results", told.entries.len());
@@ -109,7 +112,7 @@ impl VerifyingClient {
         let told = told.entries.iter();
         let told =
             told.map(|one| Told { index: one.index, leaf_hash: one.leaf_hash, replayed, is_new });
-        let written = self.confirm(sent.into_iter().zip(told).collect(), known, key).await?;
+        let written = self.confirm(sent.into_iter().zip(told).collect(), proof, known, key).await?;
         for (position, one) in written.iter().enumerate() {
             let place =
                 (usize::from(one.transaction_position), usize::from(one.transaction_length));
@@ -127,10 +130,11 @@ impl VerifyingClient {
         &self,
         sent: Sent,
         told: Told,
+        proof: Option<Proof>,
         known: u64,
         idempotency_key: Option<String>,
     ) -> Result<Written, Error> {
-        Ok(self.confirm(vec![(sent, told)], known, idempotency_key).await?.swap_remove(0))
+        Ok(self.confirm(vec![(sent, told)], proof, known, idempotency_key).await?.swap_remove(0))
     }
 
     /// Verifies writes that the node acknowledged, and returns one result for each. `known` is how many entries the
@@ -138,11 +142,15 @@ impl VerifyingClient {
     pub(super) async fn confirm(
         &self,
         writes: Vec<(Sent, Told)>,
+        proof: Option<Proof>,
         known: u64,
         idempotency_key: Option<String>,
     ) -> Result<Vec<Written>, Error> {
         let wanted = writes.iter().map(|(sent, told)| (&sent.key[..], told.index)).collect();
-        let proved = self.prove(wanted).await.map_err(|error| unproved(error, idempotency_key))?;
+        let proved = self
+            .prove_with(wanted, proof)
+            .await
+            .map_err(|error| unproved(error, idempotency_key))?;
         // For each key, the size up to its newest write so far.
         let mut after = BTreeMap::<&[u8], u64>::new();
         let mut written = Vec::with_capacity(writes.len());

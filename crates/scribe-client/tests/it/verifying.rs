@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use futures::StreamExt as _;
 use scribe_client::wire::{
-    Appended, BulkLine, BulkReply, BulkResult, ConsistencyProof, HexHash, Problem,
+    Appended, BulkLine, BulkReply, BulkResult, ConsistencyProof, HexHash, Problem, Proof,
+    ProofConsistency, ProofWanted,
 };
 use scribe_client::{
     Client, Error, ErrorCode, FilePin, MemoryPin, VerificationError, VerifyingClient,
@@ -54,6 +55,8 @@ struct Ledger {
     published: Option<TreeSize>,
     /// The lines of uploads that were appended, by their idempotency keys.
     uploaded: BTreeMap<String, Appended>,
+    /// Whether it knows `Scribe-Prove`. Released nodes do not.
+    proves: bool,
 }
 
 impl Ledger {
@@ -65,6 +68,7 @@ impl Ledger {
             lie: Lie::None,
             published: None,
             uploaded: BTreeMap::new(),
+            proves: false,
         }
     }
 
@@ -152,7 +156,23 @@ impl Ledger {
             Some(index) => Prev::Version(LeafIndex::new(index as u64)),
         };
         let metadata = Metadata::new(content_type, pairs).unwrap();
-        Response::json(201, &self.append(key, &request.body, &metadata, prev))
+        let appended = self.append(key, &request.body, &metadata, prev);
+        let mut json = serde_json::to_value(appended).unwrap();
+        if let Some(proof) = self.proof(request, appended.index) {
+            json["proof"] = serde_json::to_value(proof).unwrap();
+        }
+        Response::json(201, &json)
+    }
+
+    fn proof(&self, request: &Request, index: u64) -> Option<Proof> {
+        let wanted = request.headers.get("scribe-prove").filter(|_| self.proves)?;
+        let (old, new) = (ProofWanted::parse(wanted).unwrap().pinned, self.tree.size());
+        let link = (0 < old && old < new.get()).then(|| {
+            let hashes = consistency::prove(&self.tree, TreeSize::new(old), new).unwrap();
+            let hashes = hashes.into_iter().filter(|_| self.lie != Lie::NoConsistency);
+            ProofConsistency::new(old, new.get(), hashes.map(HexHash::from).collect())
+        });
+        Some(Proof::new(vec![self.receipt(index)], link))
     }
 
     fn upload(&mut self, request: &Request) -> Response {
@@ -217,11 +237,16 @@ impl Ledger {
                 if self.lie == Lie::Value {
                     value.push(b'!');
                 }
-                let headers = vec![
+                let mut headers = vec![
                     ("scribe-index", index.to_string()),
                     ("scribe-timestamp", "1".to_owned()),
                     ("scribe-leaf-hash", leaf_hash(leaf).to_hex()),
                 ];
+                if let Some(proof) = self.proof(request, index as u64) {
+                    let proof = serde_json::to_vec(&proof).unwrap();
+                    headers.push(("scribe-proof-length", proof.len().to_string()));
+                    value = [proof, value].concat();
+                }
                 Response::Full(200, headers, value)
             }
             ("GET", ["v1", "proofs", "consistency"]) => {
@@ -561,4 +586,37 @@ async fn one_short_node_is_behind_and_all_short_nodes_lost_entries() {
     let silent = Server::start(|_| Response::HangUp).await;
     let error = client(&silent.url).checkpoint_verified().await.unwrap_err();
     assert!(matches!(error, Error::Transport(_)), "{error}");
+}
+
+// [PROOF-10]
+#[tokio::test]
+async fn write_and_read_take_one_request_unless_the_node_sends_no_proof() {
+    for (proves, requests) in [(true, 1), (false, 3)] {
+        let ledger = Ledger { proves, ..Ledger::of(["one"]) };
+        let world = World::with(ledger, MemoryPin::default()).await.unwrap();
+        world.client.checkpoint_verified().await.unwrap();
+        let sent = || std::mem::take(&mut *world.server.requests.lock().unwrap()).len();
+        sent();
+        world.client.put_verified(world.client.client().put("b", "two")).await.unwrap();
+        assert_eq!((sent(), world.pinned_size().await), (requests, Some(2)));
+        world.append("a", "x");
+        assert_eq!(world.read().await, "two");
+        assert_eq!((sent(), world.pinned_size().await), (requests, Some(3)));
+    }
+}
+
+// [PROOF-10] [PROOF-3] [PROOF-4]
+#[tokio::test]
+async fn proof_in_the_response_is_verified_as_any_other() {
+    for lie in [Lie::OtherEntry, Lie::OtherKey, Lie::NoConsistency] {
+        let ledger = Ledger { proves: true, ..Ledger::of(["one", "two", "three"]) };
+        let world = World::with(ledger, MemoryPin::default()).await.unwrap();
+        assert_eq!(world.read().await, "three");
+        world.lie(lie);
+        let put = world.client.put_verified(world.client.client().put("b", "three")).await;
+        assert!(matches!(put, Err(Error::Verification(_))), "{lie:?}: {put:?}");
+        let read = world.client.get_verified("b").await;
+        assert!(matches!(read, Err(Error::Verification(_))), "{lie:?}: {read:?}");
+        assert_eq!((world.server.targets().len(), world.pinned_size().await), (3, Some(3)));
+    }
 }

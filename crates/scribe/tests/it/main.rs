@@ -59,6 +59,7 @@ mod http_ledger;
 mod http_lists;
 mod http_meanings;
 mod http_pages;
+mod http_prove;
 mod http_receipts;
 mod http_tiles;
 mod http_tls;

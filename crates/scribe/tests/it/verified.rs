@@ -230,3 +230,17 @@ fn prove_compares_the_answer_with_the_question() {
     }
     served.stop();
 }
+
+// [WRITE-4] [WRITE-7]
+#[tokio::test(flavor = "multi_thread")]
+async fn next_part_is_appended_in_order_while_one_is_verified() {
+    let server = TestServer::start().await;
+    let ledger = verifying(&server);
+    let lines = (0..2_100).map(|at| BulkLine::put(b"k", at.to_string().as_bytes()).into_owned());
+    let mut outcomes = ledger.bulk_verified(stream::iter(lines));
+    let first = outcomes.next().await.unwrap().unwrap().unwrap().index().get();
+    assert_eq!(server.node.applied_size().get(), first + 2_000);
+    let indexes = outcomes.map_ok(|outcome| outcome.unwrap().index().get());
+    let indexes: Vec<_> = indexes.try_collect().await.unwrap();
+    assert_eq!(indexes, (first + 1..first + 2_100).collect::<Vec<_>>());
+}

@@ -12,6 +12,10 @@ pub const SCRIBE_REPLAYED: HeaderName = HeaderName::from_static(wire::HEADER_REP
 pub const SCRIBE_ERROR: HeaderName = HeaderName::from_static(wire::HEADER_ERROR);
 /// The read must see this index: clients read their own writes.
 pub const SCRIBE_MIN_INDEX: HeaderName = HeaderName::from_static(wire::HEADER_MIN_INDEX);
+/// The client asks for the proof of its write or read.
+pub const SCRIBE_PROVE: HeaderName = HeaderName::from_static(wire::HEADER_PROVE);
+/// So many bytes of proof stand before the value.
+pub const SCRIBE_PROOF_LENGTH: HeaderName = HeaderName::from_static(wire::HEADER_PROOF_LENGTH);
 /// The name that proxies use, too.
 pub const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 pub const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");

@@ -9,11 +9,11 @@ use http::header::{
 };
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
-use scribe_client::wire::{self, HEADER_META_PREFIX};
+use scribe_client::wire::{self, HEADER_META_PREFIX, ProofWanted};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
-use super::convert;
+use super::{convert, prove};
 use crate::http::app::{App, read_size};
 use crate::http::patience::Watch;
 use crate::http::reply::body::ReplyBody;
@@ -44,7 +44,8 @@ pub(crate) async fn answer(
     let (fields, source) = (&mut parts.headers, Source { caller, watch, body: &mut body });
     match (resource, &parts.method) {
         (KeyResource::Value, &Method::GET | &Method::HEAD) => {
-            get(app, caller, segment, query?, fields).await
+            let proof = prove::wanted(fields).filter(|_| parts.method == Method::GET);
+            get(app, caller, segment, query?, fields, proof).await
         }
         (KeyResource::Value, &Method::PUT) => {
             let query = query.map_err(ApiError::leaving_request_unread)?;
@@ -108,7 +109,7 @@ async fn put(
         .map_err(|error| ApiError::from_append(error, false))?;
     drop((value, room));
     wait_for(app, wait, appended.tree_size, appended.index).await?;
-    Ok(appended_reply(&appended, recycled(fields)))
+    Ok(appended_reply(app, caller, &appended, fields).await)
 }
 
 async fn delete(
@@ -144,7 +145,7 @@ async fn delete(
         .await
         .map_err(|error| ApiError::from_append(error, false))?;
     wait_for(app, wait, appended.tree_size, appended.index).await?;
-    Ok(appended_reply(&appended, recycled(fields)))
+    Ok(appended_reply(app, caller, &appended, fields).await)
 }
 
 /// Empties the request's header map for the reply; hyper reuses it for the next request. So nothing is allocated.
@@ -154,12 +155,26 @@ fn recycled(fields: &mut HeaderMap) -> HeaderMap {
     map
 }
 
-fn appended_reply(appended: &Appended, map: HeaderMap) -> Response<ReplyBody> {
+async fn appended_reply(
+    app: &App,
+    caller: &Caller,
+    appended: &Appended,
+    fields: &mut HeaderMap,
+) -> Response<ReplyBody> {
     let mut json = Vec::with_capacity(192);
     convert::write_appended(&mut json, appended);
+    let share = match prove::wanted(fields) {
+        None => None,
+        // Boxed, so that the future of a plain write stays small.
+        Some(wanted) => {
+            let entries = std::slice::from_ref(appended);
+            Box::pin(prove::add_to_write(app, caller, wanted, entries, &mut json)).await
+        }
+    };
     let mut reply = Response::new(ReplyBody::full(json));
+    reply.body_mut().hold(share);
     *reply.status_mut() = StatusCode::CREATED;
-    *reply.headers_mut() = map;
+    *reply.headers_mut() = recycled(fields);
     let fields = reply.headers_mut();
     fields.insert(CONTENT_TYPE, headers::JSON);
     fields.insert(headers::X_CONTENT_TYPE_OPTIONS, headers::NOSNIFF);
@@ -217,6 +232,7 @@ async fn get(
     segment: &str,
     query: Query<'_>,
     fields: &mut HeaderMap,
+    proof: Option<ProofWanted>,
 ) -> Reply {
     let key = key_path::decode(segment, query.key_encoding()?)?;
     caller.reads(&key)?;
@@ -237,6 +253,15 @@ async fn get(
         *reply.headers_mut() = recycled(fields);
         entry_headers(reply.headers_mut(), &entry, size)?;
         return Ok(reply);
+    }
+    if let Some(wanted) = proof
+        && !fields.contains_key(RANGE)
+    {
+        let mut head = HeaderMap::with_capacity(16);
+        entry_headers(&mut head, &entry, size)?;
+        if let Some(reply) = Box::pin(prove::read_reply(app, caller, wanted, &entry, head)).await {
+            return Ok(reply);
+        }
     }
     let value = entry.value();
     let range = match fields.get(RANGE) {

@@ -12,6 +12,7 @@ pub(crate) mod ledger;
 pub(crate) mod metrics;
 mod openapi;
 pub(crate) mod proofs;
+mod prove;
 pub(crate) mod receipts;
 pub(crate) mod table;
 pub(crate) mod tiles;

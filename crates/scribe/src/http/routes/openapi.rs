@@ -70,6 +70,8 @@ use utoipa::openapi::{
         wire::Operation,
         wire::Principal,
         wire::Problem,
+        wire::Proof,
+        wire::ProofConsistency,
         wire::Public,
         wire::PutOperation,
         wire::ReceiptWanted,
@@ -87,6 +89,9 @@ use utoipa::openapi::{
     ))
 )]
 struct Schemas;
+
+const PROVE: &str = "The tree size of the checkpoint that the client remembers, or 0. Asks for a `Proof`: a write's \
+    response has it as `proof`; a read's body begins with it, and `Scribe-Proof-Length` counts its bytes.";
 
 /// What the document says of a route.
 pub(super) struct Described {
@@ -110,6 +115,7 @@ pub(super) fn document(routes: impl Iterator<Item = Described>) -> OpenApi {
         let plain = |kind: Type| RefOr::<Schema>::from(ObjectBuilder::new().schema_type(kind));
         let fields = match &**name {
             "Cluster" | "LedgerInfo" => vec![("format", named("Format"))],
+            "Appended" | "TransactionResponse" => vec![("proof", named("Proof"))],
             "ArchiveState" => vec![("recorded", named("ArchiveRecord"))],
             "Version" => vec![
                 ("author", plain(Type::String)),
@@ -173,6 +179,7 @@ impl Described {
                         .name(*name)
                         .parameter_in(place.clone())
                         .required(Required::False)
+                        .description((*name == "Scribe-Prove").then_some(PROVE))
                         .schema(Some(text())),
                 );
             }

@@ -48,8 +48,14 @@ pub(crate) struct RouteSpec {
 const JSON: &str = "application/json";
 const BYTES: &str = "application/octet-stream";
 const READ_HEADERS: &[&str] = &["Scribe-Min-Index"];
-const WRITE_HEADERS: &[&str] =
-    &["Idempotency-Key", "If-Match", "If-None-Match", "Content-Type", "Scribe-Meta-*"];
+const WRITE_HEADERS: &[&str] = &[
+    "Idempotency-Key",
+    "If-Match",
+    "If-None-Match",
+    "Content-Type",
+    "Scribe-Meta-*",
+    "Scribe-Prove",
+];
 
 /// The first row that matches a request counts.
 #[rustfmt::skip]
@@ -61,11 +67,11 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
     RouteSpec { method: HttpMethod::Get, path: "/v1/keys/{key}", id: "get", summary: "Read a key's value",
         needs: Needs::Read, purpose: Purpose::Read, label: Route::Get, serve: None,
         query: &["key_encoding", "index", "at", "consistency"],
-        headers: &["Scribe-Min-Index", "If-None-Match", "If-Match", "Range", "If-Range"], body: None,
+        headers: &["Scribe-Min-Index", "If-None-Match", "If-Match", "Range", "If-Range", "Scribe-Prove"], body: None,
         status: StatusCode::OK, answer: (BYTES, "") },
     RouteSpec { method: HttpMethod::Delete, path: "/v1/keys/{key}", id: "delete", summary: "Append a tombstone",
         needs: Needs::Write, purpose: Purpose::Other, label: Route::Delete, serve: None,
-        query: &["key_encoding", "wait"], headers: &["Idempotency-Key", "If-Match", "If-None-Match"], body: None,
+        query: &["key_encoding", "wait"], headers: &["Idempotency-Key", "If-Match", "If-None-Match", "Scribe-Prove"], body: None,
         status: StatusCode::CREATED, answer: (JSON, "Appended") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/keys/{key}/history", id: "history", summary: "List a key's versions, newest first",
         needs: Needs::List, purpose: Purpose::Read, label: Route::History, serve: None,
@@ -93,7 +99,7 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
         status: StatusCode::OK, answer: (JSON, "ReceiptsResponse") },
     RouteSpec { method: HttpMethod::Post, path: "/v1/transactions", id: "transact", summary: "Append several entries, all or nothing",
         needs: Needs::Write, purpose: Purpose::Other, label: Route::Transaction, serve: Some(|| post(transactions::transaction)),
-        query: &["wait"], headers: &["Idempotency-Key"], body: Some((JSON, "TransactionRequest")),
+        query: &["wait"], headers: &["Idempotency-Key", "Scribe-Prove"], body: Some((JSON, "TransactionRequest")),
         status: StatusCode::CREATED, answer: (JSON, "TransactionResponse") },
     RouteSpec { method: HttpMethod::Post, path: "/v1/entries", id: "upload", summary: "Append many entries, one line each",
         needs: Needs::Write, purpose: Purpose::Other, label: Route::Bulk, serve: Some(|| post(bulk::upload)),

@@ -16,6 +16,7 @@ use scribe_proof::leaf::LeafKind;
 
 use super::convert::{self, View};
 use super::keys::{check_wait, wait_for};
+use super::prove;
 use crate::http::app::{App, read_size};
 use crate::http::patience::Watch;
 use crate::http::reply::error::{ApiError, Reply, bad_json, json_bytes, json_reply};
@@ -59,6 +60,7 @@ pub(crate) async fn transaction(
     let wait = check_wait(&app, query.wait()?)?;
     drop(query);
     let idempotency_key = query::idempotency_key(request.headers())?;
+    let proof = prove::wanted(request.headers());
     let body = read_json(&app, request, limits::JSON_BODY_LENGTH_MAX).await?;
     let wire: wire::TransactionRequest =
         wire::json::from_slice(&body.bytes).map_err(|error| bad_json(&error))?;
@@ -100,8 +102,16 @@ pub(crate) async fn transaction(
     if let Some(last) = appended.tree_size.last_index() {
         wait_for(&app, wait, appended.tree_size, last).await?;
     }
-    let json = serde_json::to_vec(&convert::transaction_response(&appended)).unwrap_or_default();
+    let mut json =
+        serde_json::to_vec(&convert::transaction_response(&appended)).unwrap_or_default();
+    let share = match proof {
+        None => None,
+        Some(wanted) => {
+            prove::add_to_write(&app, &caller, wanted, &appended.entries, &mut json).await
+        }
+    };
     let mut reply = json_bytes(StatusCode::CREATED, json);
+    reply.body_mut().hold(share);
     if appended.replayed {
         reply.headers_mut().insert(headers::SCRIBE_REPLAYED, headers::TRUE);
     }
