@@ -27,6 +27,8 @@ class Liar(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Forwarder)
         self.node_port, self.url = int(node.url.rpartition(":")[2]), f"http://127.0.0.1:{self.server_port}"
         self.path: Callable[[str], str] = lambda path: path
+        self.dropped: tuple[str, ...] = ("scribe-prove",)
+        """Headers that the node does not get: it answers as a released one. `test_along.py` has the other lies."""
         self.invented: dict[str, bytes] = {}
         self.request: Forge = lambda path, body: body
         self.answer: Forge = lambda path, body: body
@@ -46,7 +48,9 @@ class Forwarder(BaseHTTPRequestHandler):
         body = self.server.request(name, self.rfile.read(int(self.headers.get("content-length", 0))))
         status, headers, found = 200, {}, self.server.invented.get(self.path.partition("?")[0])
         if found is None:
-            headers = {key: value for key, value in self.headers.items() if key.lower() != "content-length"}
+            headers = {
+                key: value for key, value in self.headers.items() if key.lower() not in ("content-length", *self.server.dropped)
+            }
             node = HTTPConnection("127.0.0.1", self.server.node_port)
             node.request(self.command, self.server.path(self.path), body, headers)
             answer = node.getresponse()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Iterable, Iterator, Sized
 from typing import Any, Literal, TypeVar, Unpack, cast, overload
 
@@ -27,7 +28,7 @@ from .entries import (
 from .errors import ScribeError
 from .pools import Pool, Pools
 from .sent import Sent
-from .steps import END, Answer, Emit, Lost, Next, Pause, Read, Run, Send, Steps
+from .steps import END, Answer, Both, Emit, Lost, Next, Pause, Read, Run, Send, Steps
 from .transaction import Transaction
 from .transport import CLOSED, CLOSED_UNSENT, FAILURES, be_patient, fields, limit, lost, new_client, request
 
@@ -147,7 +148,7 @@ class AsyncLedger:
         """See `Ledger.put_many`. The writes may also come from an asynchronous iterator."""
         total = len(writes) if isinstance(writes, Sized) else None
         source = aiter(writes) if isinstance(writes, AsyncIterable) else iter(writes)
-        return self._drive(self._core.put_many(total, progress), source)
+        return self._drive(self._core.put_many(total, progress, isinstance(writes, (list, tuple))), source)
 
     def transaction(self) -> Transaction[Awaitable[list[IncludedValue]]]:
         """See `Ledger.transaction`. Await its `commit()`."""
@@ -159,9 +160,9 @@ class AsyncLedger:
         await self._run(self._core.append(sent, wait))
         return Appended(sent.index, sent.timestamp_ms, sent.leaf_hash, lambda: self._run(self._core.write_proof(sent)))
 
-    async def _run(self, steps: Steps[T]) -> T:
+    async def _run(self, steps: Steps[T], closed: threading.Event | None = None) -> T:
         """Carries out steps that hand nothing over before their result."""
-        [result] = [found async for found in self._drive(steps, hand_over_result=True)]
+        [result] = [found async for found in self._drive(steps, hand_over_result=True, closed=closed)]
         return cast(T, result)
 
     async def _drive(
@@ -169,10 +170,11 @@ class AsyncLedger:
         steps: Steps[Any],
         writes: Iterator[Any] | AsyncIterator[Any] | None = None,
         hand_over_result: bool = False,
+        closed: threading.Event | None = None,
     ) -> AsyncGenerator[Any, None]:
         """Carries out steps, and yields what they hand over."""
         stream: Stream | None = None
-        closed = self._pools.closed
+        closed = closed or self._pools.closed
         pieces: AsyncIterator[bytes] | None = None
         reply: Any = None
         try:
@@ -185,6 +187,8 @@ class AsyncLedger:
                         await asyncio.sleep(seconds)
                     case Run(function):
                         reply = await asyncio.to_thread(function)
+                    case Both(first, second):
+                        reply = await asyncio.gather(self._run(first, closed), self._run(second, closed))
                     case Next():
                         if isinstance(writes, AsyncIterator):
                             reply = await anext(writes, END)

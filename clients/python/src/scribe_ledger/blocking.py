@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import os
+import threading
 from collections.abc import Callable, Generator, Iterable, Iterator, Sized
+from concurrent.futures import Future
+from functools import partial
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, Unpack, overload
 
 import httpx2
 
 from .core import At, Core, is_verified
+from .direct import Client, is_plain
 from .entries import (
     Appended,
     Checkpoint,
@@ -27,7 +31,7 @@ from .errors import ScribeError
 from .files import Store
 from .pools import Pool, Pools
 from .sent import Sent
-from .steps import END, Answer, Emit, Lost, Next, Pause, Read, Run, Send, Steps
+from .steps import END, Answer, Both, Emit, Lost, Next, Pause, Read, Run, Send, Steps
 from .transaction import Transaction
 from .transport import CLOSED, CLOSED_UNSENT, FAILURES, be_patient, fields, limit, lost, new_client, request
 
@@ -35,7 +39,7 @@ if TYPE_CHECKING:
     import pyarrow
 
 T = TypeVar("T")
-Stream = tuple[httpx2.Response, Pool[httpx2.Client]]
+Stream = tuple[httpx2.Response, Pool[Client]]
 Progress = Callable[[int, int | None], object]
 File = str | os.PathLike[str] | Store
 
@@ -68,7 +72,7 @@ class Ledger:
 
     def __init__(self, core: Core) -> None:
         self._core = core
-        self._pools: Pools[httpx2.Client] = Pools()
+        self._pools: Pools[Client] = Pools()
         self.unverified = NodesWord(self)
 
     def __repr__(self) -> str:
@@ -172,9 +176,10 @@ class Ledger:
         """Sends any number of writes, while you iterate over their results.
 
         Results come in order: what was verified, or why this one write was refused. What ends the upload is raised.
+        Of a list or a tuple, the next part of up to 1,000 writes is sent while one is verified.
         """
         total = len(writes) if isinstance(writes, Sized) else None
-        return self._drive(self._core.put_many(total, progress), iter(writes))
+        return self._drive(self._core.put_many(total, progress, isinstance(writes, (list, tuple))), iter(writes))
 
     def transaction(self) -> Transaction[list[IncludedValue]]:
         """Writes that take effect together or not at all: `ledger.transaction().put(…).delete(…).check(…).commit()`."""
@@ -192,9 +197,9 @@ class Ledger:
         self._run(self._core.append(sent, wait))
         return Appended(sent.index, sent.timestamp_ms, sent.leaf_hash, lambda: self._run(self._core.write_proof(sent)))
 
-    def _run(self, steps: Steps[T]) -> T:
+    def _run(self, steps: Steps[T], closed: threading.Event | None = None) -> T:
         """Carries out steps that hand nothing over before their result."""
-        drive = self._drive(steps)
+        drive = self._drive(steps, None, closed)
         try:
             next(drive)
         except StopIteration as end:
@@ -202,10 +207,25 @@ class Ledger:
             return result
         raise AssertionError("a step handed something over")
 
-    def _drive(self, steps: Steps[T], writes: Iterator[Any] | None = None) -> Generator[Any, None, T]:
+    def _both(self, both: Both, closed: threading.Event) -> tuple[Any, Any]:
+        second: Future[Any] = Future()
+
+        def run() -> None:
+            try:
+                second.set_result(self._run(both.second, closed))
+            except BaseException as error:
+                second.set_exception(error)
+
+        # A daemon, so that an interrupted program need not wait for it.
+        threading.Thread(target=run, daemon=True).start()
+        return self._run(both.first, closed), second.result()
+
+    def _drive(
+        self, steps: Steps[T], writes: Iterator[Any] | None = None, closed: threading.Event | None = None
+    ) -> Generator[Any, None, T]:
         """Carries out steps, and yields what they hand over."""
         stream: Stream | None = None
-        closed = self._pools.closed
+        closed = closed or self._pools.closed
         pieces: Iterator[bytes] = iter(())
         reply: Any = None
         try:
@@ -218,6 +238,8 @@ class Ledger:
                         closed.wait(seconds)
                     case Run(function):
                         reply = function()
+                    case Both() as both:
+                        reply = self._both(both, closed)
                     case Next():
                         reply = next(writes, END) if writes else END
                     case Read():
@@ -247,7 +269,7 @@ class Ledger:
         self._release(stream[1])
         return None
 
-    def _release(self, pool: Pool[httpx2.Client]) -> None:
+    def _release(self, pool: Pool[Client]) -> None:
         if self._pools.release(pool):
             pool.client.close()
 
@@ -256,10 +278,13 @@ class Ledger:
         pool, stream = self._pools.take(send), None
         try:
             if pool is None:
-                verify = self._core.addresses[send.server].ssl_context()
-                pool, unused = self._pools.add(send, new_client(httpx2.Client, self._core, send.server, verify))
+                address = self._core.addresses[send.server]
+                client = new_client(partial(Client, address.url), self._core, send.server, address.ssl_context())
+                pool, unused = self._pools.add(send, client)
                 if unused:
                     unused.client.close()
+            if pool.client.direct and is_plain(send.call):
+                return pool.client.direct.send(send.call, send.timeout), None
             built = pool.client.build_request(**request(self._core, send), extensions={"trace": pool.trace})
             response = pool.client.send(built, stream=True)
             if send.call.stream and response.is_success:

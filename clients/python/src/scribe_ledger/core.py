@@ -18,7 +18,9 @@ from functools import partial
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
 
+from . import many
 from .address import Address
+from .along import Along, along, split_value
 from .answer import ANSWER_MAX, HISTORY, LATEST, LIST, Found, Question, verify_answer
 from .answers import (
     Events,
@@ -65,14 +67,13 @@ from .errors import (
 )
 from .files import FileStore, Pin, Store
 from .leaves import BUNDLE_MAX, WIDTH, bundle_path, verify_bundle
-from .sent import Sent, reopen_overtaken
-from .steps import END, Answer, Call, Emit, Next, Pause, Read, Run, Send, Steps
+from .sent import Sent
+from .steps import Answer, Call, Emit, Pause, Read, Run, Send, Steps
 from .verify import RECEIPT_MAX, Note, Proof, Trust, check, check_consistency, parse_leaf, verify
 
 T = TypeVar("T")
 At = int | datetime
 
-PART_MAX = 1024 * 1024  # bytes of one part of an upload: the limit of many proxies
 PAGE = 1_000
 ATTEMPT_TIMEOUT = 12.0
 
@@ -129,6 +130,11 @@ class Core:
         """How many entries the ledger has at least. Nothing older is "latest", "now" or a new write."""
         pinned = self._pin.note
         return max(pinned.size if pinned else 0, self._acknowledged)
+
+    def _ask_proof(self) -> dict[str, str]:
+        """The header that asks for receipts, and for the consistency proof from the remembered checkpoint."""
+        pinned = self._pin.note
+        return {"scribe-prove": str(pinned.size if pinned else 0)}
 
     # Sending
 
@@ -217,21 +223,25 @@ class Core:
             raise InvalidArgument(f"the remembered checkpoint is of {visible(pinned.origin)}, which is not trusted")
         return self._trust
 
-    def accept(self, note: Note) -> Steps[None]:
+    def accept(self, note: Note, came: Along | None = None) -> Steps[None]:
         """Compares a verified checkpoint with the remembered one, and remembers the larger."""
         while note is not self._consistent:
             pinned = self._pin.note
             if pinned:
-                yield from self._compare(pinned, note)
-            if (pinned and note.size <= pinned.size) or (yield Run(partial(self._pin.replace, pinned, note))):
+                yield from self._compare(pinned, note, came)
+            replace = partial(self._pin.replace, pinned, note)
+            if (pinned and note.size <= pinned.size) or ((yield Run(replace)) if self._pin.is_stored else replace()):
                 self._consistent = note
 
-    def _compare(self, pinned: Note, note: Note) -> Steps[None]:
+    def _compare(self, pinned: Note, note: Note, came: Along | None) -> Steps[None]:
         old, new = sorted((pinned, note), key=lambda found: found.size)
         hashes: list[str] = []
         try:
             check(old.origin == new.origin, "the checkpoints are of different ledgers")
-            if 0 < old.size < new.size:
+            # Another call may have moved the remembered checkpoint since the request.
+            if 0 < old.size < new.size and came and came.sizes == (old.size, new.size):
+                hashes = came.hashes
+            elif 0 < old.size < new.size:
                 call = get("/v1/proofs/consistency", {"old": old.size, "new": new.size}, doubted=(*Call.doubted, "future"))
                 hashes = yield from self.send(call, lambda answer: member(json_object(answer), "hashes", list))
             proof = [bytes.fromhex(str(found)) for found in hashes]
@@ -302,14 +312,17 @@ class Core:
             text = f"the node's ledger has the keys {visible(keys)}, and none is trusted; it was sent no write"
             raise VerificationFailed("origin", text)
 
-    def prove(self, wanted: Sequence[tuple[bytes, int]]) -> Steps[list[Proof]]:
-        """Fetches and verifies receipts for these versions."""
-        if len(wanted) > PAGE:
+    def prove(self, wanted: Sequence[tuple[bytes, int]], came: Along | None = None) -> Steps[list[Proof]]:
+        """Verifies receipts for these versions. Fetches them, unless they `came` with a response."""
+        if len(wanted) > PAGE and not came:
             return (yield from self.prove(wanted[:PAGE])) + (yield from self.prove(wanted[PAGE:]))
         trust = yield from self.trust()
-        asked = [{**to_json("key", key), "index": index} for key, index in wanted]
-        call = post("/v1/receipts", json.dumps({"entries": asked}).encode(), "application/json")
-        found = yield from self.send(call, lambda answer: member(json_object(answer), "receipts", list))
+        if came:
+            found = [{"receipt": text} for text in came.receipts]
+        else:
+            asked = [{**to_json("key", key), "index": index} for key, index in wanted]
+            call = post("/v1/receipts", json.dumps({"entries": asked}).encode(), "application/json")
+            found = yield from self.send(call, lambda answer: member(json_object(answer), "receipts", list))
         if len(found) != len(wanted):
             raise UnexpectedAnswer(f"{len(wanted)} receipts were asked for, found {len(found)}")
         proofs = []
@@ -329,7 +342,7 @@ class Core:
             if proof.leaf_index != index:
                 raise VerificationFailed("key", f"the receipt is for index {proof.leaf_index}, not for {index}", text)
             proof.check_key(key)
-            yield from self.accept(proof.note)
+            yield from self.accept(proof.note, came)
             proofs.append(proof)
         return proofs
 
@@ -337,34 +350,41 @@ class Core:
 
     def fetch(self, key: Key, index: int | None, at: At | None) -> Steps[Unverified | None]:
         """A value, by the node's word. `None` if the node says that there is none."""
+        return (yield from self._fetch(key, index, at, {}))[0]
+
+    def _fetch(
+        self, key: Key, index: int | None, at: At | None, headers: dict[str, str]
+    ) -> Steps[tuple[Unverified | None, Along | None]]:
         name = key_bytes(key)
-        call = self._for_key("GET", name, query={"index": index, "at": _at(at)}, missing="possible")
+        call = self._for_key("GET", name, query={"index": index, "at": _at(at)}, headers=headers, missing="possible")
         try:
             answer = yield from self.send(call, lambda answer: answer)
         except Refused as error:
             if is_missing(error):
-                return None
+                return None, None
             raise
         found, at_ms = answer.headers.get("scribe-index", ""), answer.headers.get("scribe-timestamp", "")
         if not (found.isascii() and found.isdigit() and at_ms.isascii() and at_ms.isdigit()) or index not in (None, int(found)):
             raise UnexpectedAnswer("the answer has no headers of a ledger's value, or those of another version")
         prefix = "scribe-meta-"
         metadata = {k.removeprefix(prefix): v for k, v in answer.headers.items() if k.startswith(prefix)}
-        return Unverified(
+        came, value = split_value(answer)
+        version = Unverified(
             key_bytes=name,
             index=int(found),
             kind="put",
             timestamp_ms=int(at_ms),
-            value=answer.body,
+            value=value,
             content_type=answer.headers.get("content-type", ""),
             metadata=metadata,
         )
+        return version, came
 
     def get(self, key: Key, index: int | None, at: At | None) -> Steps[IncludedValue | None]:
-        found = yield from self.fetch(key, index, at)
+        found, came = yield from self._fetch(key, index, at, self._ask_proof())
         if found is None:
             return None
-        [proof] = yield from self.prove([(found.key_bytes, found.index)])
+        [proof] = yield from self.prove([(found.key_bytes, found.index)], came)
         _asked(_is_before(proof, at), f"a read at {_at(at)} does not see entry {found.index}", proof)
         value = found.value or b""
         proof.check_value(value)
@@ -582,7 +602,7 @@ class Core:
 
     def append(self, sent: Sent, wait: str) -> Steps[Sent]:
         """Sends one write. It is durable when this returns, and published or archived if `wait` says so."""
-        headers = {"idempotency-key": sent.idempotency_key}
+        headers = {"idempotency-key": sent.idempotency_key} | ({} if wait == "appended" else self._ask_proof())
         if sent.content_type:
             headers["content-type"] = sent.content_type
         for name, text in sent.metadata.items():
@@ -609,7 +629,7 @@ class Core:
         return (yield from self.write_proof(sent))
 
     def write_proof(self, sent: Sent) -> Steps[IncludedValue]:
-        [found] = yield from self.confirm([sent])
+        [found] = yield from self.confirm([sent], came=sent.came)
         return found
 
     def transact(self, body: bytes, writes: list[Sent], wait: str) -> Steps[list[IncludedValue]]:
@@ -617,22 +637,24 @@ class Core:
         yield from self.meet()
         known, key = self.known(), writes[0].idempotency_key
 
-        def read(answer: Answer) -> None:
-            entries = member(json_object(answer), "entries", list)
+        def read(answer: Answer) -> Along | None:
+            told = json_object(answer)
+            entries = member(told, "entries", list)
             if len(entries) != len(writes):
                 raise UnexpectedAnswer(f"a transaction of {len(writes)} writes has {len(entries)} results")
             for sent, entry in zip(writes, entries, strict=True):
                 sent.acknowledged(entry)
                 sent.known, sent.replayed = known, answer.headers.get("scribe-replayed") == "true"
+            return along(told.get("proof"))
 
-        headers = {"content-type": "application/json", "idempotency-key": key}
-        yield from self.send(get("/v1/transactions", {"wait": wait}, "POST", headers=headers, body=body), read, key)
-        return (yield from self.confirm(writes, together=True))
+        headers = {"content-type": "application/json", "idempotency-key": key} | self._ask_proof()
+        came = yield from self.send(get("/v1/transactions", {"wait": wait}, "POST", headers=headers, body=body), read, key)
+        return (yield from self.confirm(writes, together=True, came=came))
 
-    def confirm(self, sent: Sequence[Sent], together: bool = False) -> Steps[list[IncludedValue]]:
+    def confirm(self, sent: Sequence[Sent], together: bool = False, came: Along | None = None) -> Steps[list[IncludedValue]]:
         """Verifies writes that were acknowledged: in order for each key, or `together` as one transaction."""
         try:
-            proofs = yield from self.prove([(write.key, write.index) for write in sent])
+            proofs = yield from self.prove([(write.key, write.index) for write in sent], came)
             newest: dict[bytes, int] = {}
             for position, (write, proof) in enumerate(zip(sent, proofs, strict=True)):
                 place = (proof.leaf.position, proof.leaf.length, write.index - sent[0].index)
@@ -652,41 +674,10 @@ class Core:
             # "Unreachable" would say that nothing was written. Sending the write again fetches its proof.
             raise OutcomeUnknown(sent[0].idempotency_key, error, sent[0].index) from error
 
-    def put_many(self, total: int | None, progress: Callable[[int, int | None], object] | None) -> Steps[None]:
-        done, waiting = 0, None
-        while True:
-            part: list[tuple[Sent, bytes]] = []
-            length = 0
-            while len(part) < PAGE:
-                if waiting is None:
-                    write = yield Next()
-                    if write is END:
-                        break
-                    waiting = Sent.line_of(write)
-                if part and length + len(waiting[1]) >= PART_MAX:
-                    break
-                part.append(waiting)
-                length, waiting = length + len(waiting[1]), None
-            if not part:
-                return
-            yield from self.meet()
-            for sent, _ in part:
-                sent.known = self.known()
-            failed = yield from self._upload(part)
-            if not failed and any(sent.attempts > 1 for sent, _ in part):
-                failed = yield from self._upload(reopen_overtaken([sent for sent, _ in part]))
-            known = [sent for sent, _ in part if sent.index >= 0]
-            proved = iter((yield from self.confirm(known)) if known else ())
-            for sent, _ in part:
-                if sent.index < 0 and (sent.error is None or sent.error is failed):
-                    if isinstance(failed, OutcomeUnknown):
-                        raise OutcomeUnknown(sent.idempotency_key, failed.last)
-                    raise failed or UnexpectedAnswer("the node gave no result for a write")
-                result = next(proved) if sent.index >= 0 else sent.error
-                done += 1
-                if progress:
-                    progress(done, total)
-                yield Emit(result)
+    def put_many(
+        self, total: int | None, progress: Callable[[int, int | None], object] | None, ahead: bool = False
+    ) -> Steps[None]:
+        return many.put_many(self, total, progress, ahead)
 
     def _upload(self, part: list[tuple[Sent, bytes]]) -> Steps[ScribeError | None]:
         """Sends lines until each has a result. Returns why some have none; then no later line was sent."""

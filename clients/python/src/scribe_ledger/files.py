@@ -82,6 +82,7 @@ class Pin:
 
     def __init__(self, store: Store | None) -> None:
         self._store, self._lock = store, threading.Lock()
+        self.is_stored = store is not None
         renew_after_fork(self)
         text = store.load() if store else None
         try:

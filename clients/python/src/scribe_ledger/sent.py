@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from .along import Along, along
 from .answers import member, to_json
 from .entries import IncludedValue, Key, Write, included_value, key_bytes, value_bytes
 from .errors import InvalidArgument, ScribeError, VerificationFailed
@@ -53,6 +54,8 @@ class Sent:
     replayed: bool = False
     attempts: int = 0
     """How often an upload sent it."""
+    came: Along | None = None
+    """The proof that came with the acknowledgement."""
 
     @staticmethod
     def put(key: Key, value: str | bytes | None, if_absent: bool = False, if_index: int | None = None, **more: Any) -> Sent:
@@ -94,6 +97,7 @@ class Sent:
         self.index, self.timestamp_ms = member(result, "index", int), member(result, "timestamp_ms", int)
         self.leaf_hash = member(result, "leaf_hash", str)
         self.replayed = isinstance(result, dict) and result.get("replayed") is True
+        self.came = along(result.get("proof")) if isinstance(result, dict) else None
 
     def check(self, proof: Proof) -> IncludedValue:
         """Compares the entry in the ledger with what was sent."""

@@ -64,6 +64,13 @@ class Emit(NamedTuple):
     value: Any
 
 
+class Both(NamedTuple):
+    """Carry out two runs of steps at the same time. They hand nothing over. Answered with the two results."""
+
+    first: Steps[Any]
+    second: Steps[Any]
+
+
 class Answer(NamedTuple):
     status: int
     headers: Mapping[str, str]
@@ -78,5 +85,5 @@ class Lost(NamedTuple):
     text: str
 
 
-Step = Send | Read | Pause | Run | Next | Emit
+Step = Send | Read | Pause | Run | Next | Emit | Both
 Steps = Generator[Step, Any, T]

@@ -22,6 +22,7 @@ RECEIPT_MAX = 196_608
 NOTE_MAX = 131_072
 POLICY_MAX = 262_144
 NOT_ASSERTED = 2**64 - 1
+NOTES_KEPT = 16  # the nodes of a cluster, and concurrent calls, show several checkpoints in turn
 KINDS = {1: "put", 2: "delete", 3: "system"}
 
 _CONTROL = re.compile("[\0-\x1f\x7f-\x9f]")
@@ -167,7 +168,7 @@ class Trust:
         self._witnesses: dict[str, Key] = {}
         self._rules: dict[str, Callable[[set[str]], bool]] = {"none": lambda _: True}
         self._quorum = "none"
-        self._accepted: Note | None = None
+        self._accepted: dict[str, Note] = {}
         try:
             if self.is_key:
                 self.logs.append(Key(text.strip(_SPACES), 1))
@@ -218,13 +219,12 @@ class Trust:
         return lambda cosigners: sum(rule(cosigners) for rule in rules) >= need
 
     def read(self, text: str) -> Note:
-        """Parses a note, or returns the one accepted last if it is the same: most receipts share a checkpoint."""
-        last = self._accepted
-        return last if last is not None and last.text == text else Note(text)
+        """Parses a note, or returns an accepted one with the same text: most receipts share a checkpoint."""
+        return self._accepted.get(text) or Note(text)
 
     def evaluate(self, note: Note) -> None:
         """Checks that a log with this origin signed, the quorum cosigned, and no signature of a known key is wrong."""
-        if note is self._accepted:
+        if self._accepted.get(note.text) is note:
             return
         # Each key is looked at: the signatures of other logs count for nothing, but must fit.
         signed = any([log.signed(note) and log.name == note.origin for log in self.logs])
@@ -235,7 +235,8 @@ class Trust:
         cosigners = {name for name, key in self._witnesses.items() if key.signed(note)}
         if not self._rules[self._quorum](cosigners):
             raise VerificationFailed("signature", f"too few cosignatures: {len(cosigners)}", note.text)
-        self._accepted = note
+        # A new dictionary, because other threads may read the old one.
+        self._accepted = dict([*self._accepted.items(), (note.text, note)][-NOTES_KEPT:])
 
 
 # Leaves

@@ -1,0 +1,84 @@
+"""The proof that comes with a write or a read, and what else saves the client time."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from test_forgery import Liar, fails
+
+import scribe_ledger as scribe
+from conftest import Node
+from scribe_ledger import verify
+
+
+@pytest.fixture
+def proxy(node: Node) -> Iterator[Liar]:
+    found = Liar(node)
+    found.dropped = ()
+    yield found
+    found.shutdown()
+    found.server_close()
+
+
+@pytest.mark.parametrize(("dropped", "requests"), [((), 1), (("scribe-prove",), 3)])
+def test_requests(node: Node, connect: Any, proxy: Liar, dropped: tuple[str, ...], requests: int) -> None:
+    """[PROOF-10] one request, also when the pin moves; receipt and consistency proof are fetched from a released node"""
+    asked: list[str] = []
+    proxy.dropped = dropped
+    proxy.request = lambda path, body: asked.append(path) or body
+    ledger, other = connect(proxy.url, vkey=node.vkey), connect(node.url, vkey=node.vkey)
+    size = ledger.put("a", "1", content_type="a/b", metadata={"m": "1"}).tree_size
+    wait = getattr(ledger, "_wait", lambda result: result)
+    for call in (
+        lambda: ledger.put("b", "2"),
+        lambda: ledger.get("a"),
+        lambda: ledger.delete("b"),
+        lambda: wait(ledger.transaction().put("b", "3").put("c", "4").commit())[1],
+    ):
+        other.put("other", "moves the checkpoint")
+        asked.clear()
+        found = call()
+        assert len(asked) == requests and found.tree_size > size, asked
+        size = found.tree_size
+    found = ledger.get("a")
+    assert (found.value, found.content_type, found.metadata) == (b"1", "a/b", {"m": "1"})
+
+
+def test_forged_proof(node: Node, connect: Any, proxy: Liar) -> None:
+    """[PROOF-10] [PROOF-3] [PROOF-4] it is verified as any other"""
+    ledger = connect(proxy.url, vkey=node.vkey)
+    old = ledger.put("a", "1")
+
+    def with_old_receipt(_: str, body: bytes) -> bytes:
+        return json.dumps(json.loads(body) | {"proof": {"receipts": [old.receipt]}}).encode()
+
+    proxy.answer = with_old_receipt
+    fails(lambda: ledger.put("a", "1"), "sent")
+    proxy.answer = lambda _, body: re.sub(rb'(?<="hashes":\[")\w{64}', b"0" * 64, body)
+    fails(lambda: ledger.put("a", "1"), "consistency")
+    fails(lambda: ledger.get("a"), "consistency")
+    proxy.answer = lambda _, body: body[:-1] + b"9"
+    fails(lambda: ledger.get("a"), "value")
+
+
+def test_signatures_are_checked_once(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    """[PROOF-10] also if checkpoints come in turn"""
+    checked, fits = [], verify.signature_fits
+    monkeypatch.setattr(verify, "signature_fits", lambda *given: checked.append(given) or fits(*given))
+    with scribe.connect(node.url, vkey=node.vkey) as ledger:
+        for entry in [ledger.put("a", "1"), ledger.put("a", "2")] * 2:
+            ledger.verify(entry.receipt)
+    assert len(checked) == 2
+
+
+@pytest.mark.parametrize(("kind", "appended"), [(list, 2_000), (iter, 1_000)])
+def test_next_part_is_sent_ahead(ledger: Any, kind: Any, appended: int) -> None:
+    """[WRITE-7] [WRITE-4] only of writes that are at hand, and in order"""
+    results = ledger.put_many(kind([("k", str(number)) for number in range(2_100)]))
+    first = next(results)
+    assert ledger.unverified.get("k").text == str(appended - 1)
+    assert [(entry.index - first.index, entry.text) for entry in results] == [(n, str(n)) for n in range(1, 2_100)]
