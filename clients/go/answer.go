@@ -234,9 +234,9 @@ func (l *Ledger) answer(ctx context.Context, asked question, at *uint64) (*answe
 	if told, err := strconv.ParseUint(header.Get("Scribe-Tree-Size"), 10, 64); err == nil && at != nil && told < *at {
 		size = &told
 	}
-	found, err := verifyAnswer(text, l.trust.check, asked, size, true)
+	found, err := verifyAnswer(text, l.checkSigned, asked, size, true)
 	if err == nil {
-		err = l.accept(ctx, found.checkpoint)
+		err = l.accept(ctx, found.checkpoint, nil)
 	}
 	if err == nil && at != nil && found.at < *at {
 		err = l.checkInside(ctx, found.at, *at, text)

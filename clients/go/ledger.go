@@ -31,6 +31,8 @@ type Ledger struct {
 	trust  *Trust
 	// The note that was accepted last. Most receipts come with the same one.
 	accepted atomic.Pointer[string]
+	// The last notes whose signatures were verified, the newest first.
+	signed atomic.Pointer[[]string]
 
 	// Where the largest verified checkpoint is kept; empty for in memory alone.
 	pinFile string
@@ -199,6 +201,9 @@ type reading struct {
 	holds func(*Version) bool
 	// A proof names this version, so the node must have it.
 	proved bool
+	// The header that asks for the proof, and the proof that came.
+	prove string
+	came  *along
 }
 
 // Index asks for the version at this index.
@@ -223,7 +228,7 @@ func AtTime(moment time.Time) ReadOption {
 // Get returns a value that is in the ledger under this key: the version that the node calls the newest, or an older one.
 // The error is [ErrNotFound] if the node has no such version.
 func (l *Ledger) Get(ctx context.Context, key string, options ...ReadOption) (*Entry, error) {
-	wanted := &reading{holds: func(*Version) bool { return true }}
+	wanted := &reading{holds: func(*Version) bool { return true }, prove: l.proofWanted()}
 	for _, option := range options {
 		option(wanted)
 	}
@@ -231,7 +236,7 @@ func (l *Ledger) Get(ctx context.Context, key string, options ...ReadOption) (*E
 	if err != nil {
 		return nil, err
 	}
-	versions, err := l.prove(ctx, []*Listed{found})
+	versions, err := l.proveWith(ctx, []*Listed{found}, wanted.came)
 	if err != nil {
 		return nil, err
 	}
@@ -279,14 +284,14 @@ func (l *Ledger) Checkpoint(ctx context.Context) (*Checkpoint, error) {
 	if err != nil {
 		return nil, unexpected("the node's checkpoint cannot be read: %v", err)
 	}
-	if err := l.trust.check(checkpoint); err != nil {
+	if err := l.checkSigned(checkpoint); err != nil {
 		return nil, err
 	}
-	if err := l.accept(ctx, checkpoint); err != nil {
+	if err := l.accept(ctx, checkpoint, nil); err != nil {
 		return nil, err
 	}
 	// One from a file may be signed by keys that are no longer trusted.
-	if pinned := *l.pinned.Load(); pinned.Size > checkpoint.Size && l.trust.check(&pinned) == nil {
+	if pinned := *l.pinned.Load(); pinned.Size > checkpoint.Size && l.checkSigned(&pinned) == nil {
 		return &pinned, nil
 	}
 	return checkpoint, nil
@@ -295,25 +300,20 @@ func (l *Ledger) Checkpoint(ctx context.Context) (*Checkpoint, error) {
 // Verify checks a receipt that was kept with its value, see [Entry.Save]. The node is asked only for the proof that the
 // receipt's checkpoint is part of the history which this client knows. [Trust.Verify] needs no node.
 func (l *Ledger) Verify(ctx context.Context, key string, value []byte, receipt string) (*Entry, error) {
-	version, err := l.verify(ctx, key, receipt)
+	version, err := l.verify(ctx, key, receipt, nil)
 	if err != nil {
 		return nil, err
 	}
 	return version.Open(value)
 }
 
-func (l *Ledger) verify(ctx context.Context, key, receipt string) (*Version, error) {
-	version, checkpoint, err := verifyReceipt(receipt, func(checkpoint *Checkpoint) error {
-		if accepted := l.accepted.Load(); accepted != nil && *accepted == checkpoint.Note {
-			return nil
-		}
-		return l.trust.check(checkpoint)
-	})
+func (l *Ledger) verify(ctx context.Context, key, receipt string, came *along) (*Version, error) {
+	version, checkpoint, err := verifyReceipt(receipt, l.checkSigned)
 	if err == nil {
 		err = version.CheckKey(key)
 	}
 	if err == nil {
-		err = l.accept(ctx, checkpoint)
+		err = l.accept(ctx, checkpoint, came)
 	}
 	return version, err
 }
@@ -328,6 +328,40 @@ func (l *Ledger) prove(ctx context.Context, named []*Listed) (versions []*Versio
 		}
 	}
 	return versions, nil
+}
+
+// proveWith is prove with the proof that came with a write or a read, if one did.
+func (l *Ledger) proveWith(ctx context.Context, named []*Listed, came *along) (versions []*Version, err error) {
+	if came == nil {
+		return l.prove(ctx, named)
+	}
+	if len(came.Receipts) != len(named) {
+		return nil, unexpected("asked for %d receipts, found %d", len(named), len(came.Receipts))
+	}
+	for at, receipt := range came.Receipts {
+		version, err := l.verifyNamed(ctx, named[at], receipt, came)
+		if err != nil {
+			return versions, err
+		}
+		versions = append(versions, version)
+	}
+	return versions, nil
+}
+
+// verifyNamed verifies that a receipt proves this key and index.
+func (l *Ledger) verifyNamed(ctx context.Context, named *Listed, receipt string, came *along) (*Version, error) {
+	version, err := l.verify(ctx, named.Key, receipt, came)
+	var later *NeedsNewerVersion
+	if errors.As(err, &later) && later.index != nil && *later.index != named.Index {
+		err = failed("key", fmt.Errorf("the receipt is for index %d, asked for was %d", *later.index, named.Index), receipt)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if version.Index != named.Index {
+		return nil, version.failed("key", fmt.Errorf("the receipt is for index %d, asked for was %d", version.Index, named.Index))
+	}
+	return version, nil
 }
 
 func (l *Ledger) provePart(ctx context.Context, named []*Listed) ([]*Version, error) {
@@ -362,16 +396,9 @@ func (l *Ledger) provePart(ctx context.Context, named []*Listed) ([]*Version, er
 		if found.Error != nil {
 			return versions, notMissing(found.Error.refused())
 		}
-		version, err := l.verify(ctx, named[at].Key, found.Receipt)
-		var later *NeedsNewerVersion
-		if errors.As(err, &later) && later.index != nil && *later.index != named[at].Index {
-			err = failed("key", fmt.Errorf("the receipt is for index %d, asked for was %d", *later.index, named[at].Index), found.Receipt)
-		}
+		version, err := l.verifyNamed(ctx, named[at], found.Receipt, nil)
 		if err != nil {
 			return versions, err
-		}
-		if version.Index != named[at].Index {
-			return versions, version.failed("key", fmt.Errorf("the receipt is for index %d, asked for was %d", version.Index, named[at].Index))
 		}
 		versions = append(versions, version)
 	}
@@ -379,7 +406,7 @@ func (l *Ledger) provePart(ctx context.Context, named []*Listed) ([]*Version, er
 }
 
 // accept checks that a verified checkpoint is consistent with the remembered one, and remembers the larger.
-func (l *Ledger) accept(ctx context.Context, found *Checkpoint) error {
+func (l *Ledger) accept(ctx context.Context, found *Checkpoint, came *along) error {
 	select {
 	case l.turn <- struct{}{}:
 		defer func() { <-l.turn }()
@@ -391,7 +418,7 @@ func (l *Ledger) accept(ctx context.Context, found *Checkpoint) error {
 	}
 	pinned := l.pinned.Load()
 	if pinned != nil {
-		if err := l.checkExtends(ctx, pinned, found); err != nil {
+		if err := l.checkExtends(ctx, pinned, found, came); err != nil {
 			return err
 		}
 	}
@@ -410,7 +437,7 @@ func (l *Ledger) accept(ctx context.Context, found *Checkpoint) error {
 	return nil
 }
 
-func (l *Ledger) checkExtends(ctx context.Context, pinned, found *Checkpoint) error {
+func (l *Ledger) checkExtends(ctx context.Context, pinned, found *Checkpoint, came *along) error {
 	inconsistent := func(err error) error { return failed("consistency", err, pinned.Note, found.Note) }
 	if found.Origin != pinned.Origin {
 		return inconsistent(fmt.Errorf("the checkpoint is of %q, the remembered one of %q", found.Origin, pinned.Origin))
@@ -419,8 +446,10 @@ func (l *Ledger) checkExtends(ctx context.Context, pinned, found *Checkpoint) er
 	if older.Size > newer.Size {
 		older, newer = newer, older
 	}
-	var proof []hash
-	if older.Size != 0 && older.Size != newer.Size {
+	var hashes []string
+	if isNeeded := older.Size != 0 && older.Size != newer.Size; isNeeded && came.links(older.Size, newer.Size) {
+		hashes = came.Consistency.Hashes
+	} else if isNeeded {
 		call := newCall(http.MethodGet, "/v1/proofs/consistency")
 		call.query.Set("old", strconv.FormatUint(older.Size, 10))
 		call.query.Set("new", strconv.FormatUint(newer.Size, 10))
@@ -433,9 +462,11 @@ func (l *Ledger) checkExtends(ctx context.Context, pinned, found *Checkpoint) er
 		} else if err != nil {
 			return err
 		}
-		if proof, err = decodeHashes(answer.Hashes); err != nil {
-			return inconsistent(err)
-		}
+		hashes = answer.Hashes
+	}
+	proof, err := decodeHashes(hashes)
+	if err != nil {
+		return inconsistent(err)
 	}
 	if err := checkConsistency(older.Size, older.Root, newer.Size, newer.Root, proof); err != nil {
 		return inconsistent(err)

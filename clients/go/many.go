@@ -5,11 +5,13 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
 	"math"
 	"net/http"
 	"slices"
+	"sync"
 )
 
 const (
@@ -21,10 +23,17 @@ const (
 // A ManyOption refines [Ledger.PutMany].
 type ManyOption func(*many)
 
-type many struct{ progress func(done int) }
+type many struct {
+	progress func(done int)
+	ahead    bool
+}
 
 // Progress calls this function with the number of writes that have a result, after each part of an upload.
 func Progress(tell func(done int)) ManyOption { return func(m *many) { m.progress = tell } }
+
+// SendAhead uploads the next 1,000 writes while the last ones are verified. It is for writes that are all at hand: results
+// wait until the next part is read, and up to 2,000 writes are appended before you see their results.
+func SendAhead() ManyOption { return func(m *many) { m.ahead = true } }
 
 // PutMany appends any number of writes in their order, and yields their results in the same order, verified. It reads up
 // to 1,000 writes ahead and sends them together; they are not one transaction.
@@ -43,8 +52,7 @@ func (l *Ledger) PutMany(ctx context.Context, writes iter.Seq[Write], options ..
 		next, stop := iter.Pull(writes)
 		defer stop()
 		var held *line
-		for done := 0; ; {
-			var part []*line
+		collect := func() (part []*line) {
 			for length := 0; len(part) < partLinesMax; held = nil {
 				if held == nil {
 					write, more := next()
@@ -58,17 +66,37 @@ func (l *Ledger) PutMany(ctx context.Context, writes iter.Seq[Write], options ..
 				}
 				part = append(part, held)
 			}
-			if len(part) == 0 {
-				return
+			return part
+		}
+		// The part that was uploaded while the last one was verified, and whether each of its lines has a result.
+		var ahead []*line
+		var aheadUploaded bool
+		for done := 0; ; {
+			part, uploaded := ahead, aheadUploaded
+			if ahead = nil; len(part) == 0 {
+				if part = collect(); len(part) == 0 {
+					return
+				}
+				uploaded = l.sendPart(ctx, part, l.client.known.Load())
 			}
-			for _, line := range part {
-				line.write.known = l.client.known.Load()
-			}
-			uploaded := l.upload(ctx, part)
-			if uploaded && reopenOvertaken(part) {
-				uploaded = l.upload(ctx, part)
+			var sending sync.WaitGroup
+			// A caller may stop at a refusal, so nothing is sent ahead of one.
+			if end, isWhole := endOfPart(part); chosen.ahead && uploaded && isWhole {
+				// The next part is looked at only after `end` is proved.
+				known := max(l.client.known.Load(), end)
+				ahead = collect()
+				sending.Add(1)
+				go func() {
+					defer sending.Done()
+					aheadUploaded = l.sendPart(ctx, ahead, known)
+				}()
 			}
 			goOn := l.proveLines(ctx, part) && uploaded
+			sending.Wait()
+			if !goOn {
+				// The sequence ends, and a write that was sent has a result.
+				part = append(part, unverifiable(ahead)...)
+			}
 			for _, line := range part {
 				if line.entry == nil && line.err == nil {
 					return
@@ -83,6 +111,35 @@ func (l *Ledger) PutMany(ctx context.Context, writes iter.Seq[Write], options ..
 			}
 		}
 	}
+}
+
+// sendPart uploads a part, before which the ledger has `known` entries at least. It returns false if it had to give up.
+func (l *Ledger) sendPart(ctx context.Context, part []*line, known uint64) bool {
+	for _, line := range part {
+		line.write.known = known
+	}
+	return l.upload(ctx, part) && (!reopenOvertaken(part) || l.upload(ctx, part))
+}
+
+// endOfPart returns the size up to a part's newest entry, by the node's word, and whether each line was appended.
+func endOfPart(part []*line) (end uint64, isWhole bool) {
+	for _, line := range part {
+		if line.appended == nil {
+			return 0, false
+		}
+		end = max(end, line.appended.Index+1)
+	}
+	return end, true
+}
+
+// unverifiable gives results to the lines that were sent ahead of a part whose proof failed.
+func unverifiable(ahead []*line) []*line {
+	for _, line := range ahead {
+		if line.appended != nil {
+			line.err = &OutcomeUnknown{line.write.IdempotencyKey, errors.New("an earlier write could not be verified")}
+		}
+	}
+	return ahead
 }
 
 // A line is a write of an upload, and what is known about it.

@@ -88,12 +88,16 @@ func (t *Transaction) Commit(ctx context.Context, options ...WriteOption) ([]*En
 		return nil, err
 	}
 	call.query.Set("wait", whole.wait("published"))
+	call.header.Set("Scribe-Prove", t.ledger.proofWanted())
 	whole.known = t.ledger.client.known.Load()
 	text, header, err := t.ledger.client.send(ctx, call, whole.IdempotencyKey, answerLengthMax)
 	if err != nil {
 		return nil, err
 	}
-	var answer struct{ Entries []struct{ Index uint64 } }
+	var answer struct {
+		Entries []struct{ Index uint64 }
+		Proof   *along
+	}
 	if err := json.Unmarshal(text, &answer); err != nil || len(answer.Entries) != len(t.writes) {
 		return nil, &OutcomeUnknown{whole.IdempotencyKey, unexpected("the answer does not have %d results", len(t.writes))}
 	}
@@ -102,13 +106,13 @@ func (t *Transaction) Commit(ctx context.Context, options ...WriteOption) ([]*En
 	for at, write := range t.writes {
 		named = append(named, &Listed{Key: write.Key, Index: answer.Entries[at].Index})
 	}
-	entries, err := t.verify(ctx, whole, named)
+	entries, err := t.verify(ctx, whole, named, answer.Proof)
 	return entries, unproved(err, whole)
 }
 
 // verify checks that the entries are what was sent, and one transaction.
-func (t *Transaction) verify(ctx context.Context, whole *Write, named []*Listed) ([]*Entry, error) {
-	versions, err := t.ledger.prove(ctx, named)
+func (t *Transaction) verify(ctx context.Context, whole *Write, named []*Listed, came *along) ([]*Entry, error) {
+	versions, err := t.ledger.proveWith(ctx, named, came)
 	if err != nil {
 		return nil, asSent(err)
 	}

@@ -149,8 +149,14 @@ func (c *client) get(ctx context.Context, key string, wanted *reading) (*Listed,
 	if wanted.at != "" {
 		call.query.Set("at", wanted.at)
 	}
+	if wanted.prove != "" {
+		call.header.Set("Scribe-Prove", wanted.prove)
+	}
 	value, header, err := c.send(ctx, call, "", answerLengthMax)
 	if err != nil {
+		return nil, err
+	}
+	if wanted.came, value, err = splitValue(value, header); err != nil {
 		return nil, err
 	}
 	index, err := strconv.ParseUint(header.Get("Scribe-Index"), 10, 64)

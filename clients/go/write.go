@@ -18,6 +18,9 @@ import (
 // The largest value that a node can be configured to take.
 const valueLengthMax = 32 << 20
 
+// The response to a write has room for the longest receipt as JSON.
+const acknowledgementLengthMax = 512 << 10
+
 // A Write is a value to be appended, or a tombstone.
 type Write struct {
 	Key string
@@ -169,11 +172,12 @@ type Appended struct {
 
 	ledger *Ledger
 	write  *Write
+	came   *along
 }
 
 // Verify waits until a signed checkpoint covers the entry, and verifies that the entry is what was sent.
 func (a *Appended) Verify(ctx context.Context) (*Entry, error) {
-	versions, err := a.ledger.prove(ctx, []*Listed{{Key: a.write.Key, Index: a.Index}})
+	versions, err := a.ledger.proveWith(ctx, []*Listed{{Key: a.write.Key, Index: a.Index}}, a.came)
 	if err != nil {
 		return nil, asSent(err)
 	}
@@ -291,8 +295,11 @@ func (l *Ledger) append(ctx context.Context, write *Write, wait string) (*Append
 	if write.ifIndex != nil {
 		call.header.Set("If-Match", strconv.Quote(strconv.FormatUint(*write.ifIndex, 10)))
 	}
+	if wait != "appended" {
+		call.header.Set("Scribe-Prove", l.proofWanted())
+	}
 	write.known = l.client.known.Load()
-	text, _, err := l.client.send(ctx, call, write.IdempotencyKey, problemLengthMax)
+	text, _, err := l.client.send(ctx, call, write.IdempotencyKey, acknowledgementLengthMax)
 	if err != nil {
 		return nil, err
 	}
@@ -300,6 +307,7 @@ func (l *Ledger) append(ctx context.Context, write *Write, wait string) (*Append
 		Index       uint64
 		TimestampMs int64 `json:"timestamp_ms"`
 		Replayed    bool
+		Proof       *along
 	}
 	if err := json.Unmarshal(text, &answer); err != nil {
 		return nil, &OutcomeUnknown{write.IdempotencyKey, unexpected("the answer to a write cannot be read: %v", err)}
@@ -307,5 +315,5 @@ func (l *Ledger) append(ctx context.Context, write *Write, wait string) (*Append
 	if write.replayed = answer.Replayed; wait == "appended" {
 		l.client.learn(answer.Index + 1)
 	}
-	return &Appended{answer.Index, time.UnixMilli(answer.TimestampMs).UTC(), l, write}, nil
+	return &Appended{answer.Index, time.UnixMilli(answer.TimestampMs).UTC(), l, write, answer.Proof}, nil
 }

@@ -1,4 +1,5 @@
 // A client that returns only what it verified.
+import { linkOf } from './along.js';
 import { compareBytes, endOf, HISTORY, LATEST, LIST, verifyAnswer } from './answer.js';
 import { fromMember, keyTarget, readable, target, toBytes, toFields, toHeader, toKey, toMember } from './bytes.js';
 import { stoppable } from './ending.js';
@@ -9,7 +10,7 @@ import { checkCondition, checkOptions, checkWait } from './options.js';
 import { DOUBTED, Failure, notMissing, refusal } from './requests.js';
 import { follow, lines, span, WATCH_OPTIONS } from './stream.js';
 import { Transaction } from './transaction.js';
-import { Unverified, Version, WITHOUT_VALUE } from './unverified.js';
+import { fetchVersion, Unverified, Version, WITHOUT_VALUE } from './unverified.js';
 import { concat, NeedsNewerVersion, parseLeaf, showKey, toHex, verifyCheckpoint, verifyConsistency, verifyReceipt } from './verify.js';
 
 const PART_LENGTH_MAX = 1024 * 1024;
@@ -137,6 +138,11 @@ export class Ledger {
     return Math.max(this.#pinned?.size ?? 0, this.#acknowledged);
   }
 
+  /** The header that asks for receipts, and for the consistency proof from the remembered checkpoint. */
+  #askProof() {
+    return { 'scribe-prove': String(this.#pinned?.size ?? 0) };
+  }
+
   /** Ends all calls and watches with `Unreachable`, and writes that were sent with `OutcomeUnknown`. Later calls fail, too. */
   close() {
     this.#requests.close();
@@ -146,9 +152,9 @@ export class Ledger {
   async get(key, options) {
     const { index, at, signal } = checkOptions(options, 'read', 'get', ['index', 'at', 'signal']);
     key = toKey(key);
-    const told = await this.unverified.get(key, { index, at, signal });
+    const requests = this.#requests.until(signal), { version: told, proof } = await fetchVersion(requests, key, { index, at }, this.#askProof()) ?? {};
     if (!told) return null;
-    const [found] = await this.#prove(this.#requests.until(signal), [{ key, index: index ?? told.index, value: told.value, kind: 'put' }]);
+    const [found] = await this.#prove(requests, [{ key, index: index ?? told.index, value: told.value, kind: 'put' }], proof);
     checkAt(found, at);
     return found;
   }
@@ -245,10 +251,12 @@ export class Ledger {
   async #commit(operations, writes, { idempotencyKey: given, wait, signal }) {
     const requests = this.#requests.until(signal), idempotencyKey = given ?? crypto.randomUUID();
     await this.#meet(requests);
-    const known = this.#known(), headers = { 'content-type': 'application/json', 'idempotency-key': idempotencyKey };
+    const known = this.#known(), headers = { 'content-type': 'application/json', 'idempotency-key': idempotencyKey, ...this.#askProof() };
+    let proof;
     const read = async (answer) => {
-      const entries = listOf(await answer.json(), 'entries'), replayed = answer.headers.get('scribe-replayed') === 'true';
+      const json = await answer.json(), entries = listOf(json, 'entries'), replayed = answer.headers.get('scribe-replayed') === 'true';
       if (entries.length !== writes.length) throw new UnexpectedAnswer(`a transaction of ${writes.length} writes has ${entries.length} results`);
+      proof = json.proof;
       return writes.map(({ sent, ...write }, position) => ({
         ...write, sent: { ...sent, isNew: given !== idempotencyKey, known }, told: { ...entries[position], replayed },
         index: exact(entries[position]?.index), place: { position, length: writes.length, first: entries[0].index },
@@ -256,7 +264,7 @@ export class Ledger {
     };
     const body = new TextEncoder().encode(JSON.stringify({ operations }));
     const wanted = await requests.call(target('/v1/transactions', { wait: wait ?? 'published' }), { method: 'POST', headers, body, idempotencyKey, read });
-    return settle(this.#prove(requests, wanted), idempotencyKey, wanted[0].index);
+    return settle(this.#prove(requests, wanted, proof), idempotencyKey, wanted[0].index);
   }
 
   /**
@@ -287,10 +295,13 @@ export class Ledger {
       headers[`scribe-meta-${name}`] = toHeader(text);
     }
     key = toKey(key);
-    if (wait !== 'appended') await this.#meet(requests);
+    if (wait !== 'appended') {
+      await this.#meet(requests);
+      Object.assign(headers, this.#askProof());
+    }
     const sent = { isDelete: !value, contentType, metadata, ifAbsent, ifIndex, isNew: idempotencyKey !== options.idempotencyKey, known: this.#known() };
     const told = await requests.call(keyTarget(key, '', { wait: wait === 'archived' ? wait : null }), { method, headers, body: value, idempotencyKey });
-    const verify = async (signal) => (await this.#prove(this.#requests.until(signal), [{ key, value, told, index: exact(told.index), sent }]))[0];
+    const verify = async (signal) => (await this.#prove(this.#requests.until(signal), [{ key, value, told, index: exact(told.index), sent }], told.proof))[0];
     if (wait !== 'appended') return settle(verify(signal), idempotencyKey, told.index);
     this.#acknowledged = Math.max(this.#acknowledged, exact(told.index) + 1);
     return new Appended({ key: readable(key), index: told.index, time: new Date(told.timestamp_ms) }, verify);
@@ -378,19 +389,31 @@ export class Ledger {
   /**
    * Appends any number of `{key, value, contentType, metadata, idempotencyKey}`, or `{key, delete: true}`, from an iterable.
    * Yields their results in order, verified; for one that was refused, `{key, error}`. `progress` is told how many are
-   * done, and of how many, or null if the iterable does not say.
+   * done, and of how many, or null if the iterable does not say. Of an array, the next part of up to 1,000 writes is sent while
+   * one is verified.
    */
   async *putMany(writes, options) {
     const { progress, signal } = checkOptions(options, 'write', 'putMany', ['progress', 'signal']), requests = this.#requests.until(signal);
     const total = writes.length ?? writes.size ?? null;
-    let done = 0, part = [], length = 0;
-    const finish = async function* () {
-      const { results, error } = await this.#upload(requests, part);
-      [part, length] = [[], 0];
+    // `held` is a part that is appended, and is verified while the next one is uploaded.
+    let done = 0, part = [], length = 0, held;
+    const handOver = function* (results) {
       for (const result of results) {
         progress?.(++done, total);
         yield result;
       }
+    };
+    const finish = async function* (moreFollow = false) {
+      const [before, lines] = [held, part];
+      [held, part, length] = [undefined, [], 0];
+      // One upload runs at a time, so the order is kept. This part is looked at only after `before.end` is proved.
+      const [uploaded, earlier] = await Promise.allSettled([this.#upload(requests, lines, Math.max(this.#known(), before?.end ?? 0)), before?.verify()]);
+      for (const { status, reason } of [earlier, uploaded]) if (status === 'rejected') throw reason;
+      yield* handOver(earlier.value ?? []);
+      const { verify, end, error } = uploaded.value;
+      // A caller may stop at a refusal, so nothing is sent ahead of one.
+      if (moreFollow && end) held = uploaded.value;
+      else yield* handOver(await verify());
       if (error) throw error;
     }.bind(this);
     let failed;
@@ -407,7 +430,7 @@ export class Ledger {
           continue;
         }
         const isFull = part.length === BATCH_MAX || length + line.bytes.length >= PART_LENGTH_MAX;
-        if (part.length && isFull) yield* finish();
+        if (part.length && isFull) yield* finish(Array.isArray(writes));
         part.push(line);
         length += line.bytes.length;
       }
@@ -419,8 +442,11 @@ export class Ledger {
     if (failed) throw failed;
   }
 
-  /** Sends lines until each has a result, and verifies what was appended. After an error come the results before it. */
-  async #upload(requests, part) {
+  /**
+   * Sends lines until each has a result. `verify` then gives the results, after an error those before it. `end` is the size
+   * up to the newest entry by the node's word, if each line was appended.
+   */
+  async #upload(requests, part, known) {
     let open = part, error, attempts = 0;
     const body = () => {
       attempts++;
@@ -455,7 +481,7 @@ export class Ledger {
       }
     };
     const headers = { 'content-type': 'application/x-ndjson' };
-    const { idempotencyKey } = part[0], known = this.#known();
+    const { idempotencyKey } = part[0];
     try {
       await this.#meet(requests);
       const send = () => requests.call('/v1/entries', { method: 'POST', headers, body, idempotencyKey, read });
@@ -475,8 +501,12 @@ export class Ledger {
       newest.set(name, Math.max(after, line.told.index + 1));
       return { ...line, index: line.told.index, sent: { ...line.sent, known: line.sent.isNew ? after : known } };
     });
-    const proved = await settle(this.#prove(requests, appended), idempotencyKey);
-    return { results: done.map(({ key, told }) => told.error ? { key: readable(key), error: told.error } : proved.shift()), error };
+    const verify = async () => {
+      const proved = await settle(this.#prove(requests, appended), idempotencyKey);
+      return done.map(({ key, told }) => told.error ? { key: readable(key), error: told.error } : proved.shift());
+    };
+    const isWhole = !error && appended.length === part.length;
+    return { verify, error, end: isWhole ? Math.max(...appended.map(({ index }) => index + 1)) : undefined };
   }
 
   /** The newest checkpoint, verified. */
@@ -502,9 +532,9 @@ export class Ledger {
     return this.#include(this.#requests.until(given.signal), found, typeof receipt === 'string' ? receipt : new TextDecoder().decode(receipt), value);
   }
 
-  async #include(requests, found, receipt, value, replayed = false) {
+  async #include(requests, found, receipt, value, replayed = false, proof = undefined) {
     const { treeSize: size, rootHash, origin, cosigners, checkpoint: note } = found;
-    await this.#accept(requests, { size: exact(size), rootHash, origin, note });
+    await this.#accept(requests, { size: exact(size), rootHash, origin, note }, proof);
     return new Included({
       key: readable(found.key), index: exact(found.index), kind: found.kind, time: new Date(found.timeMs), value: value ?? null,
       contentType: found.contentType, metadata: found.metadata && Object.fromEntries(found.metadata), author: found.author,
@@ -512,15 +542,19 @@ export class Ledger {
     });
   }
 
-  /** Fetches and verifies the receipts of versions. */
-  async #prove(requests, wanted) {
-    if (!wanted.length) return [];
-    if (wanted.length > BATCH_MAX) {
-      return [...await this.#prove(requests, wanted.slice(0, BATCH_MAX)), ...await this.#prove(requests, wanted.slice(BATCH_MAX))];
-    }
+  async #fetchReceipts(requests, wanted) {
     const entries = wanted.map(({ key, index }) => ({ ...toMember('key', key), index }));
     const headers = { 'content-type': 'application/json' }, body = new TextEncoder().encode(JSON.stringify({ entries }));
-    const receipts = listOf(await requests.call('/v1/receipts', { method: 'POST', headers, body }), 'receipts');
+    return listOf(await requests.call('/v1/receipts', { method: 'POST', headers, body }), 'receipts');
+  }
+
+  /** Verifies the receipts of versions. Fetches them, unless a `proof` came with a response. */
+  async #prove(requests, wanted, proof) {
+    if (!wanted.length) return [];
+    if (wanted.length > BATCH_MAX && !proof) {
+      return [...await this.#prove(requests, wanted.slice(0, BATCH_MAX)), ...await this.#prove(requests, wanted.slice(BATCH_MAX))];
+    }
+    const receipts = proof ? listOf(proof, 'receipts').map((receipt) => ({ receipt })) : await this.#fetchReceipts(requests, wanted);
     if (receipts.length !== wanted.length) throw new UnexpectedAnswer(`asked for were ${wanted.length} receipts, found ${receipts.length}`);
     const results = [];
     for (const [at, { key, index, value, kind, sent, told, place }] of wanted.entries()) {
@@ -538,21 +572,21 @@ export class Ledger {
       check(!(isOld && sent.isNew), 'sent', `the node names entry ${index} as the write, and the ledger had ${sent?.known} entries before it`, receipt);
       const isInPlace = !place || (found.position === place.position && found.length === place.length && index === place.first + place.position);
       check(isInPlace, 'sent', `entry ${index} is not write ${place?.position} of one transaction`, receipt);
-      results.push(await this.#include(requests, found, receipt, value, sent?.isNew === false && (isOld || told.replayed === true)));
+      results.push(await this.#include(requests, found, receipt, value, sent?.isNew === false && (isOld || told.replayed === true), proof));
     }
     return results;
   }
 
   /** Compares a verified checkpoint with the remembered one, and remembers the larger. One at a time. */
-  #accept(requests, found) {
-    const accepted = this.#turn.then(() => this.#compare(requests, found)).then(() => {
+  #accept(requests, found, proof) {
+    const accepted = this.#turn.then(() => this.#compare(requests, found, proof)).then(() => {
       this.#met = true;
     });
     this.#turn = accepted.catch(() => {});
     return requests.wait(accepted);
   }
 
-  async #compare(requests, found) {
+  async #compare(requests, found, proof) {
     const pinned = this.#pinned;
     if (found.note === pinned?.note) return;
     if (pinned) {
@@ -564,7 +598,8 @@ export class Ledger {
       const [old, newer] = pinned.size < found.size ? [pinned, found] : [found, pinned];
       let hashes = [];
       if (old.size && old.size !== newer.size) {
-        hashes = await this.#consistency(requests, old.size, newer.size);
+        const link = linkOf(proof, old.size, newer.size);
+        hashes = link ? hashesOf(link) : await this.#consistency(requests, old.size, newer.size);
       }
       try {
         verifyConsistency(old.size, old.rootHash, newer.size, newer.rootHash, hashes);

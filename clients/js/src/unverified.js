@@ -1,4 +1,5 @@
 // What is only the node's word.
+import { splitValue } from './along.js';
 import { fromHeader, fromMember, keyTarget, readable, target, toKey } from './bytes.js';
 import { stoppable } from './ending.js';
 import { exact, InvalidArgument, listOf, UnexpectedAnswer } from './errors.js';
@@ -39,6 +40,26 @@ export async function orNull(promise) {
   }
 }
 
+/** A version by the node's word, and the proof that came with it if `headers` ask for one. Null if there is no version. */
+export function fetchVersion(requests, key, query, headers) {
+  return orNull(requests.call(keyTarget(key, '', query), {
+    missing: 'possible',
+    headers,
+    async read(answer) {
+      const { proof, value } = splitValue(await answer.bytes(), answer.headers.get('scribe-proof-length'));
+      const header = (name) => fromHeader(answer.headers.get(name) ?? '');
+      if (!header('scribe-index')) throw new UnexpectedAnswer('the answer has no header Scribe-Index: is this a ledger node?');
+      const metadata = [...answer.headers].filter(([name]) => name.startsWith('scribe-meta-'));
+      const version = new Version({
+        key: readable(key), index: exact(Number(header('scribe-index'))), kind: 'put', value, valueLength: value.length,
+        time: new Date(Number(header('scribe-timestamp'))), contentType: header('content-type') || null,
+        metadata: Object.fromEntries(metadata.map(([name, text]) => [name.slice(12), fromHeader(text)])),
+      });
+      return { version, proof };
+    },
+  }));
+}
+
 export class Unverified {
   #requests; #known;
 
@@ -51,19 +72,7 @@ export class Unverified {
   async get(key, options) {
     const { index, at, signal } = checkOptions(options, 'read', 'get', ['index', 'at', 'signal']);
     key = toKey(key);
-    return orNull(this.#requests.until(signal).call(keyTarget(key, '', { index, at }), {
-      missing: 'possible',
-      async read(answer) {
-        const value = await answer.bytes(), header = (name) => fromHeader(answer.headers.get(name) ?? '');
-        if (!header('scribe-index')) throw new UnexpectedAnswer('the answer has no header Scribe-Index: is this a ledger node?');
-        const metadata = [...answer.headers].filter(([name]) => name.startsWith('scribe-meta-'));
-        return new Version({
-          key: readable(key), index: exact(Number(header('scribe-index'))), kind: 'put', value, valueLength: value.length,
-          time: new Date(Number(header('scribe-timestamp'))), contentType: header('content-type') || null,
-          metadata: Object.fromEntries(metadata.map(([name, text]) => [name.slice(12), fromHeader(text)])),
-        });
-      },
-    }));
+    return (await fetchVersion(this.#requests.until(signal), key, { index, at }))?.version ?? null;
   }
 
   /** Keys and the index of their newest version, in byte order. */

@@ -25,6 +25,8 @@ function consistency(old, hashes, whole = true) {
 export class FakeLedger {
   entries = [];
   requests = [];
+  /** Whether it knows `Scribe-Prove`. Released nodes do not. */
+  proves = false;
   /** Changes an answer `{status, headers, body}`, or takes the connection over if it returns null. */
   lie = (answer) => answer;
 
@@ -81,6 +83,13 @@ export class FakeLedger {
     return `id: ${index}-${toHex(hash).slice(0, 16)}\nevent: entry\ndata: ${JSON.stringify(data)}\n\n`;
   }
 
+  async #proof(index, pinned) {
+    if (!this.proves || pinned === undefined) return undefined;
+    const [old, size] = [Number(pinned), this.entries.length];
+    const link = old && old < size ? { old_size: old, new_size: size, hashes: consistency(old, this.hashes()).map(toHex) } : undefined;
+    return { receipts: [await this.receipt(index)], consistency: link };
+  }
+
   async #serve(request, response) {
     const pieces = [];
     for await (const piece of request) pieces.push(piece);
@@ -110,12 +119,15 @@ export class FakeLedger {
     const key = encode(decodeURIComponent(path.slice('/v1/keys/'.length)));
     if (method === 'PUT' || method === 'DELETE') {
       const index = this.append(key, method === 'PUT' ? new Uint8Array(body) : null, headers['content-type']);
-      return { status: 201, body: { index, timestamp_ms: this.entries[index].time, leaf_hash: toHex(this.entries[index].hash) } };
+      const proof = await this.#proof(index, headers['scribe-prove']);
+      return { status: 201, body: { index, proof, timestamp_ms: this.entries[index].time, leaf_hash: toHex(this.entries[index].hash) } };
     }
     const index = query.has('index') ? Number(query.get('index')) : this.entries.findLastIndex((entry) => toHex(entry.key) === toHex(key));
     const entry = this.entries[index];
     if (!entry?.value) return problem(404, 'not_found');
-    return { headers: { 'scribe-index': index, 'scribe-timestamp': entry.time }, body: Buffer.from(entry.value) };
+    const proof = Buffer.from(JSON.stringify(await this.#proof(index, headers['scribe-prove'])) ?? '');
+    const length = proof.length ? { 'scribe-proof-length': proof.length } : {};
+    return { headers: { 'scribe-index': index, 'scribe-timestamp': entry.time, ...length }, body: Buffer.concat([proof, entry.value]) };
   }
 }
 

@@ -138,6 +138,16 @@ describe('with a real node', { skip: !SCRIBE && 'SCRIBE does not name the binary
     assert.equal((await ledger.put('once', '2', { ifIndex: first.index })).previous, first.index);
   });
 
+  test('[WRITE-7] [WRITE-4] the next part of an array is sent ahead, and in order', async () => {
+    const writes = Array.from({ length: 2100 }, (_, at) => ({ key: 'ahead', value: String(at) }));
+    for (const [source, newest] of [[writes, '1999'], [writes.values(), '999']]) {
+      const results = ledger.putMany(source), { value: first } = await results.next();
+      assert.equal((await ledger.unverified.get('ahead')).text(), newest);
+      const rest = (await collect(results)).map((entry) => [entry.index - first.index, entry.text()]);
+      assert.deepEqual(rest, writes.slice(1).map(({ value }) => [Number(value), value]));
+    }
+  });
+
   test('[READ-6] value and receipt are files for `scribe verify`', async () => {
     await ledger.put('saved', new Uint8Array([0, 255]));
     const path = join(directory, 'saved'), found = await ledger.get('saved');

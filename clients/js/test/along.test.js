@@ -1,0 +1,38 @@
+// The proof that comes with a write or a read.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { connect } from '../src/index.js';
+import { toBytes } from '../src/bytes.js';
+import { FakeLedger } from './fake.js';
+
+async function start(t, proves) {
+  const fake = Object.assign(await FakeLedger.start(), { proves });
+  t.after(() => fake.stop());
+  const ledger = await connect(fake.url, { vkey: fake.vkey });
+  await ledger.put('a', '1');
+  return [fake, ledger];
+}
+
+for (const [proves, requests] of [[true, 1], [false, 3]]) {
+  test(`[PROOF-10] ${proves ? 'one request, also when the pin moves' : 'a released node is asked for receipt and consistency proof'}`, async (t) => {
+    const [fake, ledger] = await start(t, proves);
+    for (const [call, text] of [[() => ledger.put('b', '2'), '2'], [() => ledger.get('a'), '1'], [() => ledger.delete('b'), '']]) {
+      fake.append(toBytes('other'), toBytes('moves the checkpoint'));
+      fake.requests = [];
+      const found = await call();
+      assert.deepEqual([fake.requests.length, found.treeSize, found.text()], [requests, fake.entries.length, text]);
+    }
+  });
+}
+
+test('[PROOF-10] [PROOF-3] [PROOF-4] the proof in a response is verified as any other', async (t) => {
+  const [fake, ledger] = await start(t, true), receipts = [await fake.receipt(0)];
+  fake.lie = (answer) => ({ ...answer, body: { ...answer.body, proof: { receipts } } });
+  await assert.rejects(ledger.put('a', '1'), { step: 'key' });
+  fake.lie = (answer) => {
+    const text = Buffer.isBuffer(answer.body) ? String(answer.body) : JSON.stringify(answer.body);
+    return { ...answer, body: text.replace(/(?<="hashes":\[")\w{64}/, '0'.repeat(64)) };
+  };
+  await assert.rejects(ledger.put('a', '1'), { step: 'consistency' });
+  await assert.rejects(ledger.get('a'), { step: 'consistency' });
+});
