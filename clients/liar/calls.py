@@ -17,10 +17,13 @@ LISTS = [*ANY, "omit", "reorder"]
 FITTING = {
     "append": [],
     "checkpoint": ["repeat", "deny"],
+    "delete": [*ANY, "mislead"],
+    "get": [*ANY, "mislead"],
     "history": LISTS,
     "keys": [*ANY, "omit"],
+    "put": [*ANY, "mislead"],
     "put_many": [*LISTS, "reword"],
-    "transaction": [*LISTS, "split", "split"],
+    "transaction": [*LISTS, "split", "split", "mislead"],
     "watch": [*LISTS, "hide"],
 }
 

@@ -79,6 +79,16 @@ def with_items(reply: Reply, change: Callable[[Items], Items]) -> Reply | None:
     return replace(reply, body=text.encode())
 
 
+def with_proof(reply: Reply, change: Callable[[dict[str, Any]], dict[str, Any]]) -> Reply | None:
+    """Changes the proof that came with a write or a read. None if it has none."""
+    if length := reply.headers.get("scribe-proof-length"):
+        proof = json.dumps(change(json.loads(reply.body[: int(length)]))).encode()
+        headers = reply.headers | {"scribe-proof-length": str(len(proof))}
+        return replace(reply, headers=headers, body=proof + reply.body[int(length) :])
+    page = json.loads(reply.body) if reply.status == 201 else {}
+    return replace(reply, body=json.dumps(page | {"proof": change(page["proof"])}).encode()) if "proof" in page else None
+
+
 class Liar(ThreadingHTTPServer):
     """Tells the lies that `plan` names, each at a request that it fits. `told` has those that changed something."""
 
@@ -88,6 +98,8 @@ class Liar(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.node_port, self.random, self.lock = node_port, random.Random(seed), threading.Lock()
         self.kept: dict[str, list[tuple[str, Reply]]] = {}
+        self.proofs: list[dict[str, Any]] = []
+        """The last proofs that came with a write or a read."""
         self.seen: set[str] = set()
         """The paths and the tokens of all requests."""
         self.plan([])
@@ -104,10 +116,13 @@ class Liar(ThreadingHTTPServer):
 
     def reply(self, request: Request) -> Reply:
         with self.lock:
+            # As a released node, so that the requests for receipts meet lies, too.
+            if "scribe-prove" in request.headers and "mislead" not in self.planned and self.random.random() < 0.3:
+                request = replace(request, headers={k: v for k, v in request.headers.items() if k != "scribe-prove"})
             for name in self.planned:
                 # Not always the first request of a call, and seldom the proof that each call has.
                 chance = 0.1 if "/proofs/" in request.path or request.path in ("/v1/receipts", "/v1/ledger") else 0.7
-                if name in ("hide", "split") or self.random.random() < chance:
+                if name in ("hide", "split", "mislead") or self.random.random() < chance:
                     lie: Callable[[Request], Reply | None] = getattr(self, name)
                     if found := lie(request):
                         self.planned.remove(name)
@@ -123,7 +138,12 @@ class Liar(ThreadingHTTPServer):
             kept.append((request.question(), found))
             if len(kept) > KEPT_MAX:
                 del kept[self.random.randrange(KEPT_MAX)]
+            with_proof(found, self.keep_proof)
         return found
+
+    def keep_proof(self, proof: dict[str, Any]) -> dict[str, Any]:
+        self.proofs = [*self.proofs[-20:], proof]
+        return proof
 
     def watch(self, request: Request) -> Reply:
         """The events up to now."""
@@ -231,8 +251,27 @@ class Liar(ThreadingHTTPServer):
         if request.route() not in ("GET /v1/keys/*", "GET /v1/answer"):
             return self.listed(request, change)
         found = self.honest(request)
-        name = self.random.choice(["scribe-index", "scribe-timestamp", "scribe-tree-size", "scribe-meta-by"])
+        name = self.random.choice(
+            ["scribe-index", "scribe-timestamp", "scribe-tree-size", "scribe-meta-by", "scribe-proof-length"]
+        )
         return replace(found, headers=found.headers | {name: str(self.random.randrange(400))})
+
+    def mislead(self, request: Request) -> Reply | None:
+        """Changes the proof that comes with a write or a read: parts of an earlier one, fewer receipts, another order."""
+        if "scribe-prove" not in request.headers or not self.proofs:
+            return None
+        earlier = self.random.choice(self.proofs)
+
+        def change(proof: dict[str, Any]) -> dict[str, Any]:
+            receipts, link = proof["receipts"], proof.get("consistency")
+            others = [earlier["receipts"], receipts[1:], receipts[::-1], [*receipts[1:], earlier["receipts"][0]]]
+            changes = [earlier, *({"receipts": other} for other in others), {"consistency": earlier.get("consistency")}]
+            if link:
+                changes += [{"consistency": link | {"hashes": hashes}} for hashes in (link["hashes"][1:], link["hashes"][::-1])]
+            return proof | self.random.choice(changes)
+
+        found = self.honest(request)
+        return with_proof(found, change) or found
 
     def deny(self, request: Request) -> Reply | None:
         """Says that there is no such thing."""
@@ -260,15 +299,18 @@ class Liar(ThreadingHTTPServer):
         if request.path != "/v1/transactions":
             return None
         writes = [operation for operation in json.loads(request.body)["operations"] if "check" not in operation]
-        parts = [replace(request, headers={}, body=json.dumps({"operations": [write]}).encode()) for write in writes]
+        asking = {name: value for name, value in request.headers.items() if name == "scribe-prove"}
+        parts = [replace(request, headers=asking, body=json.dumps({"operations": [write]}).encode()) for write in writes]
         replies = [ask(self.node_port, part) for part in parts]
         entries = [entry for reply in replies for entry in json.loads(reply.body).get("entries", [])]
         # With all other fields, or a strict client refuses the reply before it looks at the entries.
-        whole = {"tree_size": entries[-1]["index"] + 1 if entries else 0, "replayed": False, "entries": entries}
+        whole: dict[str, Any] = {"tree_size": entries[-1]["index"] + 1 if entries else 0, "replayed": False, "entries": entries}
+        if proofs := [page["proof"] for reply in replies if "proof" in (page := json.loads(reply.body))]:
+            whole["proof"] = {"receipts": [receipt for proof in proofs for receipt in proof["receipts"]]}
         return replace(replies[0], body=json.dumps(whole).encode())
 
 
-LIES = ["repeat", "swap", "reword", "omit", "reorder", "relabel", "deny", "hide", "split"]
+LIES = ["repeat", "swap", "reword", "omit", "reorder", "relabel", "deny", "hide", "split", "mislead"]
 
 
 def problem(status: int, code: str) -> Reply:
