@@ -233,7 +233,7 @@ class Core:
             if (pinned and note.size <= pinned.size) or ((yield Run(replace)) if self._pin.is_stored else replace()):
                 self._consistent = note
 
-    def _compare(self, pinned: Note, note: Note, came: Along | None) -> Steps[None]:
+    def _compare(self, pinned: Note, note: Note, came: Along | None = None) -> Steps[None]:
         old, new = sorted((pinned, note), key=lambda found: found.size)
         hashes: list[str] = []
         try:
