@@ -41,6 +41,14 @@ speed release="e116450" *arguments:
 peers *arguments:
     benches/peers/compare {{arguments}}
 
+# Every ratio beside etcd, PostgreSQL and an earlier release: a table, JSON and a chart (benches/peers/README.md)
+benchmark *arguments:
+    benches/peers/compare --rows all --seconds 3 {{arguments}}
+
+# One node filled with many entries: writes, answers, a restart, memory, disk and an audit; see --help
+scale *arguments:
+    benches/scale {{arguments}}
+
 # The leader killed many times under load, rolling restarts, the pool: real processes of a release build, with figures
 failover rounds="50":
     cargo build --release

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use clap::Parser as _;
-use etcd_client::{Client, ConnectOptions, GetOptions};
+use etcd_client::{Client, ConnectOptions, GetOptions, Txn, TxnOp};
 use hdrhistogram::Histogram;
 use serde::Serialize;
 use tokio::task::JoinSet;
@@ -25,6 +25,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const FAILURES_MAX: u32 = 20;
 /// Longest latency that the histogram distinguishes, in microseconds.
 const LATENCY_MAX_US: u64 = 120_000_000;
+/// The most that etcd takes in one transaction by default.
+const TRANSACTION_PUTS: u64 = 128;
 
 /// Put a load on etcd and print what it answered, as one line of JSON
 ///
@@ -69,6 +71,9 @@ struct Arguments {
     /// Do not put the keys first: they are there from an earlier run
     #[arg(long)]
     no_fill: bool,
+    /// Measure nothing: put this many new keys, in transactions
+    #[arg(long, value_name = "N")]
+    upload: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, Serialize)]
@@ -146,7 +151,9 @@ impl Source {
     }
 
     fn unique_key(&self) -> String {
-        format!("bench-{:016x}", self.next.fetch_add(1, Ordering::Relaxed))
+        // An odd multiplier scatters the numbers and maps no two to the same. Keys in order would spare the B-tree.
+        let number = self.next.fetch_add(1, Ordering::Relaxed);
+        format!("bench-{:016x}", number.wrapping_mul(0x9E37_79B9_7F4A_7C15))
     }
 }
 
@@ -186,6 +193,10 @@ async fn main() -> ExitCode {
 async fn run(arguments: Arguments) -> Result<String, String> {
     let connections = connect(&arguments).await?;
     let source = Arc::new(Source::new(&arguments));
+    if let Some(count) = arguments.upload {
+        upload(&source, &connections, count).await?;
+        return Ok(serde_json::json!({ "operations": count }).to_string());
+    }
     if arguments.operation != Operation::Put && !arguments.no_fill {
         fill(&source, &connections, arguments.clients).await?;
     }
@@ -264,6 +275,29 @@ async fn fill(source: &Arc<Source>, connections: &[Client], clients: u64) -> Res
     Ok(())
 }
 
+/// Puts `count` new keys as fast as etcd takes them.
+async fn upload(source: &Arc<Source>, connections: &[Client], count: u64) -> Result<(), String> {
+    let step = connections.len() * TRANSACTION_PUTS as usize;
+    let mut workers = JoinSet::new();
+    for (number, mut connection) in (0..).zip(connections.iter().cloned()) {
+        let source = Arc::clone(source);
+        workers.spawn(async move {
+            for first in (number * TRANSACTION_PUTS..count).step_by(step) {
+                let puts: Vec<_> = (0..TRANSACTION_PUTS.min(count - first))
+                    .map(|_| TxnOp::put(source.unique_key(), source.value.clone(), None))
+                    .collect();
+                let done = connection.txn(Txn::new().and_then(puts)).await;
+                done.map_err(|error| format!("cannot upload: {error}"))?;
+            }
+            Ok::<(), String>(())
+        });
+    }
+    while let Some(uploaded) = workers.join_next().await {
+        uploaded.map_err(|error| error.to_string())??;
+    }
+    Ok(())
+}
+
 async fn client(
     source: Arc<Source>,
     mut connection: Client,
@@ -331,11 +365,11 @@ mod tests {
     #[test]
     fn a_later_run_puts_other_keys() {
         let first = Source::new(&arguments(&[]));
-        let keys: Vec<_> = (0..3).map(|_| first.unique_key()).collect();
-        assert!(keys.is_sorted_by(|left, right| left < right));
+        let keys: Vec<_> = (0..4).map(|_| first.unique_key()).collect();
+        assert!(!keys.is_sorted());
         let start = first.next.load(Ordering::Relaxed);
         while SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_micros() as u64 <= start {}
-        assert!(Source::new(&arguments(&[])).unique_key() > keys[2]);
+        assert!(!keys.contains(&Source::new(&arguments(&[])).unique_key()));
     }
 
     #[test]
