@@ -38,6 +38,12 @@ pub struct ReadBody {
     _share: Portion,
 }
 
+impl ReadBody {
+    pub(crate) fn into_parts(self) -> (Bytes, Portion) {
+        (self.bytes, self._share)
+    }
+}
+
 /// Reads a body of at most `limit` bytes. If its length is declared, a longer body is refused unread. `too_large`
 /// makes the refusal from the declared length.
 ///

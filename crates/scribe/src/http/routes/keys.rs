@@ -16,7 +16,7 @@ use scribe_proof::leaf::LeafKind;
 use super::{convert, prove};
 use crate::http::app::{App, read_size};
 use crate::http::patience::Watch;
-use crate::http::reply::body::ReplyBody;
+use crate::http::reply::body::{Portion, ReplyBody};
 use crate::http::reply::error::{ApiError, Reply, json_reply};
 use crate::http::reply::headers;
 use crate::http::request::body::{read_body, within};
@@ -28,6 +28,9 @@ use crate::http::request::range::{self, ByteRange};
 use crate::limits;
 use crate::node::{Entry, ReadError};
 use crate::sequencer::{Appended, Write, WriteKind};
+
+/// A value up to this length is copied out of the buffer that it was read into, which has 8 KiB.
+const COPIED_LENGTH_MAX: usize = 2_048;
 
 /// Answers a request whose path begins with [`key_path::KEYS_PREFIX`].
 pub(crate) async fn answer(
@@ -49,7 +52,15 @@ pub(crate) async fn answer(
         }
         (KeyResource::Value, &Method::PUT) => {
             let query = query.map_err(ApiError::leaving_request_unread)?;
-            put(app, source, segment, query, fields).await
+            let Put { write, wait, proof, memory } =
+                read_put(app, source, segment, query, fields).await?;
+            // Freed before the wait, this memory serves the next request from the processor's cache.
+            drop((parts, body));
+            let appended = app.node.append(write).await;
+            drop(memory);
+            let appended = appended.map_err(|error| ApiError::from_append(error, false))?;
+            wait_for(app, wait, appended.tree_size, appended.index).await?;
+            Ok(appended_reply(app, caller, &appended, proof).await)
         }
         (KeyResource::Value, &Method::DELETE) => {
             Box::pin(delete(app, source, segment, query?, fields)).await
@@ -74,13 +85,21 @@ struct Source<'a> {
     body: &'a mut Incoming,
 }
 
-async fn put(
+/// A PUT that is read. It shares no memory with a short request.
+struct Put {
+    write: Write,
+    wait: Wait,
+    proof: Option<ProofWanted>,
+    memory: (Portion, Portion),
+}
+
+async fn read_put(
     app: &App,
     Source { caller, watch, body }: Source<'_>,
     segment: &str,
     query: Query<'_>,
-    fields: &mut HeaderMap,
-) -> Reply {
+    fields: &HeaderMap,
+) -> Result<Put, ApiError> {
     // Refuse what is wrong before reading the body.
     let checked = query.wait().and_then(|wait| {
         let wait = check_wait(app, wait)?;
@@ -92,24 +111,20 @@ async fn put(
     let limit = app.options.value_length_max;
     let value = read_body(body, limit, app.budget.of(caller.id()), watch, |found| {
         ApiError::value_too_large(found, limit)
-    })
-    .await?;
+    });
+    let (value, share) = value.await?.into_parts();
     // Wait for memory. If the node refused instead, small writes would starve large ones.
-    let room = app.writes.of(caller.id()).reserve(value.bytes.len()).await?;
-    let appended = app
-        .node
-        .append(Write {
-            key,
-            kind: WriteKind::Put { metadata: write.metadata, value: value.bytes.clone() },
-            condition: write.condition,
-            idempotency_key: write.idempotency_key,
-            writer: caller.writer(app),
-        })
-        .await
-        .map_err(|error| ApiError::from_append(error, false))?;
-    drop((value, room));
-    wait_for(app, wait, appended.tree_size, appended.index).await?;
-    Ok(appended_reply(app, caller, &appended, fields).await)
+    let room = app.writes.of(caller.id()).reserve(value.len()).await?;
+    let value =
+        if value.len() <= COPIED_LENGTH_MAX { Bytes::copy_from_slice(&value) } else { value };
+    let write = Write {
+        key,
+        kind: WriteKind::Put { metadata: write.metadata, value },
+        condition: write.condition,
+        idempotency_key: write.idempotency_key,
+        writer: caller.writer(app),
+    };
+    Ok(Put { write, wait, proof: prove::wanted(fields), memory: (share, room) })
 }
 
 async fn delete(
@@ -145,7 +160,7 @@ async fn delete(
         .await
         .map_err(|error| ApiError::from_append(error, false))?;
     wait_for(app, wait, appended.tree_size, appended.index).await?;
-    Ok(appended_reply(app, caller, &appended, fields).await)
+    Ok(appended_reply(app, caller, &appended, prove::wanted(fields)).await)
 }
 
 /// Empties the request's header map for the reply; hyper reuses it for the next request. So nothing is allocated.
@@ -159,11 +174,11 @@ async fn appended_reply(
     app: &App,
     caller: &Caller,
     appended: &Appended,
-    fields: &mut HeaderMap,
+    proof: Option<ProofWanted>,
 ) -> Response<ReplyBody> {
     let mut json = Vec::with_capacity(192);
     convert::write_appended(&mut json, appended);
-    let share = match prove::wanted(fields) {
+    let share = match proof {
         None => None,
         // Boxed, so that the future of a plain write stays small.
         Some(wanted) => {
@@ -174,7 +189,6 @@ async fn appended_reply(
     let mut reply = Response::new(ReplyBody::full(json));
     reply.body_mut().hold(share);
     *reply.status_mut() = StatusCode::CREATED;
-    *reply.headers_mut() = recycled(fields);
     let fields = reply.headers_mut();
     fields.insert(CONTENT_TYPE, headers::JSON);
     fields.insert(headers::X_CONTENT_TYPE_OPTIONS, headers::NOSNIFF);
@@ -210,10 +224,13 @@ pub(crate) async fn wait_for(
 pub(crate) async fn reach(app: &App, wait: Wait, size: TreeSize) -> Result<(), String> {
     match wait {
         Wait::Appended => Ok(()),
+        // Boxed, so that the future of a plain write stays small.
         Wait::Published => {
-            app.node.publish(size).await.map(drop).map_err(|error| error.to_string())
+            Box::pin(app.node.publish(size)).await.map(drop).map_err(|error| error.to_string())
         }
-        Wait::Archived => app.node.wait_archived(size).await.map_err(|error| error.to_string()),
+        Wait::Archived => {
+            Box::pin(app.node.wait_archived(size)).await.map_err(|error| error.to_string())
+        }
     }
 }
 
