@@ -232,22 +232,16 @@ fn refusal(status: u16, tail: &[u8]) -> String {
 /// Makes one connection's requests in one reused buffer.
 struct Requests {
     bytes: Vec<u8>,
-    number: u64,
     random: u64,
 }
 
 impl Requests {
     fn new(load: &Load, number: u64) -> Requests {
-        let mut requests = Requests {
+        Requests {
             bytes: Vec::new(),
-            number,
             // Any odd multiplier spreads the connections. Zero would stay zero.
             random: (number + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15),
-        };
-        if load.operation == Operation::Bulk {
-            requests.bulk(load);
         }
-        requests
     }
 
     /// Makes the next request; returns how many entries it counts for.
@@ -257,8 +251,10 @@ impl Requests {
         match load.operation {
             Operation::Get | Operation::Receipt => self.get(load, key),
             Operation::Mixed if random >> 40 & 1 == 0 => self.get(load, key),
-            // Made once. A bulk upload appends equal lines again.
-            Operation::Bulk => return load.bulk_lines as u64,
+            Operation::Bulk => {
+                self.bulk(load);
+                return load.bulk_lines as u64;
+            }
             _ => self.put(load, key),
         }
         1
@@ -308,8 +304,8 @@ impl Requests {
     fn bulk(&mut self, load: &Load) {
         let value = String::from_utf8_lossy(&load.value);
         let mut body = Vec::with_capacity(load.bulk_lines * (load.value.len() + 48));
-        for line in 0..load.bulk_lines as u64 {
-            let key = (self.number * load.bulk_lines as u64 + line) % load.keys;
+        for _ in 0..load.bulk_lines {
+            let key = self.draw() % load.keys;
             // Writing to a vector cannot fail.
             let _ = writeln!(body, "{{\"key\":\"bench-{key:08}\",\"value\":\"{value}\"}}");
         }
