@@ -176,3 +176,10 @@ groups:
           summary: The last token of a principal ends within 7 days.
           description: "{{ $labels.principal }} of {{ $labels.job }} loses access in {{ $value | humanizeDuration }}."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribetokenexpires
+      - alert: ScribeLedgerNearsItsLimit
+        expr: max by (job) (scribe_sealed_segments) >= 100000
+        labels: { severity: warning }
+        annotations:
+          summary: The ledger has half of its largest size.
+          description: "{{ $labels.job }} has {{ $value }} segments. With more than 200,000, no node can join."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribeledgernearsitslimit
