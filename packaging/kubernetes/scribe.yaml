@@ -104,7 +104,10 @@ spec:
             - { name: tls, mountPath: /run/scribe/tls, readOnly: true }
             - { name: seed, mountPath: /run/scribe/seed, readOnly: true }
             - { name: join, mountPath: /run/scribe/join, readOnly: true }
+            - { name: scratch, mountPath: /var/tmp }
       volumes:
+        # `scribe audit` sorts there.
+        - { name: scratch, emptyDir: {} }
         - { name: settings, configMap: { name: scribe } }
         # 288 is mode 0440.
         - { name: tls, secret: { secretName: scribe-tls, defaultMode: 288 } }

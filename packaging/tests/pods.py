@@ -37,7 +37,7 @@ def volume(pod, name):
     source = next((item for item in POD["volumes"] if item["name"] == name), None)
     if source and "configMap" in source:
         return SOURCE
-    if source:
+    if source and "secret" in source:
         shutil.rmtree(path, ignore_errors=True)
         (path / "..data").mkdir(parents=True)
         assert source["secret"]["secretName"] in secrets or source["secret"]["optional"]

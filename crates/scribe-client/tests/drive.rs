@@ -193,7 +193,7 @@ async fn run(
         }
         "put_many" => {
             let lines: Vec<_> = call.writes.iter().map(Call::line).collect();
-            let mut outcomes = ledger.bulk_verified(stream::iter(lines));
+            let mut outcomes = ledger.bulk_verified_ahead(stream::iter(lines));
             while let Some(outcome) = outcomes.next().await {
                 entries.push(written(&outcome?.map_err(Error::Server)?));
             }

@@ -22,20 +22,35 @@ impl VerifyingClient {
     /// Appends puts and deletes in their order, and yields an outcome for each line. The lines are no transaction: a
     /// refused one does not stop the others. Each entry is verified as [`VerifyingClient::put_verified`] does it.
     ///
-    /// While it verifies a part of up to 1,000 lines, it sends the next part if lines are ready. So two parts may be
-    /// appended that have no outcome yet.
-    ///
     /// The client sends a line again if that is needed, and the ledger appends it once. The stream ends after an error.
     /// After [`Error::OutcomeUnknown`], repeat lines without an outcome only if you gave them idempotency keys.
     pub fn bulk_verified(
         &self,
         lines: impl Stream<Item = BulkLine<'static>> + Send + 'static,
     ) -> BoxStream<'static, Result<LineOutcome, Error>> {
+        self.upload_verified(lines, false)
+    }
+
+    /// As [`Self::bulk_verified`], but faster: while it verifies a part of up to 1,000 lines, it sends the next part if
+    /// lines are ready. So after an error, or if you stop reading, lines of two parts may be appended without an outcome.
+    pub fn bulk_verified_ahead(
+        &self,
+        lines: impl Stream<Item = BulkLine<'static>> + Send + 'static,
+    ) -> BoxStream<'static, Result<LineOutcome, Error>> {
+        self.upload_verified(lines, true)
+    }
+
+    fn upload_verified(
+        &self,
+        lines: impl Stream<Item = BulkLine<'static>> + Send + 'static,
+        sends_ahead: bool,
+    ) -> BoxStream<'static, Result<LineOutcome, Error>> {
         let upload = Upload {
             verifying: self.clone(),
             lines: lines.boxed().fuse(),
             waiting: None,
             ahead: None,
+            sends_ahead,
             ready: VecDeque::new(),
             has_failed: false,
         };
@@ -60,6 +75,7 @@ struct Upload {
     waiting: Option<(Write, Line)>,
     /// The part that was uploaded while the last one was verified.
     ahead: Option<Part>,
+    sends_ahead: bool,
     ready: VecDeque<Result<LineOutcome, Error>>,
     has_failed: bool,
 }
@@ -213,7 +229,7 @@ impl Upload {
             }
         };
         // A caller may stop at a refusal, so nothing is sent ahead of one.
-        let Some(end) = part.end() else {
+        let Some(end) = part.end().filter(|_| self.sends_ahead) else {
             return part.verify(&self.verifying, &mut self.ready).await;
         };
         let (writes, lines) = self.collect(false).await;

@@ -41,10 +41,8 @@ pub(crate) struct ProvedState {
     rules_size: TreeSize,
 }
 
-impl ProvedState {
-    fn covers(&self, size: TreeSize) -> bool {
-        size <= self.sorted.state.covered
-    }
+fn covers(state: &State, size: TreeSize) -> bool {
+    size <= state.covered
 }
 
 /// An answer as text, and what it says.
@@ -72,8 +70,8 @@ impl Node {
         let mut covers = at.unwrap_or(covers);
         // Behind what a state covers comes the state entry. It is no reason for another one.
         if at.is_none()
-            && let Ok(Some(state)) = self.proved_state().await
-            && covers == state.published.size
+            && self.inner.publisher.newest_state().is_some_and(|newest| newest.size == covers)
+            && let Ok(Some(state)) = self.proved_state(TreeSize::EMPTY).await
             && covers == state.sorted.state.covered.grown_by(1)
         {
             covers = state.sorted.state.covered;
@@ -185,6 +183,12 @@ impl Node {
         Ok(Answered { text, found })
     }
 
+    /// Closes the runs of a state that no answer will use. Their files are removed, and take disk space until then.
+    pub(super) fn close_old_state(&self) {
+        let kept_from = self.inner.store.sorter().kept_from();
+        self.inner.proved_state.lock().take_if(|known| known.sorted.state.covered < kept_from);
+    }
+
     /// Forgets the sorted runs, because one of them is damaged.
     fn sort_again(&self, reason: &str) -> ReadError {
         *self.inner.proved_state.lock() = None;
@@ -201,9 +205,10 @@ impl Node {
         }
         let deadline = Instant::now() + Duration::from_millis(limits::STATE_WAIT_MS);
         loop {
-            let reason = match self.proved_state().await {
-                Ok(Some(state)) if state.covers(size) => return Ok(state),
-                Ok(_) => {
+            let size = size.max(self.inner.store.sorter().kept_from());
+            let reason = match self.proved_state(size).await {
+                Ok(Some(state)) => return Ok(state),
+                Ok(None) => {
                     let leadership = *self.inner.leadership.borrow();
                     let asked = async {
                         match leadership {
@@ -217,9 +222,9 @@ impl Node {
                     match tokio::time::timeout_at(deadline, asked).await {
                         Ok(Ok(())) => continue,
                         Ok(Err(reason)) => reason,
-                        Err(_) if self.inner.store.sorter().is_in_first_sort() => {
+                        Err(_) if self.inner.publisher.is_sorting() => {
                             return Err(PublishError::Unavailable(format!(
-                                "this node sorts {} entries by key for the first time: ask again later",
+                                "this node is still sorting its {} entries by key: ask again later",
                                 self.applied_size()
                             )));
                         }
@@ -236,7 +241,9 @@ impl Node {
     }
 
     /// The newest state that a published checkpoint ends with, if the ledger's newest key signed that checkpoint.
-    async fn proved_state(&self) -> Result<Option<Arc<ProvedState>>, String> {
+    /// `None` if it covers fewer than `size` leaves, or if its large runs would have to be made again.
+    async fn proved_state(&self, size: TreeSize) -> Result<Option<Arc<ProvedState>>, String> {
+        let size = size.max(self.inner.store.sorter().kept_from());
         let Some(published) = self.inner.publisher.newest_state() else {
             return Ok(None);
         };
@@ -244,7 +251,7 @@ impl Node {
         let known = self.inner.proved_state.lock().clone();
         let known = known.filter(|known| known.published.note == published.note);
         if known.as_ref().is_some_and(|known| known.rules_size == rules_size) {
-            return Ok(known);
+            return Ok(known.filter(|known| covers(&known.sorted.state, size)));
         }
         let index = published.size.last_index().unwrap_or_default();
         let entry = self.read_entry(index).await.map_err(|error| error.to_string())?;
@@ -255,6 +262,9 @@ impl Node {
             return Ok(None);
         };
         let state = state.map_err(|error| error.to_string())?;
+        if !covers(&state, size) {
+            return Ok(None);
+        }
         let sorted = match known {
             Some(known) => known.sorted.clone(),
             None => self.inner.publisher.sorted_at(state.covered).await?,
@@ -284,9 +294,7 @@ impl Node {
     pub(crate) async fn make_state(&self, size: TreeSize) -> Result<Arc<Published>, String> {
         let inner = &self.inner;
         let mut pace = inner.state_pace.lock().await;
-        if let Some(state) = self.proved_state().await?
-            && state.covers(size)
-        {
+        if let Some(state) = self.proved_state(size).await? {
             return Ok(Arc::clone(&state.published));
         }
         let pause = pace.pause(Instant::now());
@@ -301,7 +309,8 @@ impl Node {
     }
 
     /// Slows uploads while clients ask for answers: an upload can outrun the merges, and answers would wait for them.
-    pub(super) async fn let_sorter_keep_up(&self) {
+    #[doc(hidden)]
+    pub async fn let_sorter_keep_up(&self) {
         let (Inner { store, publisher, .. }, began) = (&*self.inner, Instant::now());
         while publisher.has_sorted_lately()
             && store.sorter().is_outrun(store.applied_size())

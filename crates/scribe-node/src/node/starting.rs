@@ -183,12 +183,11 @@ impl Node {
             options.witnesses.clone(),
             LastSigned::load(&options.key_dir)?.map_or(TreeSize::EMPTY, |last| last.size),
             ArchiveRule::new(archive.clone(), options.importing),
-            Arc::clone(&background),
+            background,
         );
         let disk_task = watch_disk(store.clone(), Arc::clone(&disk_room));
         let purge_task = follow_seals(store.clone(), consensus.clone());
-        let sort_task = tokio::spawn(duties::sort::run(store.clone(), background));
-        let mut tasks = vec![sequencer_task, publisher_task, disk_task, purge_task, sort_task];
+        let mut tasks = vec![sequencer_task, publisher_task, disk_task, purge_task];
         tasks.extend(archive.clone().map(|archive| {
             tokio::spawn(duties::archive::run(archive, store.clone(), consensus.clone(), owner))
         }));
@@ -274,6 +273,7 @@ impl Node {
         node.spawn(archive_facts::run(Arc::downgrade(&node.inner)));
         node.spawn(clock::run(Arc::downgrade(&node.inner)));
         node.spawn(background::watch_writes(Arc::downgrade(&node.inner)));
+        node.spawn(duties::sort::run(Arc::downgrade(&node.inner)));
         node.spawn(repair::run(Arc::downgrade(&node.inner)));
         node.spawn(repair::keep_index(Arc::downgrade(&node.inner)));
         node.spawn(repair::resync(Arc::downgrade(&node.inner)));

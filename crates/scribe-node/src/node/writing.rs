@@ -42,9 +42,8 @@ impl Node {
     ///
     /// A refused write is retried only if no later one was written, so that no entry overtakes an earlier one. If the
     /// order of two calls matters, make them one after another. On a node that runs alone ([`Self::is_alone`]) they
-    /// may overlap, because it never retries.
+    /// may overlap: it never retries, and takes writes without a condition when the call is first polled.
     pub async fn append_many(&self, writes: Vec<Write>) -> Vec<Result<Appended, AppendError>> {
-        self.let_sorter_keep_up().await;
         let mut jobs: Vec<Job> = writes.into_iter().map(Job::Write).collect();
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         if self.is_alone() {

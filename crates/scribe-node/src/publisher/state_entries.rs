@@ -21,6 +21,7 @@ use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::NodeId;
 use crate::limits;
 use crate::store::order::Sorted;
+use crate::world::background::Background;
 use crate::world::blocking;
 
 /// How long a tree head waits until the leaves before its state entry are sorted.
@@ -131,6 +132,20 @@ impl Publisher {
     /// Whether clients ask for answers at present, here or on the leader.
     pub(crate) fn has_sorted_lately(&self) -> bool {
         self.shared.sorted.lock().is_some_and(|sorted| sorted.elapsed() < LATELY)
+    }
+
+    /// Whether they have asked since this node started.
+    pub(crate) fn has_sorted(&self) -> bool {
+        self.shared.sorted.lock().is_some()
+    }
+
+    pub(crate) fn is_sorting(&self) -> bool {
+        self.shared.sorting.try_lock().is_err()
+    }
+
+    /// Where entries are sorted.
+    pub(crate) fn background(&self) -> Arc<Background> {
+        Arc::clone(&self.shared.background)
     }
 
     /// The leaves below a size sorted by key.

@@ -39,7 +39,7 @@ impl CurrentRules {
         Self { store, read: Arc::default(), reading: Arc::default() }
     }
 
-    /// The rules if they are in memory; `None` right after a system entry.
+    /// The rules if they are in memory; `None` right after a system entry other than a state.
     pub fn in_memory(&self) -> Option<Arc<Rules>> {
         let size = self.store.rules_size();
         let read = self.read.read();

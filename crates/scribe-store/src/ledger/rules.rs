@@ -30,7 +30,7 @@ pub fn takes_refusals(
 /// The key a leaf is indexed under.
 ///
 /// System leaves have the empty key, which no client can write: its history lists them. A key named inside a
-/// system leaf gets no new version. State entries are not indexed: a busy ledger writes one a second, and each checkpoint
+/// system leaf gets no new version. State entries are not indexed: a busy ledger may write many a second, and each checkpoint
 /// reads the history of the empty key.
 pub fn indexed_key<'a>(leaf: &Leaf<'a>) -> Option<&'a [u8]> {
     match leaf.kind {

@@ -73,7 +73,9 @@ pub(crate) struct Lineage {
 impl Lineage {
     /// No temporary file will be in the `audited` directory.
     pub(crate) fn new(audited: Option<&Path>) -> Lineage {
-        Lineage::with(Sizes::DEFAULT, Scratch::of_system(audited))
+        let mut scratch = Scratch::of_system(audited);
+        let sizes = if scratch.is_read_only() { Sizes::WITHOUT_DISK } else { Sizes::DEFAULT };
+        Lineage::with(sizes, scratch)
     }
 
     fn with(sizes: Sizes, scratch: Scratch) -> Lineage {

@@ -28,6 +28,11 @@ impl Scratch {
         Scratch { places, audited: audited.map(Path::to_owned) }
     }
 
+    /// Whether the user has named no place, and none of the system's takes a file, as in some containers.
+    pub(crate) fn is_read_only(&mut self) -> bool {
+        self.places.len() > 1 && self.file().is_err()
+    }
+
     /// A file without a name: the system frees it however the audit ends.
     pub(crate) fn file(&mut self) -> io::Result<File> {
         self.make(|place| tempfile::tempfile_in(place))

@@ -39,6 +39,8 @@ pub(crate) struct Sizes {
 impl Sizes {
     pub(crate) const DEFAULT: Sizes =
         Sizes { piece_entries: 4_096, memory_bytes: 2 << 20, buffer_bytes: 256 << 10 };
+    /// Enough for about 25 million entries with short keys.
+    pub(crate) const WITHOUT_DISK: Sizes = Sizes { memory_bytes: 128 << 20, ..Sizes::DEFAULT };
 }
 
 /// What is sorted: one byte with the length of the attachment, a record as a run hashes it, and the attachment.

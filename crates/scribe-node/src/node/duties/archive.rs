@@ -23,8 +23,8 @@ use crate::store::view::types::Applied;
 /// First pause after a failure; each further one is twice as long, up to the longest.
 const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
-/// From this pause on, a leader that cannot read its log hands over: nobody repairs a segment before it is sealed.
-const HAND_OVER_PAUSE: Duration = Duration::from_secs(8);
+/// After so many failures in a row to read its log, a leader hands over: nobody repairs a segment before it is sealed.
+const UNREADABLE_MAX: u32 = 3;
 /// How often the leader looks whether a piece is full or has waited long enough.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Shortest time between two pieces that clients wait for.
@@ -61,11 +61,11 @@ pub(crate) async fn run(
 
 async fn keep(archive: &Arc<Archive>, store: &Store, consensus: &ConsensusNode, owner: &Owner) {
     let mut leadership = consensus.leadership();
-    let (mut pause, mut before) = (PAUSE, None);
+    let (mut pause, mut before, mut unreadable) = (PAUSE, None, 0);
     loop {
         let now = *leadership.borrow_and_update();
         if before.replace(now) != Some(now) {
-            pause = PAUSE;
+            (pause, unreadable) = (PAUSE, 0);
             // A known gap stays until the next leader has looked.
             *archive.list_problem.lock() = None;
             *archive.listed.lock() = None;
@@ -103,9 +103,10 @@ async fn keep(archive: &Arc<Archive>, store: &Store, consensus: &ConsensusNode, 
                     *archive.listed.lock() = None;
                 }
                 pause = if began.elapsed() > PAUSE_MAX { PAUSE } else { (pause * 2).min(PAUSE_MAX) };
-                if matches!(error, UploadError::Local(_)) {
+                unreadable = if matches!(error, UploadError::Local(_)) { unreadable + 1 } else { 0 };
+                if unreadable > 0 {
                     find_lacking(archive, store).await;
-                    if pause >= HAND_OVER_PAUSE && archive.lacking.lock().is_empty() {
+                    if unreadable >= UNREADABLE_MAX && archive.lacking.lock().is_empty() {
                         archive.unreadable.notify_waiters();
                     }
                 }

@@ -91,6 +91,8 @@ pub struct Sorter {
     last_asked: Mutex<Option<Sorted>>,
     /// Where the newest runs end.
     sorted_size: AtomicU64,
+    /// See [`Sorter::kept_from`].
+    kept_from: AtomicU64,
     /// Whether a caller has ever asked for a state. Until then, writers pay nothing.
     is_used: AtomicBool,
 }
@@ -125,7 +127,8 @@ impl Sorter {
         });
         let ahead = others.into_iter().map(|run| Ahead::new(run.leaves.clone(), 0, Some(run)));
         Sorter {
-            is_used: AtomicBool::new(disk.exists(&directory).unwrap_or(false)),
+            is_used: AtomicBool::new(!newest.is_empty()),
+            kept_from: AtomicU64::new(0),
             disk,
             directory,
             sorted_at_once: limits::SORTED_AT_ONCE,
@@ -163,9 +166,9 @@ impl Sorter {
                 || coming(size.get(), self.ahead_min).iter().any(lacks))
     }
 
-    /// Whether the first sort has begun and not ended. Does not block.
-    pub fn is_in_first_sort(&self) -> bool {
-        self.is_used.load(Ordering::Relaxed) && self.sorted_size.load(Ordering::Relaxed) == 0
+    /// The large runs of a state that covers fewer leaves are gone: a new state costs less. Does not block.
+    pub fn kept_from(&self) -> TreeSize {
+        TreeSize::new(self.kept_from.load(Ordering::Relaxed))
     }
 
     /// Whether the ledger has grown so fast that a state may have to wait for a large merge. Does not block.
@@ -244,11 +247,8 @@ impl Sorter {
             made => made,
         };
         if let Ok(sorted @ Sorted { runs, .. }) = &made {
-            // Else a state that nobody asks for again would keep the files of its runs.
-            let is_kept = |last: &Sorted| last.state.covered.get() >= end_of(&kept.newest);
-            let mut last = self.last_asked.lock();
-            *last = if unasked { last.take().filter(is_kept) } else { Some(sorted.clone()) };
-            drop(last);
+            // Not longer: a state that nobody asks for again would keep the files of its runs.
+            *self.last_asked.lock() = (!unasked).then(|| sorted.clone());
             if covered.get() < end_of(&kept.newest) {
                 kept.earlier.clone_from(runs);
             } else {
@@ -256,7 +256,12 @@ impl Sorter {
                 let before = std::mem::replace(&mut kept.newest, runs.clone());
                 if is_newer {
                     // A caller may have chosen its size just before an unasked state overtook it.
-                    kept.earlier = if unasked { before } else { Vec::new() };
+                    let is_near = covered.get() - end_of(&before) < 2 * self.ahead_min;
+                    if unasked {
+                        let from = if is_near { end_of(&before) } else { covered.get() };
+                        self.kept_from.store(from, Ordering::Relaxed);
+                    }
+                    kept.earlier = if unasked && is_near { before } else { Vec::new() };
                 }
                 self.sorted_size.store(covered.get(), Ordering::Relaxed);
                 self.keep_ahead(&coming(covered.get(), self.ahead_min));

@@ -182,6 +182,17 @@ fn state_that_was_just_overtaken_finds_its_large_runs() {
     order.catch_up(due, &made).unwrap();
     assert_eq!(order.at(overtaken, &source).unwrap().state, made.state(overtaken));
     assert_eq!(source.looks.into_inner(), 1);
+    assert_eq!(order.kept_from(), first);
+}
+
+#[test]
+fn runs_of_a_state_long_ago_are_not_kept() {
+    let (made, disk, size) = (Made::new(20_000), SimDisk::new(), TreeSize::new(20_000));
+    let order = open(&disk);
+    order.at(TreeSize::new(6_000), &made).unwrap();
+    order.catch_up(size, &made).unwrap();
+    assert_eq!(order.kept_from(), size);
+    assert!(!disk.list(&order.directory).unwrap().contains(&name(&(0..4_096))));
 }
 
 /// Whatever a power cut leaves of the files, the next state is right.

@@ -182,6 +182,11 @@ impl Store {
         &self.0.order
     }
 
+    /// Whether a leaf is in the archive only.
+    pub fn is_evicted(&self, index: LeafIndex) -> bool {
+        self.0.sealed_segment_of(index).is_some_and(|segment| self.0.log.is_evicted(segment.number))
+    }
+
     /// Makes all sorted runs again, because one of them gave a wrong answer.
     pub fn forget_sorted(&self) {
         self.0.order.forget();

@@ -111,7 +111,7 @@ async fn fill(load: &Arc<Load>) -> Result<(), Failure> {
             tokio::spawn(async move {
                 let mut connection =
                     Connection::open(&load.target).await.map_err(|error| error.to_string())?;
-                let mut request = Requests::new(&load, first);
+                let mut request = Requests::new(first);
                 for key in (first..load.keys).step_by(load.connections) {
                     request.put(&load, key);
                     let status = connection
@@ -151,7 +151,7 @@ async fn worker(
         first_error: None,
         elapsed: load.duration,
     };
-    let mut requests = Requests::new(&load, number);
+    let mut requests = Requests::new(number);
     let mut connection = None;
     let mut failures = 0;
     // With a rate, each connection sends at fixed times. Latency counts from the time when a request was due, not
@@ -236,7 +236,7 @@ struct Requests {
 }
 
 impl Requests {
-    fn new(load: &Load, number: u64) -> Requests {
+    fn new(number: u64) -> Requests {
         Requests {
             bytes: Vec::new(),
             // Any odd multiplier spreads the connections. Zero would stay zero.

@@ -24,7 +24,7 @@ impl Uploader {
             return self.client.bulk(lines, Wait::Appended).await;
         };
         let (output, mut line) = (self.output, 0);
-        let results = verifying.bulk_verified(lines).map_ok(move |outcome| {
+        let results = verifying.bulk_verified_ahead(lines).map_ok(move |outcome| {
             line += 1;
             let outcome = outcome.map(|written| {
                 if output.is_json() {

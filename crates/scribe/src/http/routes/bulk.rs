@@ -183,6 +183,8 @@ impl Upload {
             // While other groups are with the node, an unfinished group waits for more lines.
             let ready = group.is_full() || no_more || in_flight.is_empty();
             if !group.is_empty() && ready && in_flight.len() < in_flight_max {
+                // Here and not in `submit`: a group that waits there would be overtaken.
+                app.node.let_sorter_keep_up().await;
                 let permit = match admit(&app, group.admission_units(), in_flight.is_empty()).await
                 {
                     Some(permit) => Some(permit),

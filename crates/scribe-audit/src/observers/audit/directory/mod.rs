@@ -34,8 +34,9 @@ use crate::limits;
 use crate::store::paths::file_name;
 use crate::store::segment::format::SealedSegment;
 
-/// Segments that are read before their turn. Each waits with 32 bytes for each entry and its records, about 20 MiB.
-const SEGMENTS_AHEAD_MAX: u64 = 7;
+/// Segments that are read before their turn. Each waits with 32 bytes for each entry and its records, about 20 MiB,
+/// and 55 MiB with the longest keys.
+const SEGMENTS_AHEAD_MAX: u64 = 3;
 
 /// Audits the data directory of a stopped node. Progress is counted in bytes.
 ///
