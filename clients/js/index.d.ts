@@ -196,7 +196,11 @@ export class Ledger {
   /** Yields a result for each write, in order. `done` counts those that were refused, too. */
   putMany(
     writes: Iterable<Write> | AsyncIterable<Write>,
-    options?: CallOptions & { progress?: (done: number, total: number | null) => void },
+    options?: CallOptions & {
+      progress?: (done: number, total: number | null) => void;
+      /** Sends the next part while one is verified. If you stop early, or a proof fails, that part may be appended too. */
+      sendAhead?: boolean;
+    },
   ): AsyncGenerator<Included | RefusedWrite, void, void>;
   checkpoint(options?: CallOptions): Promise<Checkpoint>;
   /** Verifies a receipt from anywhere, for this key and value if they are given. */

@@ -84,6 +84,14 @@ async function settle(verified, idempotencyKey, index) {
   }
 }
 
+/** Adds to the error of a part's proof that the part behind it was sent. */
+function tellSentAhead(error) {
+  const { message, stack } = error;
+  error.message = `${message}; the next part of the writes was sent ahead, and may be appended too`;
+  error.stack = stack?.replace(message, () => error.message);
+  return error;
+}
+
 /** A line of an upload. */
 function toLine(write) {
   checkOptions(write, 'write', 'a write of putMany', ['key', 'value', 'contentType', 'metadata', 'idempotencyKey', 'delete']);
@@ -389,11 +397,12 @@ export class Ledger {
   /**
    * Appends any number of `{key, value, contentType, metadata, idempotencyKey}`, or `{key, delete: true}`, from an iterable.
    * Yields their results in order, verified; for one that was refused, `{key, error}`. `progress` is told how many are
-   * done, and of how many, or null if the iterable does not say. Of an array, the next part of up to 1,000 writes is sent while
-   * one is verified.
+   * done, and of how many, or null if the iterable does not say. With `sendAhead`, the next part of up to 1,000 writes is sent
+   * while one is verified. If you stop early, or a proof fails, that part may be appended too.
    */
   async *putMany(writes, options) {
-    const { progress, signal } = checkOptions(options, 'write', 'putMany', ['progress', 'signal']), requests = this.#requests.until(signal);
+    const { progress, sendAhead, signal } = checkOptions(options, 'write', 'putMany', ['progress', 'sendAhead', 'signal']);
+    const requests = this.#requests.until(signal);
     const total = writes.length ?? writes.size ?? null;
     // `held` is a part that is appended, and is verified while the next one is uploaded.
     let done = 0, part = [], length = 0, held;
@@ -408,8 +417,9 @@ export class Ledger {
       [held, part, length] = [undefined, [], 0];
       // One upload runs at a time, so the order is kept. This part is looked at only after `before.end` is proved.
       const [uploaded, earlier] = await Promise.allSettled([this.#upload(requests, lines, Math.max(this.#known(), before?.end ?? 0)), before?.verify()]);
-      for (const { status, reason } of [earlier, uploaded]) if (status === 'rejected') throw reason;
+      if (earlier.status === 'rejected') throw tellSentAhead(earlier.reason);
       yield* handOver(earlier.value ?? []);
+      if (uploaded.status === 'rejected') throw uploaded.reason;
       const { verify, end, error } = uploaded.value;
       // A caller may stop at a refusal, so nothing is sent ahead of one.
       if (moreFollow && end) held = uploaded.value;
@@ -430,7 +440,7 @@ export class Ledger {
           continue;
         }
         const isFull = part.length === BATCH_MAX || length + line.bytes.length >= PART_LENGTH_MAX;
-        if (part.length && isFull) yield* finish(Array.isArray(writes));
+        if (part.length && isFull) yield* finish(sendAhead);
         part.push(line);
         length += line.bytes.length;
       }

@@ -1,7 +1,7 @@
 // The proof that comes with a write or a read.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { connect } from '../src/index.js';
+import { connect, VerificationFailed } from '../src/index.js';
 import { toBytes } from '../src/bytes.js';
 import { FakeLedger } from './fake.js';
 
@@ -35,4 +35,16 @@ test('[PROOF-10] [PROOF-3] [PROOF-4] the proof in a response is verified as any 
   };
   await assert.rejects(ledger.put('a', '1'), { step: 'consistency' });
   await assert.rejects(ledger.get('a'), { step: 'consistency' });
+});
+
+test('[WRITE-7] a failed proof tells of the part that was sent ahead', async (t) => {
+  const [fake, ledger] = await start(t, true), writes = Array.from({ length: 1001 }, () => ({ key: 'b', value: '2' }));
+  fake.upload = (lines) => lines.map((_, at) => ({ line: at + 1, index: 0 }));
+  for (const sendAhead of [false, true]) {
+    fake.requests = [];
+    const error = await ledger.putMany(writes, { sendAhead }).next().catch((failure) => failure);
+    assert.ok(error instanceof VerificationFailed, error);
+    for (const text of [error.message, error.stack]) assert.equal(text.includes('may be appended too'), sendAhead);
+    assert.equal(fake.requests.filter(({ path }) => path === '/v1/entries').length, sendAhead ? 2 : 1);
+  }
 });

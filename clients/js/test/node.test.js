@@ -138,10 +138,11 @@ describe('with a real node', { skip: !SCRIBE && 'SCRIBE does not name the binary
     assert.equal((await ledger.put('once', '2', { ifIndex: first.index })).previous, first.index);
   });
 
-  test('[WRITE-7] [WRITE-4] the next part of an array is sent ahead, and in order', async () => {
+  test('[WRITE-7] [WRITE-4] the next part is sent ahead only on request, and in order', async () => {
     const writes = Array.from({ length: 2100 }, (_, at) => ({ key: 'ahead', value: String(at) }));
-    for (const [source, newest] of [[writes, '1999'], [writes.values(), '999']]) {
-      const results = ledger.putMany(source), { value: first } = await results.next();
+    const ahead = { sendAhead: true };
+    for (const [source, options, newest] of [[writes, undefined, '999'], [writes, ahead, '1999'], [writes.values(), ahead, '1999']]) {
+      const results = ledger.putMany(source, options), { value: first } = await results.next();
       assert.equal((await ledger.unverified.get('ahead')).text(), newest);
       const rest = (await collect(results)).map((entry) => [entry.index - first.index, entry.text()]);
       assert.deepEqual(rest, writes.slice(1).map(({ value }) => [Number(value), value]));

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import threading
 from collections.abc import Iterator
 from typing import Any
 
@@ -13,6 +14,7 @@ from test_forgery import Liar, fails
 import scribe_ledger as scribe
 from conftest import Node
 from scribe_ledger import verify
+from scribe_ledger.steps import Both, Call, Pause, Run, Send, Step, Steps
 
 
 @pytest.fixture
@@ -75,10 +77,62 @@ def test_signatures_are_checked_once(node: Node, monkeypatch: pytest.MonkeyPatch
     assert len(checked) == 2
 
 
-@pytest.mark.parametrize(("kind", "appended"), [(list, 2_000), (iter, 1_000)])
-def test_next_part_is_sent_ahead(ledger: Any, kind: Any, appended: int) -> None:
-    """[WRITE-7] [WRITE-4] only of writes that are at hand, and in order"""
-    results = ledger.put_many(kind([("k", str(number)) for number in range(2_100)]))
+@pytest.mark.parametrize(
+    ("kind", "options", "appended"),
+    [(list, {}, 1_000), (list, {"send_ahead": True}, 2_000), (iter, {"send_ahead": True}, 2_000)],
+)
+def test_next_part_is_sent_ahead(ledger: Any, kind: Any, options: dict[str, bool], appended: int) -> None:
+    """[WRITE-7] [WRITE-4] only on request, and in order"""
+    results = ledger.put_many(kind([("k", str(number)) for number in range(2_100)]), **options)
     first = next(results)
     assert ledger.unverified.get("k").text == str(appended - 1)
     assert [(entry.index - first.index, entry.text) for entry in results] == [(n, str(n)) for n in range(1, 2_100)]
+
+
+@pytest.mark.parametrize("send_ahead", [False, True])
+def test_failed_proof_tells_of_the_next_part(node: Node, connect: Any, proxy: Liar, send_ahead: bool) -> None:
+    """[WRITE-7]"""
+    ledger = connect(proxy.url, vkey=node.vkey)
+    old = ledger.put("a", "1")
+    forged = json.dumps({"receipts": [{"receipt": old.receipt}] * 1_000}).encode()
+    proxy.answer = lambda path, body: forged if path == "POST /v1/receipts" else body
+    error = fails(lambda: next(ledger.put_many([("a", "2")] * 1_000 + [("a", "3")], send_ahead=send_ahead)), "sent")
+    assert ("may be appended too" in str(error)) == send_ahead
+    assert ledger.unverified.get("a").text == ("3" if send_ahead else "2")
+
+
+def test_results_come_before_an_error_of_the_writes(ledger: Any) -> None:
+    """[WRITE-7] the part is appended by then"""
+
+    def writes() -> Iterator[Any]:
+        yield from [("k", "1")] * 1_000
+        raise TypeError
+
+    results = ledger.put_many(writes(), send_ahead=True)
+    assert [next(results).text for _ in range(1_000)] == ["1"] * 1_000
+    with pytest.raises(TypeError):
+        next(results)
+
+
+@pytest.mark.parametrize("step", [Send(0, Call("GET", "/checkpoint"), 10), Pause(0)], ids=["send", "pause"])
+def test_interruption_stops_the_upload_beside(node: Node, step: Step) -> None:
+    """[WRITE-7] another attempt could replace a later write"""
+    interrupted, threads, went_on = threading.Event(), [], []
+    started = threading.Event()
+
+    def first() -> Steps[None]:
+        yield Run(lambda: started.wait(10))
+        raise KeyboardInterrupt
+
+    def second() -> Steps[None]:
+        threads.append(threading.current_thread())
+        started.set()
+        interrupted.wait(10)
+        went_on.append((yield step))
+
+    with scribe.connect(node.url, vkey=node.vkey) as ledger:
+        with pytest.raises(KeyboardInterrupt):
+            ledger._both(Both(first(), second()), threading.Event())
+        interrupted.set()
+        threads[0].join(10)
+        assert not threads[0].is_alive() and not went_on

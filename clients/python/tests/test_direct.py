@@ -7,6 +7,7 @@ import socket
 import ssl
 import threading
 from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import httpx2
 import pytest
@@ -91,3 +92,25 @@ def test_what_is_left_to_httpx(monkeypatch: pytest.MonkeyPatch) -> None:
     for trust_env in (True, False):
         with Client("https://ledger.invalid", verify=TLS, headers={}, trust_env=trust_env) as client:
             assert (client.direct is None) == trust_env
+
+
+@pytest.mark.parametrize("directly", [True, False])
+def test_cookies_are_sent_back(directly: bool) -> None:
+    """Whichever way they came."""
+
+    class Balancer(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.send_response(200)
+            self.send_header("Set-Cookie", "node=2; Path=/; Expires=Fri, 01 Jan 2100 00:00:00 GMT")
+            self.send_header("Set-Cookie", "zone=b; Path=/")
+            self.end_headers()
+            self.wfile.write(self.headers.get("cookie", "").encode())
+
+    with HTTPServer(("127.0.0.1", 0), Balancer) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        url = f"http://127.0.0.1:{server.server_port}"
+        with contextlib.closing(Client(url, verify=TLS, headers={}, trust_env=False)) as client:
+            assert client.send_directly(Call("GET", "/v1/a"), 10) if directly else client.get(url + "/v1/a")
+            assert client.send_directly(Call("GET", "/b"), 10) is None
+            assert client.get(url + "/b").text == "node=2; zone=b"
+        server.shutdown()

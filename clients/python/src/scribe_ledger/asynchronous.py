@@ -28,7 +28,7 @@ from .entries import (
 from .errors import ScribeError
 from .pools import Pool, Pools
 from .sent import Sent
-from .steps import END, Answer, Both, Emit, Lost, Next, Pause, Read, Run, Send, Steps
+from .steps import END, Answer, Both, Emit, Lost, Next, Pause, Raised, Read, Run, Send, Steps
 from .transaction import Transaction
 from .transport import CLOSED, CLOSED_UNSENT, FAILURES, be_patient, fields, limit, lost, new_client, request
 
@@ -144,11 +144,12 @@ class AsyncLedger:
         writes: Iterable[Write | tuple[Key, str | bytes]] | AsyncIterable[Write | tuple[Key, str | bytes]],
         *,
         progress: Progress | None = None,
+        send_ahead: bool = False,
     ) -> AsyncIterator[IncludedValue | ScribeError]:
         """See `Ledger.put_many`. The writes may also come from an asynchronous iterator."""
         total = len(writes) if isinstance(writes, Sized) else None
         source = aiter(writes) if isinstance(writes, AsyncIterable) else iter(writes)
-        return self._drive(self._core.put_many(total, progress, isinstance(writes, (list, tuple))), source)
+        return self._drive(self._core.put_many(total, progress, send_ahead), source)
 
     def transaction(self) -> Transaction[Awaitable[list[IncludedValue]]]:
         """See `Ledger.transaction`. Await its `commit()`."""
@@ -190,10 +191,13 @@ class AsyncLedger:
                     case Both(first, second):
                         reply = await asyncio.gather(self._run(first, closed), self._run(second, closed))
                     case Next():
-                        if isinstance(writes, AsyncIterator):
-                            reply = await anext(writes, END)
-                        else:
-                            reply = next(writes, END) if writes else END
+                        try:
+                            if isinstance(writes, AsyncIterator):
+                                reply = await anext(writes, END)
+                            else:
+                                reply = next(writes, END) if writes else END
+                        except Exception as error:
+                            reply = Raised(error)
                     case Read():
                         try:
                             reply = await anext(pieces, b"") if pieces and stream and self._pools.has(stream[1]) else b""

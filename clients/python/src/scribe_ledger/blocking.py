@@ -5,14 +5,14 @@ from __future__ import annotations
 import os
 import threading
 from collections.abc import Callable, Generator, Iterable, Iterator, Sized
-from concurrent.futures import Future
+from concurrent.futures import CancelledError, Future
 from functools import partial
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, Unpack, overload
 
 import httpx2
 
 from .core import At, Core, is_verified
-from .direct import Client, is_plain
+from .direct import Client
 from .entries import (
     Appended,
     Checkpoint,
@@ -31,7 +31,7 @@ from .errors import ScribeError
 from .files import Store
 from .pools import Pool, Pools
 from .sent import Sent
-from .steps import END, Answer, Both, Emit, Lost, Next, Pause, Read, Run, Send, Steps
+from .steps import END, Answer, Both, Emit, Lost, Next, Pause, Raised, Read, Run, Send, Steps
 from .transaction import Transaction
 from .transport import CLOSED, CLOSED_UNSENT, FAILURES, be_patient, fields, limit, lost, new_client, request
 
@@ -171,15 +171,16 @@ class Ledger:
         return self._write(Sent.put(key, None, delete=True, **options), wait)
 
     def put_many(
-        self, writes: Iterable[Write | tuple[Key, str | bytes]], *, progress: Progress | None = None
+        self, writes: Iterable[Write | tuple[Key, str | bytes]], *, progress: Progress | None = None, send_ahead: bool = False
     ) -> Iterator[IncludedValue | ScribeError]:
         """Sends any number of writes, while you iterate over their results.
 
         Results come in order: what was verified, or why this one write was refused. What ends the upload is raised.
-        Of a list or a tuple, the next part of up to 1,000 writes is sent while one is verified.
+        With `send_ahead`, the next part of up to 1,000 writes is sent while one is verified. If you stop early, or a proof
+        fails, that part may be appended too.
         """
         total = len(writes) if isinstance(writes, Sized) else None
-        return self._drive(self._core.put_many(total, progress, isinstance(writes, (list, tuple))), iter(writes))
+        return self._drive(self._core.put_many(total, progress, send_ahead), iter(writes))
 
     def transaction(self) -> Transaction[list[IncludedValue]]:
         """Writes that take effect together or not at all: `ledger.transaction().put(…).delete(…).check(…).commit()`."""
@@ -197,9 +198,9 @@ class Ledger:
         self._run(self._core.append(sent, wait))
         return Appended(sent.index, sent.timestamp_ms, sent.leaf_hash, lambda: self._run(self._core.write_proof(sent)))
 
-    def _run(self, steps: Steps[T], closed: threading.Event | None = None) -> T:
+    def _run(self, steps: Steps[T], closed: threading.Event | None = None, stop: threading.Event | None = None) -> T:
         """Carries out steps that hand nothing over before their result."""
-        drive = self._drive(steps, None, closed)
+        drive = self._drive(steps, None, closed, stop)
         try:
             next(drive)
         except StopIteration as end:
@@ -209,21 +210,30 @@ class Ledger:
 
     def _both(self, both: Both, closed: threading.Event) -> tuple[Any, Any]:
         second: Future[Any] = Future()
+        stop = threading.Event()
 
         def run() -> None:
             try:
-                second.set_result(self._run(both.second, closed))
+                second.set_result(self._run(both.second, closed, stop))
             except BaseException as error:
                 second.set_exception(error)
 
-        # A daemon, so that an interrupted program need not wait for it.
-        threading.Thread(target=run, daemon=True).start()
-        return self._run(both.first, closed), second.result()
+        try:
+            # A daemon, so that an interrupted program need not wait for it.
+            threading.Thread(target=run, daemon=True).start()
+            return self._run(both.first, closed), second.result()
+        except BaseException:
+            stop.set()  # Another attempt could replace what the caller writes next.
+            raise
 
     def _drive(
-        self, steps: Steps[T], writes: Iterator[Any] | None = None, closed: threading.Event | None = None
+        self,
+        steps: Steps[T],
+        writes: Iterator[Any] | None = None,
+        closed: threading.Event | None = None,
+        stop: threading.Event | None = None,
     ) -> Generator[Any, None, T]:
-        """Carries out steps, and yields what they hand over."""
+        """Carries out steps, and yields what they hand over. Once `stop` is set, it neither sends nor pauses."""
         stream: Stream | None = None
         closed = closed or self._pools.closed
         pieces: Iterator[bytes] = iter(())
@@ -233,6 +243,8 @@ class Ledger:
                 match steps.send(reply):
                     case Emit(value):
                         reply = yield value
+                    case Send() | Pause() if stop and stop.is_set():
+                        raise CancelledError
                     case Pause(seconds):
                         reply = None
                         closed.wait(seconds)
@@ -241,7 +253,10 @@ class Ledger:
                     case Both() as both:
                         reply = self._both(both, closed)
                     case Next():
-                        reply = next(writes, END) if writes else END
+                        try:
+                            reply = next(writes, END) if writes else END
+                        except Exception as error:
+                            reply = Raised(error)
                     case Read():
                         try:
                             reply = next(pieces, b"") if stream and self._pools.has(stream[1]) else b""
@@ -283,8 +298,8 @@ class Ledger:
                 pool, unused = self._pools.add(send, client)
                 if unused:
                     unused.client.close()
-            if pool.client.direct and is_plain(send.call):
-                return pool.client.direct.send(send.call, send.timeout), None
+            if answer := pool.client.send_directly(send.call, send.timeout):
+                return answer, None
             built = pool.client.build_request(**request(self._core, send), extensions={"trace": pool.trace})
             response = pool.client.send(built, stream=True)
             if send.call.stream and response.is_success:

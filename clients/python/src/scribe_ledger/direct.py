@@ -1,7 +1,7 @@
 """HTTP/1.1 on plain sockets, for the short requests of the blocking client.
 
 httpx spends more processor time on a request than the client spends on its proof. So it keeps what needs it: proxies,
-streams and asyncio. Failures are those of httpx, so that both ways mean the same to the core.
+cookies, streams and asyncio. Failures are those of httpx, so that both ways mean the same to the core.
 """
 
 from __future__ import annotations
@@ -42,6 +42,25 @@ class Client(httpx2.Client):
         super().__init__(verify=verify, headers=headers, trust_env=trust_env, **more)
         has_proxy = trust_env and any(getproxies().get(scheme) for scheme in ("http", "https", "all"))
         self.direct = Direct(url, verify, headers) if _PLAIN_URL.fullmatch(url) and not has_proxy else None
+        self._url, self._met_cookie = url, False
+
+    def send_directly(self, call: Call, timeout: float) -> Answer | None:
+        """None if the call is left to httpx. After a cookie all are: a balancer may choose the node by it."""
+        if not self.direct or self._met_cookie or not is_plain(call):
+            return None
+        answer = self.direct.send(call, timeout)
+        if "set-cookie" in answer.headers:
+            headers = [(b"set-cookie", cookie.encode()) for cookie in answer.headers["set-cookie"].split("\n")]
+            request = httpx2.Request(call.method, self._url + call.target)
+            self.cookies.extract_cookies(httpx2.Response(answer.status, headers=headers, request=request))
+            self._met_cookie = True
+        return answer
+
+    def send(self, request: httpx2.Request, **options: Any) -> httpx2.Response:
+        response = super().send(request, **options)
+        if "set-cookie" in response.headers:
+            self._met_cookie = True
+        return response
 
     def close(self) -> None:
         if self.direct:
@@ -190,7 +209,8 @@ class Connection:
             name, value = name.lower(), value.strip(" \t")
             if not colon or (name == "content-length" and headers.get(name, value) != value):
                 raise httpx2.RemoteProtocolError("the answer has a malformed header")
-            headers[name] = value
+            # Cookies may have commas, so each gets a line.
+            headers[name] = f"{headers[name]}\n{value}" if name == "set-cookie" and name in headers else value
         return found[1], int(found[2]), headers
 
     def _chunks(self, limit: int) -> bytes:

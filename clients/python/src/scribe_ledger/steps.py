@@ -55,7 +55,13 @@ END = object()
 
 
 class Next(NamedTuple):
-    """Take the next write of the caller. Answered with `END` behind the last."""
+    """Take the next write of the caller. Answered with `END` behind the last, or with `Raised`."""
+
+
+class Raised(NamedTuple):
+    """The caller's iterator raised this in place of a write."""
+
+    error: Exception
 
 
 class Emit(NamedTuple):
