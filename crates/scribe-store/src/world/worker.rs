@@ -21,6 +21,8 @@ pub(crate) enum Step {
     Done,
     /// There was no work.
     Idle,
+    /// There was no work, but a caller may soon wait for some.
+    Expecting,
     /// There may be more work after this time.
     Rest(Duration),
     /// The worker has ended.
@@ -93,7 +95,7 @@ mod real {
     }
 
     impl Worker {
-        /// Starts a worker. Without work it polls for the time `awake`, and then sleeps until `bell` rings.
+        /// Starts a worker. Without work it sleeps until `bell` rings. If it expects work, it first polls for the time `awake`.
         pub(crate) fn start(
             name: &str,
             _: &Arc<dyn Disk>,
@@ -109,7 +111,8 @@ mod real {
                         let now = Instant::now;
                         match step() {
                             Step::Done => {}
-                            Step::Idle => bell.wait(now() + awake, None),
+                            Step::Idle => bell.wait(now(), None),
+                            Step::Expecting => bell.wait(now() + awake, None),
                             Step::Rest(time) => bell.wait(now(), Some(now() + time)),
                             Step::Ended => return,
                         }
@@ -239,7 +242,7 @@ mod simulated {
                     let step = (steps.lock())();
                     match step {
                         Step::Done => {}
-                        Step::Idle => bell.0.notified().await,
+                        Step::Idle | Step::Expecting => bell.0.notified().await,
                         Step::Rest(time) => drop(timeout(time, bell.0.notified()).await),
                         Step::Ended => return,
                     }

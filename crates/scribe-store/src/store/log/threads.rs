@@ -11,9 +11,8 @@ use super::writer::Writer;
 use crate::store::error::{IoContext as _, StoreError};
 use crate::world::worker::{Step, Worker};
 
-/// How long the writer polls an empty queue before it sleeps. Waking a thread costs a single client about half a
-/// sync; a client that writes again at once finds the writer awake. A PUT over one connection took 300 µs without this
-/// and takes 240 µs with it (p50).
+/// How long the writer polls an empty queue for a single client. Waking a thread costs that client about half a
+/// sync; if it writes again at once, it finds the writer awake.
 const POLL_TIME: Duration = Duration::from_micros(300);
 
 /// Stops the workers when the last handle to the log is dropped.

@@ -33,6 +33,8 @@ pub(crate) struct Writer {
     pub(crate) marks: WatermarksFile,
     /// Reused between groups.
     pool: Vec<u8>,
+    /// Whether the last group had at most one entry. With many clients, polling would only take the processor from them.
+    serves_one: bool,
 }
 
 /// Turns a panic of the writer into an error for all waiting callers.
@@ -67,13 +69,13 @@ impl Writer {
         vote: VoteFile,
         marks: WatermarksFile,
     ) -> Self {
-        Self { inner, current, vote, marks, pool: Vec::new() }
+        Self { inner, current, vote, marks, pool: Vec::new(), serves_one: false }
     }
 
     pub(crate) fn step(&mut self) -> Step {
         let _guard = PoisonOnPanic(self.inner.clone());
         let Some(work) = self.inner.queue.take(self.inner.options.group_bytes_max) else {
-            return Step::Idle;
+            return if self.serves_one { Step::Expecting } else { Step::Idle };
         };
         let outcome = match work {
             Work::Append(group) => self.append(group),
@@ -136,6 +138,7 @@ impl Writer {
 
     fn append(&mut self, group: Group) -> Result<(), StoreError> {
         let Group { frames, done, .. } = group;
+        self.serves_one = frames.iter().map(|placed| placed.frame.count).sum::<u32>() <= 1;
         let last = frames.last().map(|placed| placed.frame.log_id);
         if let Err(error) = self.write_group(&frames) {
             let first = self.inner.poison(&error.to_string());
