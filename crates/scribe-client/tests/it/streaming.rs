@@ -66,6 +66,35 @@ async fn ready_lines_are_sent_without_waiting_for_more() {
 }
 
 #[tokio::test]
+async fn all_lines_in_a_channel_go_into_one_part() {
+    let server = answering().await;
+    let (lines, mut receiver) = tokio::sync::mpsc::unbounded_channel();
+    (0..1_000).for_each(|_| lines.send(BulkLine::put(b"k", b"v")).unwrap());
+    drop(lines);
+    let lines = futures::stream::poll_fn(move |context| receiver.poll_recv(context));
+    let replies = Client::new(&server.url).unwrap().bulk(lines, Wait::Appended).await;
+    assert_eq!(replies.unwrap().count().await, 1_001);
+    assert_eq!(server.requests.lock().unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn next_part_is_sent_while_results_are_read_and_no_further_one() {
+    let server = answering().await;
+    let lines = vec![BulkLine::put(b"k", &[b'v'; 400_000]).into_owned(); 8];
+    let client = Client::new(&server.url).unwrap();
+    let mut replies = client.bulk(futures::stream::iter(lines), Wait::Appended).await.unwrap();
+    replies.next().await.unwrap().unwrap();
+    let sent = async {
+        while server.requests.lock().unwrap().len() < 2 {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(std::time::Duration::from_secs(60), sent).await.unwrap();
+    replies.next().await.unwrap().unwrap();
+    assert_eq!(server.requests.lock().unwrap().len(), 2);
+}
+
+#[tokio::test]
 async fn upload_parts_fit_through_a_proxy() {
     let server = answering().await;
     let client = Client::new(&server.url).unwrap();

@@ -16,7 +16,7 @@ use crate::audit::audit_directory;
 use crate::cli_node::Served;
 use crate::files::copy_dir;
 use crate::support::TestServer;
-use crate::test_cluster::TestCluster;
+use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, append_all, delete, put, wait_until};
 
 #[test]
@@ -219,6 +219,22 @@ async fn answers_over_http_name_what_is_wrong() {
 }
 
 /// Each checkpoint and each start reads the history of the empty key.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn large_run_is_merged_before_it_is_due_and_without_a_question() {
+    let ledger = TestLedger::start_with(|options| options.segment_bytes_max = 64 << 20).await;
+    let node = &ledger.node;
+    ledger.put("first", "value").await;
+    node.answer(Question::latest(b"first"), None, node.applied_size()).await.unwrap();
+    for part in 0..263 {
+        append_all(node, (0..1_000).map(|key| put(&format!("{key}/{part}"), ""))).await;
+    }
+    let run = ledger.options.data_dir.join("order/0-262144.run");
+    eventually("the run is merged", async || run.exists()).await;
+    append_all(node, (0..8_000).map(|key| put(&format!("{key}/last"), ""))).await;
+    // The node verifies each answer. This one is from that run.
+    node.answer(Question::latest(b"7/7"), None, node.applied_size()).await.unwrap();
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn state_entries_are_not_in_the_key_index() {
     let mut ledger = TestLedger::start().await;

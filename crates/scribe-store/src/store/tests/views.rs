@@ -13,6 +13,7 @@ use crate::store::view::Store;
 use crate::store::view::index::fjall::FjallIndex;
 use crate::store::view::index::fjall::options::IndexOptions;
 use crate::store::view::index::{IndexKind, KeyIndex};
+use crate::store::view::since::Since;
 use crate::store::view::types::Effects;
 use crate::world::disk::real::RealDisk;
 use crate::world::disk::simulated::SimDisk;
@@ -41,6 +42,38 @@ proptest! {
         let dir = tempfile::tempdir().unwrap();
         run_steps(Arc::new(RealDisk), dir.path(), IndexKind::Fjall, &steps);
     }
+}
+
+/// The sequencer takes an earlier search for current on the word of these two functions.
+#[test]
+fn memory_never_calls_a_changed_result_unchanged() {
+    let model = Model::of(&some_ops(150));
+    let (store, _) = open(Arc::new(SimDisk::new()), Path::new("/data"), IndexKind::Memory);
+    let search = |number: u8| {
+        let latest = store.latest(&key_bytes(number % 10), store.applied_size()).unwrap();
+        (latest, store.remembered(&key_hash(number)).unwrap())
+    };
+    let (mut searches, mut unchanged, mut unknown) = (Vec::new(), 0, 0);
+    for frame in &model.frames {
+        feed(&store, std::slice::from_ref(frame)).unwrap();
+        settle(&store);
+        let now: Vec<_> = (0..150).map(search).collect();
+        searches.push((store.mark().0, now.clone()));
+        for (mark, then) in searches.iter().rev().take(40) {
+            for (number, (then, now)) in (0..).zip(then.iter().zip(&now)) {
+                assert!(then.1 == now.1 || !store.is_unused_since(&key_hash(number), *mark));
+                match store.latest_since(&key_bytes(number % 10), *mark) {
+                    Since::Newest(newest) => assert_eq!(Some(newest), now.0),
+                    Since::Unknown => unknown += 1,
+                    Since::Unchanged => {
+                        assert_eq!(then.0, now.0);
+                        unchanged += 1;
+                    }
+                }
+            }
+        }
+    }
+    assert!(unchanged > 0 && unknown > 0, "{unchanged} {unknown}");
 }
 
 fn run_steps(
