@@ -46,8 +46,8 @@ use overlay::{InFlightState, Overlay};
 use scribe_proof::hash::Hash;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::Prev;
-use searched::Newest;
-use smallvec::{SmallVec, smallvec};
+use searched::{Prevs, judge_conditions};
+use smallvec::smallvec;
 use tokio::sync::{mpsc, watch};
 
 pub use crate::ledger::opening::ImportedEntry;
@@ -57,7 +57,7 @@ pub use submission::{
     Appended, Condition, Operation, Transaction, TransactionAppended, Write, WriteKind, check_key,
 };
 pub(crate) use submission::{Collector, Permit, Preparer, Reply, Unit, UnitOutcome};
-use submission::{Content, Idempotency, Prepared};
+use submission::{Content, Idempotency, Newest, Prepared};
 
 use self::current_rules::CurrentRules;
 use self::error::AppendError;
@@ -234,9 +234,6 @@ struct Refusal {
     unit: Unit,
     error: AppendError,
 }
-
-/// What each leaf of a unit says about the version before it.
-type Prevs = SmallVec<[Prev; 1]>;
 
 enum Verdict {
     Accept(Prevs),
@@ -810,38 +807,6 @@ fn refuse_for_good(frame: InFlight) {
     for Refusal { unit, error } in frame.refusals {
         answer(unit, &Err(error));
     }
-}
-
-/// The versions that the leaves name as those before; or the first failed condition, and the frame in flight it rests
-/// on.
-fn judge_conditions(
-    unit: &Unit,
-    current_version: impl Fn(usize) -> std::io::Result<(Newest, Option<u64>)>,
-) -> std::io::Result<Result<Prevs, (AppendError, Option<u64>)>> {
-    let mut prevs = Prevs::with_capacity(unit.operations.len());
-    for (operation, prepared) in unit.operations.iter().enumerate() {
-        if !prepared.condition.needs_version() {
-            prevs.push(Prev::NotAsserted);
-            continue;
-        }
-        let (current, saw) = current_version(operation)?;
-        let holds = match (prepared.condition, current) {
-            (Condition::Absent, None | Some((_, true))) => true,
-            (Condition::Version(wanted), Some((index, _))) => wanted == index,
-            _ => false,
-        };
-        if !holds {
-            let error = AppendError::ConditionFailed {
-                operation,
-                key: prepared.key.clone(),
-                current_index: current.map(|(index, _)| index),
-                deleted: current.is_some_and(|(_, deleted)| deleted),
-            };
-            return Ok(Err((error, saw)));
-        }
-        prevs.push(current.map_or(Prev::None, |(index, _)| Prev::Version(index)));
-    }
-    Ok(Ok(prevs))
 }
 
 async fn front_result(frames: &mut VecDeque<InFlight>) -> ProposalResult {

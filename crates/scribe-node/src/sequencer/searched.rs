@@ -5,33 +5,25 @@
 
 use std::io;
 
-use scribe_proof::index::LeafIndex;
-use scribe_proof::leaf::LeafKind;
+use scribe_proof::leaf::{LeafKind, Prev};
 use scribe_proof::tree::HashReader as _;
+use smallvec::SmallVec;
 
 use super::error::AppendError;
-use super::judge_conditions;
-use super::submission::{Condition, Idempotency, Unit, UnitAppended, UnitOutcome};
-use crate::store::view::since::{Mark, Since};
+use super::submission::{
+    Condition, Idempotency, Newest, Searched, Unit, UnitAppended, UnitOutcome,
+};
+use crate::store::view::since::Since;
 use crate::store::{Store, Version};
 
-/// The newest version of a key: its leaf index, and whether it is a tombstone.
-pub(super) type Newest = Option<(LeafIndex, bool)>;
+/// What each leaf of a unit says about the version before it.
+pub(super) type Prevs = SmallVec<[Prev; 1]>;
 
 /// The outcome of an earlier request with the same idempotency key.
 pub(super) type Earlier = Option<UnitOutcome>;
 
-#[derive(Debug)]
-pub(crate) struct Searched {
-    mark: Mark,
-    /// For each operation, if any has a condition.
-    versions: Vec<Newest>,
-    /// By the hash of the idempotency key. A key that is missing here was not used.
-    used: Vec<([u8; 16], UnitOutcome)>,
-}
-
 impl Condition {
-    pub(super) fn needs_version(self) -> bool {
+    fn needs_version(self) -> bool {
         !matches!(self, Condition::None | Condition::Changes)
     }
 }
@@ -118,6 +110,38 @@ impl Unit {
             replayed: true,
         })))
     }
+}
+
+/// The versions that the leaves name as those before; or the first failed condition, and the frame in flight it rests
+/// on.
+pub(super) fn judge_conditions(
+    unit: &Unit,
+    current_version: impl Fn(usize) -> io::Result<(Newest, Option<u64>)>,
+) -> io::Result<Result<Prevs, (AppendError, Option<u64>)>> {
+    let mut prevs = Prevs::with_capacity(unit.operations.len());
+    for (operation, prepared) in unit.operations.iter().enumerate() {
+        if !prepared.condition.needs_version() {
+            prevs.push(Prev::NotAsserted);
+            continue;
+        }
+        let (current, saw) = current_version(operation)?;
+        let holds = match (prepared.condition, current) {
+            (Condition::Absent, None | Some((_, true))) => true,
+            (Condition::Version(wanted), Some((index, _))) => wanted == index,
+            _ => false,
+        };
+        if !holds {
+            let error = AppendError::ConditionFailed {
+                operation,
+                key: prepared.key.clone(),
+                current_index: current.map(|(index, _)| index),
+                deleted: current.is_some_and(|(_, deleted)| deleted),
+            };
+            return Ok(Err((error, saw)));
+        }
+        prevs.push(current.map_or(Prev::None, |(index, _)| Prev::Version(index)));
+    }
+    Ok(Ok(prevs))
 }
 
 fn newest(version: Option<Version>) -> Newest {

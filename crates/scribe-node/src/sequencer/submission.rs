@@ -14,10 +14,10 @@ use smallvec::{SmallVec, smallvec};
 use tokio::sync::oneshot;
 
 use super::error::{AppendError, Part};
-use super::searched::Searched;
 use crate::access::rules::Writer;
 use crate::ledger::opening::ImportedEntry;
 use crate::limits;
+use crate::store::view::since::Mark;
 use crate::world::World;
 
 /// One write.
@@ -655,4 +655,17 @@ pub(crate) struct Compared {
     /// Tree size at the comparison.
     pub(crate) size: TreeSize,
     pub(crate) same: Option<Box<UnitAppended>>,
+}
+
+/// The newest version of a key: its leaf index, and whether it is a tombstone.
+pub(super) type Newest = Option<(LeafIndex, bool)>;
+
+/// See [`Unit::search`].
+#[derive(Debug)]
+pub(crate) struct Searched {
+    pub(super) mark: Mark,
+    /// For each operation, if any has a condition.
+    pub(super) versions: Vec<Newest>,
+    /// By the hash of the idempotency key. A key that is missing here was not used.
+    pub(super) used: Vec<([u8; 16], UnitOutcome)>,
 }

@@ -23,7 +23,7 @@ use crate::store::view::types::Applied;
 /// First pause after a failure; each further one is twice as long, up to the longest.
 const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
-/// After so many failures in a row to read its log, a leader hands over: nobody repairs a segment before it is sealed.
+/// After so many failures in a row to read its log, a leader hands over: members repair only sealed segments.
 const UNREADABLE_MAX: u32 = 3;
 /// How often the leader looks whether a piece is full or has waited long enough.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -53,7 +53,7 @@ pub(super) fn coming(size: u64, width_min: u64) -> Vec<Coming> {
     found
 }
 
-/// The place of a coming run. Whoever needs the run first merges it, and all others wait for that.
+/// The place of a coming run. The first thread that needs the run merges it, and all others wait for that.
 #[derive(Debug)]
 pub(super) struct Ahead {
     pub(super) leaves: Range<u64>,
@@ -129,10 +129,9 @@ mod tests {
             for run in now.iter().filter(is_large).filter(|run| !before.contains(run)) {
                 let expected = Coming { leaves: run.clone(), due: size };
                 assert!(coming(size - 1, WIDTH).contains(&expected), "{expected:?}");
-                // Until then, it was the newest run.
-                if run.start < run.end - WIDTH && !runs(TreeSize::new(run.end)).contains(run) {
-                    assert!(coming(run.end, WIDTH).contains(&expected), "{expected:?}");
-                }
+                // A run may be due twice, so its first due size may be an earlier one.
+                let is_early = coming(run.end, WIDTH).iter().any(|early| early.leaves == *run);
+                assert!(is_early || runs(TreeSize::new(run.end)).contains(run), "{expected:?}");
             }
             before = now;
         }

@@ -228,7 +228,7 @@ impl Sorter {
         self.ahead.lock().iter().find(|ahead| ahead.leaves == *leaves).cloned()
     }
 
-    /// Makes the runs of a state, and keeps those that later states need. Nobody waits for a state that is `unasked`.
+    /// Makes the runs of a state, and keeps those that later states need. No client waits for a state that is `unasked`.
     fn advance(
         &self,
         kept: &mut Kept,
@@ -247,7 +247,7 @@ impl Sorter {
             made => made,
         };
         if let Ok(sorted @ Sorted { runs, .. }) = &made {
-            // Not longer: a state that nobody asks for again would keep the files of its runs.
+            // Not longer: a state that no client asks for again would keep the files of its runs.
             *self.last_asked.lock() = (!unasked).then(|| sorted.clone());
             if covered.get() < end_of(&kept.newest) {
                 kept.earlier.clone_from(runs);
