@@ -54,6 +54,7 @@ pub mod checkpoint;
 pub mod commitment;
 pub mod consistency;
 pub mod cosignature;
+pub mod erasure;
 pub mod error;
 pub mod evidence;
 pub mod field;
