@@ -64,7 +64,7 @@ codes! {
     Deleted = "deleted", 404, "The key is deleted";
     /// The node keeps its last free disk space for replication.
     DiskFull = "disk_full", 507, "The disk is nearly full";
-    /// The value was erased; its leaf and its proofs remain. Reserved.
+    /// The value was erased; its leaf and its proofs remain.
     Erased = "erased", 410, "The value was erased";
     /// The client may not do this: its principal lacks the right, or only the node's operator may.
     Forbidden = "forbidden", 403, "Not allowed";
@@ -72,6 +72,8 @@ codes! {
     Future = "future", 400, "Beyond the end of the ledger";
     /// The request head is longer than the node takes.
     HeadersTooLarge = "headers_too_large", 431, "The headers are too large";
+    /// A hold forbids the erasure; nothing was erased.
+    Held = "held", 409, "A hold keeps the values";
     /// The idempotency key was used before for another request.
     IdempotencyMismatch = "idempotency_mismatch", 422, "The idempotency key was used before";
     /// A fault of the node.
@@ -153,6 +155,7 @@ impl ErrorCode {
             | ErrorCode::DiskFull
             | ErrorCode::Erased
             | ErrorCode::Forbidden
+            | ErrorCode::Held
             | ErrorCode::Future
             | ErrorCode::HeadersTooLarge
             | ErrorCode::IdempotencyMismatch

@@ -261,8 +261,7 @@ impl Erasure {
         let length = cursor.u8("length of the reference")?;
         let reference = core::str::from_utf8(cursor.take("reference", length.into())?);
         cursor.end()?;
-        let unknown =
-            ErasureError::Malformed("an erasure entry has an unknown action or detail");
+        let unknown = ErasureError::Malformed("an erasure entry has an unknown action or detail");
         let action = match action {
             1 => {
                 let ground = Ground::ALL.iter().find(|ground| **ground as u8 == detail);
@@ -288,7 +287,9 @@ impl Erasure {
         };
         erasure.check()?;
         if erasure.to_body() != body {
-            return Err(ErasureError::Malformed("an erasure entry has a field that its action does not allow"));
+            return Err(ErasureError::Malformed(
+                "an erasure entry has a field that its action does not allow",
+            ));
         }
         Ok(erasure)
     }
@@ -379,7 +380,8 @@ impl Erasure {
     /// As [`Erasure::covers`], for a put of this key.
     pub fn covers_put(&self, key: &[u8], index: LeafIndex) -> bool {
         let Action::Erase { below, only_last, .. } = self.action else { return false };
-        let is_reached = if only_last { below.last_index() == Some(index) } else { below.contains(index) };
+        let is_reached =
+            if only_last { below.last_index() == Some(index) } else { below.contains(index) };
         !self.requested && is_reached && self.keys.has(key)
     }
 

@@ -19,6 +19,8 @@ pub const METADATA_LENGTH_MAX: usize = scribe_proof::leaf::METADATA_LENGTH_MAX;
 pub const METADATA_PAIRS_MAX: usize = scribe_proof::leaf::METADATA_PAIRS_MAX;
 /// Operations in one transaction: a transaction is one frame, and its position is a 16-bit number in the leaf.
 pub const TRANSACTION_OPERATIONS_MAX: usize = scribe_client::wire::TRANSACTION_OPERATIONS_MAX;
+/// Erasure entries of one order. They are one transaction.
+pub const ERASURES_AT_ONCE_MAX: usize = TRANSACTION_OPERATIONS_MAX;
 /// Bytes of keys, metadata and values in one transaction.
 pub const TRANSACTION_BYTES_MAX: usize = 16 * MIB;
 /// Idempotency key of a client; the ledger keeps only its hash.

@@ -168,6 +168,7 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
         mending_total: 7,
         wants_vote: false,
         clock_ms: Some(8),
+        ..StatusAnswer::default()
     };
     add("status", 4, status.encode_to_vec());
     let change = AdminRequest {

@@ -176,6 +176,18 @@ pub struct StatusAnswer {
     /// Its setting `archive_first`.
     #[prost(bool, tag = "19")]
     pub archive_first: bool,
+    /// The erasures among so many leaves are carried out on this node.
+    #[prost(uint64, tag = "20")]
+    pub erased: u64,
+    /// What keeps the node from the next ones.
+    #[prost(string, optional, tag = "21")]
+    pub erase_problem: Option<String>,
+    /// As `erased`, for the archive. Only the leader knows it.
+    #[prost(uint64, tag = "22")]
+    pub archive_erased: u64,
+    /// As `erase_problem`, for the archive.
+    #[prost(string, optional, tag = "23")]
+    pub archive_erase_problem: Option<String>,
 }
 
 impl StatusAnswer {

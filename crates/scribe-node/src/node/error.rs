@@ -1,6 +1,6 @@
 //! Why a read fails.
 
-use scribe_proof::index::TreeSize;
+use scribe_proof::index::{LeafIndex, TreeSize};
 
 /// Why a read was not answered.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -24,6 +24,14 @@ pub enum ReadError {
     NotLeader {
         /// HTTP address of the leader, if known.
         leader: Option<String>,
+    },
+    /// The version has no value any more.
+    #[error("the value of entry {index} was erased by entry {by}")]
+    Erased {
+        /// The version.
+        index: LeafIndex,
+        /// The erasure.
+        by: LeafIndex,
     },
     /// Bytes on disk are damaged.
     #[error("stored bytes are damaged: {0}")]

@@ -12,6 +12,7 @@ mod archive_settings;
 mod beginning;
 pub mod duties;
 mod embedding;
+mod erasing;
 pub mod error;
 mod evicted_to;
 mod evidence;
@@ -85,6 +86,9 @@ pub use self::answers::Answered;
 pub use self::archive::ArchiveStatus;
 pub use self::duties::rotation::Rotated;
 pub use self::embedding::init_cluster;
+pub use self::erasing::{
+    ErasureOrder, ErasureProgress, ErasureStats, Holder, Order, OrderError, Ordered,
+};
 pub use self::evidence::{EvidencePart, EvidenceRequest};
 pub use self::indexes::IndexStatus;
 pub use self::reading::{At, Consistency};
@@ -204,6 +208,7 @@ pub(crate) struct Inner {
     /// Locked while a state entry is made.
     state_pace: tokio::sync::Mutex<state_pace::StatePace>,
     gate: level::Gate,
+    erasing: erasing::progress::Erasing,
     time_searches: tokio::sync::Semaphore,
     /// Locked while the ledger's key is rotated. Holds a key that no entry names yet, and the members that have it.
     rotating: tokio::sync::Mutex<Option<(Vec<NodeId>, Arc<SigningKey>)>>,

@@ -70,6 +70,8 @@ pub struct NodeOptions {
     pub descriptors: Descriptors,
     /// How fast the scrubber reads; 0 turns it off.
     pub scrub_bytes_per_second: u64,
+    /// How fast an erasure goes through segments and archive; 0 for no limit.
+    pub erase_bytes_per_second: u64,
     /// Whether entries are imported. Then a new ledger gets no genesis entry of its own.
     pub importing: bool,
     /// Whether the operator confirms this machine's clock, however far it moved since the last start.
@@ -107,6 +109,7 @@ impl Default for NodeOptions {
             entry_cache_bytes: limits::ENTRY_CACHE_BYTES,
             descriptors: Descriptors::default(),
             scrub_bytes_per_second: 8 * limits::MIB as u64,
+            erase_bytes_per_second: 32 * limits::MIB as u64,
             importing: false,
             clock_is_right: false,
             consensus: ConsensusOptions::default(),

@@ -40,7 +40,7 @@ impl Node {
     /// node has acknowledged before. A copy that follows an archive sees what it has fetched.
     ///
     /// # Errors
-    /// The key is empty or too long, no majority answers in time, or the entry cannot be read.
+    /// The key is empty or too long, no majority answers in time, the value is erased, or the entry cannot be read.
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Entry>, ReadError> {
         self.value_at(key.as_ref(), None).await
     }
@@ -58,6 +58,7 @@ impl Node {
         check_key(key).map_err(|error| ReadError::Invalid(error.to_string()))?;
         let size = self.read_size(at, Consistency::Linearizable).await?;
         match self.read_latest(key, size).await? {
+            Some(Entry { index, erased_by: Some(by), .. }) => Err(ReadError::Erased { index, by }),
             Some(entry) if entry.parsed()?.kind == LeafKind::Put => Ok(Some(entry)),
             _ => Ok(None),
         }

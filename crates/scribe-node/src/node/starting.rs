@@ -243,6 +243,7 @@ impl Node {
                 searches: Arc::new(tokio::sync::Semaphore::new(crate::limits::PAGE_READERS_MAX)),
                 state_pace: tokio::sync::Mutex::default(),
                 gate: Default::default(),
+                erasing: Default::default(),
                 time_searches: tokio::sync::Semaphore::new(reading::TIME_SEARCHES_MAX),
                 rotating: tokio::sync::Mutex::default(),
             }),
@@ -279,6 +280,12 @@ impl Node {
         node.spawn(repair::run(Arc::downgrade(&node.inner)));
         node.spawn(repair::keep_index(Arc::downgrade(&node.inner)));
         node.spawn(repair::resync(Arc::downgrade(&node.inner)));
+        if !node.inner.options.importing {
+            node.spawn(duties::erase::pass(Arc::downgrade(&node.inner)));
+            node.spawn(duties::erase::archive(Arc::downgrade(&node.inner)));
+            node.spawn(duties::erase::lead(Arc::downgrade(&node.inner)));
+            node.spawn(duties::retain::run(Arc::downgrade(&node.inner)));
+        }
         Ok(node)
     }
 

@@ -18,7 +18,7 @@ pub(crate) async fn status(node: &Node) -> StatusAnswer {
     };
     let (catch_up_done, catch_up_total) = node.inner.consensus.catch_up().bytes();
     let (mending_done, mending_total) = node.inner.repaired.progress();
-    StatusAnswer {
+    node.with_erasure_status(StatusAnswer {
         state: health.state.to_owned(),
         term: health.current_term,
         last_log_index: health.last_log_index.map(|index| index.0),
@@ -41,5 +41,6 @@ pub(crate) async fn status(node: &Node) -> StatusAnswer {
         archive_first: node.archive_settings().first,
         // Last, because the answer is sent right after.
         clock_ms: Some(node.inner.options.world.now_ms()),
-    }
+        ..StatusAnswer::default()
+    })
 }

@@ -230,6 +230,7 @@ impl Node {
             Job::Access { records, if_epoch, writer } => {
                 Ok(preparer.access(records, if_epoch, writer, reply))
             }
+            Job::Erasure(write) => preparer.erasure(write, reply),
         };
         match prepared {
             Ok(mut unit) => {
@@ -277,7 +278,12 @@ impl Node {
 /// refusals that concern the idempotency key hold for every attempt.
 fn remember_unknown(outcome: &mut UnitOutcome, unknown: &mut bool) {
     match outcome {
-        Ok(_) | Err(AppendError::ConditionFailed { .. } | AppendError::IdempotencyMismatch) => {}
+        Ok(_)
+        | Err(
+            AppendError::ConditionFailed { .. }
+            | AppendError::IdempotencyMismatch
+            | AppendError::Erased,
+        ) => {}
         Err(AppendError::UnknownOutcome) => *unknown = true,
         Err(_) if *unknown => *outcome = Err(AppendError::UnknownOutcome),
         Err(_) => {}

@@ -74,6 +74,17 @@ pub enum AppendError {
     /// The idempotency key was used for another request within its window.
     #[error("the idempotency key was used before for a different request")]
     IdempotencyMismatch,
+    /// A write with this idempotency key was made, and has been erased since. Nothing was written.
+    #[error("the idempotency key belongs to a write that was erased since")]
+    Erased,
+    /// A hold forbids the erasure. Nothing was written.
+    #[error("{rule}")]
+    Held {
+        /// The hold's entry.
+        hold: LeafIndex,
+        /// What it holds.
+        rule: String,
+    },
     /// Too many writes are waiting. Nothing was written; try again after the pause.
     #[error("too many writes are waiting, try again in {retry_after_ms} ms")]
     Overloaded {

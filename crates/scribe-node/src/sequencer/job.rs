@@ -3,12 +3,16 @@
 use bytes::Bytes;
 use prost::Message;
 use prost::encoding::WireType;
+use scribe_proof::erasure::Erasure;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Metadata;
 
 use super::error::{AppendError, Part};
-use super::{Condition, Operation, Transaction, UnitAppended, UnitOutcome, Write, WriteKind};
+use super::{
+    Condition, ErasureWrite, Operation, Planned, Transaction, UnitAppended, UnitOutcome, Write,
+    WriteKind,
+};
 use crate::access::rules::{Credential, NotAllowed, Writer};
 use crate::cluster::messages::{MalformedMessage, check_count, malformed};
 use crate::ledger::system::NodeId;
@@ -37,6 +41,8 @@ pub enum Job {
         /// The operator who makes them.
         writer: Writer,
     },
+    /// Erasure entries.
+    Erasure(ErasureWrite),
 }
 
 impl Job {
@@ -45,6 +51,7 @@ impl Job {
         match self {
             Self::Write(write) => write.idempotency_key.is_some(),
             Self::Transaction(transaction) => transaction.idempotency_key.is_some(),
+            Self::Erasure(_) => true,
             Self::System { .. } | Self::Access { .. } => false,
         }
     }
@@ -67,6 +74,9 @@ impl Job {
                 .sum(),
             Self::System { body, .. } => body.len(),
             Self::Access { records, .. } => records.iter().map(Bytes::len).sum(),
+            Self::Erasure(write) => {
+                write.entries.iter().map(|one| 2 * one.erasure.keys.start.len() + 192).sum()
+            }
         }
     }
 }
@@ -208,6 +218,17 @@ impl OperationMessage {
         Ok(Self { kind, key: key.clone(), metadata, value, condition, version, unless_repeated })
     }
 
+    fn of_erasure(Planned { erasure, newest_ms }: &Planned) -> Self {
+        let (key, value) = (erasure.keys.start.clone().into(), erasure.to_body().into());
+        Self { key, value, version: *newest_ms, ..Self::default() }
+    }
+
+    fn erasure(&self) -> Result<Planned, MalformedMessage> {
+        let erasure =
+            Erasure::parse(&self.key, &self.value).map_err(|error| malformed(error.to_string()))?;
+        Ok(Planned { erasure, newest_ms: self.version })
+    }
+
     fn condition(&self) -> Result<Condition, MalformedMessage> {
         match self.condition {
             0 if self.unless_repeated => Ok(Condition::Changes),
@@ -246,7 +267,8 @@ impl JobMessage {
         match job {
             Job::Write(Write { writer, .. })
             | Job::Transaction(Transaction { writer, .. })
-            | Job::Access { writer, .. } => match writer {
+            | Job::Access { writer, .. }
+            | Job::Erasure(ErasureWrite { writer, .. }) => match writer {
                 Writer::Anyone | Writer::Ledger => {}
                 Writer::Operator(_) => message.operator = true,
                 Writer::Principal(credential) => {
@@ -300,6 +322,13 @@ impl JobMessage {
                 if_epoch: if_epoch.get(),
                 ..Self::default()
             },
+            Job::Erasure(write) => Self {
+                kind: if write.writer == Writer::Ledger { 6 } else { 5 },
+                operations: write.entries.iter().map(OperationMessage::of_erasure).collect(),
+                idempotency_key: Some(write.idempotency_key.clone()),
+                body: Bytes::copy_from_slice(&write.fingerprint),
+                ..Self::default()
+            },
         })
     }
 
@@ -319,6 +348,20 @@ impl JobMessage {
     /// Decodes a job of the member `sender`. Its values share the message's memory.
     pub fn job(self, sender: NodeId) -> Result<Job, MalformedMessage> {
         let writer = self.writer(sender)?;
+        if let 5 | 6 = self.kind {
+            return Ok(Job::Erasure(ErasureWrite {
+                entries: self
+                    .operations
+                    .iter()
+                    .map(OperationMessage::erasure)
+                    .collect::<Result<_, _>>()?,
+                writer: if self.kind == 6 { Writer::Ledger } else { writer },
+                idempotency_key: self.idempotency_key.unwrap_or_default(),
+                fingerprint: self.body[..]
+                    .try_into()
+                    .map_err(|_| malformed("a fingerprint has 16 bytes"))?,
+            }));
+        }
         let mut operations = self
             .operations
             .into_iter()
@@ -425,6 +468,8 @@ impl ErrorMessage {
             AppendError::RateLimited { name, retry_after_ms } => {
                 Self { found: *retry_after_ms, ..text(11, name) }
             }
+            AppendError::Erased => text(12, ""),
+            AppendError::Held { hold, rule } => Self { found: hold.get(), ..text(13, rule) },
         }
     }
 
@@ -453,6 +498,8 @@ impl ErrorMessage {
                 hint: self.hint,
             }),
             11 => AppendError::RateLimited { name: self.text, retry_after_ms: self.found },
+            12 => AppendError::Erased,
+            13 => AppendError::Held { hold: LeafIndex::new(self.found), rule: self.text },
             // A code of a later version: something may have been written.
             _ => AppendError::UnknownOutcome,
         }

@@ -14,7 +14,8 @@
 //! - **A refusal with an idempotency key is a write.** It is reported once the log says that the key is used up. An
 //!   earlier attempt that arrives late, at any leader, then gets the same answer and is not written.
 //! - **The leader judges who may write**, by the access entries before the write. Behind a change of the access rules,
-//!   no frame is built until the change is applied. So no entry of a principal follows its removal.
+//!   no frame is built until the change is applied. So no entry of a principal follows its removal. The same holds
+//!   behind erasure entries, so no erasure overtakes a hold.
 //! - **Back-pressure happens here.** Above a limit of bytes and writes, a write is refused at once. No write waits
 //!   for sealing.
 
@@ -22,6 +23,7 @@ mod building;
 pub mod clock;
 pub mod current_rules;
 mod draft;
+mod erasure;
 pub mod error;
 pub mod forward;
 pub mod job;
@@ -54,12 +56,16 @@ pub use crate::ledger::opening::ImportedEntry;
 pub use room::DiskRoom;
 pub(crate) use submission::UnitAppended;
 pub use submission::{
-    Appended, Condition, Operation, Transaction, TransactionAppended, Write, WriteKind, check_key,
+    Appended, Condition, ErasureWrite, Operation, Transaction, TransactionAppended, Write,
+    WriteKind, check_key,
 };
-pub(crate) use submission::{Collector, Permit, Preparer, Reply, Unit, UnitOutcome};
+pub(crate) use submission::{
+    Collector, Permit, Planned, Preparer, Reply, Unit, UnitOutcome, key_hash,
+};
 use submission::{Content, Idempotency, Newest, Prepared};
 
 use self::current_rules::CurrentRules;
+use self::erasure::judge_erasures;
 use self::error::AppendError;
 use self::rights::{Written, judge_writer};
 use crate::access::rules::Rules;
@@ -150,7 +156,7 @@ impl Sequencer {
         let before = self.admitted_bytes.fetch_add(bytes, Ordering::AcqRel);
         unit.permit = Some(Permit { bytes, admitted: Arc::clone(&self.admitted_bytes) });
         // A client that fills the queue must not keep the operator from removing it.
-        let urgent = unit.if_epoch.is_some();
+        let urgent = unit.changes_rules();
         if before > 0 && before + bytes > limits::SEQUENCER_BYTES_MAX && !urgent {
             self.stats.overloaded.fetch_add(1, Ordering::Relaxed);
             return answer(
@@ -461,7 +467,7 @@ impl Task {
                     }
                 }
                 Verdict::Accept(_) | Verdict::RefuseForGood(_)
-                    if self.disk_room.is_full() && unit.if_epoch.is_none() =>
+                    if self.disk_room.is_full() && !unit.changes_rules() =>
                 {
                     answer(unit, &Err(self.disk_room.refusal()));
                 }
@@ -508,7 +514,7 @@ impl Task {
                             fingerprint,
                         });
                     }
-                    let changes_rules = unit.if_epoch.is_some();
+                    let changes_rules = unit.changes_rules();
                     units.push(Placed { unit, start, count: leaves, timestamp_ms });
                     if changes_rules {
                         break;
@@ -579,13 +585,18 @@ impl Task {
             return Ok(Verdict::Refuse { error, saw: None });
         }
         // First: without the right, a client may not even learn the outcome of an earlier request.
-        if let Err(error) = judge_writer(unit, rules, now_ms) {
+        if let Err(error) = judge_writer(unit, rules, &self.store, now_ms) {
             return Ok(Verdict::Refuse { error, saw: None });
         }
         if let Some(idempotency) = &unit.idempotency
             && let Some(verdict) = self.judge_idempotency(unit, idempotency, overlay)?
         {
             return Ok(verdict);
+        }
+        if !unit.erasures.is_empty()
+            && let Err(error) = judge_erasures(unit, &self.store, overlay.next_index, now_ms)?
+        {
+            return Ok(Verdict::Refuse { error, saw: None });
         }
         if let Some(prepared) = unit.unless_repeated() {
             return self.judge_repeated(unit, prepared, overlay, placed);
@@ -819,7 +830,7 @@ async fn front_result(frames: &mut VecDeque<InFlight>) -> ProposalResult {
 impl InFlight {
     fn changes_rules(&self) -> bool {
         // Such a unit ends its frame.
-        self.units.last().is_some_and(|placed| placed.unit.if_epoch.is_some())
+        self.units.last().is_some_and(|placed| placed.unit.changes_rules())
     }
 }
 

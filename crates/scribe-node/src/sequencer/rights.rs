@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use scribe_proof::erasure::Keys;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use super::error::AppendError;
@@ -11,6 +12,7 @@ use super::submission::{Content, Unit};
 use crate::access::rate::Bucket;
 use crate::access::reach::{may_not_write, may_read, may_write};
 use crate::access::rules::{NotAllowed, Rules, Writer, parse};
+use crate::store::Store;
 
 /// What an entry takes beside key and value, about.
 const ENTRY_LENGTH: usize = 256;
@@ -76,6 +78,7 @@ impl Written {
 pub(super) fn judge_writer(
     unit: &Unit,
     rules: &Result<Arc<Rules>, AppendError>,
+    store: &Store,
     now_ms: u64,
 ) -> Result<(), AppendError> {
     // An operator writes also while the rules cannot be read.
@@ -90,11 +93,18 @@ pub(super) fn judge_writer(
         return if rules.is_closed() { Err(NotAllowed::no_token().into()) } else { Ok(()) };
     };
     let principal = rules.principal(credential, now_ms)?;
-    for prepared in &unit.operations {
+    let may_erase = |key| {
+        store
+            .with_erasures(|all| all.may_erase(credential.principal, &Keys::one(key)))
+            .unwrap_or(false)
+    };
+    // The rules of erasure judge those entries.
+    for prepared in unit.operations.iter().filter(|_| unit.erasures.is_empty()) {
         let key = &prepared.key;
         // A failed condition tells no more than a write does.
         let allowed = may_write(principal, key)
-            || (matches!(prepared.content, Content::Check) && may_read(principal, key));
+            || (matches!(prepared.content, Content::Check) && may_read(principal, key))
+            || (matches!(prepared.content, Content::Delete { .. }) && may_erase(key));
         if !allowed {
             return Err(may_not_write(principal, key).into());
         }

@@ -13,6 +13,8 @@ use super::error::AppendError;
 use super::submission::{
     Condition, Idempotency, Newest, Searched, Unit, UnitAppended, UnitOutcome,
 };
+use crate::ledger::batch::ZEROS;
+use crate::ledger::filter::DERIVED;
 use crate::store::view::since::Since;
 use crate::store::{Store, Version};
 
@@ -91,8 +93,16 @@ impl Unit {
         let Some(remembered) = store.idempotent(&wanted.key_hash)? else {
             return Ok(None);
         };
-        if remembered.fingerprint != wanted.fingerprint {
-            return Ok(Some(Err(AppendError::IdempotencyMismatch)));
+        match remembered.fingerprint {
+            // An erasure clears the fingerprints of all refusals.
+            ZEROS if remembered.count == 0 => {}
+            ZEROS => return Ok(Some(Err(AppendError::Erased))),
+            // An older leader does not end a fingerprint with `DERIVED`.
+            found
+                if wanted.fingerprint.ends_with(&DERIVED)
+                    && found[..12] == wanted.fingerprint[..12] => {}
+            found if found == wanted.fingerprint => {}
+            _ => return Ok(Some(Err(AppendError::IdempotencyMismatch))),
         }
         if remembered.count == 0 {
             // Judged again at the same tree size: the answer is the same.

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use scribe_proof::erasure::Erasure;
 use scribe_proof::hash::{Hash, sha256};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::key::SigningKey;
@@ -15,10 +16,15 @@ use tokio::sync::oneshot;
 
 use super::error::{AppendError, Part};
 use crate::access::rules::Writer;
+use crate::ledger::batch::ZEROS;
+use crate::ledger::filter::DERIVED;
 use crate::ledger::opening::ImportedEntry;
 use crate::limits;
 use crate::store::view::since::Mark;
 use crate::world::World;
+
+/// Streams and `scribe import` make idempotency keys from values, and begin them so. An erasure removes their hashes.
+const DERIVED_KEYS: [&str; 2] = ["stream ", "import-"];
 
 /// One write.
 #[derive(Debug, Clone)]
@@ -95,6 +101,23 @@ pub enum Operation {
     },
 }
 
+/// Erasure entries that are written together or not at all.
+#[derive(Debug, Clone)]
+pub struct ErasureWrite {
+    pub(crate) entries: Vec<Planned>,
+    pub(crate) writer: Writer,
+    pub(crate) idempotency_key: String,
+    /// Of the order: its entries depend on when it is planned.
+    pub(crate) fingerprint: [u8; 16],
+}
+
+/// An erasure entry, with the time of the newest leaf that it reaches. The sequencer must not read that from a disk.
+#[derive(Debug, Clone)]
+pub(crate) struct Planned {
+    pub(crate) erasure: Erasure,
+    pub(crate) newest_ms: u64,
+}
+
 /// An acknowledged write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Appended {
@@ -154,6 +177,8 @@ pub(crate) struct Unit {
     pub writer: Writer,
     /// For a change of the access rules: the epoch it was made for.
     pub if_epoch: Option<TreeSize>,
+    /// What the operations say, if they are erasure entries.
+    pub erasures: Box<[Planned]>,
     pub idempotency: Option<Idempotency>,
     pub compared: Option<Compared>,
     pub searched: Option<Box<Searched>>,
@@ -272,6 +297,11 @@ impl Collector {
 }
 
 impl Unit {
+    /// Whether it changes how later writes are judged. Such a unit is admitted also while queue or disk are full.
+    pub(crate) fn changes_rules(&self) -> bool {
+        self.if_epoch.is_some() || !self.erasures.is_empty()
+    }
+
     /// Whether an earlier write of the same call failed because leadership changed. This one must be refused, too: the
     /// earlier one is tried again, and would otherwise come after it.
     pub(crate) fn overtakes(&self) -> bool {
@@ -485,6 +515,34 @@ impl Preparer {
         Unit { if_epoch: Some(if_epoch), ..unit(operations, writer, None, reply) }
     }
 
+    pub(crate) fn erasure(
+        &self,
+        write: ErasureWrite,
+        reply: Reply,
+    ) -> Result<Unit, (AppendError, Reply)> {
+        let ErasureWrite { entries, writer, idempotency_key, fingerprint } = write;
+        if !(1..=limits::ERASURES_AT_ONCE_MAX).contains(&entries.len()) {
+            let (most, found) = (limits::ERASURES_AT_ONCE_MAX, entries.len());
+            let rule = format!("an order has 1 to {most} erasure entries, found {found}");
+            return Err((AppendError::Invalid { rule, hint: None }, reply));
+        }
+        let operation = |Planned { erasure, .. }: &Planned| {
+            let (subtype, body) = (SystemKind::Erasure as u16, erasure.to_body().into());
+            Prepared {
+                key: erasure.keys.start.clone().into(),
+                ..without_key(Content::System { subtype, body })
+            }
+        };
+        match idempotency(Some(&idempotency_key), &writer, || fingerprint) {
+            Ok(idempotency) => {
+                let unit =
+                    unit(entries.iter().map(operation).collect(), writer, idempotency, reply);
+                Ok(Unit { erasures: entries.into(), ..unit })
+            }
+            Err(error) => Err((error, reply)),
+        }
+    }
+
     /// The entry by which `new` replaces the ledger's key `old`. It names its leaf index, so it is signed once that
     /// is known.
     pub(crate) fn rotation(
@@ -548,6 +606,7 @@ fn unit(
         operations,
         writer,
         if_epoch: None,
+        erasures: Box::default(),
         idempotency,
         compared: None,
         searched: None,
@@ -556,6 +615,11 @@ fn unit(
         permit: None,
         counted: false,
     }
+}
+
+/// The hash under which the ledger remembers a writer's idempotency key.
+pub(crate) fn key_hash(key: &str, writer: &Writer) -> Result<[u8; 16], AppendError> {
+    Ok(idempotency(Some(key), writer, || ZEROS)?.map_or(ZEROS, |found| found.key_hash))
 }
 
 fn idempotency(
@@ -586,10 +650,14 @@ fn idempotency(
         Writer::Principal(_) => writer.author(),
         Writer::Anyone | Writer::Ledger | Writer::Operator(_) => Bytes::new(),
     };
+    let mut fingerprint = fingerprint();
+    if DERIVED_KEYS.iter().any(|start| key.starts_with(start)) {
+        fingerprint[12..].copy_from_slice(&DERIVED);
+    }
     Ok(Some(Idempotency {
         key_hash: scoped(&author),
         key_hash_before: (!author.is_empty()).then(|| scoped(b"")),
-        fingerprint: fingerprint(),
+        fingerprint,
     }))
 }
 

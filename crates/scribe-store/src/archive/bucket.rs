@@ -18,8 +18,8 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{
-    Attribute, BackoffConfig, Error, GetOptions, GetRange, GetResultPayload, ObjectStore, PutMode,
-    PutOptions, PutPayload, RetryConfig,
+    Attribute, BackoffConfig, Error, GetOptions, GetRange, GetResultPayload, ObjectMeta,
+    ObjectStore, PutMode, PutOptions, PutPayload, PutResult, RetryConfig, UpdateVersion,
 };
 use scribe_proof::SignedCheckpoint;
 
@@ -48,6 +48,16 @@ pub struct Bucket {
     folder: Option<PathBuf>,
     url: Arc<str>,
     stats: Arc<BucketStats>,
+}
+
+/// An object, and what the store needs to replace exactly this one.
+#[derive(Debug, Clone)]
+pub struct Rewritable {
+    /// Its bytes.
+    pub bytes: Bytes,
+    /// Whether the store may keep older versions of it.
+    pub may_keep_versions: bool,
+    version: UpdateVersion,
 }
 
 /// Why the object store did not do what was asked.
@@ -229,18 +239,64 @@ impl Bucket {
         match self.put(name, bytes, PutMode::Create.into()).await {
             Err(Error::AlreadyExists { .. }) => Ok(false),
             Err(error) => Err(self.failed("create", name, &error)),
-            Ok(()) => Ok(true),
+            Ok(_) => Ok(true),
         }
     }
 
-    /// Creates or replaces an object. No object of the log is ever replaced.
+    /// An object that may be [rewritten](Bucket::rewrite); `None` if there is none of this name.
+    ///
+    /// # Errors
+    /// As [`Bucket::read`].
+    pub async fn read_to_rewrite(&self, name: &str) -> Result<Option<Rewritable>, BucketError> {
+        let found = self.get_with_meta(name, None).await?;
+        Ok(found.map(|(bytes, meta)| {
+            let version = UpdateVersion { e_tag: meta.e_tag, version: meta.version };
+            Rewritable {
+                bytes,
+                may_keep_versions: self.may_keep(version.version.as_deref()),
+                version,
+            }
+        }))
+    }
+
+    /// Replaces an object of the log after an erasure, if it is still the one that was read. A folder cannot check that.
+    /// Returns whether the store may keep the old one.
+    ///
+    /// # Errors
+    /// As [`Bucket::replace`].
+    pub async fn rewrite(
+        &self,
+        name: &str,
+        old: &Rewritable,
+        bytes: Bytes,
+    ) -> Result<bool, BucketError> {
+        self.expect_folder().await?;
+        let mode = match self.folder {
+            Some(_) => PutMode::Overwrite,
+            None => PutMode::Update(old.version.clone()),
+        };
+        let put = self.put(name, bytes, mode.into()).await.map_err(|error| {
+            let hint = "an erasure needs the right to overwrite `log/`; or run `scribe archive erase URL` with other credentials";
+            BucketError { hint: Some(hint), ..self.failed("replace", name, &error) }
+        })?;
+        Ok(self.may_keep(put.version.as_deref()))
+    }
+
+    /// Only S3 shows that it keeps no older versions: it names none. Google and Azure keep deleted objects for a time.
+    fn may_keep(&self, version: Option<&str>) -> bool {
+        self.url.starts_with("gs://")
+            || self.url.starts_with("az://")
+            || version.is_some_and(|id| id != "null")
+    }
+
+    /// Creates or replaces an object that is not of the log.
     ///
     /// # Errors
     /// The store refused, or did not answer: the object may be the old or the new one.
     pub async fn replace(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
         self.expect_folder().await?;
         let put = self.put(name, bytes, PutMode::Overwrite.into()).await;
-        put.map_err(|error| self.failed("replace", name, &error))
+        put.map(drop).map_err(|error| self.failed("replace", name, &error))
     }
 
     /// Shows a file of the public half. A tile that exists stays: it has one possible content.
@@ -270,20 +326,20 @@ impl Bucket {
         self.expect_folder().await?;
         match (self.put(name, bytes, options).await, file) {
             // The library calls each 409 `AlreadyExists`, also the refusal to replace an immutable object.
-            (Ok(()), _) | (Err(Error::AlreadyExists { .. }), PublicFile::Tile) => Ok(()),
+            (Ok(_), _) | (Err(Error::AlreadyExists { .. }), PublicFile::Tile) => Ok(()),
             (Err(error), PublicFile::Tile) => Err(self.failed("create", name, &error)),
             (Err(error), PublicFile::Checkpoint) => Err(self.failed("replace", name, &error)),
         }
     }
 
-    async fn put(&self, name: &str, bytes: Bytes, options: PutOptions) -> Result<(), Error> {
+    async fn put(&self, name: &str, bytes: Bytes, options: PutOptions) -> Result<PutResult, Error> {
         let length = bytes.len() as u64;
         self.stats.puts.fetch_add(1, Relaxed);
         let path = self.path(name);
         let put = self.store.put_opts(&path, PutPayload::from_bytes(bytes), options);
-        within(length, put).await?;
+        let result = within(length, put).await?;
         self.stats.sent_bytes.fetch_add(length, Relaxed);
-        Ok(())
+        Ok(result)
     }
 
     /// A whole object; `None` if there is none of this name.
@@ -311,6 +367,14 @@ impl Bucket {
         name: &str,
         range: Option<Range<u64>>,
     ) -> Result<Option<Bytes>, BucketError> {
+        Ok(self.get_with_meta(name, range).await?.map(|(bytes, _)| bytes))
+    }
+
+    async fn get_with_meta(
+        &self,
+        name: &str,
+        range: Option<Range<u64>>,
+    ) -> Result<Option<(Bytes, ObjectMeta)>, BucketError> {
         self.expect_folder().await?;
         self.stats.gets.fetch_add(1, Relaxed);
         let path = self.path(name);
@@ -323,12 +387,13 @@ impl Bucket {
                 let source = format!("it has {length} bytes, allowed {allowed}").into();
                 return Err(Error::Generic { store: "archive", source });
             }
-            found.bytes().await
+            let meta = found.meta.clone();
+            Ok((found.bytes().await?, meta))
         };
         match within(limits::ARCHIVE_OBJECT_LENGTH_MAX, got).await {
-            Ok(bytes) => {
+            Ok((bytes, meta)) => {
                 self.stats.received_bytes.fetch_add(bytes.len() as u64, Relaxed);
-                Ok(Some(bytes))
+                Ok(Some((bytes, meta)))
             }
             Err(Error::NotFound { .. }) => Ok(None),
             Err(error) => Err(self.failed("read", name, &error)),

@@ -17,6 +17,7 @@
 //! | [`source`] | the log that is archived |
 //! | [`upload`] | finds the end of the archive and goes on there |
 //! | [`fetch`] | reads the pieces back |
+//! | [`erase`] | replaces pieces that have erased values |
 //! | [`check`] | checks all of them |
 //! | [`progress`] | how far the archive is |
 //! | [`remote`] | files whose reads go to the archive: evicted segments |
@@ -24,6 +25,7 @@
 pub mod bucket;
 pub mod check;
 pub mod cursor;
+pub mod erase;
 pub mod fetch;
 pub mod progress;
 pub mod remote;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -72,6 +72,8 @@ pub struct Archive {
     pub public_problem: Mutex<Option<String>>,
     /// When this leader last listed the whole archive and left no gap.
     pub listed: Mutex<Option<Instant>>,
+    /// On the leader: the archive holds all segments below this number, with their footers.
+    pub whole_segments: AtomicU32,
     /// Sizes of the ledger that the archive does not hold yet, and when this node saw them. Ascending.
     waiting: Mutex<VecDeque<(TreeSize, Instant)>>,
 }
@@ -94,6 +96,7 @@ impl Archive {
             list_problem: Mutex::default(),
             public_problem: Mutex::default(),
             listed: Mutex::default(),
+            whole_segments: AtomicU32::new(0),
             waiting: Mutex::default(),
         }
     }

@@ -8,6 +8,7 @@ use std::io::{self, IoSlice};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::runtime::Handle;
@@ -15,9 +16,11 @@ use tokio::sync::Notify;
 use tokio::time::{Duration, Instant};
 
 use super::bucket::{Bucket, BucketError};
-use super::cursor::Place;
+use super::cursor::{Cursor, Place, Unit};
 use super::fetch::FetchError;
+use super::source::Source;
 use crate::limits;
+use crate::store::damage::corrupt;
 use crate::store::log::evicted::Elsewhere;
 use crate::store::segment::format::SealedSegment;
 use crate::store::{Finished, Missing, Repair, Staging};
@@ -172,7 +175,7 @@ impl Remote {
         &self,
         segment: &SealedSegment,
         mut into: T,
-        take: fn(&mut T, u64, &[u8]) -> io::Result<()>,
+        take: fn(&mut T, u64, &Bytes) -> io::Result<()>,
     ) -> Result<T, FetchError> {
         let (mut end, mut places) = (0, Vec::new());
         for (place, length) in self.bucket.pieces(&Place::folder(segment.number)).await? {
@@ -201,10 +204,7 @@ impl Remote {
     /// # Errors
     /// The store does not answer, a piece is missing, or has other bytes.
     pub async fn confirm(&self, segment: &SealedSegment) -> Result<(), FetchError> {
-        if self.bucket.owner().await?.is_none_or(|owner| owner.cluster_id != segment.cluster_id) {
-            let message = format!("{} is not this ledger's archive now", self.bucket.url());
-            return Err(BucketError { message, hint: None }.into());
-        }
+        self.expect_owner(segment).await?;
         let parts = (Sha256::new(), Vec::new(), segment.body_length);
         let read = self.fetch(segment, parts, |(body, footer, body_length), offset, bytes| {
             let left = body_length.saturating_sub(offset) as usize;
@@ -219,6 +219,52 @@ impl Remote {
         }
         let reason = "is not the segment that this node has".to_owned();
         Err(FetchError::Incomplete { name: Place::folder(segment.number), reason })
+    }
+
+    /// As [`Remote::confirm`], also after erasures, which change the segment's hash. Then the archive is compared with the
+    /// own file.
+    ///
+    /// # Errors
+    /// As [`Remote::confirm`].
+    pub async fn confirm_own(
+        &self,
+        segment: &SealedSegment,
+        own: impl Source,
+    ) -> Result<(), FetchError> {
+        self.expect_owner(segment).await?;
+        let cursor = Cursor::behind(segment.before(&own.sealed()), segment.cluster_id);
+        let read = self.fetch(segment, (own, cursor), |(own, cursor), offset, bytes| {
+            let (from, sealed) = (*cursor, own.sealed());
+            let segment = &sealed[from.place.segment as usize];
+            let checked = cursor.advance(bytes, false, |_, _, unit| match unit {
+                // A copy for reading may have got filtered frames, and then has sealed them with another hash.
+                Unit::Footer(found)
+                    if !segment.is_same(&SealedSegment {
+                        body_sha256: segment.body_sha256,
+                        ..found.clone()
+                    }) =>
+                {
+                    Err("it is not the footer that this node has".to_owned())
+                }
+                _ => Ok(()),
+            });
+            checked.map_err(corrupt)?;
+            let length = segment.body_length.saturating_sub(offset).min(bytes.len() as u64);
+            let ours = own.read(segment.number, offset, length)?;
+            match own.is_same(&from, &ours, &bytes.slice(..ours.len()))? {
+                true => Ok(()),
+                false => Err(corrupt("is not the segment that this node has")),
+            }
+        });
+        read.await.map(drop)
+    }
+
+    async fn expect_owner(&self, segment: &SealedSegment) -> Result<(), FetchError> {
+        if self.bucket.owner().await?.is_none_or(|owner| owner.cluster_id != segment.cluster_id) {
+            let message = format!("{} is not this ledger's archive now", self.bucket.url());
+            return Err(BucketError { message, hint: None }.into());
+        }
+        Ok(())
     }
 
     /// Fetches a segment that this node lacks, and checks it against the leader's record of it.

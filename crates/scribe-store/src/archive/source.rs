@@ -4,8 +4,13 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use scribe_proof::index::TreeSize;
 
+use super::cursor::{Cursor, Place};
+use crate::ledger::filter::Filter;
 use crate::store::Store;
+use crate::store::damage::corrupt;
+use crate::store::segment::erased::filter_piece;
 use crate::store::segment::format::SealedSegment;
 
 /// How much of a segment file is committed.
@@ -25,7 +30,7 @@ pub trait Source: Clone + Send + Sync + 'static {
     /// The sealed segments, oldest first.
     fn sealed(&self) -> Arc<Vec<SealedSegment>>;
 
-    /// How much of a segment can be archived now. Committed bytes never change. Nothing of a full segment until it is
+    /// How much of a segment can be archived now. Only an erasure changes committed bytes. Nothing of a full segment until it is
     /// sealed: then its footer belongs to it.
     fn committed(&self, segment: u32) -> Committed;
 
@@ -34,6 +39,22 @@ pub trait Source: Clone + Send + Sync + 'static {
     /// # Errors
     /// What the disk refuses.
     fn read(&self, segment: u32, offset: u64, length: u64) -> io::Result<Bytes>;
+
+    /// A piece that begins at `from`, without what the erasures of sealed segments cover; `None` if it stays.
+    ///
+    /// # Errors
+    /// The erasures are not known, or a frame is damaged.
+    fn filter(&self, _from: &Cursor, _piece: &Bytes) -> io::Result<Option<Bytes>> {
+        Ok(None)
+    }
+
+    /// Whether two copies of a piece differ only in what erasures remove. Either may have passed more of them.
+    ///
+    /// # Errors
+    /// The erasures are not known.
+    fn is_same(&self, _from: &Cursor, one: &Bytes, other: &Bytes) -> io::Result<bool> {
+        Ok(one == other)
+    }
 }
 
 impl Source for Store {
@@ -64,5 +85,28 @@ impl Source for Store {
         let (offset, length) =
             (offset.try_into().map_err(beyond)?, length.try_into().map_err(beyond)?);
         self.log().read_raw(segment, offset, length)
+    }
+
+    fn filter(&self, from: &Cursor, piece: &Bytes) -> io::Result<Option<Bytes>> {
+        let Place { segment, offset } = from.place;
+        let filter =
+            |filter: &Filter<'_>| filter_piece(piece, offset, from.tree_size, filter).transpose();
+        self.0.with_filter(segment, self.sealed_erasures()?, filter)?.transpose().map_err(corrupt)
+    }
+
+    fn is_same(&self, from: &Cursor, one: &Bytes, other: &Bytes) -> io::Result<bool> {
+        if one == other {
+            return Ok(true);
+        }
+        self.with_erasures(|erasures| {
+            // The other side may have sealed an erasure that is only applied here.
+            let filter = Filter { erasures, size: TreeSize::new(u64::MAX), strays: true };
+            let filtered = |piece: &Bytes| {
+                let new = filter_piece(piece, from.place.offset, from.tree_size, &filter).ok()?;
+                Some(new.unwrap_or_else(|| piece.clone()))
+            };
+            erasures.newest_erase().is_some()
+                && filtered(one).is_some_and(|one| Some(one) == filtered(other))
+        })
     }
 }

@@ -266,18 +266,19 @@ impl<S: Source> Uploader<S> {
             return Ok(false);
         };
         let length = found.len() as u64;
-        let source = self.source.clone();
+        let (source, theirs) = (self.source.clone(), found.clone());
         let own = blocking::io(move || {
             let committed = source.committed(from.place.segment).length;
             let left = committed.saturating_sub(from.place.offset);
-            source.read(from.place.segment, from.place.offset, left.min(length))
+            let own = source.read(from.place.segment, from.place.offset, left.min(length))?;
+            Ok((own.len(), source.is_same(&from, &own, &theirs.slice(..own.len()))?))
         });
-        let own = own.await?;
+        let (own_length, is_same) = own.await?;
         let mut to = from;
-        if found.is_empty() || found[..own.len()] != own {
+        if found.is_empty() || !is_same {
             return Err(UploadError::Taken { name });
         }
-        if own.len() < found.len() {
+        if own_length < found.len() {
             return Err(UploadError::Ahead { name });
         }
         if to.advance(&found, false, |_, _, _| Ok(())).is_err() {
@@ -361,7 +362,9 @@ fn read_piece(
         let mut to = from;
         let read = to.advance(&bytes, length < left, |_, _, _| Ok(())).map_err(damaged)?;
         if read > 0 {
-            return Ok(Piece { from, to, bytes: bytes.slice(..read) });
+            let bytes = bytes.slice(..read);
+            // This node's own pass may not have reached the file yet.
+            return Ok(Piece { from, to, bytes: source.filter(&from, &bytes)?.unwrap_or(bytes) });
         }
         length = (length * 2).min(left);
     }

@@ -53,7 +53,7 @@ pub struct Entries {
 pub struct AppliedLeaf {
     /// RFC 6962 leaf hash.
     pub leaf_hash: Hash,
-    /// The key it is indexed under: empty for system entries, `None` for a state entry.
+    /// The key it is indexed under: empty for system entries, `None` for a state or erasure entry.
     pub key: Option<Bytes>,
     /// Put, delete or system.
     pub kind: LeafKind,

@@ -8,7 +8,7 @@
 //! public   count x u32 (end of leaf i, counted from the end of this table) ‖ leaves
 //! private  u32 digest count ‖ digests x (u16 first operation ‖ u16 operations ‖ 16 key hash ‖ 16 fingerprint)
 //!          ‖ count x u32 (end of record i, counted from the end of this table) ‖ records
-//! record   empty (system entry, or erased) | 16 salt ‖ u16 metadata length ‖ metadata ‖ value
+//! record   empty (system entry, or erased) | mark (erased) | 16 salt ‖ u16 metadata length ‖ metadata ‖ value
 //! ```
 //! All integers are big-endian. A **frame of refusals** has no leaves, and only digests in its private part: each
 //! uses up the idempotency key of a write whose condition did not hold. An earlier attempt that arrives late is
@@ -23,6 +23,17 @@ use crate::limits;
 
 /// Bytes of one idempotency digest in the private part.
 pub const DIGEST_LENGTH: usize = 36;
+
+/// Begins the record of an erased put; zeros follow. No metadata has this length.
+pub const MARK: [u8; 18] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff];
+
+/// A fingerprint or key hash that an erasure has removed.
+pub const ZEROS: [u8; 16] = [0; 16];
+
+/// Whether a record is the mark that an erasure leaves.
+pub fn is_mark(record: &[u8]) -> bool {
+    record.strip_prefix(&MARK).is_some_and(|rest| rest.iter().all(|byte| *byte == 0))
+}
 
 /// Sequencing term of a frame of refusals. No leader has it, so nodes that do not know such frames take them for
 /// void.
@@ -261,14 +272,26 @@ impl Batch {
 
     /// The opening at this place; `None` for a system entry, an erased entry, or beyond the last.
     pub fn private(&self, position: usize) -> Option<PrivateRecord> {
-        let range = range_of(&self.private, self.record_table(), self.count, position)?;
-        PrivateRecord::parse(&self.private.slice(range))
+        PrivateRecord::parse(&self.private.slice(self.record_range(position)?))
     }
 
     /// [`private`](Self::private), borrowed.
     pub fn opening(&self, position: usize) -> Option<Opening<'_>> {
-        let range = range_of(&self.private, self.record_table(), self.count, position)?;
-        Opening::parse(self.private.get(range)?)
+        Opening::parse(self.private.get(self.record_range(position)?)?)
+    }
+
+    /// Whether the record at this place is a mark.
+    pub fn is_marked(&self, position: usize) -> bool {
+        self.record_range(position).is_some_and(|range| is_mark(&self.private[range]))
+    }
+
+    /// Where the record at this place lies in the private part.
+    pub fn record_range(&self, position: usize) -> Option<Range<usize>> {
+        range_of(&self.private, self.record_table(), self.count, position)
+    }
+
+    pub(super) fn private_part(&self) -> &[u8] {
+        &self.private
     }
 
     /// The idempotency digests, in the order of the writes.
@@ -283,7 +306,7 @@ impl Batch {
 }
 
 impl PrivateRecord {
-    /// Parses a record; `None` if it is empty (erased, or a system entry) or too short.
+    /// As [`Opening::parse`].
     pub fn parse(record: &Bytes) -> Option<Self> {
         let opening = Opening::parse(record)?;
         Some(Self {
@@ -300,8 +323,11 @@ impl PrivateRecord {
 }
 
 impl<'a> Opening<'a> {
-    /// Parses a record; `None` if it is empty (erased, or a system entry) or too short.
+    /// Parses a record; `None` if it is empty, a mark or too short.
     pub fn parse(record: &'a [u8]) -> Option<Self> {
+        if record.starts_with(&MARK) {
+            return None;
+        }
         let (salt, rest) = record.split_first_chunk::<SALT_LENGTH>()?;
         let (metadata_length, rest) = rest.split_first_chunk::<2>()?;
         let (metadata, value) =

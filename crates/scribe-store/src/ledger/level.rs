@@ -22,8 +22,10 @@ impl FormatLevel {
     pub const RECORDED: Self = Self(3);
     /// Adds field indexes: their declarations and their states.
     pub const FIELD_INDEXES: Self = Self(4);
+    /// Adds erasure entries, marks, rolls and the encrypted archive.
+    pub const ERASURE: Self = Self(5);
     /// The highest level that this program knows.
-    pub const KNOWN: Self = Self::FIELD_INDEXES;
+    pub const KNOWN: Self = Self::ERASURE;
 
     /// The level with this number.
     pub const fn new(number: u32) -> Self {
@@ -119,6 +121,13 @@ impl<'a> Feature<'a> {
     /// Declarations and states of field indexes.
     pub const FIELD_INDEXES: Feature<'static> =
         Feature::new("a field index", FormatLevel::FIELD_INDEXES);
+
+    /// Erasures, and their holds, rules and rights.
+    pub const ERASURE: Feature<'static> = Feature::new("erasure", FormatLevel::ERASURE);
+
+    /// An archive whose log is encrypted.
+    pub const ARCHIVE_ENCRYPTION: Feature<'static> =
+        Feature::new("an encrypted archive", FormatLevel::ERASURE);
 
     /// A feature that needs this level.
     pub const fn new(name: &'a str, level: FormatLevel) -> Self {

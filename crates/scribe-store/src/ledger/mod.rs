@@ -5,6 +5,8 @@
 pub mod apply;
 pub mod archive;
 pub mod batch;
+pub mod erasures;
+pub mod filter;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;

@@ -1,7 +1,7 @@
 //! Rules for all readers of frames. A second copy could differ, and replicas would fork in silence.
 
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::{Leaf, LeafKind};
+use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
 
 use super::batch::REFUSALS_TERM;
 
@@ -31,10 +31,11 @@ pub fn takes_refusals(
 ///
 /// System leaves have the empty key, which no client can write: its history lists them. A key named inside a
 /// system leaf gets no new version. State entries are not indexed: a busy ledger may write many a second, and each checkpoint
-/// reads the history of the empty key.
+/// reads the history of the empty key. Nor are erasure entries: there may be very many, and the index has them apart.
 pub fn indexed_key<'a>(leaf: &Leaf<'a>) -> Option<&'a [u8]> {
     match leaf.kind {
         LeafKind::System if leaf.is_state() => None,
+        LeafKind::System if leaf.subtype == SystemKind::Erasure as u16 => None,
         LeafKind::System => Some(&[]),
         LeafKind::Put | LeafKind::Delete => Some(leaf.key),
     }

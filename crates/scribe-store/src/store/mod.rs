@@ -5,6 +5,7 @@
 //! | Folder | What it does |
 //! |---|---|
 //! | [`incoming`] | segments fetched from other nodes: checked, then installed, or put in the place of damaged files |
+//! | [`erasing`] | rewrites sealed segments and the key index without what was erased |
 //! | [`check`] | compares every byte with what it was derived from, on request and in the background |
 //! | [`system_entries`] | reads the entries that the ledger writes about itself; `system_copies` keeps them on the disk |
 //! | [`view`] | what applied frames mean: tree, versions of keys, idempotency keys. Has [`Store`], the handle to all |
@@ -22,6 +23,7 @@
 
 pub mod check;
 pub mod damage;
+pub mod erasing;
 pub mod error;
 pub mod fields;
 #[cfg(feature = "fuzzing")]
@@ -31,6 +33,7 @@ pub mod incoming;
 pub mod log;
 pub mod order;
 pub mod paths;
+pub mod progress;
 pub mod segment;
 mod system_copies;
 pub mod system_entries;
@@ -52,6 +55,7 @@ pub use self::view::Store;
 pub use self::view::index::ScanRange;
 pub use self::view::options::{OpenReport, StoreOptions};
 pub use self::view::proofs::ProofTree;
+pub use self::view::types::Covered;
 pub use self::view::types::{
     Applied, ApplyTicket, Effects, Entry, Remembered, StoredTile, Version,
 };

@@ -40,6 +40,12 @@ pub const SYSTEM_DIR: &str = "system";
 /// Directory, within the data directory, with the sorted runs of field indexes.
 pub const FIELDS_DIR: &str = "fields";
 
+/// How far erasures are carried out: in the data directory for its files, and in `index/` for the key index.
+pub const ERASED_NAME: &str = "erased";
+
+/// The copy of a segment that an erasure is writing, in the data directory.
+pub const ERASING_NAME: &str = "erasing.part";
+
 /// Ends the names of these footers.
 pub const EVICTED_ENDING: &str = ".evicted";
 

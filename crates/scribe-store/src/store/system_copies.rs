@@ -57,6 +57,8 @@ impl Store {
     pub fn evict(&self, segment: u32) -> io::Result<()> {
         write_copy(self, segment, &read_segment(self, segment)?)?;
         // Crash here: a copy beside the segment. The next eviction replaces it.
+        // An erasure must not bring the file back between the two steps of an eviction.
+        let _held = self.0.working()?;
         self.log().evict(segment)
     }
 }

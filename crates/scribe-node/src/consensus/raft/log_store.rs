@@ -88,11 +88,16 @@ impl LogStore {
         blocking::io(move || log.read(range, limits::REPLICATION_BYTES_MAX)).await
     }
 
+    /// The frames up to the first one that an erasure has changed: the follower gets that segment as a file.
+    fn for_follower(&self, frames: &[Frame]) -> io::Result<Vec<RaftEntryOf>> {
+        frames.iter().take_while(|frame| !self.log.travels_as_file(frame)).map(entry_of).collect()
+    }
+
     /// Handles a range with damaged entries: returns those before the first damaged one. If that is the first and is
     /// sealed, returns none and marks its segment, which followers then get as a file ([`Log::purge_due`]).
     fn unreadable(&self, start: u64, error: io::Error) -> io::Result<Vec<RaftEntryOf>> {
         if let Ok(frames) = self.log.read(start..start + 1, 1) {
-            return frames.iter().map(entry_of).collect();
+            return self.for_follower(&frames);
         }
         if self.log.poisoned().is_none() && self.log.mark_unreadable(LogIndex(start)) {
             tracing::error!(index = start, %error, "cannot read a sealed log entry for a follower");
@@ -155,6 +160,7 @@ pub(crate) fn frame_of(entry: &RaftEntryOf) -> Frame {
     };
     match &entry.payload {
         EntryPayload::Blank => empty,
+        EntryPayload::Normal(Proposal::Roll) => Frame { kind: FrameKind::Roll, ..empty },
         EntryPayload::Membership(members) => {
             Frame { kind: FrameKind::Membership, public: membership::encode(members), ..empty }
         }
@@ -189,6 +195,7 @@ pub(crate) fn frame_of(entry: &RaftEntryOf) -> Frame {
 pub(crate) fn entry_of(frame: &Frame) -> io::Result<RaftEntryOf> {
     let payload = match frame.kind {
         FrameKind::Blank => EntryPayload::Blank,
+        FrameKind::Roll => EntryPayload::Normal(Proposal::Roll),
         FrameKind::Membership => EntryPayload::Membership(
             membership::decode(&frame.public)
                 .map_err(|error| invalid(frame, &error.to_string()))?,
@@ -299,7 +306,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
             return Ok(Vec::new());
         }
         match self.read(start..end).await {
-            Ok(frames) => frames.iter().map(entry_of).collect(),
+            Ok(frames) => self.for_follower(&frames),
             Err(error) => {
                 let this = self.clone();
                 blocking::io(move || this.unreadable(start, error)).await

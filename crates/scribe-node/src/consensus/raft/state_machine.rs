@@ -106,7 +106,9 @@ impl StateMachine {
     ) -> io::Result<AppliedOutcome> {
         let applied = self.store.applied();
         let (effects, outcome) = match payload {
-            EntryPayload::Blank => (Effects::Nothing, AppliedOutcome::Nothing),
+            EntryPayload::Blank | EntryPayload::Normal(Proposal::Roll) => {
+                (Effects::Nothing, AppliedOutcome::Nothing)
+            }
             EntryPayload::Membership(members) => {
                 let stored = StoredMembership::new(Some(to_raft_id(frame.log_id)), members.clone());
                 (Effects::Membership(membership::encode_stored(&stored)), AppliedOutcome::Nothing)

@@ -62,6 +62,8 @@ pub enum Proposal {
     Level(FormatLevel),
     /// The archive's facts; `None`: the ledger has no archive. Needs format level 3.
     Archive(Option<ArchiveFacts>),
+    /// Begins a new segment. Needs format level 5.
+    Roll,
 }
 
 impl fmt::Display for Proposal {
@@ -74,6 +76,7 @@ impl fmt::Display for Proposal {
             Self::Publish { size, .. } => write!(formatter, "publish({size})"),
             Self::Level(level) => write!(formatter, "level({level})"),
             Self::Archive(_) => write!(formatter, "archive"),
+            Self::Roll => write!(formatter, "roll"),
         }
     }
 }

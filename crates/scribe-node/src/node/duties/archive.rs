@@ -1,6 +1,7 @@
 //! Keeps the archive: the leader appends to it, followers ask the leader how far it is.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use prost::Message as _;
@@ -190,13 +191,17 @@ async fn append(
         if !archive.has_gap() {
             archive.reached(uploader.archived().tree_size);
         }
+        archive.whole_segments.store(uploader.archived().place.segment, Ordering::Release);
         let taken = *uploader.taken();
+        // An erasure waits for the footer of its segment, and a copy for reading for the roll after it.
+        let is_erasing = store.with_erasures(|all| all.oldest_pending().is_some()).unwrap_or(false);
+        let is_roll_next = is_erasing && taken.place.offset == 0;
         // Frames without leaves wait for the next entry: an idle ledger sends no request.
         let waits = applied.borrow_and_update().tree_size > taken.tree_size;
         since = waits.then(|| since.unwrap_or_else(Instant::now));
         let hurry = archive.wanted() > taken.tree_size
             && hurried.is_none_or(|hurried| hurried.elapsed() >= HURRY_INTERVAL);
-        let due = since.is_some_and(|since| hurry || since.elapsed() >= interval);
+        let due = since.is_some_and(|since| hurry || since.elapsed() >= interval) || is_roll_next;
         if uploader.step(due).await? {
             archive.works();
             if uploader.taken().place != taken.place {
@@ -209,7 +214,7 @@ async fn append(
             archive.works();
         }
         tokio::select! {
-            () = tokio::time::sleep(POLL_INTERVAL), if waits => {}
+            () = tokio::time::sleep(POLL_INTERVAL), if waits || is_erasing => {}
             // The store keeps the sender.
             _ = applied.changed(), if !waits => {}
             () = archive.asked.notified(), if !waits => {}

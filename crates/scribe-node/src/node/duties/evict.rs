@@ -15,6 +15,7 @@ use crate::archive::fetch::FetchError;
 use crate::archive::progress::Archive;
 use crate::archive::remote::Remote;
 use crate::consensus::{ConsensusNode, DiskBound, Leadership};
+use crate::ledger::level::Feature;
 use crate::limits;
 use crate::node::evicted_to;
 use crate::store::segment::format::SealedSegment;
@@ -188,7 +189,13 @@ impl Evictor {
             let keep_bytes = self.archive.options.keep_bytes.unwrap_or(u64::MAX);
             let excess = self.store.log().sealed_bytes_here().saturating_sub(keep_bytes);
             let is_late = excess > LATE_SEGMENTS * segment.file_length;
-            let confirm = async move { remote.confirm(&segment).await };
+            let store = self.store.clone();
+            let confirm = async move {
+                match store.applied().level >= Feature::ERASURE.level {
+                    true => remote.confirm_own(&segment, store).await,
+                    false => remote.confirm(&segment).await,
+                }
+            };
             let confirmed = match is_late {
                 true => AbortOnDropHandle::new(tokio::spawn(confirm)).await,
                 false => self.archive.background.run(confirm).await,

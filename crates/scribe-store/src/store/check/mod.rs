@@ -27,6 +27,7 @@ use super::view::open_segment::identity;
 use super::view::tree::{HASH_LENGTH, LevelRun};
 use super::view::types::{Entry, Remembered, Version};
 use super::view::{Store, View};
+use crate::ledger::batch::ZEROS;
 use crate::ledger::rules::indexed_key;
 use crate::limits;
 
@@ -100,7 +101,8 @@ impl<'a> Checker<'a> {
         }
         let log = &self.inner.log;
         let mut levels: Vec<LevelRun> = Vec::new();
-        let whole = check_frames(log.frames_of(sealed)?, sealed, previous, |placed| {
+        let whole = check_frames(log.frames_of(sealed)?, sealed, previous, &|| None, |placed| {
+            self.inner.judge_erased(placed)?;
             self.leaves(placed, |level, start, hash| {
                 let level = usize::from(level);
                 if levels.len() <= level {
@@ -160,12 +162,22 @@ impl<'a> Checker<'a> {
                 store(level, level_length(level, size), hash);
             });
             self.report.leaves += 1;
-            let entry = Entry { index, leaf: bytes.clone(), private: batch.private(slot.into()) };
+            let entry = Entry {
+                index,
+                leaf: bytes.clone(),
+                private: batch.private(slot.into()),
+                erased_by: None,
+            };
             if entry.private.is_some() && leaf.kind == LeafKind::System {
                 let reason = format!("system leaf {index} has a private part");
                 return Err(placed.damage(reason).into());
             }
-            if self.commitments && leaf.kind != LeafKind::System {
+            let is_erased =
+                || self.inner.masked(entry.clone()).is_ok_and(|it| it.erased_by.is_some());
+            if self.commitments
+                && leaf.kind != LeafKind::System
+                && (entry.private.is_some() || !is_erased())
+            {
                 check_commitment(&entry).map_err(|error| placed.damage(error))?;
                 self.report.commitments += 1;
             }
@@ -295,7 +307,7 @@ impl Store {
             let leaf = batch.leaf(usize::from(digest.first)).unwrap_or_default();
             let timestamp_ms =
                 scribe_proof::leaf::Leaf::parse(&leaf).map_or(0, |leaf| leaf.timestamp_ms);
-            if timestamp_ms < oldest_ms {
+            if timestamp_ms < oldest_ms || digest.key_hash == ZEROS {
                 continue;
             }
             let expected = Remembered {

@@ -25,7 +25,7 @@ use crate::store::segment::format::SealedSegment;
 use crate::store::segment::reader::Frames;
 use crate::store::segment::transfer::{Transfer, part_name, part_path, resume};
 use crate::store::view::open_segment::OpenSegment;
-use crate::store::view::rebuild::load;
+use crate::store::view::rebuild::{Root, load};
 use crate::store::view::{Store, View};
 use crate::world::disk::{Disk, DiskFile, read_around};
 
@@ -318,7 +318,7 @@ pub(crate) fn check_staged(
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<OpenSegment, CheckError> {
     let frames = Frames::of(file, wanted, path);
-    let (loaded, whole) = load(frames, wanted, previous, Some(builder), progress)?;
+    let (loaded, whole) = load(frames, wanted, previous, Root::Built(builder), progress)?;
     check_footer(file, &whole, path)?;
     progress(wanted.file_length, wanted.file_length);
     Ok(loaded)

@@ -182,6 +182,7 @@ impl View {
         let applied = applied_at_end(last);
         let builder = TreeBuilder::from_reader(&self.tree, applied.tree_size)?;
         let mut applier = self.applier.lock();
+        self.load_erasures(applied.tree_size);
         let old = {
             let mut view = self.view.write();
             applier.segment = None;

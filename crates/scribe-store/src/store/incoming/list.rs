@@ -36,7 +36,7 @@ fn contradiction(segment: &SealedSegment, rule: &str) -> io::Error {
     corrupt(format!("the other node's list contradicts itself: segment {} {rule}", segment.number))
 }
 
-/// Whether both hold the same frames. If private bytes were erased from one of them, only the bodies differ.
+/// Whether both hold the same frames. An erasure changes nothing of this.
 fn same_content(own: &SealedSegment, other: &SealedSegment) -> bool {
     own.number == other.number
         && own.first_log_index == other.first_log_index

@@ -10,6 +10,8 @@
 //! of several damaged copies may be combined: each frame is checked, and the SHA-256 covers all of them. Header and footer
 //! follow from the frames and the record, so damage there is repaired without another copy.
 //!
+//! Each repair goes through the filter of erasures, so no source brings an erased value back.
+//!
 //! The damaged file stays in its place until the rename: its good entries are served, the others are errors.
 
 use std::borrow::Cow;
@@ -268,8 +270,7 @@ impl View {
 
     /// Whether the tree files have the root that a segment begins with.
     fn edge_agrees(&self, segment: &SealedSegment) -> bool {
-        let footer = &segment.footer;
-        self.tree.agrees(footer.start_size, &footer.start_root).unwrap_or(false)
+        self.tree.edge_of(segment).is_some()
     }
 
     /// Checks the file of a sealed segment, without the tree files.
@@ -284,7 +285,9 @@ impl View {
         file.drop_cache();
         let name = sealed_path(segment);
         let frames = Frames::of(&file, segment, &name);
-        let whole = check_frames(frames, segment, segment.before(&sealed), |_| Ok(()))?;
+        let (previous, edge) = (segment.before(&sealed), || self.tree.edge_of(segment));
+        let whole =
+            check_frames(frames, segment, previous, &edge, |placed| self.judge_erased(placed))?;
         check_footer(&file, &whole, &name)?;
         self.log.replaced(&whole);
         Ok(())
@@ -357,9 +360,18 @@ impl Repair {
         }
         let file = transfer.sync(disk, &directory)?;
         let name = Path::new(INCOMING_DIR).join(part_name(segment));
-        let frames = Frames::of(&file, segment, &name);
-        let sealed = inner.log.sealed();
-        let whole = match check_frames(frames, segment, segment.before(&sealed), |_| Ok(())) {
+        let (sealed, edge) = (inner.log.sealed(), || inner.tree.edge_of(segment));
+        let check = || {
+            let (frames, previous) = (Frames::of(&file, segment, &name), segment.before(&sealed));
+            check_frames(frames, segment, previous, &edge, |placed| inner.judge_marks(placed))
+        };
+        let mut checked = check();
+        // The source may be older than an erasure.
+        if checked.is_ok() && inner.filter_copy(&file, segment, &name)? {
+            transfer.sync(disk, &directory)?;
+            checked = check();
+        }
+        let whole = match checked {
             Ok(checked) => checked,
             Err(CheckError::Io(error)) => return Err(error),
             Err(CheckError::Damage(damage)) => {

@@ -53,6 +53,7 @@ use self::writer::Writer;
 use super::damage::{Suspects, corrupt, invalid, is_damage};
 use super::error::StoreError;
 use super::paths::LOG_DIR;
+use super::segment::erased::is_filtered;
 use super::segment::format::{FooterState, SEGMENT_HEADER_LENGTH, SealedSegment, sealed_path};
 use super::segment::frame::{
     self, FRAME_LENGTH_MAX, Frame, FramePosition, LogId, LogIndex, Vote, private_crc,
@@ -88,6 +89,26 @@ impl Log {
         if let Some(number) = number {
             self.suspects().add(number);
         }
+    }
+
+    /// Drops the frames of sealed segments from memory: they may have values that the files have lost.
+    pub(crate) fn uncache_sealed(&self) {
+        let mut state = self.inner.state.lock();
+        let last = state.sealed.last().map(|sealed| sealed.last_log_id);
+        state.cache.shrink(0, last);
+    }
+
+    /// Whether followers must get this frame in its segment's file: as a log entry, it would make them seal other
+    /// bytes than all others have sealed. Then [`Log::purge_due`] reaches the end of that segment.
+    pub fn travels_as_file(&self, frame: &Frame) -> bool {
+        let end =
+            self.inner.state.lock().sealed_segment_of(frame.log_id.index).map(|it| it.last_log_id);
+        let is_file = end.is_some() && is_filtered(frame);
+        if is_file {
+            let mut state = self.inner.state.lock();
+            state.unreadable = state.unreadable.max(end);
+        }
+        is_file
     }
 
     pub(crate) fn suspects(&self) -> &Suspects {

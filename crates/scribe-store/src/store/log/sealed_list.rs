@@ -15,8 +15,9 @@ use crate::store::error::{IoContext, StoreError};
 use crate::store::paths::{
     EVICTED_ENDING, INCOMING_DIR, LOG_DIR, MANIFEST_NAME, evicted_path, file_path, parse_file_name,
 };
+use crate::store::segment::erased::is_filtered;
 use crate::store::segment::footer::read_footer;
-use crate::store::segment::format::SealedSegment;
+use crate::store::segment::format::{SEGMENT_HEADER_LENGTH, SealedSegment};
 use crate::store::segment::frame::{LogId, LogIndex};
 use crate::store::segment::reader::Scanner;
 use crate::world::disk::{Disk, Open};
@@ -184,7 +185,7 @@ fn footer_of_a_newer_release(
     }
 }
 
-/// Whether the footer's SHA-256 is that of the body in front of it.
+/// Whether the footer belongs to the body in front of it: by its SHA-256, or after an erasure by the frames.
 fn body_matches(disk: &dyn Disk, path: &Path, footer: &SealedSegment) -> Result<bool, StoreError> {
     let file = disk.open(path, Open::READ).context("open", path)?;
     let mut scanner = Scanner::new(&file, footer.body_length);
@@ -198,7 +199,16 @@ fn body_matches(disk: &dyn Disk, path: &Path, footer: &SealedSegment) -> Result<
         sha.update(&piece);
         at += piece.len() as u64;
     }
-    Ok(Hash(sha.finalize().into()) == footer.body_sha256)
+    if Hash(sha.finalize().into()) == footer.body_sha256 {
+        return Ok(true);
+    }
+    let (mut at, mut last, mut was_filtered) = (SEGMENT_HEADER_LENGTH as u64, None, false);
+    while let Ok(found) = scanner.frame(at).context("read", path)? {
+        was_filtered = was_filtered || is_filtered(&found.frame);
+        (at, last) = (at + found.length as u64, Some((found.frame.log_id, found.chain)));
+    }
+    let ends_here = at == footer.body_length;
+    Ok(was_filtered && ends_here && last == Some((footer.last_log_id, footer.last_chain)))
 }
 
 /// The segments in a directory, by first log index, ascending.

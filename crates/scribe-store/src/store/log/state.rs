@@ -9,7 +9,7 @@ use super::options::LogOptions;
 use crate::store::damage::invalid;
 use crate::store::segment::format::{SEGMENT_HEADER_LENGTH, SealedSegment, SegmentHeader};
 use crate::store::segment::frame::{
-    Frame, FramePosition, HEADER_LENGTH, LogId, LogIndex, Vote, encode_header_with,
+    Frame, FrameKind, FramePosition, HEADER_LENGTH, LogId, LogIndex, Vote, encode_header_with,
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -177,7 +177,8 @@ impl Cursor {
         let count = u64::from(frame.count);
         let (header, chain) = encode_header_with(&frame, self.chain, private_crc);
         let fits = self.room.filter(|(offset, leaves)| {
-            u64::from(*offset) + length <= options.segment_bytes_max
+            frame.kind != FrameKind::Roll
+                && u64::from(*offset) + length <= options.segment_bytes_max
                 && leaves + count <= options.segment_leaves_max
         });
         let number = match (self.segment, fits) {

@@ -3,10 +3,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use scribe_proof::hash::Hash;
+use scribe_proof::hash::{Hash, leaf_hash};
 use scribe_proof::index::TreeSize;
+use scribe_proof::tree::TreeBuilder;
 use sha2::{Digest as _, Sha256};
 
+use super::erased::{check_records, is_filtered};
 use super::format::{SealedSegment, SegmentHeader, SparseBuilder, SparseEntry};
 use super::frame::LogId;
 use super::reader::{Expected, Frames, PlacedFrame};
@@ -74,26 +76,51 @@ pub(crate) fn header_of(
 
 /// Checks a segment without its footer against its record. Returns the record with the sparse table.
 ///
+/// After an erasure the segment's hash no longer fits, and its content is checked instead. `edge` then gives the tree before
+/// the segment, unless the caller compares the root itself. The caller judges whether erasures cover the marks.
+///
 /// # Errors
 /// As for [`Body::read`].
 pub(crate) fn check_frames(
     frames: Frames<'_>,
     wanted: &SealedSegment,
     previous: Option<&SealedSegment>,
+    edge: &dyn Fn() -> Option<TreeBuilder>,
     visit: impl FnMut(&PlacedFrame) -> Result<(), CheckError>,
 ) -> Result<SealedSegment, CheckError> {
     let header = header_of(wanted, previous);
     let term = previous.map_or(0, |previous| previous.last_log_id.term);
-    let path = frames.path.clone();
+    let (path, again) = (frames.path.clone(), frames.twin());
     let body = Body::read(frames, &header, term, visit)?;
-    let same = body.sha256 == wanted.body_sha256
-        && body.last == Some((wanted.last_log_id, wanted.last_chain))
+    let same = body.last == Some((wanted.last_log_id, wanted.last_chain))
         && body.frame_count == wanted.frame_count
-        && body.end_size == wanted.footer.end_size;
+        && body.end_size == wanted.footer.end_size
+        && (body.sha256 == wanted.body_sha256 || has_content(again, wanted, edge())?);
     if !same {
         return Err(Damage::new(&path, 0, "the frames are not those of the segment").into());
     }
     Ok(SealedSegment { sparse: body.sparse, ..wanted.clone() })
+}
+
+/// Whether the frames are those of the segment after an erasure.
+fn has_content(
+    mut frames: Frames<'_>,
+    wanted: &SealedSegment,
+    mut tree: Option<TreeBuilder>,
+) -> Result<bool, CheckError> {
+    let mut was_filtered = false;
+    while let Some(placed) = frames.next_frame()? {
+        was_filtered = was_filtered || is_filtered(&placed.frame);
+        if check_records(&placed.frame, placed.tree_size, |_, _| Ok(())).is_err() {
+            return Ok(false);
+        }
+        if let (Some(tree), Some(batch)) = (&mut tree, placed.entries()?) {
+            for leaf in (0..batch.count()).filter_map(|slot| batch.leaf_bytes(slot)) {
+                tree.append(leaf_hash(leaf), |_, _| {});
+            }
+        }
+    }
+    Ok(was_filtered && tree.is_none_or(|tree| tree.root() == wanted.footer.end_root))
 }
 
 /// Checks length and footer of a segment file. The footer must follow from `whole`, byte for byte.

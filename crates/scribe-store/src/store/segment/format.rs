@@ -212,7 +212,7 @@ impl SealedSegment {
     }
 
     /// The segment before this one in the list of sealed segments.
-    pub(crate) fn before<'a>(&self, sealed: &'a [Self]) -> Option<&'a Self> {
+    pub fn before<'a>(&self, sealed: &'a [Self]) -> Option<&'a Self> {
         sealed.get(self.number.checked_sub(1)? as usize)
     }
 

@@ -1,7 +1,7 @@
 //! A frame: one Raft entry as it lies in a segment file. Byte map in `docs/format-log.md`.
 //!
 //! The **chain CRC** covers header, public part and the chain CRC of the frame before, so a frame out of place is
-//! noticed. The private part has its own CRC, so that private bytes can be erased later.
+//! noticed. The private part has its own CRC, so that private bytes can be erased.
 //!
 //! This module does no I/O.
 
@@ -88,6 +88,8 @@ pub enum FrameKind {
     Level = 0x14,
     /// The archive's facts; takes no leaves.
     Archive = 0x15,
+    /// Always begins a segment, so that the one before is sealed; takes no leaves.
+    Roll = 0x16,
 }
 
 impl FrameKind {
@@ -100,6 +102,7 @@ impl FrameKind {
             0x13 => Some(Self::Publish),
             0x14 => Some(Self::Level),
             0x15 => Some(Self::Archive),
+            0x16 => Some(Self::Roll),
             _ => None,
         }
     }
@@ -186,7 +189,7 @@ pub enum FrameError {
         found: u8,
     },
     /// Unknown kind.
-    #[error("frame kind is {found:#04x}, allowed 0x10 to 0x15")]
+    #[error("frame kind is {found:#04x}, allowed 0x10 to 0x16")]
     Kind {
         /// Kind found.
         found: u8,

@@ -1,6 +1,7 @@
 //! The bytes of a segment file: header, frames, footer.
 
 pub(crate) mod check;
+pub mod erased;
 pub mod footer;
 pub mod format;
 pub mod frame;

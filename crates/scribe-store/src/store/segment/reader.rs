@@ -279,6 +279,13 @@ impl<'a> Frames<'a> {
         Self::new(file, sealed.number, path, range, sealed.footer.start_size)
     }
 
+    /// A second reader of the same frames.
+    pub(crate) fn twin(&self) -> Self {
+        let (file, range) = (&self.scanner.file, self.offset..self.scanner.end);
+        let twin = Self::new(file, self.segment, &self.path, range, self.tree_size);
+        Self { suspects: self.suspects, ..twin }
+    }
+
     /// Reports the segment to `suspects` if it is damaged.
     pub(crate) fn reporting_to(mut self, suspects: &'a Suspects) -> Self {
         self.suspects = Some(suspects);

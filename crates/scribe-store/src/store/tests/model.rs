@@ -480,6 +480,7 @@ pub fn effects_of(frame: &Frame, tree_size: TreeSize) -> Effects {
     match frame.kind {
         FrameKind::Blank => Effects::Nothing,
         FrameKind::Archive => Effects::Archive(None),
+        FrameKind::Roll => Effects::Nothing,
         FrameKind::Level => Effects::Level(frame.level().unwrap()),
         FrameKind::Membership => Effects::Membership(frame.public.clone()),
         FrameKind::Publish => Effects::Publish {

@@ -156,6 +156,10 @@ impl Caches {
         self.latest.insert(key.into(), newest);
     }
 
+    pub(crate) fn clear_entries(&self) {
+        self.entries.clear();
+    }
+
     /// Clears all caches. The caller holds the view's write lock.
     pub(crate) fn clear(&self) {
         self.entries.clear();

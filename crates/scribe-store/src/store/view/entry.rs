@@ -131,7 +131,8 @@ impl View {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 let entry = self.load_whole(index, position, slot)?;
                 self.check_leaf(index, &entry.leaf)?;
-                check_commitment(&entry)?;
+                // The mask judges an entry without an opening.
+                entry.private.iter().try_for_each(|_| check_commitment(&entry))?;
                 Ok(entry)
             }
             loaded => loaded,
@@ -200,7 +201,7 @@ impl View {
         let record =
             if start == end { Bytes::new() } else { read(private + records + start, end - start)? };
         let private = PrivateRecord::parse(&record);
-        let entry = Entry { index, leaf, private };
+        let entry = Entry { index, leaf, private, erased_by: None };
         check_commitment(&entry)?;
         Ok(entry)
     }
@@ -208,16 +209,21 @@ impl View {
     pub(crate) fn check_leaf(&self, index: LeafIndex, leaf: &[u8]) -> io::Result<()> {
         let mut stored = Vec::with_capacity(1);
         Store::read_hash(self, index, &mut stored)?;
-        let found = leaf_hash(leaf);
-        if stored.first() != Some(&found) {
-            return Err(corrupt(format!(
-                "leaf {} hashes to {}, the tree has {}",
-                index.get(),
-                found.to_hex(),
-                stored.first().copied().unwrap_or_default().to_hex()
-            )));
+        expect_hash(index, leaf, &stored)
+    }
+
+    /// As [`Self::check_leaf`], by the tree files alone.
+    pub(crate) fn check_sealed_leaf(&self, index: LeafIndex, leaf: &[u8]) -> io::Result<()> {
+        let mut stored = Vec::with_capacity(1);
+        let read = self.tree.read_run(0, index.get(), 1, &mut stored);
+        read.and_then(|()| expect_hash(index, leaf, &stored))
+            .inspect_err(|_| self.suspect_leaf(index))
+    }
+
+    pub(crate) fn suspect_leaf(&self, index: LeafIndex) {
+        if let Some(segment) = self.sealed_segment_of(index) {
+            self.log.suspects().add(segment.number);
         }
-        Ok(())
     }
 
     /// Adds the entries of a sealed segment from this frame and slot on.
@@ -243,6 +249,19 @@ impl View {
         }
         Ok(())
     }
+}
+
+fn expect_hash(index: LeafIndex, leaf: &[u8], stored: &[Hash]) -> io::Result<()> {
+    let found = leaf_hash(leaf);
+    if stored.first() != Some(&found) {
+        return Err(corrupt(format!(
+            "leaf {} hashes to {}, the tree has {}",
+            index.get(),
+            found.to_hex(),
+            stored.first().copied().unwrap_or_default().to_hex()
+        )));
+    }
+    Ok(())
 }
 
 impl Store {
@@ -300,7 +319,7 @@ pub(crate) fn entry_from(frame: &Frame, index: LeafIndex, slot: u16) -> io::Resu
         .and_then(|bytes| bytes.checked_add(4))
         .ok_or_else(out_of_bounds)?;
     let record = slice_of(&frame.private, table, count, slot).ok_or_else(out_of_bounds)?;
-    Ok(Entry { index, leaf, private: PrivateRecord::parse(&record) })
+    Ok(Entry { index, leaf, private: PrivateRecord::parse(&record), erased_by: None })
 }
 
 fn check_place(first: &LeafIndex, count: u32, index: LeafIndex, slot: u16) -> io::Result<()> {
@@ -334,6 +353,7 @@ fn compact(entry: Entry) -> Entry {
     let value_start = metadata_start + private.metadata.len();
     Entry {
         index: entry.index,
+        erased_by: entry.erased_by,
         leaf: bytes.slice(..metadata_start),
         private: Some(PrivateRecord {
             salt: private.salt,

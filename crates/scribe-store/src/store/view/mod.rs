@@ -4,9 +4,11 @@
 
 mod applier;
 pub mod cache;
+mod covered;
 pub mod entry;
 pub mod index;
 mod key_filter;
+mod mask;
 mod open;
 pub mod open_segment;
 pub mod options;
@@ -29,14 +31,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::LeafKind;
+use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
 use tokio::sync::{Semaphore, watch};
 
 use self::applier::Applier;
 use self::cache::Caches;
+use self::entry::slice_of;
 use self::index::KeyIndex;
+use self::mask::Mask;
 use self::open_segment::{OpenSegment, SealJob};
 use self::tree::TreeFiles;
 use self::types::KeyEntries;
@@ -67,7 +72,7 @@ pub(crate) struct View {
     /// Set when the index is damaged or lacks segments: see [`Store::repair_index`].
     index_trouble: watch::Sender<bool>,
     /// Held while the index is completed or rebuilt, beside sealing.
-    indexing: Mutex<()>,
+    pub(crate) indexing: Mutex<()>,
     /// Shared by readers of the index, which is not cleared under them.
     index_readers: RwLock<()>,
     /// Held while segments are sealed, checked or installed, or the index is rebuilt: one at a time.
@@ -78,6 +83,7 @@ pub(crate) struct View {
     pub(crate) applier: Mutex<Applier>,
     pub(crate) view: RwLock<Recent>,
     pub(crate) caches: Caches,
+    pub(crate) mask: Mask,
     /// The system entries that name keys, as far as they were read.
     pub(crate) key_entries: Mutex<Arc<KeyEntries>>,
     /// For [`limits::ENTRY_READERS_MAX`] reads at once.
@@ -151,7 +157,7 @@ impl Store {
         self.0.view.read().system_size
     }
 
-    /// As [`Self::system_size`], without state entries: they may come many times a second, and name no right or key.
+    /// As [`Self::system_size`], without state and erasure entries: they may come many times a second, and name no principal or key.
     pub fn rules_size(&self) -> TreeSize {
         self.0.view.read().rules_size
     }
@@ -159,6 +165,12 @@ impl Store {
     /// The state after the last sealed segment, which a restart begins with.
     pub fn sealed_applied(&self) -> Applied {
         self.0.view.read().sealed.clone()
+    }
+
+    /// The tree size before the segment of the last applied frame. All earlier segments are sealed, or about to be.
+    pub fn open_segment_start(&self) -> TreeSize {
+        let view = self.0.view.read();
+        view.current.as_ref().map_or(view.applied.tree_size, OpenSegment::start_size)
     }
 
     /// Follows the applied state.
@@ -244,6 +256,9 @@ impl Store {
             .then(|| (applier.applied.clone(), applier.builder.root()));
         // All hashing happens here, before the lock keeps readers out.
         applier.advance(frame, position, &effects);
+        // Before the entries are visible: a reader that sees an erasure must not get its values.
+        let erasures = erasures_in(frame, &effects);
+        self.0.mask.fold(&erasures);
 
         let complete = {
             let mut view = self.0.view.write();
@@ -275,6 +290,7 @@ impl Store {
                     }
                     current.push_leaf(key, leaf.kind, leaf.timestamp_ms);
                 }
+                current.push_erasures(erasures);
                 applier.move_hashes(current, ticket.first_leaf);
                 for digest in digests {
                     let first = usize::from(digest.first);
@@ -318,6 +334,19 @@ impl Store {
         self.0.index.close();
         self.0.log.shutdown();
     }
+}
+
+/// The leaves of a frame's erasure entries.
+fn erasures_in(frame: &Frame, effects: &Effects) -> Vec<(LeafIndex, Bytes)> {
+    let Effects::Entries(leaves, _) = effects else { return Vec::new() };
+    let apart = leaves.iter().enumerate().filter(|(_, leaf)| leaf.key.is_none());
+    let erasure = |(slot, _)| {
+        let leaf = slice_of(&frame.public, 0, leaves.len(), slot as u16)?;
+        let is_erasure = Leaf::parse(&leaf).ok()?.system_kind() == Some(SystemKind::Erasure);
+        let index = LeafIndex::new(frame.first_leaf.get() + slot as u64);
+        is_erasure.then(|| (index, Bytes::copy_from_slice(&leaf)))
+    };
+    apart.filter_map(erasure).collect()
 }
 
 impl View {

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use scribe_proof::tree::{LEVEL_MAX, TreeBuilder};
@@ -11,6 +11,7 @@ use tokio::sync::{Semaphore, watch};
 
 use super::applier::Applier;
 use super::cache::Caches;
+use super::mask::Mask;
 use super::options::{OpenReport, StoreOptions};
 use super::tree::TreeFiles;
 use super::types::{Applied, applied_at_end};
@@ -20,6 +21,8 @@ use crate::store::error::StoreError;
 use crate::store::log::Log;
 use crate::store::log::options::{LogIdentity, RecoveredLog};
 use crate::store::order::Sorter;
+use crate::store::paths::ERASED_NAME;
+use crate::store::progress;
 use crate::world::disk::Disk;
 use crate::world::worker::Bell;
 
@@ -65,7 +68,7 @@ impl Store {
         let index_trouble = watch::Sender::new(false);
         let index = rebuild::open_index(directory, options, &index_trouble, &mut report)?;
         let deleted = &mut report.index_deleted;
-        match rebuild::update_index(directory, &log, &*index, &sealed, deleted) {
+        match rebuild::update_index(directory, &log, &tree, &*index, &sealed, deleted) {
             Ok(ingested) => report.index_segments_ingested = ingested,
             // Reads without the index still work, and another node may have the segment.
             Err(error) if error.is_damage() => {
@@ -108,6 +111,7 @@ impl Store {
                 current: None,
             }),
             caches: Caches::new(options.caches),
+            mask: Mask::default(),
             key_entries: Mutex::default(),
             entry_readers: Semaphore::new(limits::ENTRY_READERS_MAX),
             evicted_readers: Semaphore::new(limits::ENTRY_READERS_MAX),
@@ -121,6 +125,12 @@ impl Store {
             failure: Mutex::new(None),
             stopping: AtomicBool::new(false),
         });
+        inner.load_erasures(size);
+        let erased = progress::read(inner.log.disk(), &directory.join(ERASED_NAME));
+        inner
+            .mask
+            .carried_out
+            .store(if erased <= size { erased.get() } else { 0 }, Ordering::Release);
         let sealer = sealer::start(&inner)
             .map_err(|error| StoreError::io("start the sealer of", directory, error))?;
         *inner.sealer.lock() = Some(sealer);

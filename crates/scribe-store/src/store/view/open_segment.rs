@@ -20,6 +20,7 @@ use super::index::{IndexedSegment, ScanRange, SegmentBatch};
 use super::key_filter::{KeyFilter, KeyHash};
 use super::tree::LevelRun;
 use super::types::{Applied, Remembered, Version};
+use crate::ledger::batch::ZEROS;
 use crate::limits;
 use crate::store::segment::format::SealedSegment;
 use crate::store::segment::frame::FramePosition;
@@ -42,6 +43,8 @@ pub struct OpenSegment {
     levels: Vec<LevelRun>,
     /// Sorted, as the index needs it. A hash table would pause to grow.
     remembered: BTreeMap<[u8; 16], Remembered>,
+    /// The leaves of its erasure entries, ascending.
+    erasures: Vec<(LeafIndex, Bytes)>,
     /// Each timestamp with its first leaf, both ascending.
     times: Vec<(u64, LeafIndex)>,
 }
@@ -139,6 +142,7 @@ impl OpenSegment {
             many: Vec::new(),
             levels: Vec::new(),
             remembered: BTreeMap::new(),
+            erasures: Vec::new(),
             times: Vec::new(),
         }
     }
@@ -232,7 +236,33 @@ impl OpenSegment {
 
     /// Adds a write with its idempotency key.
     pub fn push_remembered(&mut self, key_hash: [u8; 16], remembered: Remembered) {
-        self.remembered.insert(key_hash, remembered);
+        if key_hash != ZEROS {
+            self.remembered.insert(key_hash, remembered);
+        }
+    }
+
+    /// Adds the leaves of erasure entries.
+    pub fn push_erasures(&mut self, leaves: impl IntoIterator<Item = (LeafIndex, Bytes)>) {
+        self.erasures.extend(leaves);
+    }
+
+    /// The leaves of its erasure entries, ascending.
+    pub fn erasures(&self) -> &[(LeafIndex, Bytes)] {
+        &self.erasures
+    }
+
+    /// Appends every version of the range to `out`, in the order of [`OpenSegment::sorted`].
+    pub(super) fn versions_within(&self, range: &ScanRange, out: &mut Vec<(Bytes, Version)>) {
+        let from = (Bound::Included(range.start.as_slice()), Bound::Unbounded);
+        let is_within = |key: &[u8]| range.end.as_deref().is_none_or(|end| key < end);
+        let keys =
+            self.keys.range::<[u8], _>(from).take_while(|(key, _)| is_within(key.as_slice()));
+        for (key, versions) in keys {
+            let key = Bytes::copy_from_slice(key.as_slice());
+            out.extend(
+                self.slice(versions).iter().rev().map(|one| (key.clone(), self.version_at(*one))),
+            );
+        }
     }
 
     /// The write with an idempotency key.
@@ -396,6 +426,7 @@ pub(crate) fn ingest(
         segment: identity,
         versions: &mut segment.sorted(),
         remembered: &mut segment.remembered_sorted(),
+        erasures: segment.erasures(),
         expired,
     })
 }

@@ -215,13 +215,14 @@ impl Store {
     /// # Errors
     /// Kind `InvalidData` for damage; what the disk cannot read.
     pub fn entry(&self, index: LeafIndex) -> io::Result<Option<Entry>> {
-        if let Some(entry) = self.0.caches.entry(index) {
-            return Ok(Some(entry));
-        }
-        match self.0.locate(index)? {
-            Some((position, slot)) => self.0.load(index, position, slot).map(Some),
-            None => Ok(None),
-        }
+        let entry = match self.0.caches.entry(index) {
+            Some(entry) => entry,
+            None => match self.0.locate(index)? {
+                Some((position, slot)) => self.0.load(index, position, slot)?,
+                None => return Ok(None),
+            },
+        };
+        self.0.masked(entry).map(Some)
     }
 
     /// The entry of a version.
@@ -229,21 +230,22 @@ impl Store {
     /// # Errors
     /// As for [`Store::entry`]; also kind `InvalidData` if the index points to another entry.
     pub fn entry_of(&self, version: &Version) -> io::Result<Entry> {
-        if let Some(entry) = self.0.caches.entry(version.index) {
-            return Ok(entry);
-        }
-        self.0.load(version.index, version.position, version.slot)
+        self.0.masked(match self.0.caches.entry(version.index) {
+            Some(entry) => entry,
+            None => self.0.load(version.index, version.position, version.slot)?,
+        })
     }
 
     /// The entry at a leaf index, if it can be had without the disk.
     pub fn entry_in_memory(&self, index: LeafIndex) -> Option<Entry> {
-        self.0.caches.entry(index).or_else(|| {
+        let entry = self.0.caches.entry(index).or_else(|| {
             let open = self.0.view.read();
             let (position, slot) = open.newest_first().find_map(|open| open.locate(index))?;
             drop(open);
             let frame = self.0.log.cached(position)?;
             Some(self.0.cache_entry(entry_from(&frame, index, slot).ok()?))
-        })
+        });
+        self.0.masked(entry?).ok()
     }
 
     /// As [`Store::entry_of`], for async tasks: reads from disk on a thread that may block.
@@ -252,10 +254,11 @@ impl Store {
     /// As for [`Store::entry_of`].
     pub async fn read_entry_of(&self, version: Version) -> io::Result<Entry> {
         if let Some(entry) = self.0.caches.entry(version.index) {
-            return Ok(entry);
+            return self.0.masked(entry);
         }
         if let Some(frame) = self.0.log.cached(version.position) {
-            return Ok(self.0.cache_entry(entry_from(&frame, version.index, version.slot)?));
+            let entry = entry_from(&frame, version.index, version.slot)?;
+            return self.0.masked(self.0.cache_entry(entry));
         }
         self.read_blocking(Some(version.position.segment), move |store| store.entry_of(&version))
             .await
@@ -316,7 +319,7 @@ impl Store {
                 }
             }
         }
-        Ok(page.out)
+        page.out.into_iter().map(|entry| self.0.masked(entry)).collect()
     }
 
     /// The newest write with an idempotency key, even if the key has expired.

@@ -6,8 +6,10 @@ use std::io;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
+use bytes::Bytes;
 use scribe_proof::hash::leaf_hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::SystemKind;
 use scribe_proof::tree::{TreeBuilder, level_length};
 use tokio::sync::watch;
 
@@ -73,7 +75,7 @@ pub(crate) fn rebuild_tree(
         first.checked_sub(1).map_or(TreeSize::EMPTY, |before| sealed[before].footer.end_size);
     let mut builder = TreeBuilder::from_reader(tree, start)?;
     for segment in &sealed[first..] {
-        let loaded = load_segment(log, segment, Some(&mut builder))?;
+        let loaded = load_segment(log, segment, Root::Built(&mut builder))?;
         tree.write_levels(loaded.levels())?;
     }
     Ok(tree.sync()?)
@@ -89,15 +91,22 @@ fn refused(directory: &Path, action: &'static str, path: &Path, error: CheckErro
     }
 }
 
-/// Reads a sealed segment from disk into its form before sealing. With a `builder`, which has the tree before the
-/// segment, also computes its hashes and compares the root with the footer.
+/// How the leaves of a loaded segment are compared with the root in its footer.
+pub(crate) enum Root<'a> {
+    /// Always: this is the tree before the segment, and the segment's hashes are computed.
+    Built(&'a mut TreeBuilder),
+    /// Only if an erasure has changed the segment's hash.
+    IfErased(&'a TreeFiles),
+}
+
+/// Reads a sealed segment from disk into its form before sealing.
 pub(crate) fn load_segment(
     log: &Log,
     sealed: &SealedSegment,
-    builder: Option<&mut TreeBuilder>,
+    root: Root<'_>,
 ) -> Result<OpenSegment, CheckError> {
     let frames = log.frames_of(sealed)?;
-    let loaded = load(frames, sealed, sealed.before(&log.sealed()), builder, &mut |_, _| {});
+    let loaded = load(frames, sealed, sealed.before(&log.sealed()), root, &mut |_, _| {});
     // The check that is queued here begins the repair.
     let checked = loaded.inspect_err(|error| {
         if matches!(error, CheckError::Damage(_)) {
@@ -113,13 +122,17 @@ pub(crate) fn load(
     frames: Frames<'_>,
     sealed: &SealedSegment,
     previous: Option<&SealedSegment>,
-    mut builder: Option<&mut TreeBuilder>,
+    root: Root<'_>,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<(OpenSegment, SealedSegment), CheckError> {
     let footer = &sealed.footer;
     let path = frames.path.clone();
     let mut segment = OpenSegment::new(sealed.number, footer.start_size, footer.start_root);
-    let whole = check_frames(frames, sealed, previous, |placed| {
+    let (mut builder, tree) = match root {
+        Root::Built(builder) => (Some(builder), None),
+        Root::IfErased(tree) => (None, Some(tree)),
+    };
+    let whole = check_frames(frames, sealed, previous, &|| tree?.edge_of(sealed), |placed| {
         let end = u64::from(placed.position.offset) + placed.raw.len() as u64;
         progress(end, sealed.file_length);
         take_frame(&mut segment, placed, builder.as_deref_mut())
@@ -152,6 +165,9 @@ fn take_frame(
     let mut hashes = Vec::new();
     placed.for_each_leaf(|_, index, bytes, leaf| {
         segment.push_leaf(indexed_key(leaf), leaf.kind, leaf.timestamp_ms);
+        if leaf.system_kind() == Some(SystemKind::Erasure) {
+            segment.push_erasures([(index, Bytes::copy_from_slice(bytes))]);
+        }
         times.push(leaf.timestamp_ms);
         if let Some(builder) = &mut builder {
             let size = TreeSize::new(index.get());
@@ -215,6 +231,7 @@ pub(crate) fn open_index(
 pub(crate) fn update_index(
     directory: &Path,
     log: &Log,
+    tree: &TreeFiles,
     index: &dyn KeyIndex,
     sealed: &[SealedSegment],
     deleted: &mut Option<String>,
@@ -238,7 +255,7 @@ pub(crate) fn update_index(
         known = Ok(0);
     }
     let first = known.unwrap_or(0).min(sealed.len());
-    ingest_segments(log, index, sealed, first, |done, of| {
+    ingest_segments(log, tree, index, sealed, first, |done, of| {
         if of > 8 {
             tracing::info!(done, of, "rebuilding the key index");
         }
@@ -248,6 +265,7 @@ pub(crate) fn update_index(
 
 pub(crate) fn ingest_segments(
     log: &Log,
+    tree: &TreeFiles,
     index: &dyn KeyIndex,
     sealed: &[SealedSegment],
     first: usize,
@@ -256,7 +274,7 @@ pub(crate) fn ingest_segments(
     let missing = sealed.get(first..).unwrap_or_default();
     for (done, segment) in missing.iter().enumerate() {
         progress(done as u64, missing.len() as u64);
-        let loaded = load_segment(log, segment, None)?;
+        let loaded = load_segment(log, segment, Root::IfErased(tree))?;
         let identity = identity(segment, loaded.version_count());
         ingest(index, &loaded, identity, expired_by_footers(sealed))?;
     }
@@ -276,8 +294,8 @@ impl View {
         self.index_rebuilding.store(true, Ordering::Release);
         drop(self.index_readers.write());
         self.index.clear()?;
-        let segments =
-            ingest_segments(&self.log, &*self.index, sealed, 0, progress).inspect_err(|_| {
+        let segments = ingest_segments(&self.log, &self.tree, &*self.index, sealed, 0, progress)
+            .inspect_err(|_| {
                 self.index_trouble.send_replace(true);
             })?;
         self.index_rebuilding.store(false, Ordering::Release);
@@ -303,7 +321,7 @@ impl View {
             if self.stopping.load(Ordering::Acquire) {
                 return Err(io::Error::other("the store was shut down").into());
             }
-            ingest_segments(&self.log, index, &sealed[..=known], known, |_, _| {})?;
+            ingest_segments(&self.log, &self.tree, index, &sealed[..=known], known, |_, _| {})?;
             known += 1;
         }
     }
@@ -313,7 +331,7 @@ impl View {
         let known = self.catch_up(&*self.index, before)?;
         let _one_at_a_time = self.sealing.lock();
         let sealed = self.log.sealed();
-        let last = ingest_segments(&self.log, &*self.index, &sealed, known, |_, _| {})?;
+        let last = ingest_segments(&self.log, &self.tree, &*self.index, &sealed, known, |_, _| {})?;
         self.index_rebuilding.store(false, Ordering::Release);
         Ok(known.saturating_sub(before) + last)
     }
@@ -330,7 +348,7 @@ impl View {
         let known = self.catch_up(&*fresh, 0)?;
         let _one_at_a_time = self.sealing.lock();
         let sealed = self.log.sealed();
-        ingest_segments(&self.log, &*fresh, &sealed, known, |_, _| {})?;
+        ingest_segments(&self.log, &self.tree, &*fresh, &sealed, known, |_, _| {})?;
         drop(fresh);
         self.index.switch()?;
         self.index_rebuilding.store(false, Ordering::Release);
@@ -369,6 +387,7 @@ impl Store {
             false => inner.replace_index()?,
         };
         inner.index_trouble.send_replace(false);
+        inner.load_unknown_erasures()?;
         Ok(segments as u64)
     }
 
@@ -379,8 +398,10 @@ impl Store {
     /// As for [`Store::repair_index`]. The next open completes the index.
     pub fn rebuild_index(&self, progress: impl FnMut(u64, u64)) -> io::Result<u64> {
         let inner = &self.0;
-        let _one_at_a_time = (inner.indexing.lock(), inner.sealing.lock());
-        let sealed = inner.log.sealed();
-        Ok(inner.refill_index(&sealed, progress)? as u64)
+        let (_indexing, sealing) = (inner.indexing.lock(), inner.sealing.lock());
+        let segments = inner.refill_index(&inner.log.sealed(), progress)?;
+        drop(sealing);
+        inner.load_unknown_erasures()?;
+        Ok(segments as u64)
     }
 }

@@ -18,7 +18,9 @@ use scribe_proof::tree::{HashReader, LEVEL_MAX, level_length, root_at};
 
 use crate::store::damage::{corrupt, is_damage};
 use crate::store::error::{IoContext, StoreError};
+use crate::store::segment::format::SealedSegment;
 use crate::world::disk::{Disk, DiskFile, Open, PAGE_LENGTH, Unreadable};
+use scribe_proof::tree::TreeBuilder;
 
 /// Bytes of one hash.
 pub const HASH_LENGTH: u64 = 32;
@@ -42,6 +44,12 @@ pub struct TreeFiles {
 }
 
 impl TreeFiles {
+    /// The right edge of the tree before a segment; `None` if the files do not give the root that it begins with.
+    pub(crate) fn edge_of(&self, segment: &SealedSegment) -> Option<TreeBuilder> {
+        let edge = TreeBuilder::from_reader(self, segment.footer.start_size).ok();
+        edge.filter(|edge| edge.root() == segment.footer.start_root)
+    }
+
     /// Opens the files in `directory`, and creates the directory if it is missing.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! Plain data that goes into the view and comes out of it.
 
 use std::io;
-
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use scribe_proof::leaf::{Leaf, LeafKind, Metadata};
 
 use crate::ledger::AppliedLeaf;
 use crate::ledger::archive::ArchiveFacts;
-use crate::ledger::batch::{IdempotencyDigest, PrivateRecord};
+use crate::ledger::batch::{IdempotencyDigest, PrivateRecord, ZEROS};
 use crate::ledger::level::FormatLevel;
 use crate::ledger::opening::Opened;
 use crate::store::damage::corrupt;
@@ -113,7 +113,7 @@ pub struct Remembered {
     pub first: LeafIndex,
     /// Number of its leaves; 0 if it was refused.
     pub count: u16,
-    /// First 16 bytes of the request's SHA-256.
+    /// First 16 bytes of the request's SHA-256; zeros after an erasure.
     pub fingerprint: [u8; 16],
     /// Timestamp in ledger time, milliseconds.
     pub timestamp_ms: u64,
@@ -123,7 +123,10 @@ impl Remembered {
     /// Whether an index may have this for the key of `written`: the write itself, or a later one.
     pub fn stands_for(&self, written: &Self) -> bool {
         let refused_later = self.count == 0 && self.first == written.first;
-        self == written || self.first > written.first || refused_later
+        // An erasure reaches the index and the frame one after the other.
+        let is_erased = self.fingerprint == ZEROS || written.fingerprint == ZEROS;
+        let fingerprint = if is_erased { self.fingerprint } else { written.fingerprint };
+        *self == Self { fingerprint, ..*written } || self.first > written.first || refused_later
     }
 
     /// A refused write in a frame at this tree size.
@@ -145,8 +148,10 @@ pub struct Entry {
     pub index: LeafIndex,
     /// The bytes whose hash is in the tree.
     pub leaf: Bytes,
-    /// Salt, metadata and value; `None` for system leaves. Any other entry without them is damaged.
+    /// Salt, metadata and value; `None` for system leaves and erased puts. Any other entry without them is damaged.
     pub private: Option<PrivateRecord>,
+    /// The first entry that has erased this one. Then it has no value, which is not the same as an empty one.
+    pub erased_by: Option<LeafIndex>,
 }
 
 impl Entry {
@@ -158,9 +163,9 @@ impl Entry {
         Leaf::parse(&self.leaf).map_err(|error| corrupt(format!("leaf {}: {error}", self.index)))
     }
 
-    /// This entry, unless its value is missing: a reader must not take that for an empty value.
+    /// This entry, unless its value is lost: a reader must not take that for an empty value. An erased entry passes.
     pub fn with_value(self) -> io::Result<Self> {
-        if self.private.is_none() {
+        if self.private.is_none() && self.erased_by.is_none() {
             Opened::of(&self.parsed()?, None).expect_good(self.index).map_err(corrupt)?;
         }
         Ok(self)
@@ -197,6 +202,46 @@ impl Entry {
     pub fn byte_length(&self) -> usize {
         let private = self.private.as_ref();
         self.leaf.len() + private.map_or(0, |record| record.metadata.len() + record.value.len())
+    }
+}
+
+/// A set of leaves: one bit for each, up to the largest.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Covered(Vec<u64>);
+
+impl Covered {
+    /// Adds a leaf.
+    pub fn insert(&mut self, index: LeafIndex) {
+        let word = (index.get() / 64) as usize;
+        self.0.resize(self.0.len().max(word + 1), 0);
+        self.0[word] |= 1 << (index.get() % 64);
+    }
+
+    /// Whether it has this leaf.
+    pub fn contains(&self, index: LeafIndex) -> bool {
+        self.0
+            .get((index.get() / 64) as usize)
+            .is_some_and(|word| word >> (index.get() % 64) & 1 == 1)
+    }
+
+    /// Its leaves within a range, ascending.
+    pub fn within(&self, leaves: Range<u64>) -> impl Iterator<Item = LeafIndex> + '_ {
+        let words = leaves.start / 64..leaves.end.div_ceil(64).min(self.0.len() as u64);
+        let words = words.filter(|word| self.0[*word as usize] != 0);
+        let all = words.flat_map(|word| word * 64..(word + 1) * 64);
+        all.filter(move |index| leaves.contains(index))
+            .map(LeafIndex::new)
+            .filter(|index| self.contains(*index))
+    }
+
+    /// Whether it has a leaf of the range.
+    pub fn any_in(&self, leaves: Range<u64>) -> bool {
+        self.within(leaves).next().is_some()
+    }
+
+    /// All its leaves, ascending.
+    pub fn iter(&self) -> impl Iterator<Item = LeafIndex> + '_ {
+        self.within(0..u64::MAX)
     }
 }
 

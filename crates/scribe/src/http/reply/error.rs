@@ -346,6 +346,8 @@ impl ApiError {
             .hint("retry with the same Idempotency-Key; without one, read the key first"),
             AppendError::Unavailable(reason) => ApiError::unavailable(reason),
             AppendError::NotAllowed(refusal) => refusal.into(),
+            AppendError::Erased => ApiError::new(ErrorCode::Erased, error.to_string()),
+            AppendError::Held { rule, .. } => ApiError::new(ErrorCode::Held, rule),
             AppendError::RateLimited { retry_after_ms, .. } => {
                 ApiError::rate_limited(format!("{error}; nothing was appended"), retry_after_ms)
             }
@@ -465,6 +467,7 @@ impl From<ReadError> for ApiError {
             ),
             ReadError::Unavailable(reason) => ApiError::unavailable(reason),
             ReadError::NotLeader { leader } => ApiError::not_leader(leader),
+            ReadError::Erased { .. } => ApiError::new(ErrorCode::Erased, error.to_string()),
             ReadError::Damaged(what) => {
                 tracing::error!(%what, "a read found damage");
                 ApiError::new(ErrorCode::Damaged, "the stored bytes fail their checks on this node")

@@ -86,7 +86,7 @@ impl<'a> FrameRules<'a> {
         self.last = Some((frame.log_id, parsed.chain));
         self.frames += 1;
         match frame.kind {
-            FrameKind::Blank => Ok(None),
+            FrameKind::Blank | FrameKind::Roll => Ok(None),
             FrameKind::Level => {
                 let level = frame.level().ok_or_else(|| wrong("a level has 4 bytes".into()))?;
                 self.level = self.level.max(level);

@@ -32,14 +32,17 @@ use parking_lot::RwLock;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use self::known_keys::KnownKeys;
-use self::merge::{Forget, Merger};
+use self::merge::{Forget, Merger, merge_all};
 use self::options::{IndexOptions, damaged, index_error};
 use super::{
-    IndexedSegment, KeyIndex, ScanRange, Scanned, SegmentBatch, TAG_SEGMENT, TAG_VERSION,
-    encode_remembered, encode_segment, encode_version, escape_into, parse_remembered,
-    parse_segment, parse_version, parse_version_key, segment_key, version_key_into,
+    Forgotten, IndexedSegment, KeyIndex, ScanRange, Scanned, SegmentBatch, TAG_ERASURE,
+    TAG_SEGMENT, TAG_VERSION, encode_remembered, encode_segment, encode_version, escape_into,
+    parse_remembered, parse_segment, parse_version, parse_version_key, segment_key,
+    version_key_into,
 };
 use crate::store::damage::corrupt;
+use crate::store::paths::ERASED_NAME;
+use crate::store::progress;
 use crate::store::view::key_filter::KeyHash;
 use crate::store::view::types::{Remembered, Version};
 use crate::world::disk::Disk as _;
@@ -56,8 +59,7 @@ const FILES_OPEN_MIN: usize = 10;
 pub struct FjallIndex {
     directory: PathBuf,
     options: IndexOptions,
-    /// Idempotency keys of leaves below this leaf index may be dropped.
-    expired: Arc<AtomicU64>,
+    forget: Arc<Forget>,
     open: RwLock<Option<Arc<Open>>>,
     /// Set under the lock of `open`. A rebuild that runs on must not touch the index of the next process.
     closed: AtomicBool,
@@ -70,6 +72,8 @@ struct Open {
     _database: Database,
     versions: Keyspace,
     remembered: Keyspace,
+    /// See [`KeyIndex::erased`].
+    erased: AtomicU64,
 }
 
 impl std::fmt::Debug for FjallIndex {
@@ -85,12 +89,12 @@ impl FjallIndex {
     pub fn open(directory: &Path, options: IndexOptions) -> io::Result<Self> {
         remove_dir(&deleting(directory))?;
         remove_dir(&beside(directory))?;
-        let expired = Arc::new(AtomicU64::new(0));
-        let open = open_database(directory, &options, &expired)?;
+        let forget = Arc::default();
+        let open = open_database(directory, &options, &forget)?;
         Ok(Self {
             directory: directory.to_owned(),
             options,
-            expired,
+            forget,
             open: RwLock::new(Some(Arc::new(open))),
             closed: AtomicBool::new(false),
         })
@@ -152,7 +156,7 @@ impl FjallIndex {
         }
         wait_and_close(open.take());
         change()?;
-        let database = open_database(&self.directory, &self.options, &self.expired)?;
+        let database = open_database(&self.directory, &self.options, &self.forget)?;
         *open = Some(Arc::new(database));
         Ok(())
     }
@@ -194,7 +198,7 @@ fn remove_dir(directory: &Path) -> io::Result<()> {
 fn open_database(
     directory: &Path,
     options: &IndexOptions,
-    expired: &Arc<AtomicU64>,
+    forget: &Arc<Forget>,
 ) -> io::Result<Open> {
     let started = Instant::now();
     loop {
@@ -210,7 +214,7 @@ fn open_database(
         }
         // The database can panic on damage.
         let result =
-            catch_unwind(AssertUnwindSafe(|| try_open(directory, options, expired.clone())));
+            catch_unwind(AssertUnwindSafe(|| try_open(directory, options, forget.clone())));
         match result {
             Ok(Ok(open)) => return Ok(open),
             // `LOCK` keeps other processes out: this is an earlier instance in this process, about to end.
@@ -263,9 +267,8 @@ fn check_lists(directory: &Path) -> io::Result<bool> {
 fn try_open(
     directory: &Path,
     options: &IndexOptions,
-    expired: Arc<AtomicU64>,
+    forget: Arc<dyn Factory>,
 ) -> ::fjall::Result<Open> {
-    let forget: Arc<dyn Factory> = Arc::new(Forget { expired });
     let database = Database::builder(directory)
         .cache_size(options.cache_bytes)
         .worker_threads_unchecked(0)
@@ -281,6 +284,7 @@ fn try_open(
     Ok(Open {
         merger: Merger::start(&database, keyspaces, directory, options)?,
         keys: KnownKeys::of(&versions),
+        erased: AtomicU64::new(progress::read(&RealDisk, &directory.join(ERASED_NAME)).get()),
         _database: database,
         versions,
         remembered,
@@ -313,7 +317,7 @@ impl KeyIndex for FjallIndex {
             self.reopen(|| Ok(()))?;
         }
         let open = self.handle()?;
-        self.expired.fetch_max(batch.expired.get(), Ordering::Relaxed);
+        self.forget.expired.fetch_max(batch.expired.get(), Ordering::Relaxed);
 
         // Both keyspaces have the watermark, so a lost or empty one is noticed. The watermark's key is shorter than
         // any idempotency key, and is written at its place in their order.
@@ -341,6 +345,10 @@ impl KeyIndex for FjallIndex {
             keys.push(KeyHash::of(key));
             version_key_into(key, version.index, &mut index_key);
             ingestion.write(index_key.as_slice(), encode_version(&version)).map_err(index_error)?;
+        }
+        for (index, leaf) in batch.erasures {
+            let key = [&[TAG_ERASURE][..], &index.get().to_be_bytes()].concat();
+            ingestion.write(key, &leaf[..]).map_err(index_error)?;
         }
         open.keys.add(&keys);
         // The database syncs table files and their directory before the version that names them.
@@ -417,13 +425,7 @@ impl KeyIndex for FjallIndex {
             return Ok(Scanned::default());
         }
         self.read(|open| {
-            let mut low = vec![TAG_VERSION];
-            escape_into(&range.start, &mut low);
-            let mut high = vec![TAG_VERSION];
-            match &range.end {
-                Some(end) => escape_into(end, &mut high),
-                None => high[0] += 1,
-            }
+            let (mut low, high) = bounds(range);
             let mut current: Vec<u8> = Vec::new(); // the last key returned or skipped
             'seek: while low < high {
                 let mut steps = 0;
@@ -483,8 +485,17 @@ impl KeyIndex for FjallIndex {
     }
 
     fn visit(&self, visit: &mut dyn FnMut(&[u8], Version) -> io::Result<()>) -> io::Result<()> {
+        self.visit_range(&ScanRange::default(), visit)
+    }
+
+    fn visit_range(
+        &self,
+        range: &ScanRange,
+        visit: &mut dyn FnMut(&[u8], Version) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let (low, high) = bounds(range);
         self.read(|open| {
-            for item in open.versions.range([TAG_VERSION]..[TAG_VERSION + 1]) {
+            for item in open.versions.range(low..high) {
                 let (index_key, value) = item.into_inner().map_err(index_error)?;
                 let (key, index) = parse_version_key(&index_key).ok_or_else(|| damaged("a key"))?;
                 let version = parse_version(index, &value).ok_or_else(|| damaged("a version"))?;
@@ -492,6 +503,33 @@ impl KeyIndex for FjallIndex {
             }
             Ok(())
         })
+    }
+
+    fn erasures(&self) -> io::Result<Vec<(LeafIndex, Bytes)>> {
+        self.read(|open| {
+            let parse = |item: fjall::Guard| {
+                let (key, leaf) = item.into_inner().map_err(index_error)?;
+                let index = key[1..].try_into().map_err(|_| damaged("the key of an erasure"))?;
+                Ok((LeafIndex::new(u64::from_be_bytes(index)), Bytes::copy_from_slice(&leaf)))
+            };
+            open.versions.range([TAG_ERASURE]..[TAG_ERASURE + 1]).map(parse).collect()
+        })
+    }
+
+    fn erase(&self, forgotten: Arc<Forgotten>) -> io::Result<()> {
+        let (open, below) = (self.handle()?, forgotten.below);
+        *self.forget.erased.lock() = Some(forgotten);
+        let merged = merge_all(&open.remembered, &self.directory, &self.options);
+        *self.forget.erased.lock() = None;
+        // The next batch opens the database again, which removes what the merge has left.
+        merged.inspect_err(|_| open.merger.failed.store(true, Ordering::Release))?;
+        progress::write(&RealDisk, &self.directory.join(ERASED_NAME), below)?;
+        open.erased.store(below.get(), Ordering::Release);
+        Ok(())
+    }
+
+    fn erased(&self) -> TreeSize {
+        TreeSize::new(self.handle().map_or(0, |open| open.erased.load(Ordering::Acquire)))
     }
 
     fn clear(&self) -> io::Result<()> {
@@ -552,6 +590,17 @@ fn wait_and_close(open: Option<Arc<Open>>) {
             std::thread::sleep(Duration::from_millis(1));
         }
     }
+}
+
+/// The first index key of a range's versions, and the first one after them.
+fn bounds(range: &ScanRange) -> (Vec<u8>, Vec<u8>) {
+    let (mut low, mut high) = (vec![TAG_VERSION], vec![TAG_VERSION]);
+    escape_into(&range.start, &mut low);
+    match &range.end {
+        Some(end) => escape_into(end, &mut high),
+        None => high[0] += 1,
+    }
+    (low, high)
 }
 
 fn version_of(index_key: &[u8], prefix: usize, value: &[u8]) -> io::Result<Version> {
@@ -641,6 +690,7 @@ mod tests {
                     timestamp_ms: 1_000,
                 },
             )),
+            erasures: &[],
             expired: TreeSize::EMPTY,
         };
         index.ingest(batch).unwrap();
@@ -664,6 +714,7 @@ mod tests {
                 },
                 versions: &mut keys.iter().map(|key| (key.as_slice(), version)),
                 remembered: &mut std::iter::empty(),
+                erasures: &[],
                 expired: TreeSize::EMPTY,
             };
             index.ingest(batch).unwrap();
@@ -739,6 +790,7 @@ mod tests {
                     segment,
                     versions: &mut std::iter::empty(),
                     remembered: &mut hashes.map(|hash| (hash, remembered)).into_iter(),
+                    erasures: &[],
                     expired: TreeSize::EMPTY,
                 })
                 .unwrap();

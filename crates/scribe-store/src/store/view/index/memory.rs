@@ -9,7 +9,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
-use super::{IndexedSegment, KeyIndex, ScanRange, SegmentBatch};
+use super::{Forgotten, IndexedSegment, KeyIndex, ScanRange, SegmentBatch};
 use crate::store::view::types::{Remembered, Version};
 
 /// An index that lives as long as the store.
@@ -23,6 +23,8 @@ struct State {
     segments: BTreeMap<u32, IndexedSegment>,
     keys: BTreeMap<Bytes, BTreeMap<LeafIndex, Version>>,
     remembered: HashMap<[u8; 16], Remembered>,
+    erasures: BTreeMap<LeafIndex, Bytes>,
+    erased: TreeSize,
 }
 
 #[cfg(feature = "simulation")]
@@ -59,6 +61,7 @@ impl KeyIndex for MemoryIndex {
         for (key_hash, remembered) in batch.remembered {
             state.remembered.insert(key_hash, remembered);
         }
+        state.erasures.extend(batch.erasures.iter().cloned());
         let segment = batch.segment;
         state.segments.insert(segment.number, segment);
         Ok(())
@@ -118,6 +121,23 @@ impl KeyIndex for MemoryIndex {
             }
         }
         Ok(())
+    }
+
+    fn erasures(&self) -> io::Result<Vec<(LeafIndex, Bytes)>> {
+        Ok(self.state.read().erasures.clone().into_iter().collect())
+    }
+
+    fn erase(&self, forgotten: Arc<Forgotten>) -> io::Result<()> {
+        let mut state = self.state.write();
+        state
+            .remembered
+            .retain(|_, write| forgotten.leaves(*write).map(|left| *write = left).is_some());
+        state.erased = forgotten.below;
+        Ok(())
+    }
+
+    fn erased(&self) -> TreeSize {
+        self.state.read().erased
     }
 
     fn clear(&self) -> io::Result<()> {

@@ -9,13 +9,16 @@ pub mod fjall;
 pub mod memory;
 
 use std::io;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
-use super::types::{Remembered, Version};
+use super::types::{Covered, Remembered, Version};
+use crate::ledger::batch::ZEROS;
+use crate::ledger::filter::forgets_key;
 use crate::store::segment::frame::FramePosition;
 
 /// Which index a store uses.
@@ -49,8 +52,37 @@ pub struct SegmentBatch<'a, 'k> {
     pub versions: &'a mut (dyn Iterator<Item = (&'k [u8], Version)> + 'a),
     /// Newest write of each idempotency key, keys ascending.
     pub remembered: &'a mut (dyn Iterator<Item = ([u8; 16], Remembered)> + 'a),
+    /// The leaves of erasure entries, ascending.
+    pub erasures: &'a [(LeafIndex, Bytes)],
     /// Idempotency keys of leaves below this size have expired and may be dropped.
     pub expired: TreeSize,
+}
+
+/// What erasures remove from the idempotency keys.
+#[derive(Debug)]
+pub struct Forgotten {
+    pub(crate) covered: Covered,
+    /// The erasures are among so many leaves.
+    pub(crate) below: TreeSize,
+    /// The time of the newest one.
+    pub(crate) erased_ms: u64,
+}
+
+impl Forgotten {
+    /// What is left of a write, as in its frame after the filter.
+    pub(crate) fn leaves(&self, write: Remembered) -> Option<Remembered> {
+        let Remembered { first, count, fingerprint, timestamp_ms } = write;
+        let cleared = Remembered { fingerprint: ZEROS, ..write };
+        match count {
+            0 if self.below.contains(first) => {
+                (!forgets_key(&fingerprint, 0, 0)).then_some(cleared)
+            }
+            _ if self.covered.any_in(first.get()..first.get() + u64::from(count)) => {
+                (!forgets_key(&fingerprint, timestamp_ms, self.erased_ms)).then_some(cleared)
+            }
+            _ => Some(write),
+        }
+    }
 }
 
 /// A key range, start included, end not.
@@ -130,6 +162,29 @@ pub trait KeyIndex: Send + Sync + std::fmt::Debug {
     fn remembered(&self, key_hash: &[u8; 16]) -> io::Result<Option<Remembered>>;
     /// Visits every version, in key order.
     fn visit(&self, visit: &mut dyn FnMut(&[u8], Version) -> io::Result<()>) -> io::Result<()>;
+    /// Visits the versions of a range, in key order.
+    fn visit_range(
+        &self,
+        range: &ScanRange,
+        visit: &mut dyn FnMut(&[u8], Version) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let has = |key: &[u8]| {
+            &range.start[..] <= key && range.end.as_deref().is_none_or(|end| key < end)
+        };
+        self.visit(&mut |key, version| if has(key) { visit(key, version) } else { Ok(()) })
+    }
+    /// The leaves of all erasure entries, ascending.
+    fn erasures(&self) -> io::Result<Vec<(LeafIndex, Bytes)>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// Rewrites all idempotency keys without what is forgotten. Returns when no file has that any more.
+    fn erase(&self, _forgotten: Arc<Forgotten>) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+    /// The erasures among so many leaves are carried out in this index. Reads no file.
+    fn erased(&self) -> TreeSize {
+        TreeSize::EMPTY
+    }
     /// Deletes everything.
     fn clear(&self) -> io::Result<()>;
     /// An empty index beside this one, to fill and then [`KeyIndex::switch`] to. `None` if there is no room for both.
@@ -150,6 +205,8 @@ pub trait KeyIndex: Send + Sync + std::fmt::Debug {
 pub(crate) const TAG_SEGMENT: u8 = 0x00;
 /// First byte of a version's key.
 pub(crate) const TAG_VERSION: u8 = 0x01;
+/// First byte of the key of an erasure entry. Its leaf index follows, and the value is its leaf.
+pub(crate) const TAG_ERASURE: u8 = 0x02;
 pub(crate) const VERSION_LENGTH: usize = 15;
 pub(crate) const SEGMENT_LENGTH: usize = 52;
 pub(crate) const REMEMBERED_LENGTH: usize = 34;
@@ -401,6 +458,7 @@ pub(crate) mod tests {
                     },
                 )]
                 .into_iter(),
+                erasures: &[],
                 expired: TreeSize::EMPTY,
             })
             .unwrap();

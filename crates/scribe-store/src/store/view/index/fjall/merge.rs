@@ -6,18 +6,23 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
 use fjall::compaction::filter::{
     CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict,
 };
 use fjall::{AbstractTree as _, Database, Keyspace, LsmError};
+use parking_lot::Mutex;
 use scribe_proof::index::TreeSize;
 
 use super::options::{IndexOptions, index_error};
 use crate::limits;
-use crate::store::view::index::parse_remembered;
+use crate::store::view::index::{Forgotten, encode_remembered, parse_remembered};
 use crate::world::disk::Disk as _;
 use crate::world::disk::real::RealDisk;
+
+/// Size of the tables that a merge of all tables writes.
+const TABLE_BYTES: u64 = 64_000_000;
 
 /// The thread that merges tables after each batch.
 pub(crate) struct Merger {
@@ -86,8 +91,50 @@ fn has_room(keyspace: &Keyspace, directory: &Path, options: &IndexOptions) -> bo
     free >= options.disk_reserve_bytes.saturating_add(needed)
 }
 
+/// What a merge of idempotency keys leaves out.
+#[derive(Debug, Default)]
 pub(crate) struct Forget {
-    pub(crate) expired: Arc<AtomicU64>,
+    /// Idempotency keys of leaves below this leaf index have expired.
+    pub(crate) expired: AtomicU64,
+    /// Set while an erasure is carried out.
+    pub(crate) erased: Mutex<Option<Arc<Forgotten>>>,
+}
+
+/// Merges all tables of a keyspace, and waits until the files of the old ones are gone.
+pub(super) fn merge_all(
+    keyspace: &Keyspace,
+    directory: &Path,
+    options: &IndexOptions,
+) -> io::Result<()> {
+    let (free, needed) = (RealDisk.free_bytes(directory)?, keyspace.disk_space());
+    if free < needed.saturating_add(limits::REPAIR_RESERVE_BYTES) {
+        let reason =
+            format!("new idempotency keys need {needed} bytes, and the disk has {free} free");
+        return Err(io::Error::new(io::ErrorKind::StorageFull, reason));
+    }
+    let tables = keyspace.path().join("tables");
+    // No reader of this keyspace has a snapshot, so all older versions may go.
+    catch_unwind(AssertUnwindSafe(|| keyspace.tree.major_compact(TABLE_BYTES, u64::MAX)))
+        .unwrap_or(Err(LsmError::Unrecoverable))
+        .map_err(|error| index_error(error.into()))
+        .inspect_err(|error| options.notice(error))?;
+    // A reader keeps an old table until its read ends.
+    for _ in 0..1_000 {
+        let names = RealDisk.list(&tables)?;
+        let version = keyspace.tree.current_version();
+        if names
+            .iter()
+            .all(|name| version.iter_tables().any(|table| table.id().to_string() == *name))
+        {
+            return RealDisk.sync_dir(&tables);
+        }
+        drop(version);
+        thread::sleep(Duration::from_millis(10));
+    }
+    Err(io::Error::other(format!(
+        "`{}` keeps an old table; a restart removes it",
+        tables.display()
+    )))
 }
 
 impl RefUnwindSafe for Forget {}
@@ -99,18 +146,22 @@ impl Factory for Forget {
 
     fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
         let expired = TreeSize::new(self.expired.load(Ordering::Relaxed));
-        Box::new(ForgetBelow(expired))
+        Box::new(ForgetBelow(expired, self.erased.lock().clone()))
     }
 }
 
-struct ForgetBelow(TreeSize);
+struct ForgetBelow(TreeSize, Option<Arc<Forgotten>>);
 
 impl CompactionFilter for ForgetBelow {
     fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> CompactionFilterResult {
         let value = item.value()?;
-        Ok(match parse_remembered(&value) {
-            Some(remembered) if self.0.contains(remembered.first) => Verdict::Remove,
-            _ => Verdict::Keep,
+        let Some(write) = parse_remembered(&value) else { return Ok(Verdict::Keep) };
+        Ok(match self.1.as_ref().map_or(Some(write), |forgotten| forgotten.leaves(write)) {
+            // Without a tombstone, which would have the key's hash.
+            None => Verdict::Destroy,
+            Some(_) if self.0.contains(write.first) => Verdict::Remove,
+            Some(left) if left != write => Verdict::ReplaceValue(encode_remembered(&left).into()),
+            Some(_) => Verdict::Keep,
         })
     }
 }

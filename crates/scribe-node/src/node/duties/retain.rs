@@ -1,0 +1,93 @@
+//! Retention: the leader erases what each rule makes due, once a day.
+
+use std::collections::BTreeMap;
+use std::sync::Weak;
+use std::time::Duration;
+
+use scribe_proof::erasure::Keys;
+use scribe_proof::index::LeafIndex;
+use tokio::time::Instant;
+
+use crate::consensus::Leadership;
+use crate::node::{Inner, Node, OrderError, Writer};
+
+const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+/// A value that is overdue for longer stops its rule. So a clock that jumps ahead cannot empty a ledger.
+const OVERDUE_MAX_MS: u64 = 7 * DAY_MS;
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// Pause of a rule that has failed or stopped.
+const RETRY_PAUSE: Duration = Duration::from_secs(10 * 60);
+
+/// The last run of a rule on this leader.
+struct Run {
+    next: Instant,
+    problem: Option<String>,
+    /// The newest erasure before it. A later one may have ended the problem.
+    after: Option<LeafIndex>,
+}
+
+pub(crate) async fn run(inner: Weak<Inner>) {
+    let Some(store) = inner.upgrade().map(|inner| inner.store.clone()) else { return };
+    let (mut changes, mut runs) = (store.watch_erasures(), BTreeMap::<LeafIndex, Run>::new());
+    while let Some(node) = Node::of(&inner) {
+        let rules = node.retention_rules().unwrap_or_default();
+        let leads = matches!(*node.inner.leadership.borrow(), Leadership::Leading { .. });
+        runs.retain(|index, _| leads && rules.iter().any(|(rule, ..)| rule == index));
+        // Without a majority of clocks, the ledger's time is only this machine's.
+        for (rule, keys, age_ms) in
+            rules.iter().filter(|_| leads && node.inner.time.unsure().is_none())
+        {
+            let after = store.with_erasures(|all| all.newest_erase()).unwrap_or_default();
+            let waits = |run: &Run| {
+                Instant::now() < run.next && (run.problem.is_none() || run.after == after)
+            };
+            if runs.get(rule).is_some_and(waits) {
+                continue;
+            }
+            let problem = node
+                .retain(*rule, keys, *age_ms)
+                .await
+                .unwrap_or_else(|error| Some(error.to_string()));
+            let mut pause = Duration::from_millis((*age_ms).min(DAY_MS));
+            if let Some(problem) = &problem {
+                tracing::error!(%rule, problem, "a rule of retention has stopped");
+                pause = pause.min(RETRY_PAUSE);
+            }
+            runs.insert(*rule, Run { next: Instant::now() + pause, problem, after });
+        }
+        *node.inner.erasing.retention_problem.lock() =
+            runs.values().find_map(|run| run.problem.clone());
+        drop(node);
+        match rules.is_empty() {
+            // The store keeps the sender.
+            true => drop(changes.changed().await),
+            false => tokio::time::sleep(LOOK_INTERVAL).await,
+        }
+    }
+}
+
+impl Node {
+    /// Runs one rule. Returns why it erases nothing, if values are overdue.
+    async fn retain(
+        &self,
+        rule: LeafIndex,
+        keys: &Keys,
+        age_ms: u64,
+    ) -> Result<Option<String>, OrderError> {
+        self.barrier().await?;
+        let (due, _) = self.due(keys, age_ms).await?;
+        for part in &due {
+            let due_ms = self.time_of(part.oldest).await?.saturating_add(part.age_ms);
+            let overdue_ms = self.ledger_time_ms().saturating_sub(due_ms);
+            if overdue_ms > OVERDUE_MAX_MS {
+                return Ok(Some(format!(
+                    "by rule {rule}, entry {} is overdue for {} days, allowed are {}; if the clocks are right, run `scribe retention run`",
+                    part.oldest,
+                    overdue_ms / DAY_MS,
+                    OVERDUE_MAX_MS / DAY_MS
+                )));
+            }
+        }
+        self.erase_due(rule, due, Writer::Ledger, "").await.map(|_| None)
+    }
+}

@@ -1,0 +1,127 @@
+//! How far erasures are carried out: here, on the other members, and in the archive.
+
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use scribe_proof::erasure::InArchive;
+use scribe_proof::index::{LeafIndex, TreeSize};
+
+use crate::cluster::messages::StatusAnswer;
+use crate::consensus::NodeId;
+use crate::node::Node;
+
+/// What the duties of erasure tell the rest of the node.
+#[derive(Debug, Default)]
+pub(in crate::node) struct Erasing {
+    pub(in crate::node) stats: ErasureStats,
+    /// Why the pass over this node's files has failed last.
+    pub(in crate::node) problem: Mutex<Option<String>>,
+    /// While this node leads: how far it has erased in the archive, and what the store does with old objects.
+    pub(in crate::node) archive: Mutex<Option<(TreeSize, InArchive)>>,
+    pub(in crate::node) archive_problem: Mutex<Option<String>>,
+    pub(in crate::node) retention_problem: Mutex<Option<String>>,
+}
+
+/// Counters since the start.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct ErasureStats {
+    /// Bytes of the segment files that this node has replaced.
+    pub rewritten_bytes: AtomicU64,
+    /// Bytes of the archive's objects that it has replaced.
+    pub archive_rewritten_bytes: AtomicU64,
+}
+
+/// Who still has the bytes of an erasure.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ErasureProgress {
+    /// Each member, learners too.
+    pub nodes: Vec<Holder>,
+    /// The archive, if the ledger has one. Its id is the leader's, or 0 without a leader.
+    pub archive: Option<Holder>,
+}
+
+/// One holder of the bytes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Holder {
+    /// The node.
+    pub node_id: NodeId,
+    /// Whether it has applied the erasure, and serves the values no more.
+    pub in_force: bool,
+    /// Whether the bytes are gone.
+    pub done: bool,
+    /// Why not, if something is in the way.
+    pub problem: Option<String>,
+}
+
+impl Node {
+    /// Asks each member how far it is with the erasure at `index`.
+    pub async fn erasure_progress(&self, index: LeafIndex) -> ErasureProgress {
+        let is_done = self.with_erasures(|all| all.done().contains(index)).unwrap_or(false);
+        let holder = |node_id, in_force: bool, reached: u64, problem: Option<String>| {
+            let done = is_done || reached > index.get();
+            Holder { node_id, in_force: in_force || done, done, problem: problem.filter(|_| !done) }
+        };
+        let members = self.cluster_status().await;
+        let leader = self.health().current_leader;
+        let mut archive = holder(0, true, 0, Some("no leader answers".to_owned()));
+        let mut nodes = Vec::new();
+        for member in members {
+            let id = member.member.node_id;
+            nodes.push(match member.status {
+                Ok(said) => {
+                    if leader == Some(id) {
+                        archive = holder(id, true, said.archive_erased, said.archive_erase_problem);
+                    }
+                    holder(id, said.tree_size > index.get(), said.erased, said.erase_problem)
+                }
+                Err(error) => holder(
+                    id,
+                    false,
+                    0,
+                    Some(format!("it does not answer ({error}): start or remove it")),
+                ),
+            });
+        }
+        ErasureProgress { nodes, archive: self.has_archive().then_some(archive) }
+    }
+
+    /// How long the oldest erasure that is not done has waited; zero if there is none.
+    pub fn erasure_pending(&self) -> Duration {
+        let since =
+            self.with_erasures(|all| Some(all.oldest_pending()?.timestamp_ms)).ok().flatten();
+        Duration::from_millis(
+            since.map_or(0, |since| self.later_time_ms().saturating_sub(since).max(1)),
+        )
+    }
+
+    /// Why retention has stopped, if this node leads and it has.
+    pub fn retention_problem(&self) -> Option<String> {
+        self.inner.erasing.retention_problem.lock().clone()
+    }
+
+    /// Counters of erasures.
+    pub fn erasure_stats(&self) -> &ErasureStats {
+        &self.inner.erasing.stats
+    }
+
+    /// Whether the settings or the ledger name an archive. This node may not keep it now.
+    pub(in crate::node) fn has_archive(&self) -> bool {
+        self.inner.options.archive.is_some() || self.inner.store.applied().archive.is_some()
+    }
+
+    /// Adds what this node tells other members about erasures.
+    pub(in crate::node) fn with_erasure_status(&self, status: StatusAnswer) -> StatusAnswer {
+        let (erasing, (files, index)) = (&self.inner.erasing, self.inner.store.carried_out());
+        StatusAnswer {
+            erased: files.min(index).get(),
+            erase_problem: erasing.problem.lock().clone(),
+            archive_erased: erasing.archive.lock().map_or(0, |(size, _)| size.get()),
+            archive_erase_problem: erasing.archive_problem.lock().clone(),
+            ..status
+        }
+    }
+}

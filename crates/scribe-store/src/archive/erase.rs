@@ -1,0 +1,79 @@
+//! Carries erasures out in the archive: replaces pieces by their filtered bytes. Names and lengths stay.
+
+use std::io;
+
+use bytes::Bytes;
+use scribe_proof::erasure::InArchive;
+
+use super::bucket::{Bucket, BucketError};
+use super::cursor::{Cursor, Place};
+use super::fetch::FetchError;
+use crate::store::segment::format::SealedSegment;
+use crate::world::blocking;
+
+/// Who replaces pieces.
+pub trait Eraser: Clone + Send + Sync + 'static {
+    /// The piece that begins at `from`, after the filter; `None` if it stays. May block.
+    ///
+    /// # Errors
+    /// The erasures are not known.
+    fn filter(&self, from: &Cursor, piece: &Bytes) -> io::Result<Option<Bytes>>;
+
+    /// Called before each replacement. A folder has no condition for it, so an old leader must find out here.
+    fn may_replace(&self) -> impl Future<Output = Result<(), String>> + Send;
+
+    /// Called after each piece, with its length and whether it was replaced. May wait, to set the pace.
+    fn passed(&self, length: u64, replaced: bool) -> impl Future<Output = ()> + Send;
+}
+
+/// Filters all pieces of the sealed segment behind `previous`, and reads each new one back.
+///
+/// # Errors
+/// A piece is missing or damaged, or the store refuses. Pieces before it may be replaced; a repetition does no harm.
+pub async fn erase_segment(
+    bucket: &Bucket,
+    previous: Option<&SealedSegment>,
+    cluster_id: [u8; 16],
+    eraser: &impl Eraser,
+) -> Result<InArchive, FetchError> {
+    let mut cursor = Cursor::behind(previous, cluster_id);
+    let (segment, mut outcome) = (cursor.place.segment, InArchive::Replaced);
+    while cursor.place.segment == segment {
+        let (from, name) = (cursor, cursor.place.name());
+        let found = bucket.read_to_rewrite(&name).await?;
+        let found = found.filter(|found| !found.bytes.is_empty());
+        let found = found.ok_or_else(|| FetchError::missing(from.place))?;
+        if found.may_keep_versions {
+            outcome = InArchive::MayKeepVersions;
+        }
+        let (piece, filtering) = (found.bytes.clone(), eraser.clone());
+        let filtered = blocking::io(move || {
+            let checked = cursor.advance(&piece, false, |_, _, _| Ok(()));
+            checked.map_or_else(
+                |misfit| Ok(Err(misfit)),
+                |_| Ok(Ok((cursor, filtering.filter(&from, &piece)?))),
+            )
+        });
+        let (behind, new) = filtered.await.map_err(|error| stopped(from.place, &error))??;
+        if let Some(new) = &new {
+            eraser.may_replace().await.map_err(|reason| stopped(from.place, &reason))?;
+            if bucket.rewrite(&name, &found, new.clone()).await? {
+                outcome = InArchive::MayKeepVersions;
+            }
+            if !bucket.holds(&name, new.clone()).await? {
+                return Err(stopped(from.place, &"the store gives other bytes back"));
+            }
+        }
+        let length = found.bytes.len() as u64;
+        let replaced = new.is_some();
+        drop((found, new));
+        eraser.passed(length, replaced).await;
+        cursor = behind;
+    }
+    Ok(outcome)
+}
+
+fn stopped(place: Place, reason: &dyn std::fmt::Display) -> FetchError {
+    BucketError { message: format!("cannot erase in `{}`: {reason}", place.name()), hint: None }
+        .into()
+}

@@ -1,0 +1,240 @@
+//! All erasure entries of a ledger, folded in order: which puts are erased, and which rules are in force.
+//!
+//! `docs/format-erasure.md` has the rules. The leader and the audit both use this one copy of them.
+
+mod judge;
+mod reach;
+mod retention;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::Leaf;
+
+pub use self::judge::{Broken, Facts};
+use self::reach::Reach;
+
+/// An erasure entry, with what its leaf says besides.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Logged {
+    /// Its leaf index.
+    pub index: LeafIndex,
+    /// Its time, in milliseconds since 1970.
+    pub timestamp_ms: u64,
+    /// Its author; empty for the ledger.
+    pub author: Box<[u8]>,
+    /// The first leaf of its transaction.
+    pub transaction: LeafIndex,
+    /// What it says.
+    pub erasure: Erasure,
+    /// The leaves among which it covers puts that no earlier entry covers. Empty if it erases nothing.
+    pub newly: Range<u64>,
+}
+
+/// What has become of an erasure entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    /// A request that waits.
+    Requested,
+    /// A request that another entry has confirmed.
+    Confirmed,
+    /// A request, hold, rule or right that has ended.
+    Ended,
+    /// It holds. Of an erasure: no node that has applied it serves the values.
+    InForce,
+    /// An erasure that the ledger has reported as carried out.
+    Done,
+}
+
+/// The fold.
+#[derive(Debug, Clone, Default)]
+pub struct Erasures {
+    log: Vec<Logged>,
+    /// The entries that erase, ascending.
+    erases: Vec<LeafIndex>,
+    /// Erasures of one version: that version, and the entry.
+    versions: BTreeSet<(LeafIndex, LeafIndex)>,
+    ranges: Reach,
+    /// Apart from `ranges`: a daily step over a wide range would be copied into each narrow one.
+    retention: Reach,
+    /// Holds, rules of retention and rights that are in force.
+    rules: BTreeSet<LeafIndex>,
+    guard: Option<LeafIndex>,
+    /// Requests and rules, each with the entry that confirmed, ended or replaced it.
+    closed: BTreeMap<LeafIndex, LeafIndex>,
+    /// What each done entry reaches, and that entry; both ascending.
+    dones: Vec<(TreeSize, LeafIndex)>,
+}
+
+impl Erasures {
+    /// Adds the next leaf. Only a well-formed erasure entry changes anything.
+    pub fn fold(&mut self, index: LeafIndex, leaf: &Leaf<'_>) {
+        let is_next = self.log.last().is_none_or(|last| last.index < index);
+        let (true, Ok(erasure)) = (is_next, Erasure::of_leaf(leaf, index)) else { return };
+        let is_request =
+            |basis: &LeafIndex| self.get(*basis).is_some_and(|it| it.erasure.requested);
+        if let Some(request) = erasure.basis.filter(is_request) {
+            self.close(request, index);
+        }
+        let newly = if erasure.requested { 0..0 } else { self.obey(index, &erasure) };
+        let first = index.get().saturating_sub(leaf.transaction_position.into());
+        self.log.push(Logged {
+            index,
+            timestamp_ms: leaf.timestamp_ms,
+            author: leaf.author.into(),
+            transaction: LeafIndex::new(first),
+            erasure,
+            newly,
+        });
+    }
+
+    fn obey(&mut self, index: LeafIndex, erasure: &Erasure) -> Range<u64> {
+        match erasure.action {
+            Action::Erase { below, only_last: true, .. } => {
+                self.erases.push(index);
+                self.versions.extend(below.last_index().map(|version| (version, index)));
+                return below.get() - 1..below.get();
+            }
+            Action::Erase { below, ground, .. } => {
+                self.erases.push(index);
+                let reach = match ground {
+                    Ground::Retention => &mut self.retention,
+                    _ => &mut self.ranges,
+                };
+                return reach.raise(&erasure.keys, below, index).min(below).get()..below.get();
+            }
+            Action::Retain { .. } => {
+                let same = self.retentions().find(|(rule, _)| rule.erasure.keys == erasure.keys);
+                if let Some(replaced) = same.map(|(rule, _)| rule.index) {
+                    self.close(replaced, index);
+                }
+                self.rules.insert(index);
+            }
+            Action::Hold { .. } | Action::Allow { .. } => drop(self.rules.insert(index)),
+            Action::Guard { .. } => {
+                if let Some(replaced) = self.guard.replace(index) {
+                    self.close(replaced, index);
+                }
+            }
+            Action::End { of } if self.can_end(of).is_some() => self.close(of, index),
+            Action::Done { below, .. } if below > self.done() => self.dones.push((below, index)),
+            _ => {}
+        }
+        0..0
+    }
+
+    fn close(&mut self, entry: LeafIndex, by: LeafIndex) {
+        self.rules.remove(&entry);
+        self.closed.entry(entry).or_insert(by);
+    }
+
+    /// The request that waits, or the rule in force, at this index.
+    fn can_end(&self, index: LeafIndex) -> Option<&Logged> {
+        let waits = |entry: &Logged| entry.erasure.requested && !self.closed.contains_key(&index);
+        self.get(index).filter(|entry| waits(entry) || self.rules.contains(&index))
+    }
+
+    /// The first entry that covers a put of `key` at `index`.
+    pub fn erased_by(&self, key: &[u8], index: LeafIndex) -> Option<LeafIndex> {
+        let covers = |by: &LeafIndex| self.get(*by).is_some_and(|by| by.erasure.keys.has(key));
+        let of_version = self.versions.range((index, index)..(index.next(), index));
+        let of_version = of_version.map(|(_, by)| *by).find(covers);
+        let found = [of_version, self.ranges.by(key, index), self.retention.by(key, index)];
+        found.into_iter().flatten().min()
+    }
+
+    /// The erasure entry at this index.
+    pub fn get(&self, index: LeafIndex) -> Option<&Logged> {
+        self.since(index).first().filter(|entry| entry.index == index)
+    }
+
+    /// The erasure entries from this index on, oldest first.
+    pub fn since(&self, index: LeafIndex) -> &[Logged] {
+        &self.log[self.log.partition_point(|entry| entry.index < index)..]
+    }
+
+    /// The state of an erasure entry, and the entry that confirmed it, ended it or reported it done.
+    pub fn state(&self, index: LeafIndex) -> Option<(State, Option<LeafIndex>)> {
+        let erasure = &self.get(index)?.erasure;
+        if erasure.erases() {
+            let done = self.dones.partition_point(|(below, _)| !below.contains(index));
+            let by = self.dones.get(done).map(|(_, by)| *by);
+            return Some((if by.is_some() { State::Done } else { State::InForce }, by));
+        }
+        let by = self.closed.get(&index).copied();
+        let state = match by.and_then(|by| self.get(by)) {
+            Some(by) if by.erasure.basis == Some(index) => State::Confirmed,
+            Some(_) => State::Ended,
+            None if erasure.requested => State::Requested,
+            None => State::InForce,
+        };
+        Some((state, by))
+    }
+
+    /// The newest entry that erases.
+    pub fn newest_erase(&self) -> Option<LeafIndex> {
+        self.erases.last().copied()
+    }
+
+    /// The entries that erase, among the first `below` leaves but not among the first `from`.
+    pub fn erases_between(&self, from: TreeSize, below: TreeSize) -> &[LeafIndex] {
+        let count = |size: TreeSize| self.erases.partition_point(|index| size.contains(*index));
+        &self.erases[count(from.min(below))..count(below)]
+    }
+
+    /// All erasures among so many entries are reported done.
+    pub fn done(&self) -> TreeSize {
+        self.dones.last().map_or(TreeSize::EMPTY, |(below, _)| *below)
+    }
+
+    /// The oldest erasure that is not reported done.
+    pub fn oldest_pending(&self) -> Option<&Logged> {
+        self.get(*self.erases_between(self.done(), TreeSize::new(u64::MAX)).first()?)
+    }
+
+    /// The holds, rules of retention and rights that are in force, oldest first.
+    pub fn rules(&self) -> impl Iterator<Item = &Logged> {
+        self.rules.iter().filter_map(|index| self.get(*index))
+    }
+
+    /// The holds in force, each with its age.
+    pub fn holds(&self) -> impl Iterator<Item = (&Logged, u64)> {
+        self.rules().filter_map(|rule| match rule.erasure.action {
+            Action::Hold { age_ms } => Some((rule, age_ms)),
+            _ => None,
+        })
+    }
+
+    /// The rules of retention in force, each with its age.
+    pub fn retentions(&self) -> impl Iterator<Item = (&Logged, u64)> {
+        self.rules().filter_map(|rule| match rule.erasure.action {
+            Action::Retain { age_ms } => Some((rule, age_ms)),
+            _ => None,
+        })
+    }
+
+    /// A principal's rights to erase.
+    pub fn rights_of(&self, principal: u64) -> impl Iterator<Item = &Logged> {
+        self.rules().filter(move |rule| rule.erasure.action == Action::Allow { principal })
+    }
+
+    /// Whether one right of the principal has all these keys.
+    pub fn may_erase(&self, principal: u64, keys: &Keys) -> bool {
+        self.rights_of(principal).any(|right| right.erasure.keys.contains(keys))
+    }
+
+    /// The guard in force: its delay, and whether it demands a second author.
+    pub fn guard(&self) -> Option<(u64, bool)> {
+        match self.get(self.guard?)?.erasure.action {
+            Action::Guard { delay_ms, second_author } if delay_ms > 0 || second_author => {
+                Some((delay_ms, second_author))
+            }
+            _ => None,
+        }
+    }
+}

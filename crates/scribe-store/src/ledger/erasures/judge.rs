@@ -1,0 +1,215 @@
+//! Whether an erasure entry may follow those before it: rights, holds, the guard and retention.
+
+use scribe_proof::erasure::{Action, Erasure, Ground};
+use scribe_proof::index::LeafIndex;
+
+use super::{Erasures, State};
+
+/// What the rules need to know beside the entry.
+#[derive(Debug, Clone, Copy)]
+pub struct Facts<'a> {
+    /// The author in its leaf.
+    pub author: &'a [u8],
+    /// The time in its leaf.
+    pub now_ms: u64,
+    /// Of an erasure: the time of leaf `below - 1`.
+    pub newest_ms: u64,
+}
+
+/// The rule that an erasure entry breaks.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Broken {
+    /// Its author lacks the right.
+    #[error("{0}")]
+    Forbidden(String),
+    /// A hold is in the way.
+    #[error("{rule}")]
+    Held {
+        /// The hold's entry.
+        hold: LeafIndex,
+        /// What it holds.
+        rule: String,
+    },
+    /// Another rule.
+    #[error("{0}")]
+    Invalid(String),
+}
+
+enum Author {
+    Ledger,
+    Operator,
+    Principal(u64),
+}
+
+impl Author {
+    fn of(author: &[u8]) -> Option<Author> {
+        let Some((kind, id)) = author.split_first() else { return Some(Author::Ledger) };
+        let id = str::from_utf8(id).ok()?.parse().ok()?;
+        match kind {
+            b'n' => Some(Author::Operator),
+            b'p' => Some(Author::Principal(id)),
+            _ => None,
+        }
+    }
+}
+
+/// Whether the ledger only records values that are gone already.
+fn records_a_loss(erasure: &Erasure, author: &[u8]) -> bool {
+    author.is_empty()
+        && matches!(erasure.action, Action::Erase { ground: Ground::Again | Ground::Lost, .. })
+}
+
+fn seconds(ms: u64) -> String {
+    format!("{} s", ms.div_ceil(1_000))
+}
+
+impl Erasures {
+    /// Judges the next entry.
+    ///
+    /// # Errors
+    /// The first rule that it breaks.
+    pub fn judge(&self, erasure: &Erasure, facts: &Facts<'_>) -> Result<(), Broken> {
+        self.judge_author(erasure, facts.author)?;
+        if records_a_loss(erasure, facts.author) {
+            return Ok(());
+        }
+        match erasure.action {
+            Action::Erase { ground: Ground::Retention, .. } => {
+                self.judge_holds(erasure, facts)?;
+                return self.judge_retention(erasure, facts);
+            }
+            Action::Erase { .. } => self.judge_holds(erasure, facts)?,
+            Action::End { of } if self.can_end(of).is_none() => {
+                return Err(Broken::Invalid(format!(
+                    "entry {of} is no request that waits, and no hold, rule or right in force"
+                )));
+            }
+            _ => {}
+        }
+        match erasure.basis {
+            Some(request) => self.judge_request(erasure, request, facts),
+            None if !erasure.requested && self.needs_request(erasure) => Err(Broken::Invalid(
+                "a guard is in force, so the entry needs a request first".to_owned(),
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Judges only whether the author may write such an entry.
+    ///
+    /// # Errors
+    /// [`Broken::Forbidden`].
+    pub fn judge_author(&self, erasure: &Erasure, author: &[u8]) -> Result<(), Broken> {
+        let may_erase = |id: u64, erasure: &Erasure| {
+            let Action::Erase { ground, .. } = erasure.action else { return false };
+            matches!(ground, Ground::Request | Ground::Mistake) && self.may_erase(id, &erasure.keys)
+        };
+        let rule = match (Author::of(author), erasure.action) {
+            (Some(Author::Operator), Action::Done { .. }) => "only the ledger reports done".into(),
+            (Some(Author::Operator), _) => return Ok(()),
+            (Some(Author::Ledger), Action::Done { .. } | Action::Hold { .. }) => return Ok(()),
+            (Some(Author::Ledger), Action::Erase { ground, .. })
+                if !erasure.requested && !matches!(ground, Ground::Request | Ground::Mistake) =>
+            {
+                return Ok(());
+            }
+            (Some(Author::Principal(id)), Action::Erase { ground, .. }) => {
+                if may_erase(id, erasure) {
+                    return Ok(());
+                }
+                match self.may_erase(id, &erasure.keys) {
+                    true => format!("only an operator erases on the ground `{}`", ground.name()),
+                    false => format!("p{id} has no right to erase {}", erasure.keys),
+                }
+            }
+            (Some(Author::Principal(id)), Action::End { of })
+                if self
+                    .get(of)
+                    .is_some_and(|it| it.erasure.requested && may_erase(id, &it.erasure)) =>
+            {
+                return Ok(());
+            }
+            _ => "only an operator sets and ends holds, retention, rights and the guard".into(),
+        };
+        Err(Broken::Forbidden(rule))
+    }
+
+    /// Whether the guard demands a request before an operator or a principal writes this entry.
+    pub fn needs_request(&self, erasure: &Erasure) -> bool {
+        self.guard().is_some()
+            && match erasure.action {
+                Action::Erase { ground, .. } => ground != Ground::Retention,
+                Action::Retain { .. } | Action::Guard { .. } => true,
+                Action::End { of } => self.holds().any(|(hold, _)| hold.index == of),
+                _ => false,
+            }
+    }
+
+    fn judge_holds(&self, erasure: &Erasure, facts: &Facts<'_>) -> Result<(), Broken> {
+        let age_ms = facts.now_ms.saturating_sub(facts.newest_ms);
+        let mut holds = self.holds().filter(|(hold, _)| hold.erasure.keys.overlaps(&erasure.keys));
+        let Some((hold, held_ms)) = holds.find(|(_, held_ms)| *held_ms == 0 || age_ms < *held_ms)
+        else {
+            return Ok(());
+        };
+        let mut rule = format!("hold {} keeps {}", hold.index, hold.erasure.keys);
+        if held_ms > 0 {
+            let (held, found) = (seconds(held_ms), seconds(age_ms));
+            rule += &format!(" for {held}, and the newest value to erase is {found} old");
+        }
+        Err(Broken::Held { hold: hold.index, rule })
+    }
+
+    fn judge_retention(&self, erasure: &Erasure, facts: &Facts<'_>) -> Result<(), Broken> {
+        let found = self.retentions().find(|(rule, _)| Some(rule.index) == erasure.basis);
+        let Some((rule, age_ms)) = found else {
+            return Err(Broken::Invalid("an erasure by retention names a rule in force".into()));
+        };
+        let (index, keys) = (rule.index, &rule.erasure.keys);
+        let found_ms = facts.now_ms.saturating_sub(facts.newest_ms);
+        let inner = self.rules_within(keys).find(|inner| inner.overlaps(&erasure.keys));
+        Err(Broken::Invalid(if !keys.contains(&erasure.keys) {
+            format!("rule {index} is for {keys}, found {}", erasure.keys)
+        } else if let Some(inner) = inner {
+            format!("rule {index} does not count for {inner}, which have their own rule")
+        } else if found_ms < age_ms {
+            let (wanted, found) = (seconds(age_ms), seconds(found_ms));
+            format!("rule {index} erases after {wanted}, and the newest value is {found} old")
+        } else {
+            return Ok(());
+        }))
+    }
+
+    fn judge_request(
+        &self,
+        erasure: &Erasure,
+        index: LeafIndex,
+        facts: &Facts<'_>,
+    ) -> Result<(), Broken> {
+        let waits = self.state(index).is_some_and(|(state, _)| state == State::Requested);
+        let Some(request) = self.get(index).filter(|_| waits) else {
+            return Err(Broken::Invalid(format!("entry {index} is no request that waits")));
+        };
+        let asked = &request.erasure;
+        let (delay_ms, second_author) = self.guard().unwrap_or_default();
+        let waited_ms = facts.now_ms.saturating_sub(request.timestamp_ms);
+        let is_same = (asked.action, &asked.keys, &asked.reference)
+            == (erasure.action, &erasure.keys, &erasure.reference);
+        if !is_same {
+            return Err(Broken::Invalid(format!("request {index} asks for something else")));
+        }
+        if waited_ms < delay_ms {
+            let (delay, left) = (seconds(delay_ms), seconds(delay_ms - waited_ms));
+            return Err(Broken::Invalid(format!(
+                "the guard delays a request by {delay}, and request {index} must wait {left} more"
+            )));
+        }
+        if second_author && *request.author == *facts.author {
+            let author = String::from_utf8_lossy(facts.author);
+            return Err(Broken::Forbidden(format!(
+                "the guard demands a second author, and {author} has made request {index}"
+            )));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,244 @@
+//! Carries erasures out in the files of this node: the steps of one *pass*. The caller orders and paces them.
+//!
+//! ```text
+//! segments_to_erase -> erase_in_segment, for each -> files_erased      erase_in_key_index
+//! ```
+//!
+//! A live file is never written. A copy goes through the [filter](crate::ledger::filter), is checked, and takes its place.
+//! Each step can be repeated, and the old and the new file are both valid, so a crash anywhere does no harm.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use scribe_proof::index::TreeSize;
+
+use super::damage::CheckError;
+use super::paths::{DAMAGED_DIR, ERASED_NAME, ERASING_NAME, INCOMING_DIR, LOG_DIR, file_path};
+use super::segment::check::{check_footer, check_frames, header_of};
+use super::segment::erased::{filter_frame, overwrite};
+use super::segment::format::SealedSegment;
+use super::segment::reader::{Frames, PlacedFrame};
+use super::view::index::Forgotten;
+use super::view::{Store, View};
+use crate::limits;
+use crate::world::disk::{DiskFile, Open};
+
+/// Bytes of a copy that are written at once, and synced: the log's own syncs must not wait behind a whole segment.
+const STEP_BYTES: usize = 2 * limits::MIB;
+
+impl Store {
+    /// The erasures among so many leaves are carried out in segments and field indexes, and in the key index.
+    pub fn carried_out(&self) -> (TreeSize, TreeSize) {
+        let files = TreeSize::new(self.0.mask.carried_out.load(Ordering::Acquire));
+        // A new index is made from segments in the archive, which may still have fingerprints.
+        let is_replaced = *self.index_trouble().borrow() || self.index_is_incomplete();
+        (files, if is_replaced { TreeSize::EMPTY } else { self.0.index.erased() })
+    }
+
+    /// The sealed segments that the erasures from leaf `from` up to `below` may change: those with newly covered puts,
+    /// and those that no pass has read for void frames and refusals. Both sizes come from [`Store::sealed_erasures`].
+    ///
+    /// # Errors
+    /// What the key index cannot read.
+    pub fn segments_to_erase(&self, from: TreeSize, below: TreeSize) -> io::Result<Vec<u32>> {
+        let covered = self.covered(from, below)?;
+        let number = |size: TreeSize| Some(self.0.sealed_segment_of(size.last_index()?)?.number);
+        let (read, last) = (number(from), number(below));
+        let sealed = self.log().sealed();
+        let listed = sealed.iter().filter(|SealedSegment { number, footer, .. }| {
+            let has_covered = || covered.any_in(footer.start_size.get()..footer.end_size.get());
+            Some(*number) <= last && (Some(*number) > read || has_covered())
+        });
+        Ok(listed.map(|segment| segment.number).collect())
+    }
+
+    /// Carries out the erasures among the first `below` leaves in one sealed segment. Returns the bytes that it has
+    /// read, and whether the file is new. An evicted segment is left to the leader.
+    ///
+    /// # Errors
+    /// Kind `InvalidData` if the segment is damaged; it is queued for its repair. Kind `StorageFull` if the copy does not fit.
+    pub fn erase_in_segment(&self, number: u32, below: TreeSize) -> io::Result<(u64, bool)> {
+        let inner = &*self.0;
+        let sealed = inner.log.sealed();
+        let segment = {
+            // Also waits for a repair that has filtered by older erasures, and is about to bring the file back.
+            let _held = inner.working()?;
+            sealed.get(number as usize).filter(|_| !inner.log.is_evicted(number))
+        };
+        let Some(segment) = segment else { return Ok((0, false)) };
+        let mut frames = inner.log.frames_of(segment)?;
+        while let Some(placed) = frames.next_frame()? {
+            if inner.filtered(&placed, below)?.is_some() {
+                drop(frames);
+                let replaced = inner.replace_filtered(segment, segment.before(&sealed), below);
+                if let Err(CheckError::Damage(_)) = &replaced {
+                    self.suspect(number);
+                }
+                inner.remove_copy()?;
+                return Ok((segment.file_length, replaced?));
+            }
+        }
+        Ok((segment.file_length, false))
+    }
+
+    /// Notes that the segments and the field indexes have nothing left of the erasures among the first `below` leaves.
+    ///
+    /// # Errors
+    /// Other files may have such bytes, and the error names one. Or the disk refuses.
+    pub fn files_erased(&self, below: TreeSize) -> io::Result<()> {
+        let inner = &*self.0;
+        inner.remove_copy()?;
+        let _held = inner.working()?;
+        let disk = inner.log.disk();
+        for folder in [INCOMING_DIR, DAMAGED_DIR] {
+            let path = inner.directory.join(folder);
+            if disk.exists(&path)? {
+                if let Some(name) = disk.list(&path)?.first() {
+                    return Err(io::Error::other(format!(
+                        "`{folder}/{name}` may have erased values; it goes when its repair or fetch ends, or when you remove it"
+                    )));
+                }
+                // A crash must not bring a removed file back.
+                disk.sync_dir(&path)?;
+            }
+        }
+        // The same for the old file of a segment that was evicted, or that a killed process has replaced.
+        disk.sync_dir(&inner.directory.join(LOG_DIR))?;
+        inner.log.uncache_sealed();
+        inner.caches.clear_entries();
+        inner.save_carried_out(below)
+    }
+
+    /// Removes the fingerprints of refusals and of erased writes from the key index, for the erasures among the first
+    /// `below` leaves. Rewrites all idempotency keys.
+    ///
+    /// # Errors
+    /// The index is being repaired, or the disk refuses.
+    pub fn erase_in_key_index(&self, below: TreeSize) -> io::Result<()> {
+        let inner = &*self.0;
+        let busy = || io::Error::other("the key index is being repaired");
+        let _not_replaced = inner.indexing.try_lock().ok_or_else(busy)?;
+        let index = inner.index()?;
+        let from = index.erased();
+        let covered = self.covered(from, below)?;
+        let erased_ms = self.with_erasures(|all| {
+            let newest = all.erases_between(from, below).last();
+            newest.and_then(|newest| all.get(*newest)).map_or(0, |newest| newest.timestamp_ms)
+        })?;
+        index.erase(Arc::new(Forgotten { covered, below, erased_ms }))
+    }
+}
+
+impl View {
+    /// The bytes of a frame after the filter; `None` if they stay.
+    fn filtered(&self, placed: &PlacedFrame, below: TreeSize) -> io::Result<Option<Vec<u8>>> {
+        self.with_filter(placed.position.segment, below, |filter| {
+            let private = filter_frame(&placed.frame, placed.tree_size, filter)?;
+            let mut raw = placed.raw.to_vec();
+            overwrite(&mut raw, &placed.frame, &private);
+            Some(raw)
+        })
+    }
+
+    /// Filters a checked copy of a segment that does not count yet. Returns whether it has changed. The caller holds
+    /// `working`.
+    pub(crate) fn filter_copy(
+        &self,
+        file: &Arc<dyn DiskFile>,
+        segment: &SealedSegment,
+        name: &Path,
+    ) -> io::Result<bool> {
+        let Ok(below) = self.sealed_erasures() else {
+            // The erasures are not known, so the next pass must look at all segments again.
+            return self.save_carried_out(TreeSize::EMPTY).map(|()| false);
+        };
+        let (mut frames, mut changed) = (Frames::of(file, segment, name), false);
+        while below >= segment.footer.end_size
+            && let Some(placed) = frames.next_frame()?
+        {
+            if let Some(raw) = self.filtered(&placed, below)? {
+                file.write_all_at(&raw, placed.position.offset.into())?;
+                changed = true;
+            }
+        }
+        Ok(changed)
+    }
+
+    /// Returns `false` if the segment was evicted meanwhile.
+    fn replace_filtered(
+        &self,
+        segment: &SealedSegment,
+        previous: Option<&SealedSegment>,
+        below: TreeSize,
+    ) -> Result<bool, CheckError> {
+        let (free, needed) = (self.log.free_bytes(), segment.file_length);
+        if free < needed.saturating_add(limits::REPAIR_RESERVE_BYTES) {
+            let reason = format!(
+                "a copy of segment {} needs {needed} bytes above a reserve of {}, and the disk has {free} free",
+                segment.number,
+                limits::REPAIR_RESERVE_BYTES
+            );
+            return Err(io::Error::new(io::ErrorKind::StorageFull, reason).into());
+        }
+        self.remove_copy()?;
+        let (disk, path) = (self.log.disk(), self.directory.join(ERASING_NAME));
+        let file = self.working().and_then(|_held| disk.open(&path, Open::CREATE))?;
+        let (mut step, mut written) = (header_of(segment, previous).encode().to_vec(), 0);
+        let mut frames = self.log.frames_of(segment)?;
+        while let Some(placed) = frames.next_frame()? {
+            step.extend_from_slice(
+                self.filtered(&placed, below)?.as_deref().unwrap_or(&placed.raw),
+            );
+            if step.len() >= STEP_BYTES {
+                file.write_all_at(&step, written)?;
+                file.sync_data()?;
+                written += step.len() as u64;
+                step.clear();
+            }
+        }
+        file.write_all_at(&step, written)?;
+        file.sync_all()?;
+        // The check reads what the device has.
+        file.drop_cache();
+        let name = Path::new(ERASING_NAME);
+        let (frames, edge) = (Frames::of(&file, segment, name), || self.tree.edge_of(segment));
+        let whole =
+            check_frames(frames, segment, previous, &edge, |placed| self.judge_marks(placed))?;
+        file.write_all_at(&whole.encode_footer(), segment.body_length)?;
+        file.sync_all()?;
+        file.drop_cache();
+        check_footer(&file, &whole, name)?;
+
+        let _held = self.working()?;
+        if self.log.is_evicted(segment.number) {
+            return Ok(false);
+        }
+        disk.sync_dir(&self.directory)?;
+        // Crash here: the name stands for the old file or the new one. The next pass looks at it again.
+        let log_dir = self.directory.join(LOG_DIR);
+        disk.rename(&path, &file_path(&log_dir, segment.first_log_index))?;
+        self.log.replaced(&whole);
+        disk.sync_dir(&log_dir)?;
+        disk.sync_dir(&self.directory)?;
+        Ok(true)
+    }
+
+    fn remove_copy(&self) -> io::Result<()> {
+        let _held = self.working()?;
+        let (disk, path) = (self.log.disk(), self.directory.join(ERASING_NAME));
+        if disk.exists(&path)? {
+            disk.remove(&path)?;
+            disk.sync_dir(&self.directory)?;
+        }
+        Ok(())
+    }
+
+    /// The caller holds `working`.
+    fn save_carried_out(&self, below: TreeSize) -> io::Result<()> {
+        super::progress::write(self.log.disk(), &self.directory.join(ERASED_NAME), below)?;
+        self.mask.carried_out.store(below.get(), Ordering::Release);
+        Ok(())
+    }
+}

@@ -1,0 +1,105 @@
+//! Frames after an erasure: how the [filter](crate::ledger::filter) changes them, and how a reader checks them.
+
+use bytes::Bytes;
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::{Leaf, LeafKind};
+
+use super::format::{SEGMENT_HEADER_LENGTH, is_footer};
+use super::frame::{self, Frame, FrameError, FrameKind, HEADER_LENGTH, private_crc};
+use crate::ledger::batch::{Batch, IdempotencyDigest, ZEROS, parse_refusals};
+use crate::ledger::filter::Filter;
+use crate::ledger::opening::Opened;
+
+fn batch_of(frame: &Frame) -> Option<Batch> {
+    let parse = || Batch::parse(frame.count as usize, frame.public.clone(), frame.private.clone());
+    (frame.kind == FrameKind::Entries).then(parse)?.ok()
+}
+
+fn refusals_of(frame: &Frame) -> Vec<IdempotencyDigest> {
+    match frame.kind == FrameKind::Entries && frame.count == 0 {
+        true => parse_refusals(&frame.private).unwrap_or_default(),
+        false => Vec::new(),
+    }
+}
+
+/// Whether the frame has a mark or a zero fingerprint.
+pub fn is_filtered(frame: &Frame) -> bool {
+    let is_cleared = |digest: IdempotencyDigest| digest.fingerprint == ZEROS;
+    match batch_of(frame) {
+        Some(batch) => {
+            batch.digests().any(is_cleared) || (0..batch.count()).any(|slot| batch.is_marked(slot))
+        }
+        None => refusals_of(frame).into_iter().any(is_cleared),
+    }
+}
+
+/// The new private part of a frame behind `tree_size` leaves; `None` if the filter changes nothing.
+pub fn filter_frame(frame: &Frame, tree_size: TreeSize, filter: &Filter<'_>) -> Option<Bytes> {
+    match batch_of(frame) {
+        Some(batch) if frame.takes_leaves(tree_size) => filter.entries(&batch, frame.first_leaf),
+        Some(batch) => filter.void(&batch),
+        None => filter.refusals(&frame.private, &refusals_of(frame)),
+    }
+}
+
+/// Writes a new private part, and its CRC, over the bytes of a frame.
+pub(crate) fn overwrite(raw: &mut [u8], frame: &Frame, private: &[u8]) {
+    let start = HEADER_LENGTH + frame.public.len();
+    raw[start..start + private.len()].copy_from_slice(private);
+    raw[56..60].copy_from_slice(&private_crc(private).to_be_bytes());
+}
+
+/// Filters whole units of a segment file, which begin at byte `offset` behind `tree_size` leaves. `None` if nothing
+/// changes.
+///
+/// # Errors
+/// A frame is damaged. A new CRC would hide that.
+pub fn filter_piece(
+    piece: &Bytes,
+    offset: u64,
+    mut tree_size: TreeSize,
+    filter: &Filter<'_>,
+) -> Result<Option<Bytes>, FrameError> {
+    let mut at = if offset == 0 { SEGMENT_HEADER_LENGTH } else { 0 };
+    let mut new: Option<Vec<u8>> = None;
+    while at < piece.len() && !is_footer(&piece[at..]) {
+        let found = frame::parse(&piece.slice(at..))?;
+        if let Some(private) = filter_frame(&found.frame, tree_size, filter) {
+            overwrite(&mut new.get_or_insert_with(|| piece.to_vec())[at..], &found.frame, &private);
+        }
+        if found.frame.takes_leaves(tree_size) {
+            tree_size = tree_size.grown_by(found.frame.count.into());
+        }
+        at += found.length;
+    }
+    Ok(new.map(Bytes::from))
+}
+
+/// Checks that each record of a frame behind `tree_size` leaves opens its commitment. `on_mark` judges each put that has a
+/// mark or an empty record.
+///
+/// # Errors
+/// The first record that is wrong.
+pub fn check_records(
+    frame: &Frame,
+    tree_size: TreeSize,
+    mut on_mark: impl FnMut(LeafIndex, &Leaf<'_>) -> Result<(), String>,
+) -> Result<(), String> {
+    if frame.count == 0 || !frame.takes_leaves(tree_size) {
+        return Ok(());
+    }
+    let batch = batch_of(frame).ok_or("the tables of a frame do not fit")?;
+    for slot in 0..batch.count() {
+        let index = tree_size.grown_by(slot as u64).next_index();
+        let leaf = Leaf::parse(batch.leaf_bytes(slot).unwrap_or_default());
+        let leaf = leaf.map_err(|error| format!("leaf {index}: {error}"))?;
+        let is_empty = batch.record_range(slot).is_some_and(|record| record.is_empty());
+        match leaf.kind {
+            LeafKind::Put if is_empty || batch.is_marked(slot) => on_mark(index, &leaf)?,
+            _ if is_empty => {}
+            LeafKind::System => Opened::Unexpected.expect_good(index)?,
+            _ => Opened::of_borrowed(&leaf, batch.opening(slot)).expect_good(index)?,
+        }
+    }
+    Ok(())
+}
