@@ -51,6 +51,8 @@ mod damage;
 mod descriptors;
 mod embedded;
 mod equivocation;
+mod erasure;
+mod erasure_support;
 mod files;
 mod format_later;
 mod format_level;
