@@ -9,11 +9,12 @@ use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use self::line::Unreadable;
-pub use self::line::{Asked, LINE_LENGTH_MAX, Line, without_checkpoint};
+pub use self::line::{Asked, LINE_LENGTH_MAX, Line, without_checkpoint, write_erased};
+use self::line::{Parsed, Unreadable};
 use crate::answer::{Answer, AnswerError, Found, Question, Version};
 use crate::checkpoint::SignedCheckpoint;
 use crate::consistency;
+use crate::erasure::Erasure;
 use crate::field_index::{FieldRecord, Place, Rule, covers};
 use crate::hash::Hash;
 use crate::index::{LeafIndex, TreeSize};
@@ -87,7 +88,7 @@ impl EvidenceError {
 pub struct Hit {
     /// Its key, leaf index and kind.
     pub version: Version,
-    /// Its entry, if the file has values.
+    /// Its entry, if the file has values and this one is not [erased](Verifier::erased).
     pub opened: Option<Opened>,
 }
 
@@ -103,6 +104,20 @@ pub struct Opened {
     pub receipt: Receipt,
     /// The time by which a search has found it. Without a search, the entry's.
     pub event_ms: u64,
+}
+
+/// A put whose value is erased, verified.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Erased {
+    /// The put.
+    pub entry: Included<Entry>,
+    /// Its redacted receipt, which is valid by itself.
+    pub receipt: Receipt,
+    /// An erase entry that covers it.
+    pub erasure: Erasure,
+    /// The receipt of that entry, which has its leaf index.
+    pub erasure_receipt: Receipt,
 }
 
 /// What a whole file proves.
@@ -135,7 +150,7 @@ pub struct Searched {
     pub until_ms: u64,
     /// Versions that were not searched because they are not readable, from the period's beginning on.
     pub unreadable: u64,
-    /// Likewise, because they are erased.
+    /// Likewise, because they are erased. With the matches that were erased while the file was written.
     pub erased: u64,
     /// Results whose time field has no time. They have the ledger's time.
     pub untimed: u64,
@@ -170,6 +185,16 @@ struct Progress {
     latest: Option<Version>,
 }
 
+/// The entry that was due, with its receipt verified.
+struct Due {
+    named: Named,
+    version: Version,
+    entry: Included<Entry>,
+    receipt: Receipt,
+    /// A search asks for current versions, and this is none.
+    is_replaced: bool,
+}
+
 /// The checkpoint of the next proofs.
 #[derive(Debug)]
 struct Under {
@@ -188,6 +213,7 @@ pub struct Verifier<T> {
     progress: Option<Progress>,
     under: Option<Under>,
     largest: Option<SignedCheckpoint>,
+    erased: Option<Erased>,
     has_ended: bool,
     failed: Option<EvidenceError>,
 }
@@ -210,6 +236,7 @@ impl<T: Trust> Verifier<T> {
             progress: None,
             under: None,
             largest: None,
+            erased: None,
             has_ended: false,
             failed: None,
         }
@@ -218,6 +245,12 @@ impl<T: Trust> Verifier<T> {
     /// The question that the first line names. It is not proved before the end.
     pub fn asked(&self) -> Option<&Asked> {
         self.progress.as_ref().map(|progress| &progress.asked)
+    }
+
+    /// The erased put that the last line has shown. In a list or a history, it is that line's result. In a search it is
+    /// no result, and [counts as erased](Searched::erased).
+    pub const fn erased(&self) -> Option<&Erased> {
+        self.erased.as_ref()
     }
 
     /// Reads the next line, with or without its end. Returns the results that it shows.
@@ -229,6 +262,7 @@ impl<T: Trust> Verifier<T> {
             return Err(failed.clone());
         }
         self.lines += 1;
+        self.erased = None;
         let read = self.read(if self.lines == 1 { without_mark(bytes) } else { bytes });
         read.map_err(|reason| {
             let reason = match reason {
@@ -269,7 +303,7 @@ impl<T: Trust> Verifier<T> {
         if bytes.strip_suffix(b"\r").unwrap_or(bytes).len() > LINE_LENGTH_MAX {
             return Err(Reason::Line("it is longer than 48 MiB"));
         }
-        let line = Line::parse(bytes).map_err(|unreadable| match unreadable {
+        let line = Parsed::of(bytes).map_err(|unreadable| match unreadable {
             Unreadable::NoObject => {
                 Reason::Line("it is no JSON object: the file is cut off here, or was changed")
             }
@@ -280,7 +314,7 @@ impl<T: Trust> Verifier<T> {
             }
         })?;
         let Some(progress) = &mut self.progress else {
-            let Line::First(asked) = line else {
+            let Parsed::Line(Line::First(asked)) = line else {
                 return Err(Reason::Line("the first line, with the question, is missing"));
             };
             self.progress = Some(Progress {
@@ -291,6 +325,16 @@ impl<T: Trust> Verifier<T> {
                 latest: None,
             });
             return Ok(Vec::new());
+        };
+        let no_checkpoint = Reason::Line("no checkpoint is before this proof");
+        let line = match line {
+            Parsed::Line(line) => line,
+            Parsed::Erased(put, erasure) => {
+                let under = self.under.as_mut().ok_or(no_checkpoint)?.used();
+                let (hit, erased) = progress.erased(&put, &erasure, under)?;
+                self.erased = Some(erased);
+                return Ok(progress.counted(hit.into_iter().collect()));
+            }
         };
         let is_unused = self.under.as_ref().is_some_and(|under| !under.is_used);
         let hits = match (line, &mut self.under) {
@@ -308,7 +352,7 @@ impl<T: Trust> Verifier<T> {
                     .then(Vec::new)
                     .ok_or(Reason::Line("results are missing before the last line"));
             }
-            (_, None) => return Err(Reason::Line("no checkpoint is before this proof")),
+            (_, None) => return Err(no_checkpoint),
             (Line::Answer(proof), Some(under)) => progress.page(&proof, under.used())?,
             (Line::Latest(proof), Some(under)) => {
                 progress.latest(&proof, under.used()).map(|()| Vec::new())?
@@ -320,10 +364,7 @@ impl<T: Trust> Verifier<T> {
                 progress.entry(&proof, value.map(Into::into), under.used())?.into_iter().collect()
             }
         };
-        if let Some(proved) = &mut progress.proved {
-            proved.results += hits.len() as u64;
-        }
-        Ok(hits)
+        Ok(progress.counted(hits))
     }
 
     fn checkpoint(&mut self, note: &str, proof: &[Hash]) -> Result<(), Reason> {
@@ -369,6 +410,17 @@ impl Under {
 }
 
 impl Progress {
+    fn counted(&mut self, hits: Vec<Hit>) -> Vec<Hit> {
+        if let Some(proved) = &mut self.proved {
+            proved.results += hits.len() as u64;
+        }
+        hits
+    }
+
+    fn searched(&mut self) -> Option<&mut Searched> {
+        self.proved.as_mut()?.searched.as_mut()
+    }
+
     fn page(&mut self, proof: &str, under: &Under) -> Result<Vec<Hit>, Reason> {
         if !self.named.is_empty() {
             return Err(Reason::Line("an entry is missing before this page"));
@@ -434,6 +486,8 @@ impl Progress {
         if searched.rule != page.state.rule {
             return Err(AnswerError::OtherQuestion.into());
         }
+        // Under a newer state, a match that was erased since the first page is gone. It must not go uncounted.
+        searched.erased = searched.erased.max(page.erased);
         self.next = page.next.map_or(Next::Done, Next::Place);
         self.named = page.records.into_iter().map(Named::Match).collect();
         Ok(())
@@ -525,12 +579,7 @@ impl Progress {
             .ok_or(Reason::Line("it must name a version, and be redacted"))
     }
 
-    fn entry(
-        &mut self,
-        proof: &str,
-        value: Option<Vec<u8>>,
-        under: &Under,
-    ) -> Result<Option<Hit>, Reason> {
+    fn due(&mut self, proof: &str, under: &Under) -> Result<Due, Reason> {
         if self.needs_latest() {
             return Err(Reason::Line("the latest version of its key is missing before it"));
         }
@@ -539,8 +588,7 @@ impl Progress {
         let entry = receipt.verify_under(&under.signed, &under.trust())?;
         let version = Version { key: entry.key.clone(), index: entry.index(), kind: entry.kind };
         let latest = self.latest.take();
-        let searched = self.proved.as_mut().and_then(|proved| proved.searched.as_mut());
-        let is_named = match (&named, &searched) {
+        let is_named = match (&named, self.searched()) {
             (Named::Match(record), Some(Searched { rule, .. })) => {
                 (version.index, version.kind) == (record.place.index, LeafKind::Put)
                     && covers(&rule.prefix, &version.key)
@@ -556,7 +604,50 @@ impl Progress {
                 "it is not the next entry that the page names: a line is missing, repeated or moved",
             ));
         }
-        if latest.is_some_and(|latest| latest.index > version.index) {
+        let is_replaced = latest.is_some_and(|latest| latest.index > version.index);
+        Ok(Due { named, version, entry, receipt, is_replaced })
+    }
+
+    fn erased(
+        &mut self,
+        put: &str,
+        erasure: &str,
+        under: &Under,
+    ) -> Result<(Option<Hit>, Erased), Reason> {
+        let Due { version, entry, receipt, is_replaced, .. } = self.due(put, under)?;
+        if is_replaced {
+            return Err(Reason::Line("a replaced version needs no value, and so no erasure"));
+        }
+        if !entry.is_redacted() {
+            return Err(Reason::Line("an erased version must be redacted"));
+        }
+        let erasure_receipt = Receipt::parse_proof(&under.complete(erasure)?)?;
+        let by = erasure_receipt.verify_under(&under.signed, &under.trust())?.index();
+        let erasure = Leaf::parse(&erasure_receipt.leaf)
+            .ok()
+            .and_then(|leaf| Erasure::of_leaf(&leaf, by).ok())
+            .filter(|erasure| {
+                version.kind == LeafKind::Put && erasure.covers_put(&version.key, version.index)
+            })
+            .ok_or(Reason::Line("its value is missing, and the erasure does not cover it"))?;
+        let hit = match self.searched() {
+            Some(searched) => {
+                searched.erased = searched.erased.saturating_add(1);
+                None
+            }
+            None => Some(Hit { version, opened: None }),
+        };
+        Ok((hit, Erased { entry, receipt, erasure, erasure_receipt }))
+    }
+
+    fn entry(
+        &mut self,
+        proof: &str,
+        value: Option<Vec<u8>>,
+        under: &Under,
+    ) -> Result<Option<Hit>, Reason> {
+        let Due { named, version, entry, receipt, is_replaced } = self.due(proof, under)?;
+        if is_replaced {
             let is_bare = value.is_none() && entry.is_redacted();
             return is_bare
                 .then_some(None)
@@ -565,6 +656,7 @@ impl Progress {
         let (value, opening) = value.zip(receipt.opening.as_ref()).ok_or(ReceiptError::Redacted)?;
         entry.check_value(&value)?;
         let mut event_ms = entry.timestamp_ms;
+        let searched = self.proved.as_mut().and_then(|proved| proved.searched.as_mut());
         if let (Named::Match(record), Some(searched), Asked::Find { search, .. }) =
             (named, searched, &self.asked)
         {

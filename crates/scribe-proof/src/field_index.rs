@@ -10,6 +10,7 @@ use core::ops::Range;
 use sha2::{Digest as _, Sha256};
 
 use crate::commitment::SALT_LENGTH;
+use crate::erasure::Keys;
 use crate::field::{self, FieldPath, Fields, PathError};
 use crate::hash::{Hash, empty_root};
 use crate::index::{LeafIndex, TreeSize};
@@ -130,6 +131,12 @@ impl Rule {
         leaf.kind == LeafKind::Put && covers(&self.prefix, leaf.key)
     }
 
+    /// The keys that its prefix covers.
+    pub fn keys(&self) -> Keys {
+        let prefix = self.prefix.as_bytes();
+        if self.prefix.ends_with('/') { Keys::prefix(prefix) } else { Keys::one(prefix) }
+    }
+
     /// The tag of a field's text.
     pub fn tag(&self, text: &str) -> Tag {
         cut_hash(&[b"scribe/index/v1\n", &self.salt, text.as_bytes()])
@@ -223,6 +230,11 @@ impl FieldRecord {
     /// A record, or a bound between records.
     pub const fn new(tag: Tag, place: Place) -> FieldRecord {
         FieldRecord { tag, place }
+    }
+
+    /// The record of an erased put. It says nothing that the leaf does not.
+    pub fn erased(index: LeafIndex, leaf_ms: u64) -> FieldRecord {
+        FieldRecord::new(ERASED, Place { index, ..Place::at(leaf_ms.min(TIME_END - 1)) })
     }
 
     /// Its bytes, which have the same order. They are a [`Record`](crate::order::Record), too.

@@ -1,6 +1,8 @@
 //! Reads an evidence file in pieces. It keeps one line, and the rows that the page can show.
 
-use scribe_proof::evidence::{Asked, EvidenceError, Hit, LINE_LENGTH_MAX, Proved, Verifier};
+use scribe_proof::evidence::{
+    Asked, Erased, EvidenceError, Hit, LINE_LENGTH_MAX, Proved, Verifier,
+};
 use scribe_proof::field_index::TIME_END;
 use scribe_proof::readable;
 
@@ -23,6 +25,8 @@ pub(super) struct Reading {
     /// The page gets them only when the whole file is valid.
     rows: Vec<Json>,
     results: u64,
+    /// Results whose value is erased.
+    erased: u64,
 }
 
 impl Reading {
@@ -40,15 +44,17 @@ impl Reading {
         let hits = self.verifier.line(&self.line)?;
         self.line.clear();
         self.results += hits.len() as u64;
-        self.rows.extend(hits.iter().take(ROWS_MAX - self.rows.len()).map(row));
+        let erased = self.verifier.erased();
+        self.erased += erased.map_or(0, |_| hits.len() as u64);
+        self.rows.extend(hits.iter().take(ROWS_MAX - self.rows.len()).map(|hit| row(hit, erased)));
         Ok(())
     }
 
-    fn end(mut self) -> Result<(Proved, Vec<Json>), EvidenceError> {
+    fn end(mut self) -> Result<(Proved, Vec<Json>, u64), EvidenceError> {
         if !self.line.is_empty() {
             self.end_line()?;
         }
-        Ok((self.verifier.finish()?, self.rows))
+        Ok((self.verifier.finish()?, self.rows, self.erased))
     }
 }
 
@@ -59,7 +65,8 @@ impl Session {
             return self.fail("trust", "say whom you trust first");
         };
         let verifier = Verifier::new(trusted.clone());
-        self.reading = Some(Reading { verifier, line: Vec::new(), rows: Vec::new(), results: 0 });
+        self.reading =
+            Some(Reading { verifier, line: Vec::new(), rows: Vec::new(), results: 0, erased: 0 });
         self.tell(vec![("ok", Json::Flag(true))]);
     }
 
@@ -76,10 +83,10 @@ impl Session {
         }
     }
 
-    /// See [`crate::evidence_end`]. Answers `{ok, question, at, time_ms, results, rows, search, checkpoint, cosigned}`, or
+    /// See [`crate::evidence_end`]. Answers `{ok, question, at, time_ms, results, erased, rows, search, checkpoint, cosigned}`, or
     /// an error as [`Session::evidence_piece`] does.
     pub fn evidence_end(&mut self, has_key: bool) {
-        let (proved, rows) = match self.reading.take().map(Reading::end) {
+        let (proved, rows, erased) = match self.reading.take().map(Reading::end) {
             None => return self.fail("evidence", "no evidence file was started"),
             Some(Err(error)) => return self.refuse(&error),
             Some(Ok(ended)) => ended,
@@ -119,6 +126,7 @@ impl Session {
             ("reach", Json::text(proved.reach)),
             ("time_ms", Json::maybe(time_ms)),
             ("results", Json::text(proved.results)),
+            ("erased", Json::text(erased)),
             ("rows", Json::List(rows)),
             ("search", search),
             ("checkpoint", describe_checkpoint(&proved.state)),
@@ -160,12 +168,19 @@ fn describe_question(asked: &Asked) -> (&[u8], Json) {
     (about, Json::Object(members))
 }
 
-fn row(Hit { version, opened, .. }: &Hit) -> Json {
+fn row(Hit { version, opened, .. }: &Hit, erased: Option<&Erased>) -> Json {
     let mut members = vec![
         ("key", Json::text(readable::show_key(&version.key))),
         ("index", Json::text(version.index)),
         ("kind", Json::text(kind_name(version.kind, None))),
     ];
+    if let Some(Erased { entry, erasure_receipt, .. }) = erased {
+        members.extend([
+            ("time_ms", Json::text(entry.timestamp_ms)),
+            ("author", Json::text(readable::show_key(&entry.author))),
+            ("erased_by", Json::text(erasure_receipt.index)),
+        ]);
+    }
     if let Some(opened) = opened {
         let text = str::from_utf8(&opened.value).ok();
         let cut = text.and_then(|text| text.char_indices().nth(VALUE_CHARACTERS_MAX));
@@ -238,19 +253,20 @@ mod tests {
             let text = |number: &Value| {
                 number.as_u64().map_or(Value::Null, |number| number.to_string().into())
             };
-            let rows = found["rows"]
-                .as_array()
-                .unwrap()
-                .iter()
-                .map(|row| [row["index"].clone(), row["time_ms"].clone()]);
+            let rows = found["rows"].as_array().unwrap().iter().map(|row| {
+                let time = if row["erased_by"].is_null() { "time_ms" } else { "erased_by" };
+                [row["index"].clone(), row[time].clone()]
+            });
             assert!(
-                rows.eq(results
-                    .iter()
-                    .take(ROWS_MAX)
-                    .map(|row| [text(&row["index"]), text(&row["event_ms"])])),
+                rows.eq(results.iter().take(ROWS_MAX).map(|row| [
+                    text(&row["index"]),
+                    text(row.get("erased_by").unwrap_or(&row["event_ms"]))
+                ])),
                 "{name}"
             );
             assert_eq!(found["results"], results.len().to_string(), "{name}");
+            let erased = results.iter().filter(|row| row.get("erased_by").is_some());
+            assert_eq!(found["erased"], erased.count().to_string(), "{name}");
             assert_eq!(found["at"], text(&case["at"]), "{name}");
             for count in ["unreadable", "erased", "untimed"] {
                 assert_eq!(found["search"][count], text(&case[count]), "{name}");

@@ -68,6 +68,28 @@ pub enum Line<'a> {
     End,
 }
 
+/// A line as it is read.
+pub(super) enum Parsed<'a> {
+    Line(Line<'a>),
+    /// See [`write_erased`].
+    Erased(Cow<'a, str>, Cow<'a, str>),
+}
+
+/// Appends the line that stands for the entry of an erased put: its redacted receipt, and the receipt of an erase entry
+/// that covers it. Both are [without their checkpoint](without_checkpoint).
+pub fn write_erased(erased: &str, erasure: &str, out: &mut String) {
+    out.push('{');
+    push_text(out, "erased", erased);
+    push_text(out, "erasure", erasure);
+    end_line(out);
+}
+
+fn end_line(out: &mut String) {
+    // The last comma.
+    out.pop();
+    out.push_str("}\n");
+}
+
 /// Why a line cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Unreadable {
@@ -155,8 +177,8 @@ impl<'a> Fields<'a> {
     }
 }
 
-impl<'a> Line<'a> {
-    pub(super) fn parse(bytes: &'a [u8]) -> Result<Line<'a>, Unreadable> {
+impl<'a> Parsed<'a> {
+    pub(super) fn of(bytes: &'a [u8]) -> Result<Parsed<'a>, Unreadable> {
         let mut scanner = Scanner::new(bytes).ok_or(Unreadable::NoObject)?;
         let mut fields = Fields(Vec::new());
         let read = scanner.value(&mut |scanner, name| {
@@ -172,15 +194,21 @@ impl<'a> Line<'a> {
             return Err(Unreadable::NoObject);
         }
         let line = match fields.has(VERSION_FIELD).then(|| fields.number(VERSION_FIELD)) {
-            None => fields.later_line(),
-            Some(Some(VERSION)) => fields.asked().map(Line::First),
+            None if fields.has("erased") => {
+                let proofs = fields.text("erased").zip(fields.text("erasure"));
+                proofs.map(|(erased, erasure)| Parsed::Erased(erased, erasure))
+            }
+            None => fields.later_line().map(Parsed::Line),
+            Some(Some(VERSION)) => fields.asked().map(Line::First).map(Parsed::Line),
             Some(Some(later @ 2..)) => return Err(Unreadable::Version(later)),
             Some(_) => None,
         };
         // A repeated field is left over, too.
         line.filter(|_| fields.0.is_empty()).ok_or(Unreadable::Fields)
     }
+}
 
+impl Line<'_> {
     /// Appends the line with its line feed.
     pub fn write(&self, out: &mut String) {
         out.push('{');
@@ -205,9 +233,7 @@ impl<'a> Line<'a> {
             }
             Line::End => push_word(out, "end", true),
         }
-        // The last comma.
-        out.pop();
-        out.push_str("}\n");
+        end_line(out);
     }
 }
 

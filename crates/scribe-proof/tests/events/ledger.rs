@@ -72,6 +72,18 @@ pub const INDEX_STATES: [(u64, PlainRule, u64, Option<Lie>); 14] = [
 /// The leaf indexes of the state entries. Each covers all leaves before it.
 pub const KEY_STATES: [u64; 6] = [41, 63, 101, 5_301, 41_001, 41_011];
 
+/// The erasure entry that covers each put below `log/` among the first 110 entries. No index state follows it.
+pub const ERASURE: u64 = 41_020;
+/// The erasure entries from [`ERASURE`] on: name, range, action with detail and `requested`, `from`, and `below`.
+pub const ERASURES: [(&str, [&str; 2], [u8; 3], u64, u64); 6] = [
+    ("a prefix", ["log/", "log0"], [1, 1, 0], 0, 110),
+    ("an erasure of other keys", ["log0", "log1"], [1, 1, 0], 0, 110),
+    ("an erasure of earlier versions", ["log/", "log0"], [1, 1, 0], 0, 6),
+    ("an erasure of another version", ["log/", "log0"], [1, 1, 0], 109, 110),
+    ("a request", ["log/", "log0"], [1, 1, 1], 0, 110),
+    ("a hold", ["log/", "log0"], [2, 0, 0], 0, 0),
+];
+
 /// Time, blind and leaf index.
 pub type Place = (u64, [u8; 16], u64);
 /// Tag and place.
@@ -119,13 +131,24 @@ impl Fact {
 
     pub fn row(&self, event_ms: Option<u64>) -> Row {
         let opened = event_ms.map(|event_ms| (self.value.clone(), event_ms));
-        Row { key: self.key.clone(), index: self.index, kind: self.kind, opened }
+        Row { key: self.key.clone(), index: self.index, kind: self.kind, opened, erased_by: None }
+    }
+
+    fn erasure(index: u64) -> Fact {
+        let (_, [start, end], action, from, below) = ERASURES[(index - ERASURE) as usize];
+        let numbers = [from, below, 0, 0].map(u64::to_be_bytes);
+        let body = [&[1], &action[..], numbers.as_flattened(), &sized(end.as_bytes()), &[0]];
+        Fact::keyed_system(index, 5, start.as_bytes(), &body.concat())
     }
 
     fn system(index: u64, subtype: u16, body: &[u8]) -> Fact {
+        Fact::keyed_system(index, subtype, b"", body)
+    }
+
+    fn keyed_system(index: u64, subtype: u16, key: &[u8], body: &[u8]) -> Fact {
         let fact = Fact { index, kind: 3, ..Fact::default() };
         let (kind, timestamp_ms) = (LeafKind::System, fact.leaf_ms());
-        let leaf = Leaf { kind, subtype, timestamp_ms, key: b"", body, ..Leaf::PUT };
+        let leaf = Leaf { kind, subtype, timestamp_ms, key, body, ..Leaf::PUT };
         Fact { leaf: leaf.encode().unwrap(), ..fact }
     }
 
@@ -232,7 +255,7 @@ pub struct Ledger {
 impl Ledger {
     pub fn new(which: usize) -> Ledger {
         let (mut ledger, mut sorted) = (Ledger::default(), HashMap::new());
-        for index in 0..if which == MAIN { 41_020 } else { 110 } {
+        for index in 0..if which == MAIN { ERASURE + ERASURES.len() as u64 } else { 110 } {
             let is_event = match index {
                 6..110 | 40_995.. => true,
                 ..5_400 => index % 450 == 0,
@@ -242,6 +265,7 @@ impl Ledger {
             let fact = match INDEX_STATES.iter().find(|planned| planned.0 == index) {
                 Some(planned) => ledger.index_state(*planned),
                 None if KEY_STATES.contains(&index) => ledger.key_state(index, &mut sorted),
+                None if index >= ERASURE => Fact::erasure(index),
                 None if index == 1 => Fact::system(1, 8, &[vec![1, 1], RULE.bytes()].concat()),
                 None if index > 5 && is_event => {
                     ledger.events.push(Fact::event(index, which == FORK && index >= FORKED));

@@ -102,6 +102,8 @@ pub enum Line {
     Keys(Keys),
     Latest(Keys),
     Entry(Entry),
+    /// With the leaf index of the erasure.
+    Erased(Entry, u64),
     /// With its leaf index.
     State(Head, u64),
     End,
@@ -115,6 +117,7 @@ impl Line {
             | Line::Keys(Keys { head, .. })
             | Line::Latest(Keys { head, .. })
             | Line::State(head, _)
+            | Line::Erased(Entry { head, .. }, _)
             | Line::Entry(Entry { head, .. }) => Some(head),
             _ => None,
         }
@@ -329,12 +332,30 @@ impl World {
         facts.iter().map(|fact| fact.row(values.then_some(fact.leaf_ms()))).collect()
     }
 
-    /// What a search with this first page and these results says besides them, by a plain scan.
-    pub fn counts(&self, page: &Page, rows: &[Row]) -> Counts {
+    /// What a search with these lines and results says besides them, by a plain scan. `None` for another question.
+    pub fn counts(&self, lines: &[Line], rows: &[Row]) -> Option<Counts> {
+        let mut counts: Option<Counts> = None;
+        for line in lines {
+            match (line, &mut counts) {
+                (Line::Search(page), None) => counts = Some(self.page_counts(page, rows)),
+                (Line::Search(page), Some(counts)) => {
+                    counts.erased = counts.erased.max(self.page_counts(page, &[]).erased);
+                }
+                (Line::Erased(..), Some(counts)) => counts.erased += 1,
+                _ => (),
+            }
+        }
+        counts
+    }
+
+    fn page_counts(&self, page: &Page, rows: &[Row]) -> Counts {
         let (ledger, IndexState { rule, covered, .. }) =
             (&self.ledgers[page.head.ledger], self.index_state(page));
+        // A page shows only the runs that have a leaf below its size.
+        let runs = self.index_state(page).runs.iter().filter(|run| run.leaves.start < page.at);
+        let end = runs.map(|run| run.leaves.end).max().unwrap_or(0);
         let unsearched = ledger.events.iter().filter(|fact| {
-            fact.index < *covered
+            fact.index < end
                 && rule.has(fact)
                 && fact.user.is_none()
                 && fact.leaf_ms() >= page.period.start
@@ -444,6 +465,10 @@ impl World {
                 let line = json!({ "entry": self.receipt(*head, *index, *is_opened).to_text() });
                 value.iter().fold(line, |line, value| with_bytes(line, "value", value))
             }
+            Line::Erased(Entry { head, index, is_opened, .. }, erasure) => json!({
+                "erased": self.receipt(*head, *index, *is_opened).to_text(),
+                "erasure": self.receipt(*head, *erasure, false).to_text(),
+            }),
             Line::State(head, index) => {
                 json!({ "state": self.receipt(*head, *index, false).to_text() })
             }

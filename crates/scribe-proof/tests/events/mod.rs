@@ -24,6 +24,7 @@ pub struct Row {
     pub kind: u8,
     /// The value and the event's time.
     pub opened: Option<(Vec<u8>, u64)>,
+    pub erased_by: Option<u64>,
 }
 
 /// What only a search says.
@@ -67,11 +68,14 @@ pub fn verify_evidence(file: &[u8], trust: impl Trust) -> Result<Told, EvidenceE
     let (mut verifier, mut hits) = (Verifier::new(trust), Vec::new());
     for line in file.split_inclusive(|byte| *byte == b'\n') {
         // An error must come again at the end, for callers that pass over it.
-        hits.extend(verifier.line(line).unwrap_or_default());
+        let found = verifier.line(line).unwrap_or_default();
+        let erased_by = verifier.erased().map(|erased| erased.erasure_receipt.index.get());
+        hits.extend(found.into_iter().map(|hit| (hit, erased_by)));
     }
     let Proved { results, at, reach, searched, checkpoint, .. } = verifier.finish()?;
     assert_eq!(results, hits.len() as u64);
-    let row = |Hit { version, opened, .. }| Row {
+    let row = |(Hit { version, opened, .. }, erased_by)| Row {
+        erased_by,
         key: version.key,
         index: version.index.get(),
         kind: version.kind as u8,

@@ -67,6 +67,7 @@ impl<'a> Judge<'a> {
                     judge.check(*is_cosigned, PolicyUnchecked)?;
                     judge.checkpoint(*head, consistency)?;
                 }
+                Line::Erased(..) => unreachable!("only the vectors have such lines"),
                 Line::Search(page) => judge.search(page)?,
                 Line::Keys(keys) => judge.keys(keys)?,
                 Line::Latest(keys) => judge.latest(keys)?,
@@ -85,7 +86,7 @@ impl<'a> Judge<'a> {
                 "the plain judge is wrong"
             );
         }
-        let counts = judge.first.map(|page| world.counts(page, &judge.rows));
+        let counts = world.counts(lines, &judge.rows);
         Some(Told { rows: judge.rows, at, reach, tree_size: largest.size, counts })
     }
 

@@ -62,16 +62,27 @@ impl Cases {
     }
 
     fn valid_as(&mut self, name: &str, plan: &Plan, reach: u64, text: String) {
+        self.valid_lines(name, plan, reach, &self.lines(plan), text);
+    }
+
+    fn valid_lines(&mut self, name: &str, plan: &Plan, reach: u64, lines: &[Line], text: String) {
         let (at, page) = match &plan.1[0] {
             Line::Search(page) => (page.at, Some(page)),
             Line::Keys(keys) => (keys.at, None),
             _ => panic!("it is no page"),
         };
-        let rows =
+        let mut rows =
             self.world.scan(MAIN, &plan.0, page.map(|page| self.world.index_state(page).rule), at);
-        let sizes = self.lines(plan).into_iter().filter_map(|mut line| Some(line.head()?.size));
-        let (tree_size, counts) =
-            (sizes.max().unwrap(), page.map(|page| self.world.counts(page, &rows)));
+        for line in lines {
+            let Line::Erased(entry, by) = line else { continue };
+            let at = rows.iter().position(|row| row.index == entry.index).unwrap();
+            match page {
+                Some(_) => drop(rows.remove(at)),
+                None => (rows[at].opened, rows[at].erased_by) = (None, Some(*by)),
+            }
+        }
+        let sizes = lines.iter().filter_map(|line| Some(line.clone().head()?.size));
+        let (tree_size, counts) = (sizes.max().unwrap(), self.world.counts(lines, &rows));
         let mut members = told(&Told { rows, at, reach, tree_size, counts });
         merge(
             &mut members,
@@ -140,7 +151,11 @@ impl Cases {
 fn told(told: &Told) -> Value {
     let row = |row: &Row| {
         let (value, event_ms) = row.opened.as_ref().map(|(value, ms)| (hex(value), *ms)).unzip();
-        json!({ "key": hex(&row.key), "index": row.index, "kind": row.kind, "value": value, "event_ms": event_ms })
+        let mut members = json!({ "key": hex(&row.key), "index": row.index, "kind": row.kind, "value": value, "event_ms": event_ms });
+        if let Some(by) = row.erased_by {
+            members["erased_by"] = by.into();
+        }
+        members
     };
     let results: Vec<Value> = told.rows.iter().map(row).collect();
     let mut members = json!({ "results": results, "at": told.at, "reach": told.reach, "tree_size": told.tree_size });
@@ -674,9 +689,106 @@ fn forged_lines(cases: &mut Cases) {
     );
 }
 
+/// Lets the entry at `erasure` stand for the value of the first entry that `is_wanted`.
+fn erase(
+    lines: &mut [Line],
+    erasure: u64,
+    is_wanted: impl Fn(&events::Entry) -> bool,
+) -> &mut Line {
+    let line = lines.iter_mut().find(|line| matches!(line, Line::Entry(entry) if is_wanted(entry)));
+    let Some(line @ &mut Line::Entry(events::Entry { index, .. })) = line else { panic!() };
+    let head = Head::ending_with(erasure.max(ERASURE));
+    *line = Line::Erased(events::Entry { head, index, is_opened: false, value: None }, erasure);
+    line
+}
+
+fn erased_versions(cases: &mut Cases) {
+    let has_value =
+        |entry: &events::Entry| entry.value.as_ref().is_some_and(|value| !value.is_empty());
+    let (all, current) = (
+        cases.find(sought("ann", PERIOD), true, &[40]),
+        cases.find(sought("ann", ALWAYS), false, &[40]),
+    );
+    let (listed, versions) = (list(b"log/", true, 41), history(b"log/1", true, 101, &[101, 0]));
+    let paged = cases.find(sought("ann", PERIOD), true, &[40, 100]);
+    for (name, plan, count, reach) in [
+        ("find: two matches are erased", &all, 2, 41),
+        ("find: a current version is erased", &current, 1, 42),
+        ("find: an erased match, and a page under a newer state", &paged, 1, 41),
+        ("list: a value is erased", &listed, 1, 42),
+        ("history: two values are erased", &versions, 2, 102),
+    ] {
+        let mut lines = cases.world.fill(&plan.0, plan.1.clone());
+        for _ in 0..count {
+            erase(&mut lines, ERASURE, has_value);
+        }
+        let lines = cases.world.weave(lines);
+        cases.valid_lines(name, plan, reach, &lines, cases.world.text(&lines));
+    }
+    let uncovered = "evidence: no erase entry covers the version";
+    let wrong = (ERASURE..).zip(ERASURES).skip(1).map(|(index, (name, ..))| (index, name));
+    for (index, name) in wrong.chain([(41, "a state entry"), (6, "a user's entry")]) {
+        cases.proofs(&format!("find: erased by {name}"), uncovered, &all, |lines| {
+            erase(lines, index, has_value);
+        });
+    }
+    cases.proofs("list: erased by a request", uncovered, &listed, |lines| {
+        erase(lines, ERASURE + 4, has_value);
+    });
+    cases.proofs("history: a delete as erased", uncovered, &versions, |lines| {
+        erase(lines, ERASURE, |entry| !has_value(entry));
+    });
+    cases.proofs(
+        "find: a replaced version as erased",
+        "evidence: no value is due",
+        &current,
+        |lines| {
+            erase(lines, ERASURE, |entry| !entry.is_opened);
+        },
+    );
+    let mut changed = |name: &str, refusal: &str, change: fn(&mut events::Entry)| {
+        cases.proofs(name, refusal, &all, |lines| {
+            let Line::Erased(entry, _) = erase(lines, ERASURE, has_value) else { panic!() };
+            change(entry);
+        });
+    };
+    changed("find: an erased version with a salt", "evidence: it must be redacted", |entry| {
+        entry.is_opened = true
+    });
+    changed(
+        "find: another version as erased",
+        "evidence: the page names another entry here",
+        |entry| entry.index += 1,
+    );
+    let mut lines = cases.world.fill(&all.0, all.1.clone());
+    erase(&mut lines, ERASURE, has_value);
+    let (text, malformed) =
+        (cases.world.text(&cases.world.weave(lines)), "evidence: the line is malformed");
+    let (index, earlier) = (format!("index {ERASURE}"), format!("index {}", ERASURE - 1));
+    let erasure = text.find(",\"erasure\":").unwrap();
+    let erasure = &text[erasure..erasure + text[erasure..].find('}').unwrap()];
+    for (name, refusal, old, new) in [
+        (
+            "an erasure that is not in the ledger",
+            "inclusion: it leads to another root hash",
+            &*index,
+            &*earlier,
+        ),
+        ("an erased version without its erasure", malformed, erasure, ""),
+        (
+            "an erased version with a value",
+            malformed,
+            "{\"erased\":",
+            "{\"value\":\"\",\"erased\":",
+        ),
+    ] {
+        cases.forged_as(&format!("find: {name}"), refusal, &all.0, text.replacen(old, new, 1));
+    }
+}
+
 pub(super) fn evidence_cases() -> Vec<Value> {
     let mut cases = Cases { world: World::new(), policy: World::policy_text(), made: Vec::new() };
-    for make in [valid_cases, forged_pages, forged_entries, forged_lines] {
+    for make in [valid_cases, forged_pages, forged_entries, forged_lines, erased_versions] {
         make(&mut cases);
     }
     cases.made
