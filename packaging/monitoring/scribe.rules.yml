@@ -143,6 +143,22 @@ groups:
           summary: New entries do not reach the archive.
           description: "Entries of {{ $labels.job }} have waited {{ $value | humanizeDuration }} for the archive."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribearchivebehind
+      - alert: ScribeErasurePending
+        expr: max by (job) (scribe_erasure_pending_seconds) > 24 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: An erasure is not done.
+          description: "A member or the archive of {{ $labels.job }} still has values that were erased {{ $value | humanizeDuration }} ago."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribeerasurepending
+      - alert: ScribeRetentionStopped
+        expr: max by (job) (scribe_retention_stopped) == 1
+        for: 24h
+        labels: { severity: warning }
+        annotations:
+          summary: Retention has stopped.
+          description: "{{ $labels.job }} keeps values that are due for erasure."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scriberetentionstopped
       - alert: ScribeWitnessFailing
         expr: scribe_outside_witness_failing == 1 and on (job, instance) scribe_raft_is_leader == 1
         for: 30m

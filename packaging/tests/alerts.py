@@ -138,9 +138,9 @@ for _ in range(18):
     poll("a large write", lambda: put(os.urandom(4 * MIB)))
 threading.Thread(target=keep_writing, daemon=True).start()
 
-print("durations are shortened: `for` to 3 s, ranges to 15 s, the disk's four days to 60 s, the archive's ten minutes to 5 s")
+print("durations are shortened: `for` to 3 s, ranges to 15 s, the disk's four days to 60 s, the archive's ten minutes and an erasure's day to 5 s")
 short = re.sub(r"\[\d+[mh]\]", "[15s]", re.sub(r"for: \w+", "for: 3s", RULES))
-Path("scribe.rules.yml").write_text(short.replace(", 4 * 86400", ", 60").replace("> 10 * 60", "> 5"))
+Path("scribe.rules.yml").write_text(short.replace(", 4 * 86400", ", 60").replace("> 10 * 60", "> 5").replace("> 24 * 3600", "> 5"))
 configure_prometheus(3)
 spawn("prometheus", "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=series", "--web.listen-address=127.0.0.1:9090")
 poll("Prometheus scrapes three nodes", lambda: query("sum(up) == 3"))
@@ -188,6 +188,13 @@ processes[2].send_signal(signal.SIGHUP)
 with fault("a token ends tomorrow", "TokenExpires"):
     run(SCRIBE, "access", "add", "guest", "--status", "--expires=1d", "--key-dir=cluster/node-1/keys")
 run(SCRIBE, "access", "revoke", "guest", "--key-dir=cluster/node-1/keys")
+run(*operator("put", "old/1", "value"))
+run(*operator("retention", "set", "old/", "--after=1d", "--yes"))
+with fault("an erasure while a node is down", "ErasurePending"):
+    run(*operator("put", "secret", "value"))
+    kill(3)
+    poll("the erasure", lambda: attempt(*operator("erase", "secret", "--yes")).returncode == 0)
+start(3)
 with fault("the witness killed", "WitnessFailing"):
     kill("witness")
 start_witness(vkey)
@@ -229,6 +236,10 @@ for directory in directories:
 start(*NODES)
 quiet()
 print("every alert so far ended after its fault")
+with fault("all clocks are a month fast", "RetentionStopped"):
+    kill(*NODES)
+    start(*NODES, **clock("+30d"))
+settle()
 with fault("all nodes start from an old copy", "LedgerForked", "ArchiveTaken"):
     run(*operator("put", "b", "lost", "--wait=archived"))
     size = query("max(scribe_tree_size_leaves)")[0]["value"][1]

@@ -116,6 +116,20 @@ tests:
       - { series: 'scribe_archive_behind_seconds{job="scribe",instance="a"}', values: 0+60x20 }
     alert_rule_test: [{ alertname: ScribeArchiveBehind, eval_time: 15m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeArchiveBehind",alertstate="firing"})', eval_time: 16m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeErasurePending, after a day
+    interval: 1m
+    input_series:
+      - { series: 'scribe_erasure_pending_seconds{job="scribe",instance="a"}', values: 86100+60x15 }
+      - { series: 'scribe_erasure_pending_seconds{job="scribe",instance="b"}', values: 86100+60x15 }
+    alert_rule_test: [{ alertname: ScribeErasurePending, eval_time: 10m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeErasurePending",alertstate="firing"})', eval_time: 11m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeRetentionStopped, after a day, also across a change of leader
+    interval: 1m
+    input_series:
+      - { series: 'scribe_retention_stopped{job="scribe",instance="a"}', values: 1x700 0x740 }
+      - { series: 'scribe_retention_stopped{job="scribe",instance="b"}', values: 0x700 1x740 }
+    alert_rule_test: [{ alertname: ScribeRetentionStopped, eval_time: 1439m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeRetentionStopped",alertstate="firing"})', eval_time: 1440m, exp_samples: [{ value: 1, labels: '{}' }] }]
   - name: ScribeWitnessFailing, not on a former leader
     interval: 1m
     input_series:

@@ -5,6 +5,7 @@
 mod access;
 mod append;
 mod cluster;
+mod erasure;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
@@ -35,7 +36,9 @@ use scribe_proof::hash::Hash;
 use serde::de::DeserializeOwned;
 
 pub use append::Append;
+pub use erasure::{ListErasures, OrderErasure};
 pub(crate) use part::Line;
+pub(crate) use read::Told;
 pub use read::{AnswerRequest, Get, Head, KeysGet, Read, ReceiptRequest, Value, ValueHead};
 pub use read::{HistoryRequest, List, ReadEntries, ReadEntry};
 pub use receipts::ReceiptBatch;
@@ -375,7 +378,7 @@ impl Client {
         let policy = &self.inner.retry;
         let by_policy = policy.attempt_timeout(call.body.as_ref().map_or(0, Bytes::len));
         let timeout = call.timeout.unwrap_or(by_policy);
-        let response = self.open(request, server, timeout).await?;
+        let response = self.open_for(request, server, timeout, call.takes_erased).await?;
         let (status, headers) = (response.status(), response.headers().clone());
         let body = read_body(response, self.inner.answer_length_max)
             .await
@@ -390,7 +393,18 @@ impl Client {
         server: usize,
         timeout: Duration,
     ) -> Result<reqwest::Response, Failure> {
-        let opened = send(request, timeout).await;
+        self.open_for(request, server, timeout, false).await
+    }
+
+    /// As [`Client::open`]. With `takes_erased`, the status 410 is no failure.
+    async fn open_for(
+        &self,
+        request: reqwest::RequestBuilder,
+        server: usize,
+        timeout: Duration,
+        takes_erased: bool,
+    ) -> Result<reqwest::Response, Failure> {
+        let opened = send(request, timeout, takes_erased).await;
         self.inner.is_leaving.store(false, Ordering::Relaxed);
         opened.map_err(|failure| self.leave_server(server, failure))
     }
@@ -399,6 +413,7 @@ impl Client {
 async fn send(
     request: reqwest::RequestBuilder,
     timeout: Duration,
+    takes_erased: bool,
 ) -> Result<reqwest::Response, Failure> {
     let response = match tokio::time::timeout(timeout, request.send()).await {
         Ok(Ok(response)) => response,
@@ -406,7 +421,7 @@ async fn send(
         Err(_) => return Err(Failure::transport(timed_out(timeout))),
     };
     let status = response.status();
-    if status.is_success() {
+    if status.is_success() || (takes_erased && status == StatusCode::GONE) {
         return Ok(response);
     }
     if !status.is_client_error() && !status.is_server_error() {
@@ -437,6 +452,8 @@ struct Call {
     timeout: Option<Duration>,
     /// Whether the code `future` may only mean that this node is behind.
     may_lag: bool,
+    /// Whether the caller reads the body of a 410, which has more fields than a [`Problem`].
+    takes_erased: bool,
 }
 
 impl Call {
@@ -449,6 +466,7 @@ impl Call {
             body: None,
             timeout: None,
             may_lag: false,
+            takes_erased: false,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Errors, by what the caller can do about them.
 
 use crate::code::ErrorCode;
+use crate::erased::ErasedVersion;
 use crate::wire::Problem;
 use scribe_proof::evidence::EvidenceError;
 use scribe_proof::{AnswerError, LeafKind, PolicyError, ProofError, ReceiptError};
@@ -36,6 +37,10 @@ pub enum Error {
     /// The last verified checkpoint could not be read or stored.
     #[error("cannot read or store the last checkpoint: {0}")]
     Pin(#[source] std::io::Error),
+    /// The version is in the ledger, and an entry erased its value. Both are verified. A [`Client`](crate::Client)
+    /// verifies nothing, and returns [`Error::Server`] with the code `erased` instead.
+    #[error("the value of entry {} was erased by entry {}", .0.index(), .0.erased_by())]
+    Erased(Box<ErasedVersion>),
 }
 
 fn hint(problem: &Problem) -> String {
@@ -120,6 +125,7 @@ impl VerificationError {
             VerificationError::NotAskedFor { .. } => "question",
             VerificationError::Stale { .. } => "stale",
             VerificationError::LeftOut { .. } => "complete",
+            VerificationError::NotErased { .. } => "erasure",
         }
     }
 
@@ -261,5 +267,14 @@ pub enum VerificationError {
     LeftOut {
         /// Its index.
         index: u64,
+    },
+    /// The node calls a value erased, and does not prove it. The value may be lost, or withheld.
+    #[error("the node says that entry {index} is erased, but {why}")]
+    #[non_exhaustive]
+    NotErased {
+        /// Its index.
+        index: u64,
+        /// What the node's proof lacks.
+        why: &'static str,
     },
 }

@@ -36,6 +36,7 @@
 mod address;
 pub mod client;
 pub mod code;
+mod erased;
 pub mod error;
 pub mod retry;
 pub mod token;
@@ -50,9 +51,12 @@ pub use address::{is_local, trusting_pem};
 pub use client::fuzzing;
 pub use client::{Client, ClientBuilder, Wait};
 pub use code::ErrorCode;
+pub use erased::{ErasedVersion, IncludedErasure};
 pub use error::VerificationError;
 pub use error::{Error, TransportError};
 pub use retry::RetryPolicy;
+#[doc(no_inline)]
+pub use scribe_proof::erasure::{Ground, Keys};
 #[doc(no_inline)]
 pub use scribe_proof::{AsOf, Included, Policy, Search, VerifierKey};
 pub use token::Token;

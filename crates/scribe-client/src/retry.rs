@@ -96,7 +96,7 @@ impl Failure {
         };
         let for_good = matches!(
             problem.error_code(),
-            Some(ErrorCode::ConditionFailed | ErrorCode::IdempotencyMismatch)
+            Some(ErrorCode::ConditionFailed | ErrorCode::Erased | ErrorCode::IdempotencyMismatch)
         );
         Failure {
             retryable: problem.is_retryable(),

@@ -13,6 +13,7 @@
 //! | a version is in the ledger ([`Included`]) | `get_verified`, `get_version_verified`, `get_at_verified`, `history_verified`, `watch_verified`, `find` |
 //! | nothing is newer or missing, as of a number of entries ([`AsOf`](scribe_proof::AsOf)) | `latest`, `latest_at`, `keys`, `keys_with_value`, `keys_between`, `complete_history`, `find` with `complete` |
 //! | the ledger has what was sent | `put_verified`, `delete_verified`, `transaction_verified`, `bulk_verified` |
+//! | an entry erased a value ([`Error::Erased`]) | each call that would return the value, `erasure_of`, `erasure_verified` |
 //!
 //! The first checkpoint has nothing to be consistent with: it is trusted as far as the policy goes. So a client without
 //! a [`FilePin`] takes an old answer after each start. `clients/SPEC.md` has the rules, and what stays the node's word.
@@ -20,6 +21,7 @@
 mod answers;
 mod complete;
 mod entry;
+mod erasures;
 mod events;
 mod leaves;
 mod many;
@@ -43,16 +45,17 @@ use tokio::sync::Mutex;
 
 pub use answers::{Latest, question_answered};
 pub use complete::{Complete, CompleteRequest};
-pub use entry::{EntryError, check_entry};
+pub use entry::{EntryError, check_entry, check_erased_entry};
 pub use many::LineOutcome;
 pub use pin::{FilePin, MemoryPin, PinStore};
 pub use search::{FindRequest, Match, Matches};
-pub use watch::VerifiedWatch;
+pub use watch::{VerifiedWatch, Watched};
 pub use writes::Written;
 
 use self::signers::Signers;
 use crate::client::Client;
 use crate::code::ErrorCode;
+use crate::erased::IncludedErasure;
 use crate::error::Error;
 #[doc(hidden)]
 pub use crate::error::VerificationError;
@@ -93,6 +96,8 @@ struct Inner {
     pinned: Arc<Mutex<Option<SignedCheckpoint>>>,
     /// A checkpoint was verified since the start.
     has_met: AtomicBool,
+    /// The erasure entry that was verified last.
+    last_erasure: std::sync::Mutex<Option<IncludedErasure>>,
 }
 
 impl std::fmt::Debug for VerifyingClient {
@@ -130,7 +135,8 @@ impl VerifyingClient {
         }
         let (store, pinned) = (Arc::new(store), Arc::new(Mutex::new(pinned)));
         let signers = Signers::new(policy);
-        let inner = Inner { signers, store, pinned, has_met: AtomicBool::new(false) };
+        let (has_met, last_erasure) = Default::default();
+        let inner = Inner { signers, store, pinned, has_met, last_erasure };
         Ok(VerifyingClient { client, inner: Arc::new(inner) })
     }
 
@@ -326,9 +332,9 @@ fn signed(note: &str) -> Result<SignedCheckpoint, VerificationError> {
     SignedCheckpoint::parse(note).map_err(|error| ReceiptError::Checkpoint(error).into())
 }
 
-/// A node's "not found" is no proof, so a call that asks for a proof does not pass it on.
+/// A node's "not found" or "erased" is no proof, so a call that asks for a proof does not pass it on.
 fn not_missing(error: Error) -> Error {
-    match error.is_not_found() {
+    match error.is_not_found() || error.code() == Some(ErrorCode::Erased) {
         true => Error::UnexpectedAnswer(format!("the node withholds a proof: {error}")),
         false => error,
     }

@@ -11,6 +11,7 @@ pub mod bulk;
 pub mod bytes;
 mod capped;
 pub mod cluster;
+mod erasure;
 mod format;
 mod history;
 pub mod json;
@@ -37,6 +38,11 @@ pub use bytes::{BytesError, HexHash, Text};
 pub use cluster::{
     CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Diagnosis, Health,
     KeyRotated, Leader, LeaderRequest, Member, Members, ReplaceRequest,
+};
+pub use erasure::{
+    ArchiveErasure, ERASURE_INDEXES_MAX, EVENT_ERASED, EVENT_ERASURE, EntryPageWithErasures,
+    ErasedProblem, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, KeyEntryWithErasure,
+    KeyListWithErasures, KeysGetWithErasures, NodeErasure, WatchEventWithErasures, WithErasure,
 };
 pub use format::{Format, MemberFormat, WithFormat};
 pub use history::{AuthoredHistory, AuthoredVersion};

@@ -18,6 +18,7 @@ use crate::wire::{
     HEADER_TIMESTAMP, HEADER_TREE_SIZE, Health, HexHash, History, InclusionProof, KeyList,
     KeysGetRequest, KeysGetResponse, LedgerInfo, Proof, ProofWanted, bytes::to_members,
 };
+use crate::wire::{EntryPageWithErasures, KeysGetWithErasures, WithErasure};
 
 /// How long the client waits for a node's health. The node itself waits at most two seconds for others.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(6);
@@ -361,6 +362,12 @@ impl Head<'_> {
     }
 }
 
+/// What the node says of a version.
+pub(crate) enum Told {
+    Value { index: u64, value: Bytes, proof: Option<Proof> },
+    Erased { index: Option<u64>, erased_by: Option<u64> },
+}
+
 /// A read to be sent; see [`Client::get`].
 #[derive(Clone, Debug)]
 #[must_use = "nothing happens before `send`"]
@@ -373,22 +380,35 @@ pub struct Get<'a> {
 impl Get<'_> {
     parameters!(index at stale min_index);
 
-    /// Reads the whole value and its index, with the proof if the node sends one.
+    /// Reads the whole value and its index, with the proof if it is wanted and the node sends one.
     pub(crate) async fn send_for_proof(
         mut self,
-        wanted: ProofWanted,
-    ) -> Result<Option<(u64, Bytes, Option<Proof>)>, Error> {
-        self.call.header(HEADER_PROVE, &wanted.to_string())?;
+        wanted: Option<ProofWanted>,
+    ) -> Result<Option<Told>, Error> {
+        if let Some(wanted) = wanted {
+            self.call.header(HEADER_PROVE, &wanted.to_string())?;
+        }
+        self.call.takes_erased = true;
         let Some(mut answer) = self.client.version(&self.call).await? else {
             return Ok(None);
         };
+        if answer.status == reqwest::StatusCode::GONE {
+            let problem = super::read_problem(answer.status, &answer.body);
+            if problem.error_code() != Some(crate::code::ErrorCode::Erased) {
+                return Err(Error::Server(Box::new(problem)));
+            }
+            let fields: serde_json::Value =
+                serde_json::from_slice(&answer.body).unwrap_or_default();
+            let (index, erased_by) = (fields["index"].as_u64(), fields["erased_by"].as_u64());
+            return Ok(Some(Told::Erased { index, erased_by }));
+        }
         let mut proof = None;
         if answer.headers.contains_key(HEADER_PROOF_LENGTH) {
             let length = answer.parsed::<usize>(HEADER_PROOF_LENGTH)?.min(answer.body.len());
             let read = crate::wire::json::from_slice(&answer.body.split_to(length));
             proof = Some(read.map_err(|error| not_understood(&self.call, &error))?);
         }
-        Ok(Some((ValueHead::read(&answer)?.index, answer.body, proof)))
+        Ok(Some(Told::Value { index: ValueHead::read(&answer)?.index, value: answer.body, proof }))
     }
 
     /// Only these bytes of the value.
@@ -400,7 +420,7 @@ impl Get<'_> {
     /// Sends the request, and again if a retry is safe. `None` if the node has no such version, or a tombstone.
     ///
     /// # Errors
-    /// See [`Error`].
+    /// See [`Error`]. The code is `erased` if the node says so.
     pub async fn send(mut self) -> Result<Option<Value>, Error> {
         if let Some(range) = &self.range {
             let Some(last) = range.end.checked_sub(1).filter(|last| *last >= range.start) else {
@@ -460,12 +480,22 @@ impl Read<'_, AuthoredHistory> {
     parameters!(limit cursor);
 }
 
-impl Read<'_, EntryView> {
+impl<'a> Read<'a, EntryView> {
     parameters!(raw);
+
+    /// Also tells which entry erased the value, if one did. Call it last.
+    pub fn with_erasures(self) -> Read<'a, WithErasure<EntryView>> {
+        self.client.read(self.call)
+    }
 }
 
-impl Read<'_, EntryPage> {
+impl<'a> Read<'a, EntryPage> {
     parameters!(limit raw);
+
+    /// Also tells which entries are erased. Call it last.
+    pub fn with_erasures(self) -> Read<'a, EntryPageWithErasures> {
+        self.client.read(self.call)
+    }
 }
 
 impl Read<'_, KeyList> {
@@ -513,6 +543,15 @@ impl KeysGet<'_> {
     /// # Errors
     /// See [`Error`].
     pub async fn send(mut self) -> Result<KeysGetResponse, Error> {
+        self.call.json(&self.request)?;
+        self.client.call_json(&self.call, Safety::Read).await
+    }
+
+    /// As [`KeysGet::send`], and tells which versions are erased. There, such a put only lacks its value.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn send_with_erasures(mut self) -> Result<KeysGetWithErasures, Error> {
         self.call.json(&self.request)?;
         self.client.call_json(&self.call, Safety::Read).await
     }

@@ -51,6 +51,19 @@ pub enum EntryError {
 /// # Errors
 /// See [`EntryError`]. A leaf of a later format is refused as [`EntryError::Leaf`] with [`LeafError::is_unknown`].
 pub fn check_entry(entry: &EntryView) -> Result<Hash, EntryError> {
+    check(entry, false)
+}
+
+/// As [`check_entry`], for a put that the node calls erased: it must have no salt, metadata or value. Whether an erasure
+/// covers it is not checked.
+///
+/// # Errors
+/// As [`check_entry`].
+pub fn check_erased_entry(entry: &EntryView) -> Result<Hash, EntryError> {
+    check(entry, true)
+}
+
+fn check(entry: &EntryView, is_erased: bool) -> Result<Hash, EntryError> {
     let index = entry.index;
     let bytes_error = |source| EntryError::Bytes { index, source };
     let leaf_error = |source| EntryError::Leaf { index, source };
@@ -80,16 +93,20 @@ pub fn check_entry(entry: &EntryView) -> Result<Hash, EntryError> {
         ("prev", entry.prev == prev(leaf.prev)),
         ("transaction", entry.transaction == transaction(&leaf)),
         ("author", author == leaf.author),
+        ("erased_by", !is_erased || leaf.kind == LeafKind::Put && entry.salt_base64.is_none()),
     ];
     if let Some((member, _)) = parts.into_iter().find(|(_, holds)| !holds) {
         return Err(EntryError::Mismatch { index, member });
     }
+    let stored = entry.value.is_some() || entry.value_base64.is_some();
+    if (is_erased || leaf.kind == LeafKind::System)
+        && (stored || !entry.metadata.is_empty() || entry.content_type.is_some())
+    {
+        return Err(EntryError::Mismatch { index, member: "value" });
+    }
     match leaf.kind {
+        LeafKind::Put if is_erased => {}
         LeafKind::System => {
-            let stored = entry.value.is_some() || entry.value_base64.is_some();
-            if stored || !entry.metadata.is_empty() || entry.content_type.is_some() {
-                return Err(EntryError::Mismatch { index, member: "value" });
-            }
             if let Some(body) = &entry.body_base64
                 && from_base64("body", body).map_err(bytes_error)? != leaf.body
             {

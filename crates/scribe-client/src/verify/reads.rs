@@ -6,6 +6,7 @@ use scribe_proof::answer::Version;
 use scribe_proof::{Entry, Included, LeafKind, Receipt};
 
 use super::{IncludedValue, VerifyingClient, not_missing, signed};
+use crate::client::Told;
 use crate::error::{Error, VerificationError};
 use crate::wire::{At, Proof, ProofConsistency, RECEIPTS_MAX};
 
@@ -16,7 +17,7 @@ impl VerifyingClient {
     /// Reads the version of `key` that the node calls current, and verifies that `key` has it. `None` is not proved.
     ///
     /// # Errors
-    /// [`Error::Verification`], or why the call failed.
+    /// [`Error::Erased`], [`Error::Verification`], or why the call failed.
     pub async fn get_verified(
         &self,
         key: impl AsRef<[u8]>,
@@ -27,7 +28,7 @@ impl VerifyingClient {
     /// Reads and verifies the version of `key` at `index`. `None` is not proved.
     ///
     /// # Errors
-    /// [`Error::Verification`], or why the call failed.
+    /// [`Error::Erased`], [`Error::Verification`], or why the call failed.
     pub async fn get_version_verified(
         &self,
         key: impl AsRef<[u8]>,
@@ -62,11 +63,15 @@ impl VerifyingClient {
         if let Some(at) = at.clone() {
             get = get.at(at);
         }
-        let Some((told, value, proof)) = get.send_for_proof(self.proof_wanted(1).await).await?
-        else {
-            return Ok(None);
-        };
-        let index = index.unwrap_or(told);
+        let (told, value, proof) =
+            match get.send_for_proof(Some(self.proof_wanted(1).await)).await? {
+                None => return Ok(None),
+                Some(Told::Value { index, value, proof }) => (Some(index), Ok(value), proof),
+                Some(Told::Erased { index, erased_by }) => (index, Err(erased_by), None),
+            };
+        let index = index.or(told).ok_or_else(|| {
+            Error::UnexpectedAnswer("the node calls a version erased, and does not name it".into())
+        })?;
         let (entry, receipt) = self.prove_with(vec![(key, index)], proof).await?.swap_remove(0);
         if entry.kind != LeafKind::Put {
             return Err(VerificationError::NotAPut { index, kind: entry.kind }.into());
@@ -79,11 +84,17 @@ impl VerifyingClient {
         if !is_before {
             return Err(not_asked(index, "it is after the size or time of the read"));
         }
+        let value = match value {
+            Ok(value) => value,
+            Err(erased_by) => return Err(self.erased(&entry, erased_by).await),
+        };
+        self.expect_opening(&entry).await?;
         Ok(Some(open((entry, receipt), value)?))
     }
 
     /// The versions of `key`, newest first, without their values. Each is proved to be in the ledger. That none is
     /// missing is the node's word: [`VerifyingClient::complete_history`] proves it. The stream ends after an error.
+    /// [`VerifyingClient::erasure_of`] proves which of them are erased.
     pub fn history_verified(
         &self,
         key: impl AsRef<[u8]>,
@@ -180,14 +191,6 @@ impl VerifyingClient {
         }
         proved.push((entry, receipt));
         Ok(())
-    }
-
-    /// The node's word for the value of a put that a proof names.
-    pub(super) async fn value_of(&self, entry: &Included<Entry>) -> Result<Bytes, Error> {
-        let index = entry.index().get();
-        let told = self.client.get(&entry.key).index(index).send().await?;
-        let missing = || Error::UnexpectedAnswer(format!("the node has no value of entry {index}"));
-        told.map(|told| told.bytes).ok_or_else(missing)
     }
 }
 

@@ -3,18 +3,32 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use futures::stream::{self, BoxStream, ReadyChunks, StreamExt as _};
-use scribe_proof::LeafKind;
+use futures::stream::{self, BoxStream, ReadyChunks, StreamExt as _, TryStreamExt as _};
+use scribe_proof::erasure::Keys;
+use scribe_proof::{LeafKind, SystemKind};
 
 use super::leaves::Leaves;
 use super::reads::{Proved, not_asked, open};
 use super::{IncludedValue, VerifyingClient, not_missing};
+use crate::erased::{ErasedVersion, IncludedErasure};
 use crate::error::{Error, VerificationError};
 use crate::retry::backoff;
-use crate::wire::{Kind, RECEIPTS_MAX, WatchEvent};
+use crate::wire::{EntryView, Kind, RECEIPTS_MAX, WatchEvent, WatchEventWithErasures};
 
 /// How a leaf of the ledger's own begins, whatever its subtype: version and kind.
 const OWN_LEAF: [u8; 2] = [1, 3];
+
+/// What [`VerifiedWatch::open_with_erasures`] yields.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Watched {
+    /// A put or a delete.
+    Version(Box<IncludedValue>),
+    /// A put whose value is erased.
+    Erased(Box<ErasedVersion>),
+    /// An entry that erases values of watched keys. A program that keeps copies erases them now.
+    Erasure(Box<IncludedErasure>),
+}
 
 /// A watch to be opened; see [`VerifyingClient::watch_verified`].
 #[derive(Clone, Debug)]
@@ -64,9 +78,35 @@ impl VerifiedWatch<'_> {
 
     /// Opens the watch. After a broken connection the client resumes without a gap. The stream ends after an error.
     ///
+    /// It passes over a put once it has proved its erasure: [`open_with_erasures`](Self::open_with_erasures) shows those.
+    ///
     /// # Errors
     /// See [`Error`].
     pub async fn open(self) -> Result<BoxStream<'static, Result<IncludedValue, Error>>, Error> {
+        let versions = self.follow(false).await?.try_filter_map(|watched| {
+            std::future::ready(Ok(match watched {
+                Watched::Version(version) => Some(*version),
+                Watched::Erased(_) | Watched::Erasure(_) => None,
+            }))
+        });
+        Ok(versions.boxed())
+    }
+
+    /// As [`open`](Self::open), with the erased puts, and with each erasure of the watched keys. That no erasure is
+    /// missing is the node's word.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn open_with_erasures(
+        self,
+    ) -> Result<BoxStream<'static, Result<Watched, Error>>, Error> {
+        self.follow(true).await
+    }
+
+    async fn follow(
+        self,
+        with_erasures: bool,
+    ) -> Result<BoxStream<'static, Result<Watched, Error>>, Error> {
         let VerifiedWatch { verifying, from, prefix, until_now, is_patient } = self;
         let (client, known) = (&verifying.client, verifying.known().await);
         let (first, end) = match from {
@@ -86,10 +126,13 @@ impl VerifiedWatch<'_> {
         if is_patient {
             watch = watch.patient();
         }
+        let events = watch.open_with_erasures().await.map_err(not_missing)?;
         let following = Following {
             verifying: verifying.clone(),
-            events: watch.open().await.map_err(not_missing)?.ready_chunks(RECEIPTS_MAX),
+            events: events.ready_chunks(RECEIPTS_MAX),
             prefix,
+            with_erasures,
+            erasures: VecDeque::new(),
             end,
             known,
             seen: first,
@@ -119,12 +162,24 @@ struct Told {
     key: Vec<u8>,
     index: u64,
     value: Option<Bytes>,
+    /// Set for an erased put: the entry that the node names for it, if any.
+    erased_by: Option<Option<u64>>,
+}
+
+impl Told {
+    fn new(view: &EntryView, erased_by: Option<Option<u64>>) -> Told {
+        let (key, value) = (view.key_bytes().unwrap_or_default(), view.value_bytes().ok());
+        Told { key, index: view.index, value: value.map(Bytes::from), erased_by }
+    }
 }
 
 struct Following {
     verifying: VerifyingClient,
-    events: ReadyChunks<BoxStream<'static, Result<WatchEvent, Error>>>,
+    events: ReadyChunks<BoxStream<'static, Result<WatchEventWithErasures, Error>>>,
     prefix: Vec<u8>,
+    with_erasures: bool,
+    /// Indexes of erasure entries that were not yielded yet.
+    erasures: VecDeque<u64>,
     /// The index before which the watch ends.
     end: u64,
     /// How many entries the client knew of at the beginning.
@@ -143,8 +198,23 @@ struct Following {
 
 impl Following {
     /// After an error another call goes on at the same place.
-    async fn next(&mut self) -> Result<Option<IncludedValue>, Error> {
+    async fn next(&mut self) -> Result<Option<Watched>, Error> {
         loop {
+            if let Some(&index) = self.erasures.front()
+                && self.told.front().is_none_or(|told| index < told.index)
+            {
+                let erasure = self.verifying.erasure_verified(index).await?;
+                self.erasures.pop_front();
+                let says = &erasure.erasure;
+                if says.erases() && says.keys.overlaps(&Keys::prefix(&self.prefix)) {
+                    return Ok(Some(Watched::Erasure(Box::new(erasure))));
+                }
+                // Without a prefix, holds and the like come by, too.
+                if self.prefix.is_empty() {
+                    continue;
+                }
+                return Err(not_asked(index, "it erases no key with the prefix"));
+            }
             if self.proved.is_empty() {
                 let wanted = self.told.iter().map(|told| (&told.key[..], told.index)).collect();
                 self.proved = self.verifying.prove(wanted).await?.into();
@@ -173,18 +243,28 @@ impl Following {
         }
     }
 
-    fn take(&mut self, event: WatchEvent) {
-        self.seen = event.index().saturating_add(1);
-        if let WatchEvent::Entry(view) = event
-            && view.index < self.end
-            && view.kind != Kind::System
-        {
-            let (key, value) = (view.key_bytes().unwrap_or_default(), view.value_bytes().ok());
-            self.told.push_back(Told { key, index: view.index, value: value.map(Bytes::from) });
+    fn take(&mut self, event: WatchEventWithErasures) {
+        use WatchEventWithErasures::{Erased, Erasure, Plain};
+        let index = event.index();
+        self.seen = index.saturating_add(1);
+        let is_erasure = match event {
+            _ if index >= self.end => false,
+            Plain(WatchEvent::Entry(view)) if view.kind != Kind::System => {
+                return self.told.push_back(Told::new(&view, None));
+            }
+            Erased(view) => {
+                return self.told.push_back(Told::new(&view.version, Some(view.erased_by)));
+            }
+            Plain(WatchEvent::Entry(view)) => view.subtype == Some(SystemKind::Erasure as u16),
+            Plain(WatchEvent::Progress(_)) => false,
+            Erasure(_) => true,
+        };
+        if is_erasure && self.with_erasures {
+            self.erasures.push_back(index);
         }
     }
 
-    async fn hand_over(&mut self, proved: Proved) -> Result<IncludedValue, Error> {
+    async fn hand_over(&mut self, proved: Proved) -> Result<Watched, Error> {
         let (entry, index) = (&proved.0, proved.0.index().get());
         if !entry.key.starts_with(&self.prefix) {
             return Err(not_asked(index, "its key has another prefix"));
@@ -192,15 +272,22 @@ impl Following {
         if self.prefix.is_empty() {
             self.account(index).await?;
         }
-        let value = match self.told.front().and_then(|told| told.value.clone()) {
-            _ if entry.kind == LeafKind::Delete => Bytes::new(),
-            Some(value) => value,
-            None => self.verifying.value_of(entry).await?,
+        let told = self.told.front().map(|told| (told.value.clone(), told.erased_by));
+        let value = match told.unwrap_or_default() {
+            (_, Some(erased_by)) => Err(self.verifying.erased(entry, erased_by).await),
+            _ if entry.kind == LeafKind::Delete => Ok(Bytes::new()),
+            (Some(value), _) => self.verifying.expect_opening(entry).await.map(|()| value),
+            (None, _) => self.verifying.value_of(entry).await,
+        };
+        let watched = match value {
+            Ok(value) => Watched::Version(Box::new(open(proved, value)?)),
+            Err(Error::Erased(erased)) => Watched::Erased(erased),
+            Err(error) => return Err(error),
         };
         self.told.pop_front();
         self.proved.pop_front();
         self.accounted = index + 1;
-        Ok(open(proved, value)?)
+        Ok(watched)
     }
 
     /// Proves that the watch passed over only the ledger's own entries before `end`.

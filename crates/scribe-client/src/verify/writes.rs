@@ -162,11 +162,16 @@ impl VerifyingClient {
         let proved = self
             .prove_with(wanted, proof)
             .await
-            .map_err(|error| unproved(error, idempotency_key))?;
+            .map_err(|error| unproved(error, idempotency_key.clone()))?;
         // For each key, the size up to its newest write so far.
         let mut after = BTreeMap::<&[u8], u64>::new();
         let mut written = Vec::with_capacity(writes.len());
         for ((sent, told), proved) in writes.iter().zip(proved) {
+            // An erasure may have come between the write and its receipt.
+            self.expect_opening(&proved.0).await.map_err(|error| match error {
+                Error::Erased(_) => error,
+                error => unproved(error, idempotency_key.clone()),
+            })?;
             let version = sent.compare(proved, told.leaf_hash)?;
             let least = after.entry(&sent.key).or_insert(known);
             if told.is_new && told.index < *least {

@@ -39,6 +39,9 @@ pub struct AuthoredVersion {
     /// Whether the caller may not read the value. Then `value_length` is 0, and `content_type` is absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub redacted: bool,
+    /// The first entry that erases the value. Then `value_length` is 0, and `content_type` is absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erased_by: Option<u64>,
 }
 
 impl AuthoredVersion {
@@ -46,7 +49,7 @@ impl AuthoredVersion {
     pub fn new(version: Version, author: &[u8]) -> Self {
         let (author, author_base64) =
             if author.is_empty() { (None, None) } else { to_members(author) };
-        Self { version, author, author_base64, redacted: false }
+        Self { version, author, author_base64, redacted: false, erased_by: None }
     }
 
     /// Removes all that the leaf does not show.

@@ -73,6 +73,7 @@ pub fn render(node: &Node) -> String {
     );
     metric(out, "scribe_disk_full 1 while writes are refused for lack of space", node.disk_full());
     archive(out, node);
+    erasures(out, node);
     metric(
         out,
         "scribe_clock_ahead_seconds This machine's clock minus the ledger's time",
@@ -87,6 +88,30 @@ pub fn render(node: &Node) -> String {
     cluster(out, node);
     outside_witnesses(out, node);
     text
+}
+
+fn erasures(out: &mut String, node: &Node) {
+    let stats = node.erasure_stats();
+    for (head, value) in [
+        (
+            "scribe_erasure_pending_seconds Age of the oldest erasure that is not done; 0 without one",
+            node.erasure_pending().as_secs(),
+        ),
+        (
+            "scribe_erasure_rewritten_bytes_total Bytes of segments that erasures rewrote on this node",
+            load(&stats.rewritten_bytes),
+        ),
+        (
+            "scribe_erasure_archive_rewritten_bytes_total Bytes of the archive that this node rewrote for erasures",
+            load(&stats.archive_rewritten_bytes),
+        ),
+        (
+            "scribe_retention_stopped 1 while retention waits for `scribe retention run`",
+            node.retention_problem().is_some().into(),
+        ),
+    ] {
+        metric(out, head, value);
+    }
 }
 
 /// Damage found, and what became of it.

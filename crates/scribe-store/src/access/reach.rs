@@ -1,6 +1,7 @@
 //! Which keys a name covers.
 
 use scribe_client::wire::Principal;
+use scribe_proof::erasure::Keys;
 use scribe_proof::readable::show_key;
 
 use super::not_allowed::NotAllowed;
@@ -54,6 +55,17 @@ pub fn may_read_range(principal: &Principal, range: &KeyRange<'_>) -> bool {
 /// Whether the principal may write this key.
 pub fn may_write(principal: &Principal, key: &[u8]) -> bool {
     principal.write_all || principal.write.iter().any(|name| covers_key(name, key))
+}
+
+/// The keys that a name covers.
+pub fn keys_of(name: &str) -> Keys {
+    if name.ends_with('/') { Keys::prefix(name.as_bytes()) } else { Keys::one(name.as_bytes()) }
+}
+
+/// Whether the principal may read or write at least one of these keys.
+pub fn reaches_into(principal: &Principal, keys: &Keys) -> bool {
+    let mut names = principal.read.iter().chain(&principal.write);
+    principal.read_all || principal.write_all || names.any(|name| keys_of(name).overlaps(keys))
 }
 
 /// Why the principal may not write this key.

@@ -19,7 +19,7 @@ const MORE: &str = "there are older versions: --all lists them";
 ///
 /// Each line has the version's index, time, kind, length and leaf hash, and its author if it was written with a
 /// token: `scribe access list` has the principals' names. A deletion is a version too. With --output json, each line is a
-/// JSON object.
+/// JSON object. An erased version has `erased by INDEX` in the place of its length.
 ///
 /// With --proved, the command verifies each version and that none is missing. It prints as of how many entries that is
 /// true. Only a value proves its length, so that column is `-`.
@@ -79,9 +79,10 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             let author = from_members("author", author, authored.author_base64.as_deref());
             // A script may take the last column for the leaf hash.
             let author = author.ok().filter(|_| with_author);
-            let length = match authored.redacted {
-                true => "-".to_owned(),
-                false => format!("{} bytes", version.value_length),
+            let length = match (authored.erased_by, authored.redacted) {
+                (Some(by), _) => format!("erased by {by}"),
+                (None, true) => "-".to_owned(),
+                (None, false) => format!("{} bytes", version.value_length),
             };
             let text = format!(
                 "{}\t{}\t{}\t{length}\t{}{}",
@@ -122,7 +123,7 @@ async fn complete(
     }
     for versions in found.versions.chunks(PAGE_LIMIT_MAX) {
         for entry in verifying.entries_verified(versions).await? {
-            print_proved(&entry, output)?;
+            print_proved(verifying, &entry, output).await?;
         }
     }
     let which = if found.has_more { "the newest" } else { "all" };
@@ -145,7 +146,7 @@ async fn included(
             say(MORE);
             return Ok(());
         }
-        print_proved(&entry, output)?;
+        print_proved(verifying, &entry, output).await?;
         count += 1;
     }
     if count == 0 {
@@ -156,14 +157,22 @@ async fn included(
     Ok(())
 }
 
-fn print_proved(entry: &Included<Entry>, output: Output) -> Result<(), Failure> {
+async fn print_proved(
+    verifying: &VerifyingClient,
+    entry: &Included<Entry>,
+    output: Output,
+) -> Result<(), Failure> {
+    let (length, json) = match verifying.erasure_of(entry).await? {
+        Some(erased) => (format!("erased by {}", erased.erased_by()), ProvedEntry::erased(&erased)),
+        None => ("-".to_owned(), ProvedEntry::new(entry)),
+    };
     let text = format!(
-        "{}\t{}\t{}\t-\t{}{}",
+        "{}\t{}\t{}\t{length}\t{}{}",
         entry.index(),
         show_time(entry.timestamp_ms),
         show_kind(entry.kind.into()),
         entry.leaf_hash.to_hex(),
         show_author(&entry.author)
     );
-    output.print(text, &ProvedEntry::new(entry))
+    output.print(text, &json)
 }

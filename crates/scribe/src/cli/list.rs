@@ -18,7 +18,7 @@ const MORE: &str = "there are more keys: --all lists them";
 ///
 /// Each line has the index of the key's newest version, a tab, and the key. A key with invisible characters is
 /// printed in quotes with escapes, a key that is not text as base64:…; every command reads these forms. The list is
-/// one consistent view. With --output json, each line is a JSON object.
+/// one consistent view. With --output json, each line is a JSON object. A key whose value is erased is listed until it is deleted.
 ///
 /// With --proved, the command verifies that these are the keys and their newest indexes, and that none is missing. It
 /// prints as of how many entries that is true. `scribe prove --prefix` writes such a proof to a file.

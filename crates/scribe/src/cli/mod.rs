@@ -18,12 +18,15 @@ mod convert;
 mod delete;
 mod demo;
 mod diagnose;
+mod erase;
+mod erasure;
 mod export;
 mod find;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
 mod get;
 mod history;
+mod hold;
 mod import;
 mod index;
 mod keygen;
@@ -39,6 +42,7 @@ mod prove;
 mod put;
 mod repair;
 mod restore;
+mod retention;
 mod serve;
 pub mod settings;
 mod terminal;
@@ -83,9 +87,10 @@ struct CommandLine {
 }
 
 /// The headings in the help, each with its first command. A group ends where the next one begins in [`Verb`].
-const GROUPS: [(&str, &str); 5] = [
+const GROUPS: [(&str, &str); 6] = [
     ("Write and read", "put"),
     ("Prove and check", "prove"),
+    ("Erase", "erase"),
     ("Run a ledger", "serve"),
     ("Move data", "convert"),
     ("Tools", "top"),
@@ -109,6 +114,10 @@ enum Verb {
     Audit(audit::Arguments),
     Monitor(monitor::Arguments),
     Witness(Box<witness::Arguments>),
+    Erase(Box<erase::Arguments>),
+    Erasure(Box<erasure::Arguments>),
+    Hold(Box<hold::Arguments>),
+    Retention(Box<retention::Arguments>),
     Serve(Box<serve::Arguments>),
     Demo(demo::Arguments),
     CheckConfig(Box<check_config::Arguments>),
@@ -185,6 +194,10 @@ async fn run(verb: Verb) -> Result<(), Failure> {
         Verb::List(arguments) => list::run(arguments).await,
         Verb::Find(arguments) => find::run(arguments).await,
         Verb::Index(arguments) => index::run(arguments).await,
+        Verb::Erase(arguments) => erase::run(*arguments).await,
+        Verb::Erasure(arguments) => erasure::run(*arguments).await,
+        Verb::Hold(arguments) => hold::run(*arguments).await,
+        Verb::Retention(arguments) => retention::run(*arguments).await,
         Verb::Demo(arguments) => demo::run(arguments).await,
         Verb::Watch(arguments) => watch::run(arguments).await,
         Verb::Prove(arguments) => prove::run(arguments).await,

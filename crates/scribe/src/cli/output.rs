@@ -238,6 +238,8 @@ impl From<scribe_client::Error> for Failure {
                 Failure::verification(format!("verification failed: {error}"))
             }
             Error::InvalidArgument(message) => Failure::user(message),
+            Error::Erased(ref erased) => Failure::user(format!("{error}; that is proved"))
+                .hint(format!("`scribe erasure status {}` says when and why", erased.erased_by())),
             Error::OutcomeUnknown { idempotency_key, last } => {
                 let failure = Failure::unexpected(format!(
                     "the outcome is unknown, the entry may have been appended: {last}"

@@ -392,6 +392,12 @@ fn expect_entry(receipt: &Receipt, key: &[u8]) -> Result<u64, Failure> {
             show_key(key)
         )));
     }
+    if leaf.kind == scribe_proof::LeafKind::Put && receipt.opening.is_none() {
+        say(format_args!(
+            "note: the receipt of entry {} has no salt, as after an erasure: it proves the entry, and no value",
+            receipt.index
+        ));
+    }
     Ok(leaf.timestamp_ms)
 }
 

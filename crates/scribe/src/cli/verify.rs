@@ -1,6 +1,7 @@
 //! `scribe verify`: verifies receipts, evidence files and checkpoints offline.
 
 mod answers;
+mod erasure;
 mod evidence;
 mod results;
 
@@ -44,6 +45,9 @@ const HEAD_LENGTH: u64 = 64 * 1_024;
 /// An evidence file (`scribe prove --where`) has all results of a question, and proves that there are no others. The
 /// question is printed. Compare it, or pass --prefix, --where, --all, --from and --until. --csv writes the results.
 ///
+/// With --erasure, the command verifies that an erasure covers the receipt's entry; with --done, that the ledger reported
+/// it as carried out. `scribe erase --out-dir` writes both files. The receipt of an erasure can be verified by itself, too.
+///
 /// With --old, --new and --proof, the command verifies that the newer checkpoint extends the older one: no entry was
 /// changed or removed.
 ///
@@ -58,6 +62,9 @@ const HEAD_LENGTH: u64 = 64 * 1_024;
 
 Example: an auditor's file, with a table of its results
   $ scribe verify march.evidence --policy policy.txt --csv march.csv --column verb
+
+Example: the value of an old receipt was erased, and is not lost
+  $ scribe verify old.proof --erasure T-17/erasure.proof --done T-17/done.proof --vkey \"$VKEY\"
 
 Example: no entry was rewritten between yesterday (1000 entries) and today (2000 entries)
   $ curl -s 'http://127.0.0.1:8001/v1/proofs/consistency?old=1000&new=2000' > proof.json
@@ -107,6 +114,12 @@ pub struct Arguments {
     /// Write each result of a valid evidence file as INDEX.tlog-proof and INDEX.value, for other verifiers
     #[arg(long, value_name = "DIR", conflicts_with = "old")]
     out_dir: Option<PathBuf>,
+    /// Fail unless an erasure in this file covers the entry: erasure.proof or erasures.jsonl
+    #[arg(long, value_name = "FILE", conflicts_with = "old")]
+    erasure: Option<PathBuf>,
+    /// Fail unless this receipt reports the erasure as carried out
+    #[arg(long, value_name = "FILE", conflicts_with = "old")]
+    done: Option<PathBuf>,
     /// File with the older checkpoint
     #[arg(long, value_name = "FILE", requires_all = ["new", "proof"])]
     old: Option<PathBuf>,
@@ -149,6 +162,7 @@ fn verify_receipt(
     (&file).take(HEAD_LENGTH).read_to_end(&mut head).map_err(unread)?;
     let input = head.chain(file);
     if evidence::begins(&head) {
+        expect_no_erasure(arguments, path)?;
         return evidence::verify(arguments, path, input, trust.as_ref(), output);
     }
     let text = proof_text(path, input, ANSWER_LENGTH_MAX as u64)?;
@@ -156,6 +170,7 @@ fn verify_receipt(
     // The parser leaves the checkpoint at the end to the verifier, which would call an editor's change there damage.
     let ends_as_written = text.strip_prefix(text.trim_end()) == Some("\n");
     if ends_as_written && let Ok(answer) = Answer::parse(&text) {
+        expect_no_erasure(arguments, path)?;
         return answers::verify(arguments, path, &answer, trust.as_ref(), output);
     }
     if let Some((_, found)) = changed_on_its_way(&text, Answer::parse) {
@@ -177,6 +192,8 @@ fn verify_receipt(
     })?;
     let entry = receipt.verify(trust.as_ref()).map_err(|error| mismatch(path, &error))?;
 
+    let erased = erasure::verify(arguments, &receipt, &entry, trust.as_ref())?;
+
     // The entry is in the ledger. It is printed also if the other checks fail, so that the user sees what the receipt
     // proves.
     let checks = check_entry(arguments, &entry);
@@ -189,12 +206,26 @@ fn verify_receipt(
         (Err(_), _) => "DOES NOT MATCH",
     };
     let value_checked = checks.is_ok() && arguments.value.is_some();
-    let report = Report::new(&entry, verdict, checks.is_ok(), value_checked);
+    let mut report = Report::new(&entry, verdict, checks.is_ok(), value_checked);
+    if let Some(erased) = erased.filter(|_| checks.is_ok()) {
+        (report.verdict, report.erasure) =
+            (format!("valid: {}", erased.statement), Some(erased.view));
+    }
     output.print(report.to_text(), &report)?;
     checks.map_err(|error| match error {
         Check::Mismatch(error) => mismatch(path, &error),
         Check::Failed(failure) | Check::Unread(failure) => failure,
     })
+}
+
+fn expect_no_erasure(arguments: &Arguments, path: &Path) -> Result<(), Failure> {
+    match arguments.erasure.is_some() || arguments.done.is_some() {
+        true => Err(Failure::user(format!(
+            "--erasure and --done go with the receipt of one entry, and `{}` is none",
+            path.display()
+        ))),
+        false => Ok(()),
+    }
 }
 
 /// Refuses the flags of an evidence file for another proof, and a part of a search.
@@ -345,10 +376,12 @@ struct Report {
     tree_size: u64,
     root_hash: String,
     cosigners: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    erasure: Option<scribe_client::wire::ErasureView>,
     #[serde(skip)]
     shown_key: String,
     #[serde(skip)]
-    verdict: &'static str,
+    verdict: String,
 }
 
 impl Report {
@@ -374,8 +407,9 @@ impl Report {
             tree_size: included.tree_size().get(),
             root_hash: included.root().to_hex(),
             cosigners: included.cosigners().iter().map(|cosigner| cosigner.name.clone()).collect(),
+            erasure: None,
             shown_key: show_key(&entry.key),
-            verdict,
+            verdict: verdict.to_owned(),
         }
     }
 

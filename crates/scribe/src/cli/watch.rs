@@ -5,9 +5,11 @@ use std::ffi::OsString;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use scribe_client::Error;
-use scribe_client::wire::{EntryView, Kind, WatchEvent};
+use scribe_client::verify::Watched;
+use scribe_client::wire::{EntryView, ErasureView, Kind, WatchEvent, WatchEventWithErasures};
 
 use super::args::{ClientArgs, read_key};
+use super::common::erasures::in_words;
 use super::common::proved::{ProofArgs, ProvedEntry};
 use super::output::{Failure, say, show_key, show_kind, show_time};
 
@@ -16,6 +18,9 @@ use super::output::{Failure, say, show_key, show_kind, show_time};
 /// Prints every entry in ledger order until you stop it, and reconnects without a gap, however long the node is away. It
 /// starts at --from, or with the next new entry. To continue later, pass the last printed index plus one. With --output json, each line is a
 /// JSON object with the value, if that has at most 64 KiB.
+///
+/// An erased put has `erased by INDEX` in the place of its length, and `erased_by` in JSON. With --prefix or --proved, a note
+/// on stderr tells of each erasure of the watched keys.
 ///
 /// With --proved, the command verifies each put and delete before it prints it, with its whole value. It leaves out the
 /// ledger's own entries. Without --prefix it also verifies that no entry is missing.
@@ -57,13 +62,34 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             watch = watch.from(from);
         }
         let watch = if arguments.until_now { watch.until_now() } else { watch.patient() };
-        let mut entries = watch.open().await?;
+        let mut entries = watch.open_with_erasures().await?;
         while left > 0
-            && let Some(entry) = next(&mut entries, &arguments).await?
+            && let Some(watched) = next(&mut entries, &arguments).await?
         {
-            let (index, length) = (entry.index().get(), entry.value.len() as u64);
-            let text = line(index, entry.timestamp_ms, entry.kind.into(), length, &entry.key);
-            output.print(text, &ProvedEntry::with_value(&entry))?;
+            let (entry, length, json) = match &watched {
+                Watched::Version(version) => {
+                    let length = show_length(version.value.len() as u64, None);
+                    (&version.entry, length, ProvedEntry::with_value(version))
+                }
+                Watched::Erased(erased) => {
+                    let length = show_length(0, Some(erased.erased_by()));
+                    (&erased.entry, length, ProvedEntry::erased(erased))
+                }
+                Watched::Erasure(found) => {
+                    let (entry, index) = (&found.entry, found.entry.index().get());
+                    note(&ErasureView::new(
+                        index,
+                        entry.timestamp_ms,
+                        &entry.author,
+                        &found.erasure,
+                    ));
+                    continue;
+                }
+                _ => continue,
+            };
+            let index = entry.index().get();
+            let text = line(index, entry.timestamp_ms, entry.kind.into(), &length, &entry.key);
+            output.print(text, &json)?;
             left -= 1;
         }
         return Ok(());
@@ -79,16 +105,23 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         true => (watch, size.send().await?.tree_size),
         false => (watch.patient(), u64::MAX),
     };
-    let (mut events, mut seen) = (watch.open().await?, arguments.from.unwrap_or(0));
+    let (mut events, mut seen) = (watch.open_with_erasures().await?, arguments.from.unwrap_or(0));
     while left > 0 && seen < end {
         let event = next(&mut events, &arguments).await?;
         let event = event.ok_or_else(|| Failure::unexpected("the node ended the watch"))?;
         seen = event.index().saturating_add(1);
-        if let WatchEvent::Entry(entry) = event
-            && entry.index < end
-        {
-            output.print(show_entry(&entry)?, entry.as_ref())?;
-            left -= 1;
+        match event {
+            _ if seen > end => {}
+            WatchEventWithErasures::Plain(WatchEvent::Entry(entry)) => {
+                output.print(show_entry(&entry, None)?, &entry)?;
+                left -= 1;
+            }
+            WatchEventWithErasures::Erased(entry) => {
+                output.print(show_entry(&entry.version, entry.erased_by)?, &entry)?;
+                left -= 1;
+            }
+            WatchEventWithErasures::Erasure(erasure) => note(&erasure),
+            _ => {}
         }
     }
     Ok(())
@@ -114,21 +147,27 @@ async fn next<T>(
     }
 }
 
-fn show_entry(entry: &EntryView) -> Result<String, Failure> {
+/// Not on stdout: scripts take each line there for a version of a watched key.
+fn note(erasure: &ErasureView) {
+    say(format_args!("note: entry {} says: {}", erasure.index, in_words(erasure)));
+}
+
+fn show_length(value_length: u64, erased_by: Option<u64>) -> String {
+    erased_by.map_or_else(|| format!("{value_length} bytes"), |by| format!("erased by {by}"))
+}
+
+fn show_entry(entry: &EntryView, erased_by: Option<u64>) -> Result<String, Failure> {
     let key = match entry.kind {
         Kind::System => Vec::new(),
         _ => entry
             .key_bytes()
             .map_err(|error| Failure::unexpected(format!("unexpected answer: {error}")))?,
     };
-    Ok(line(entry.index, entry.timestamp_ms, entry.kind, entry.value_length, &key))
+    let length = show_length(entry.value_length, erased_by);
+    Ok(line(entry.index, entry.timestamp_ms, entry.kind, &length, &key))
 }
 
-fn line(index: u64, timestamp_ms: u64, kind: Kind, value_length: u64, key: &[u8]) -> String {
+fn line(index: u64, timestamp_ms: u64, kind: Kind, length: &str, key: &[u8]) -> String {
     let key = if kind == Kind::System { String::new() } else { show_key(key) };
-    format!(
-        "{index}\t{}\t{}\t{value_length} bytes\t{key}",
-        show_time(timestamp_ms),
-        show_kind(kind)
-    )
+    format!("{index}\t{}\t{}\t{length}\t{key}", show_time(timestamp_ms), show_kind(kind))
 }

@@ -80,6 +80,24 @@ impl Deref for App {
     }
 }
 
+/// Evaluates a read, and once more after a read barrier if it finds damage. A node may have fetched a segment with erased
+/// values, and not yet have applied the entry that erases them.
+macro_rules! caught_up {
+    ($app:expr, $read:expr) => {{
+        let mut is_first = true;
+        loop {
+            let read: Result<_, ApiError> = $read;
+            let is_damaged = matches!(&read, Err(error) if error.is_damage());
+            if !(is_damaged && std::mem::take(&mut is_first))
+                || Box::pin($app.node.barrier()).await.is_err()
+            {
+                break read;
+            }
+        }
+    }};
+}
+pub(crate) use caught_up;
+
 /// The tree size that a read sees: `at`, or the newest one for `consistency`. Waits for `Scribe-Min-Index`.
 ///
 /// # Errors

@@ -219,6 +219,7 @@ async fn every_client_may_do_exactly_what_its_rights_say() {
                 ("GET", "/v1/ledger", any),
                 ("GET", "/v1/entries/0", any),
                 ("GET", "/v1/entries", may.read_all),
+                ("GET", "/v1/erasures", any),
                 ("GET", "/v1/cluster", may.status),
                 ("GET", "/v1/cluster/members", may.status),
                 ("GET", "/v1/cluster/leader", may.status),

@@ -19,8 +19,8 @@ fn help_of_every_verb() {
     let verbs = names(&command);
     assert_eq!(
         verbs.join(" "),
-        "put get delete transaction append history list find watch prove verify checkpoint policy audit monitor witness serve demo check-config access index \
-         cluster archive restore repair diagnose convert import export postgres top bench keygen completions man"
+        "put get delete transaction append history list find watch prove verify checkpoint policy audit monitor witness \
+         erase erasure hold retention serve demo check-config access index cluster archive restore repair diagnose convert import export postgres top bench keygen completions man"
     );
     insta::assert_snapshot!("help", help_of(&[]));
     for verb in &verbs {
@@ -43,10 +43,12 @@ fn help_of_every_verb() {
     for verb in &access {
         insta::assert_snapshot!(format!("help-access-{verb}"), help_of(&["access", verb]));
     }
-    for verb in &names(command.find_subcommand("postgres").expect("verb")) {
-        let help = help_of(&["postgres", verb]);
-        assert!(help.contains("Example"), "`scribe postgres {verb} --help` has no example");
-        insta::assert_snapshot!(format!("help-postgres-{verb}"), help);
+    for group in ["postgres", "erasure", "hold", "retention"] {
+        for verb in &names(command.find_subcommand(group).expect("verb")) {
+            let help = help_of(&[group, verb]);
+            assert!(help.contains("Example"), "`scribe {group} {verb} --help` has no example");
+            insta::assert_snapshot!(format!("help-{group}-{verb}"), help);
+        }
     }
     let policy = names(command.find_subcommand("policy").expect("verb"));
     assert_eq!(policy.join(" "), "show check update");

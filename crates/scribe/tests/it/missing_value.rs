@@ -45,6 +45,16 @@ async fn entry_without_its_value_is_damage_for_import_read_and_export() {
     assert_eq!(node.latest(b"kept", size).unwrap().unwrap().value(), "paid 50");
     let server = TestServer::over(&node).await;
     let url = format!("http://{}", server.addr);
+    // No route passes the loss off as an empty or an erased value.
+    for target in
+        ["keys/lost", "keys/lost/history", "keys/lost/receipt", "keys?details=true", "entries"]
+    {
+        server.get(&format!("/v1/{target}")).await.problem(500, "damaged");
+    }
+    let many = server.post("/v1/keys:get", &serde_json::json!({ "keys": ["lost"] })).await;
+    many.problem(500, "damaged");
+    let watched = server.get("/v1/watch?from=0").await.text();
+    assert!(watched.contains("\"damaged\"") && !watched.contains("\"lost\""), "{watched}");
     is_named(run(&["export", "--out", "again", "--server", &url]));
     is_named(run(&["export", "--tiles", "tiles", "--values", "--server", &url]));
     drop(server);

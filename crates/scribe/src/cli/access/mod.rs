@@ -2,8 +2,10 @@
 
 mod apply;
 mod change;
+mod erasers;
 mod rights;
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -14,6 +16,7 @@ use scribe_client::wire::{
 use scribe_client::{Client, Token};
 
 use self::change::change;
+use self::erasers::Erasers;
 use self::rights::{Rights, sentence};
 use super::args::{OutputArgs, read_key, socket_client};
 use super::output::{Failure, Output, print_raw, say, show_key, show_time};
@@ -93,7 +96,7 @@ enum Verb {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Say whether a principal may read or write a key: exit code 0 if so, 1 if not
+    /// Say whether a principal may read, write or erase a key: exit code 0 if so, 1 if not
     Can {
         /// Its name
         name: String,
@@ -138,6 +141,7 @@ struct TokenArgs {
 enum Action {
     Read,
     Write,
+    Erase,
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
@@ -201,20 +205,23 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             if closes {
                 say("the ledger is closed now: every request needs a token, from this machine too");
             }
-            Ok(())
+            match rights.erase.is_empty() {
+                true => Ok(()),
+                false => give_erase(&client, id, name, &rights).await,
+            }
         }
         Verb::Change { name, rights } => {
-            let mut said = String::new();
+            let (mut said, mut found) = (String::new(), 0);
             let (_, changed) = change(&client, true, |access| {
                 let (id, mut principal) = find(access, &name)?;
                 rights.give(&mut principal);
-                said = format!("p{id} is {}", sentence(&principal));
+                (said, found) = (format!("p{id} is {}", sentence(&principal)), id);
                 Ok(vec![AccessChange::Set { id, principal }])
             })
             .await?;
             say(said);
             say(in_force(&changed));
-            Ok(())
+            give_erase(&client, found, &name, &rights).await
         }
         Verb::Token { name, token } => {
             let (secret, stored) = new_token(&token)?;
@@ -238,13 +245,19 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             Ok(())
         }
         Verb::Revoke { name } => revoke(&client, &name).await,
-        Verb::List { output } => list(&client.access().await?, Output::new(output.output)),
+        Verb::List { output } => {
+            let (access, erasers) = (client.access().await?, Erasers::read(&client).await?);
+            list(&access, &erasers, Output::new(output.output))
+        }
         Verb::Can { name, action, key } => {
-            let (_, principal) = find(&client.access().await?, &name)?;
+            let (id, principal) = find(&client.access().await?, &name)?;
             let key = read_key(&key)?;
             let (may, verb) = match action {
                 Action::Read => (may_read(&principal, &key), "read"),
                 Action::Write => (may_write(&principal, &key), "write"),
+                Action::Erase => {
+                    (Erasers::read(&client).await?.of(id).any(|(_, keys)| keys.has(&key)), "erase")
+                }
             };
             let key = show_key(&key);
             match may {
@@ -266,6 +279,14 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             set_ledger(&client, Some(false), None).await
         }
     }
+}
+
+async fn give_erase(client: &Client, id: u64, name: &str, rights: &Rights) -> Result<(), Failure> {
+    erasers::give(client, id, &rights.erase).await.map_err(|failure| {
+        failure
+            .after(format!("`{name}` has its other rights, but those to erase are not set"))
+            .hint(format!("`scribe access change {name}` with all its rights tries again"))
+    })
 }
 
 /// Closes or opens the ledger, or sets what is public. What is `None` stays.
@@ -379,12 +400,26 @@ fn short(token: &AccessToken) -> String {
     token.sha256.to_string().chars().take(8).collect()
 }
 
-fn list(access: &Access, output: Output) -> Result<(), Failure> {
+/// The rules as JSON, with the keys that each principal may erase.
+#[derive(serde::Serialize)]
+struct Listed<'a> {
+    #[serde(flatten)]
+    access: &'a Access,
+    /// By the principal's name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    erase: BTreeMap<&'a str, Vec<String>>,
+}
+
+fn list(access: &Access, erasers: &Erasers, output: Output) -> Result<(), Failure> {
     if output.is_json() {
-        return output.print("", access);
+        let all = access.principals.iter();
+        let erase = all.map(|known| (known.principal.name.as_str(), erasers.names(known.id)));
+        let erase = erase.filter(|(_, names)| !names.is_empty()).collect();
+        return output.print("", &Listed { access, erase });
     }
     for KnownPrincipal { id, principal } in &access.principals {
-        output.print(format_args!("p{id}\t{}", sentence(principal)), &())?;
+        let (rights, erases) = (sentence(principal), erasers.in_words(*id));
+        output.print(format_args!("p{id}\t{rights}{erases}"), &())?;
         for token in &principal.tokens {
             let end = match token.expires_ms {
                 Some(expires_ms) => format!("ends {}", show_time(expires_ms)),

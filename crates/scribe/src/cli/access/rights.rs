@@ -2,7 +2,7 @@
 
 use scribe_client::wire::Principal;
 
-use crate::access::reach::in_words;
+use crate::access::reach::{check_name, in_words};
 use crate::cli::settings::units::{format_bytes, parse_bytes};
 
 /// The rights of a principal. A name that ends in / means all keys below it, any other name exactly that key.
@@ -14,6 +14,9 @@ pub(super) struct Rights {
     /// Let it put and delete these keys, such as orders/; can be repeated
     #[arg(long, value_name = "NAME")]
     write: Vec<String>,
+    /// Let it erase values of these keys for good, and delete them; can be repeated
+    #[arg(long, value_name = "NAME", value_parser = parse_name)]
+    pub(super) erase: Vec<String>,
     /// Let it read all keys
     #[arg(long, conflicts_with = "read")]
     read_all: bool,
@@ -32,6 +35,13 @@ pub(super) struct Rights {
     /// Most bytes that it may write in 24 hours, such as 10GiB
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     write_bytes: Option<u64>,
+}
+
+fn parse_name(text: &str) -> Result<String, String> {
+    match text {
+        "" => Err("an empty name would let it erase the whole ledger".to_owned()),
+        name => check_name(name).map(|()| name.to_owned()),
+    }
 }
 
 fn parse_size(text: &str) -> Result<u64, String> {

@@ -3,6 +3,8 @@
 pub(super) mod archive;
 pub(super) mod certificates;
 pub(super) mod draft;
+pub(super) mod erasing;
+pub(super) mod erasures;
 pub(super) mod evidence;
 pub(super) mod files;
 pub(super) mod members;

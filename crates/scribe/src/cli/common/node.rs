@@ -44,6 +44,7 @@ pub(crate) fn node_options(config: &Config) -> Result<NodeOptions, Failure> {
         entry_cache_bytes: config.entry_cache_bytes,
         descriptors: Descriptors::of_process(),
         scrub_bytes_per_second: config.scrub_bytes_per_second,
+        erase_bytes_per_second: config.erase_bytes_per_second,
         peer_timeouts: PeerTimeouts {
             connect_ms: config.peer_connect_ms,
             request_ms: config.peer_request_ms,

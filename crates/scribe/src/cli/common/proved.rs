@@ -91,6 +91,9 @@ pub(crate) struct ProvedEntry {
     metadata: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_length: Option<usize>,
+    /// The entry that is proved to erase the value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    erased_by: Option<u64>,
     /// Of a write: the smallest tree that has all of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     tree_size: Option<u64>,
@@ -117,6 +120,7 @@ impl ProvedEntry {
             transaction: (length != 1).then_some(TransactionPlace { position, length }),
             metadata: BTreeMap::new(),
             value_length: None,
+            erased_by: None,
             tree_size: None,
             replayed: false,
             checkpoint_size: entry.tree_size().get(),
@@ -139,6 +143,10 @@ impl ProvedEntry {
         proved.metadata = version.metadata.pairs.iter().cloned().collect();
         proved.value_length = Some(version.value.len());
         proved
+    }
+
+    pub(crate) fn erased(version: &scribe_client::ErasedVersion) -> ProvedEntry {
+        ProvedEntry { erased_by: Some(version.erased_by()), ..ProvedEntry::new(version) }
     }
 
     pub(crate) fn written(written: &Written) -> ProvedEntry {

@@ -185,6 +185,9 @@ settings! {
     "scrub_rate", Kind::Bytes(0, u64::MAX), "8MiB", tuning = true,
         "bytes per second that are read and checked in the background to find damage; 0 turns it off",
         scrub_bytes_per_second: u64 = number;
+    "erase_rate", Kind::Bytes(0, u64::MAX), "32MiB", tuning = true,
+        "bytes per second that an erasure reads and writes again, on this disk and in the archive; 0 means no limit",
+        erase_bytes_per_second: u64 = number;
     "log", Kind::Text, "info",
         "what is logged to stderr: error, warn, info, debug, trace, or a filter like info,scribe=debug",
         log: String = any_text;

@@ -13,7 +13,7 @@ use http::header::{
 use http::{HeaderValue, Response, StatusCode};
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::bytes::to_members;
-use scribe_client::wire::{MEDIA_PROBLEM, Problem};
+use scribe_client::wire::{ErasedProblem, MEDIA_PROBLEM, Problem};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafError;
 
@@ -22,7 +22,7 @@ use super::headers;
 use crate::access::not_allowed::NotAllowed;
 use crate::limits;
 use crate::node::error::ReadError;
-use crate::node::{AccessError, AdminError, AdmitError, ArchiveError, Node};
+use crate::node::{AccessError, AdminError, AdmitError, ArchiveError, Node, OrderError};
 use crate::publisher::error::PublishError;
 use crate::sequencer::error::{AppendError, Part};
 
@@ -42,6 +42,25 @@ struct Inner {
     /// Length of the value, for status 416.
     value_length: Option<usize>,
     request_unread: bool,
+    erased: Option<Erased>,
+}
+
+/// The fields that the refusal of an erased version has besides those of a [`Problem`].
+#[derive(Debug, Clone, Copy)]
+struct Erased {
+    index: LeafIndex,
+    by: LeafIndex,
+}
+
+/// A problem has only text, numbers and options: writing it as JSON cannot fail.
+fn to_json(problem: &Problem, erased: Option<Erased>) -> Vec<u8> {
+    let json = match erased {
+        None => serde_json::to_vec(problem),
+        Some(Erased { index, by }) => {
+            serde_json::to_vec(&ErasedProblem::new(problem.clone(), index.get(), by.get()))
+        }
+    };
+    json.unwrap_or_default()
 }
 
 impl ApiError {
@@ -53,11 +72,16 @@ impl ApiError {
             allow: None,
             value_length: None,
             request_unread: false,
+            erased: None,
         }))
     }
 
     pub fn code(&self) -> ErrorCode {
         self.0.code
+    }
+
+    pub(crate) fn is_damage(&self) -> bool {
+        self.0.code == ErrorCode::Damaged
     }
 
     pub fn into_problem(self) -> Problem {
@@ -179,6 +203,15 @@ impl ApiError {
         )
         .hint("its earlier versions are in its history");
         error.0.problem.current_index = Some(index);
+        error
+    }
+
+    /// The entry `by` has erased the value of the version at `index`.
+    pub(crate) fn erased(index: LeafIndex, by: LeafIndex) -> ApiError {
+        let detail = format!("the value of entry {index} was erased by entry {by}");
+        let mut error = ApiError::new(ErrorCode::Erased, detail)
+            .hint(format!("`scribe erasure status {by}` says when and why"));
+        error.0.erased = Some(Erased { index, by });
         error
     }
 
@@ -346,8 +379,12 @@ impl ApiError {
             .hint("retry with the same Idempotency-Key; without one, read the key first"),
             AppendError::Unavailable(reason) => ApiError::unavailable(reason),
             AppendError::NotAllowed(refusal) => refusal.into(),
-            AppendError::Erased => ApiError::new(ErrorCode::Erased, error.to_string()),
-            AppendError::Held { rule, .. } => ApiError::new(ErrorCode::Held, rule),
+            AppendError::Erased => ApiError::new(ErrorCode::Erased, error.to_string()).hint(
+                "nothing was appended now; a new idempotency key would write the value again",
+            ),
+            AppendError::Held { hold, rule } => ApiError::new(ErrorCode::Held, rule).hint(format!(
+                "nothing was erased; an operator ends the hold with `scribe hold end {hold}`"
+            )),
             AppendError::RateLimited { retry_after_ms, .. } => {
                 ApiError::rate_limited(format!("{error}; nothing was appended"), retry_after_ms)
             }
@@ -395,10 +432,8 @@ impl ApiError {
     }
 
     pub fn into_reply(self) -> Response<ReplyBody> {
-        let Inner { code, problem, allow, value_length, request_unread } = *self.0;
-        // The problem has only text, numbers and options: writing it as JSON cannot fail.
-        let body = serde_json::to_vec(&problem).unwrap_or_default();
-        let mut reply = Response::new(ReplyBody::full(body));
+        let Inner { code, problem, allow, value_length, request_unread, erased } = *self.0;
+        let mut reply = Response::new(ReplyBody::full(to_json(&problem, erased)));
         *reply.status_mut() =
             StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let fields = reply.headers_mut();
@@ -433,6 +468,10 @@ impl ApiError {
         if let Some(index) = problem.current_index {
             fields.insert(headers::SCRIBE_INDEX, HeaderValue::from(index));
         }
+        if let Some(erased) = erased {
+            fields.insert(headers::SCRIBE_INDEX, HeaderValue::from(erased.index.get()));
+            reply.extensions_mut().insert(erased);
+        }
         if request_unread {
             reply.extensions_mut().insert(RequestUnread);
         }
@@ -445,7 +484,7 @@ impl ApiError {
 pub(crate) fn name_request(reply: &mut Response<ReplyBody>, id: &str) -> Option<Problem> {
     let mut problem = reply.extensions_mut().remove::<Problem>()?;
     problem.request_id = Some(id.to_owned());
-    *reply.body_mut() = ReplyBody::full(serde_json::to_vec(&problem).unwrap_or_default());
+    *reply.body_mut() = ReplyBody::full(to_json(&problem, reply.extensions().get().copied()));
     // The router has counted the old body.
     reply.headers_mut().remove(http::header::CONTENT_LENGTH);
     Some(problem)
@@ -467,7 +506,7 @@ impl From<ReadError> for ApiError {
             ),
             ReadError::Unavailable(reason) => ApiError::unavailable(reason),
             ReadError::NotLeader { leader } => ApiError::not_leader(leader),
-            ReadError::Erased { .. } => ApiError::new(ErrorCode::Erased, error.to_string()),
+            ReadError::Erased { index, by } => ApiError::erased(index, by),
             ReadError::Damaged(what) => {
                 tracing::error!(%what, "a read found damage");
                 ApiError::new(ErrorCode::Damaged, "the stored bytes fail their checks on this node")
@@ -522,6 +561,16 @@ impl From<AccessError> for ApiError {
             .hint("read it again, then repeat the change"),
             AccessError::Append(error) => ApiError::from_append(error, false),
             AccessError::Read(error) => error.into(),
+        }
+    }
+}
+
+impl From<OrderError> for ApiError {
+    fn from(error: OrderError) -> ApiError {
+        match error {
+            OrderError::Append(error) => ApiError::from_append(error, false),
+            OrderError::Read(error) => error.into(),
+            OrderError::Admin(error) => error.into(),
         }
     }
 }

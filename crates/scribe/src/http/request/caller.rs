@@ -50,6 +50,10 @@ pub(crate) enum Needs {
     Receipts,
     /// A right to write; the handler judges the keys.
     Write,
+    /// Any token, or a ledger whose names are public; the handler judges the keys of each erasure entry.
+    Erasures,
+    /// Any token, or an operator; the handler judges the right to erase.
+    Erase,
     /// The right `status`.
     Status,
     /// An operator of a member's machine.
@@ -72,6 +76,10 @@ impl Needs {
             Needs::List => Some("Needs `read` for each key, or `audit`."),
             Needs::Receipts => Some("Needs `read` for each key, or the index of an own entry."),
             Needs::Write => Some("Needs `write` for each key."),
+            Needs::Erasures => Some(
+                "Needs `audit`, or a right to one of the entry's keys, or a ledger whose names are public.",
+            ),
+            Needs::Erase => Some("For operators. A principal may erase where it has `erase`."),
             Needs::Status => Some("Needs `status`."),
             Needs::Operator => Some("Only for operators of a member's machine."),
         }
@@ -269,7 +277,7 @@ impl Caller {
         match needs {
             Needs::Nothing => true,
             Needs::Hashes => self.rules.public() >= Public::Proofs,
-            Needs::Names | Needs::Answers => self.rules.public() >= Public::Names,
+            Needs::Names | Needs::Answers | Needs::Erasures => self.rules.public() >= Public::Names,
             _ => !self.rules.is_closed(),
         }
     }
@@ -296,6 +304,7 @@ impl Caller {
         };
         let right = match needs {
             Needs::Nothing | Needs::Hashes | Needs::Receipts | Needs::Answers => return Ok(()),
+            Needs::Erasures | Needs::Erase => return Ok(()),
             _ if self.rules.is_closed() && self.is_public(needs) => return Ok(()),
             Needs::Names if principal.audit || principal.read_all => return Ok(()),
             Needs::Names => "`audit` or all keys to read",

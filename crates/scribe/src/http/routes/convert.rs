@@ -4,6 +4,7 @@ use bytes::Bytes;
 use scribe_client::wire::bytes::{to_base64, to_members};
 use scribe_client::wire::{
     self, EntryView, HexHash, Kind, PrevView, TransactionEntry, TransactionPlace, Version,
+    WithErasure,
 };
 use scribe_proof::hash::Hash;
 use scribe_proof::index::LeafIndex;
@@ -11,7 +12,7 @@ use scribe_proof::leaf::{Leaf, LeafKind, Metadata, Prev};
 
 use crate::http::reply::error::ApiError;
 use crate::http::request::key_path;
-use crate::node::Entry;
+use crate::node::{Entry, ReadError};
 use crate::sequencer::{Appended, Condition, Operation, TransactionAppended, WriteKind};
 
 pub fn hex(hash: &Hash) -> HexHash {
@@ -99,6 +100,26 @@ pub fn entry(entry: &Entry, view: View) -> EntryView {
     shown
 }
 
+/// As [`entry`], with the entry that erased its value.
+pub fn shown(found: &Entry, view: View) -> WithErasure<EntryView> {
+    WithErasure::new(entry(found, view), erased_by(found))
+}
+
+pub fn erased_by(entry: &Entry) -> Option<u64> {
+    entry.erased_by.map(LeafIndex::get)
+}
+
+/// Refuses a put that has no value and no erasure.
+///
+/// # Errors
+/// 500 `damaged`.
+pub fn check_value(entry: &Entry) -> Result<(), ApiError> {
+    if entry.private.is_none() {
+        entry.clone().with_value().map_err(ReadError::from)?;
+    }
+    Ok(())
+}
+
 /// An entry in its key's history.
 pub fn version(entry: &Entry) -> Version {
     let leaf = Leaf::parse(&entry.leaf).ok();
@@ -116,7 +137,9 @@ pub fn version(entry: &Entry) -> Version {
 /// As [`version`], with the author.
 pub fn authored_version(entry: &Entry) -> wire::AuthoredVersion {
     let author = Leaf::parse(&entry.leaf).map_or(&[][..], |leaf| leaf.author);
-    wire::AuthoredVersion::new(version(entry), author)
+    let mut version = wire::AuthoredVersion::new(version(entry), author);
+    version.erased_by = erased_by(entry);
+    version
 }
 
 /// Writes [`wire::Appended`] as JSON by hand, because every write pays for it.

@@ -5,12 +5,14 @@ use axum::extract::{Request, State};
 use bytes::Bytes;
 use http::HeaderValue;
 use scribe_client::code::ErrorCode;
-use scribe_client::wire::EntryPage;
+use scribe_client::wire::EntryPageWithErasures;
+use scribe_proof::erasure::Erasure;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
 
 use super::convert::{self, View};
-use crate::http::app::{App, read_size};
+use super::erasures;
+use crate::http::app::{App, caught_up, read_size};
 use crate::http::reply::error::{ApiError, Reply, json_reply};
 use crate::http::reply::headers;
 use crate::http::request::caller::{Caller, Needs};
@@ -19,13 +21,21 @@ use crate::limits;
 use crate::node::Entry;
 
 /// Checks that the caller may read an entry found by its index. The refusal does not name the key.
-fn check_reader(caller: &Caller, entry: &Entry) -> Result<(), ApiError> {
+fn check_reader(app: &App, caller: &Caller, entry: &Entry) -> Result<(), ApiError> {
     let Ok(leaf) = Leaf::parse(&entry.leaf) else {
         return caller.check(Needs::Names);
     };
     let allowed = match leaf.system_kind() {
         // Access entries say who may do what. A state's roots have no salt, so they confirm guesses of keys.
         Some(SystemKind::Access | SystemKind::State) => caller.check(Needs::Names),
+        Some(SystemKind::Erasure) => match Erasure::of_leaf(&leaf, entry.index) {
+            Ok(erasure)
+                if app.node.with_erasures(|all| erasures::sees(caller, all, &erasure))? =>
+            {
+                Ok(())
+            }
+            _ => caller.check(Needs::Names),
+        },
         Some(_) => Ok(()),
         // The entries of a field index name its prefix.
         None if leaf.kind == LeafKind::System => caller.check(Needs::Names),
@@ -62,11 +72,11 @@ pub(crate) async fn entry(
             });
         }
     }
-    let Some(entry) = app.node.read_entry(index).await? else {
+    let Some(entry) = caught_up!(app, app.node.read_entry(index).await.map_err(Into::into))? else {
         return Err(ApiError::not_found(format!("there is no entry at index {index}")));
     };
-    check_reader(&caller, &entry)?;
-    let mut reply = json_reply(&convert::entry(&entry, View { raw, ..View::WHOLE }));
+    check_reader(&app, &caller, &entry)?;
+    let mut reply = json_reply(&convert::shown(&entry, View { raw, ..View::WHOLE }));
     let fields = reply.headers_mut();
     fields.insert(headers::SCRIBE_INDEX, HeaderValue::from(index.get()));
     Ok(reply)
@@ -107,26 +117,29 @@ pub(crate) async fn page(
         ));
     }
     let limit = limit.min(usize::try_from(size.get() - from.get()).unwrap_or(limit));
-    let node = app.node.clone();
-    let read = move || -> Reply {
-        let mut entries = match limit {
-            0 => Vec::new(),
-            _ => node.entries(from, limit, limits::PAGE_BYTES_MAX)?,
-        };
-        // Entries appended after `size` was read do not belong to this page.
-        entries.retain(|entry| size.contains(entry.index));
-        let next = entries.last().map_or(from, |last| last.index.next());
-        let page = EntryPage {
-            entries: entries
-                .iter()
-                .map(|entry| convert::entry(entry, View { raw, ..View::WHOLE }))
-                .collect(),
-            next: size.contains(next).then_some(next.get()),
-            tree_size: size.get(),
-        };
-        Ok(json_reply(&page))
+    let read = |is_checked: bool| {
+        let node = app.node.clone();
+        app.read_page(move || -> Reply {
+            let mut entries = match limit {
+                0 => Vec::new(),
+                _ => node.entries(from, limit, limits::PAGE_BYTES_MAX)?,
+            };
+            // Entries appended after `size` was read do not belong to this page.
+            entries.retain(|entry| size.contains(entry.index));
+            entries.iter().filter(|_| is_checked).try_for_each(convert::check_value)?;
+            let next = entries.last().map_or(from, |last| last.index.next());
+            let view = View { raw, ..View::WHOLE };
+            let mut page = EntryPageWithErasures::default();
+            page.entries = entries.iter().map(|entry| convert::shown(entry, view)).collect();
+            (page.next, page.tree_size) = (size.contains(next).then_some(next.get()), size.get());
+            Ok(json_reply(&page))
+        })
     };
-    let mut reply = app.read_page(read).await?;
+    let mut reply = match caught_up!(app, read(true).await) {
+        // An audit or an export reads on, and names each entry that lacks its salt.
+        Err(error) if raw && error.is_damage() => read(false).await?,
+        reply => reply?,
+    };
     reply.headers_mut().insert(headers::SCRIBE_TREE_SIZE, HeaderValue::from(size.get()));
     Ok(reply)
 }

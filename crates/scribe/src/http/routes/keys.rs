@@ -14,7 +14,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
 use super::{convert, prove};
-use crate::http::app::{App, read_size};
+use crate::http::app::{App, caught_up, read_size};
 use crate::http::patience::Watch;
 use crate::http::reply::body::{Portion, ReplyBody};
 use crate::http::reply::error::{ApiError, Reply, json_reply};
@@ -256,8 +256,12 @@ async fn get(
     let ((entry, size), share) = within!(
         app.answers.of(caller.id()),
         |found| found.0.value().len(),
-        find(app, &key, &query, fields).await?
+        caught_up!(app, find(app, &key, &query, fields).await)?
     );
+    // Before any 304: a cache must not keep what is erased.
+    if let Some(by) = entry.erased_by {
+        return Err(ApiError::erased(entry.index, by));
+    }
     if let Some(value) = fields.get(IF_MATCH)
         && value.as_bytes() != b"*"
         && query::parse_if_match(value)? != entry.index
@@ -428,11 +432,12 @@ async fn history(
         return Err(cursor::refused());
     }
     let below = cursor.map_or(size, |cursor| cursor.below.min(size));
-    let node = app.node.clone();
-    let (mut versions, more) =
+    let (mut versions, more) = caught_up!(app, {
+        let (node, key) = (app.node.clone(), key.clone());
         tokio::task::spawn_blocking(move || versions_below(&node, &key, below, limit))
             .await
-            .map_err(ApiError::task_failed)??;
+            .map_err(ApiError::task_failed)?
+    })?;
     if versions.is_empty() && cursor.is_none() {
         return Err(ApiError::not_found("the key has no version"));
     }
@@ -497,9 +502,10 @@ async fn receipt(
             let detail = format!("index {index} was asked for, the ledger has {size} entries");
             return Err(ApiError::beyond(&app.node, detail, size));
         }
-        caller.wrote(&key, app.node.read_entry(index).await?.as_ref())?;
+        let entry = caught_up!(app, app.node.read_entry(index).await.map_err(Into::into))?;
+        caller.wrote(&key, entry.as_ref())?;
     }
-    let entry = match find_any(app, &key, &query, fields).await? {
+    let entry = match caught_up!(app, find_any(app, &key, &query, fields).await)? {
         Some(entry) => entry,
         None => return Err(ApiError::not_found("the key has no version")),
     };
@@ -525,7 +531,7 @@ async fn find_any(
     }
 }
 
-async fn receipt_of(app: &App, entry: Entry) -> Reply {
+pub(super) async fn receipt_of(app: &App, entry: Entry) -> Reply {
     let published = match app.node.checkpoint_covering(entry.index.tree_size()) {
         Some(published) => published,
         None => app.node.publish(entry.index.tree_size()).await.map_err(|error| {

@@ -6,6 +6,7 @@ pub(crate) mod bulk;
 pub(crate) mod cluster;
 pub(crate) mod convert;
 pub(crate) mod entries;
+mod erasures;
 pub(crate) mod exporter;
 pub(crate) mod health;
 mod indexes;

@@ -11,7 +11,7 @@ use scribe_client::wire::{EntryReceipt, ReceiptWanted, ReceiptsRequest, Receipts
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use super::transactions::read_json;
-use crate::http::app::{App, read_size};
+use crate::http::app::{App, caught_up, read_size};
 use crate::http::reply::error::{ApiError, Reply, bad_json, json_reply};
 use crate::http::reply::headers;
 use crate::http::request::caller::Caller;
@@ -94,12 +94,15 @@ pub(crate) async fn receipts(
     };
     let tree_size = published.as_ref().map(|published| published.size.get());
     let share = app.answers.of(principal).reserve(count * RECEIPT_LENGTH).await?;
-    let node = app.node.clone();
-    let prove = move || {
-        let prove = |(key, index)| receipt(&node, key, index, published.as_deref());
-        found.into_iter().map(prove).collect::<Result<Vec<_>, ApiError>>()
-    };
-    let receipts = app.read_tiles(prove).await??;
+    let found = Arc::new(found);
+    let receipts = caught_up!(app, {
+        let (node, found, published) = (app.node.clone(), Arc::clone(&found), published.clone());
+        let prove = move || {
+            let prove = |(key, index)| receipt(&node, key, index, published.as_deref());
+            found.iter().cloned().map(prove).collect::<Result<Vec<_>, ApiError>>()
+        };
+        app.read_tiles(prove).await?
+    })?;
     let mut reply = json_reply(&ReceiptsResponse { tree_size, receipts });
     reply.body_mut().hold(share);
     if let Some(size) = tree_size {

@@ -11,8 +11,8 @@ use utoipa::openapi::HttpMethod;
 
 use super::openapi::{self, Described};
 use super::{
-    access, answer, bulk, cluster, entries, health, indexes, ledger, metrics, proofs, receipts,
-    search, transactions, watch,
+    access, answer, bulk, cluster, entries, erasures, health, indexes, ledger, metrics, proofs,
+    receipts, search, transactions, watch,
 };
 use crate::http::app::App;
 use crate::http::reply::error::{ApiError, Reply, json_bytes};
@@ -138,6 +138,20 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
         needs: Needs::Read, purpose: Purpose::Read, label: Route::Watch, serve: Some(|| get(watch::watch)),
         query: &["from", "prefix", "key", "key_encoding"], headers: &["Last-Event-ID"], body: None,
         status: StatusCode::OK, answer: ("text/event-stream", "") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/erasures", id: "erase", summary: "Erase values for good; or set a hold, a rule of retention, the guard or a right to erase",
+        needs: Needs::Erase, purpose: Purpose::Other, label: Route::Other, serve: Some(|| post(erasures::order)),
+        query: &[], headers: &["Idempotency-Key"], body: Some((JSON, "ErasureRequest")),
+        status: StatusCode::CREATED, answer: (JSON, "ErasureOutcome") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/erasures", id: "erasures", summary: "The erasures and their rules, oldest first",
+        needs: Needs::Erasures, purpose: Purpose::Read, label: Route::Other, serve: Some(|| get(erasures::list)),
+        query: &["from", "limit", "action", "consistency"], headers: READ_HEADERS, body: None,
+        status: StatusCode::OK, answer: (JSON, "ErasureList") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/erasures/{index}", id: "erasure", summary: "One erasure entry, and who still has the bytes",
+        needs: Needs::Erasures, purpose: Purpose::Read, label: Route::Other, serve: Some(|| get(erasures::one)),
+        query: &["consistency"], headers: READ_HEADERS, body: None, status: StatusCode::OK, answer: (JSON, "ErasureView") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/erasures/{index}/receipt", id: "erasure_receipt", summary: "The receipt (tlog-proof) of an erasure entry",
+        needs: Needs::Erasures, purpose: Purpose::Read, label: Route::Receipt, serve: Some(|| get(erasures::receipt)),
+        query: &["consistency"], headers: READ_HEADERS, body: None, status: StatusCode::OK, answer: ("text/plain", "") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/proofs/inclusion", id: "inclusion", summary: "An inclusion proof (RFC 6962)",
         needs: Needs::Hashes, purpose: Purpose::Hashes, label: Route::Proof, serve: Some(|| get(proofs::inclusion)),
         query: &["index", "tree_size", "consistency"], headers: &[], body: None,
@@ -367,7 +381,12 @@ mod tests {
         for route in ROUTES {
             let shows_keys = matches!(
                 route.needs,
-                Needs::Read | Needs::List | Needs::Names | Needs::Answers | Needs::Receipts
+                Needs::Read
+                    | Needs::List
+                    | Needs::Names
+                    | Needs::Answers
+                    | Needs::Receipts
+                    | Needs::Erasures
             );
             assert!(!shows_keys || route.purpose == Purpose::Read, "{}", route.id);
         }

@@ -10,14 +10,17 @@ use http::header::CACHE_CONTROL;
 use http::{HeaderValue, StatusCode};
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::bytes::to_members;
-use scribe_client::wire::{self, KeyEntry, KeyList, KeyPrefix, KeyVersion, KeysGetResponse};
+use scribe_client::wire::{
+    self, KeyEntryWithErasure, KeyListWithErasures, KeyPrefix, KeyVersion, KeysGetWithErasures,
+    WithErasure,
+};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
 use super::convert::{self, View};
 use super::keys::{check_wait, wait_for};
 use super::prove;
-use crate::http::app::{App, read_size};
+use crate::http::app::{App, caught_up, read_size};
 use crate::http::patience::Watch;
 use crate::http::reply::error::{ApiError, Reply, bad_json, json_bytes, json_reply};
 use crate::http::reply::headers;
@@ -153,20 +156,25 @@ pub(crate) async fn keys_get(
     let size = read_size(&app, at, consistency, &fields).await?;
     let keys = Arc::new(keys);
     let (mut reply, share) = within!(app.answers.of(caller.id()), |reply| reply.body().length(), {
-        let (node, keys) = (app.node.clone(), Arc::clone(&keys));
-        let read = move || -> Reply {
-            Ok(json_reply(&KeysGetResponse {
-                tree_size: size.get(),
-                entries: entries_of(&node, &keys, size)?,
-            }))
-        };
-        app.read_page(read).await?
+        caught_up!(app, {
+            let (node, keys) = (app.node.clone(), Arc::clone(&keys));
+            let read = move || -> Reply {
+                let mut found = KeysGetWithErasures::default();
+                (found.tree_size, found.entries) = (size.get(), entries_of(&node, &keys, size)?);
+                Ok(json_reply(&found))
+            };
+            app.read_page(read).await
+        })?
     });
     reply.body_mut().hold(share);
     Ok(reply)
 }
 
-fn entries_of(node: &Node, keys: &[Vec<u8>], size: TreeSize) -> Result<Vec<KeyEntry>, ApiError> {
+fn entries_of(
+    node: &Node,
+    keys: &[Vec<u8>],
+    size: TreeSize,
+) -> Result<Vec<KeyEntryWithErasure>, ApiError> {
     let mut byte_length = 0;
     keys.iter()
         .map(|key| {
@@ -182,9 +190,10 @@ fn entries_of(node: &Node, keys: &[Vec<u8>], size: TreeSize) -> Result<Vec<KeyEn
                 )
                 .hint("ask for fewer keys at once; `at` gives every request the same view"));
             }
-            let (key, key_base64) = to_members(key);
-            let entry = entry.map(|entry| convert::entry(&entry, View::WHOLE));
-            Ok(KeyEntry { key, key_base64, entry })
+            let mut found = KeyEntryWithErasure::default();
+            (found.key, found.key_base64) = to_members(key);
+            found.entry = entry.map(|entry| convert::shown(&entry, View::WHOLE));
+            Ok(found)
         })
         .collect()
 }
@@ -221,15 +230,18 @@ pub(crate) async fn list(
         None => query.at()?,
     };
     let size = read_size(&app, at, query.consistency()?, request.headers()).await?;
-    let node = app.node.clone();
-    let scan = move || scan_page(&node, &prefix, range, size, limit, folders.as_ref(), details);
-    // Details take a read of each entry with its value.
-    let mut page = match details {
-        true => app.read_page(scan).await?,
-        false => tokio::task::spawn_blocking(scan).await.map_err(ApiError::task_failed)??,
-    };
+    let mut page = caught_up!(app, {
+        let node = app.node.clone();
+        let (prefix, range, folders) = (prefix.clone(), range.clone(), folders.clone());
+        let scan = move || scan_page(&node, &prefix, range, size, limit, folders.as_ref(), details);
+        // Details take a read of each entry with its value.
+        match details {
+            true => app.read_page(scan).await,
+            false => tokio::task::spawn_blocking(scan).await.map_err(ApiError::task_failed)?,
+        }
+    })?;
     if sight == Sight::Leaves {
-        for key in &mut page.keys {
+        for WithErasure { version: key, .. } in &mut page.keys {
             (key.value_length, key.content_type) = (None, None);
         }
     }
@@ -240,12 +252,14 @@ pub(crate) async fn list(
     Ok(reply)
 }
 
+#[derive(Clone)]
 struct KeyRange {
     start: Bytes,
     end: Option<Bytes>,
 }
 
 /// Keys with the delimiter behind the listing's prefix are shown as one folder.
+#[derive(Clone)]
 struct Folders {
     /// Length of the listing's prefix.
     below: usize,
@@ -269,7 +283,7 @@ fn scan_page(
     limit: usize,
     folders: Option<&Folders>,
     details: bool,
-) -> Result<KeyList, ApiError> {
+) -> Result<KeyListWithErasures, ApiError> {
     let KeyRange { mut start, end } = range;
     let mut keys = Vec::new();
     let mut prefixes = Vec::new();
@@ -310,7 +324,10 @@ fn scan_page(
             break rest.map(|key| KeysCursor::before(size, prefix, &key, key.clone()));
         }
     };
-    Ok(KeyList { keys, prefixes, next: next.map(|cursor| cursor.encode()), tree_size: size.get() })
+    let mut page = KeyListWithErasures::default();
+    (page.keys, page.prefixes) = (keys, prefixes);
+    (page.next, page.tree_size) = (next.map(|cursor| cursor.encode()), size.get());
+    Ok(page)
 }
 
 fn key_version(
@@ -318,19 +335,24 @@ fn key_version(
     key: &Bytes,
     index: LeafIndex,
     details: bool,
-) -> Result<KeyVersion, ApiError> {
+) -> Result<WithErasure<KeyVersion>, ApiError> {
     let entry = if details { node.version(key, index)? } else { None };
     let version = entry.as_ref().map(convert::version);
+    let erased_by = entry.as_ref().and_then(convert::erased_by);
     let (key, key_base64) = to_members(key);
-    Ok(KeyVersion {
+    let version = KeyVersion {
         key,
         key_base64,
         index: index.get(),
         kind: None,
         timestamp_ms: version.as_ref().map(|version| version.timestamp_ms),
-        value_length: version.as_ref().map(|version| version.value_length),
+        value_length: version
+            .as_ref()
+            .filter(|_| erased_by.is_none())
+            .map(|found| found.value_length),
         content_type: version.and_then(|version| version.content_type),
-    })
+    };
+    Ok(WithErasure::new(version, erased_by))
 }
 
 /// The next possible key in byte order.

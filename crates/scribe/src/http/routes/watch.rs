@@ -17,14 +17,17 @@ use bytes::Bytes;
 use http::header::{CACHE_CONTROL, CONNECTION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Response};
 use scribe_client::code::ErrorCode;
-use scribe_client::wire::{EVENT_ENTRY, EVENT_ERROR, EVENT_PROGRESS, WatchProgress};
+use scribe_client::wire::{
+    EVENT_ENTRY, EVENT_ERASED, EVENT_ERASURE, EVENT_ERROR, EVENT_PROGRESS, WatchProgress,
+};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
 use self::filter::Filter;
 use super::convert::{self, View};
-use crate::http::app::App;
+use super::erasures;
+use crate::http::app::{App, caught_up};
 use crate::http::patience::Watch;
 use crate::http::rates::Place;
 use crate::http::reply::body::{Permits, Portion, ReplyBody, hold};
@@ -148,7 +151,7 @@ impl EventId {
 
     /// Checks that this ledger has the entry.
     async fn check(self, app: &App) -> Result<(), ApiError> {
-        match app.node.read_entry(self.index).await? {
+        match caught_up!(app, app.node.read_entry(self.index).await.map_err(Into::into))? {
             Some(entry) if self.leaf.is_some() && EventId::of(&entry) != self => {
                 Err(ApiError::new(
                     ErrorCode::ConditionFailed,
@@ -319,17 +322,19 @@ impl Watcher {
         let limit = left.min(PAGE_ENTRIES);
         let app = self.app.clone();
         let (page, share) = within!(app.answers.of(self.caller.id()), |page| page.text.len(), {
-            let node = app.node.clone();
-            let read = move || Ok(node.entries(from, limit, PAGE_BYTES)?);
-            // A few new entries are in memory: no other thread is needed.
-            let entries = match limit <= 16 {
-                true => read()?,
-                false => app.read_page(read).await?,
-            };
-            // Here, because a slow client keeps the text, and with it the memory of the thread that made it.
-            page_of(&entries, &self.filter)
+            caught_up!(app, {
+                let node = app.node.clone();
+                let read = move || Ok(node.entries(from, limit, PAGE_BYTES)?);
+                // A few new entries are in memory: no other thread is needed.
+                let entries = match limit <= 16 {
+                    true => read()?,
+                    false => app.read_page(read).await?,
+                };
+                // Here, because a slow client keeps the text, and with it the memory of the thread that made it.
+                page_of(&app, &entries, &self.filter)
+            })?
         });
-        let Page { mut text, last, matched, cost } = page;
+        let Page { mut text, last, matched, ends_unknown, cost } = page;
         if self.backlog_end.contains(from) {
             self.unpaid += cost;
         }
@@ -344,7 +349,7 @@ impl Watcher {
         if let Some(matched) = matched {
             self.told = matched.next();
         }
-        if self.told < self.next && self.last_event.elapsed() >= PROGRESS_INTERVAL {
+        if ends_unknown || self.told < self.next && self.last_event.elapsed() >= PROGRESS_INTERVAL {
             self.write_progress(&mut text);
         }
         Ok((text, share))
@@ -367,28 +372,44 @@ struct Page {
     last: Option<EventId>,
     /// The last entry that matched.
     matched: Option<LeafIndex>,
+    /// The last event is of an erasure. Older clients skip it, and learn from a progress event how far they are.
+    ends_unknown: bool,
     /// Bytes read. A short entry counts as its part of a full page.
     cost: usize,
 }
 
-fn page_of(entries: &[Entry], filter: &Filter) -> Page {
-    let mut text = Vec::new();
-    let mut matched = None;
-    for entry in entries {
-        if filter.matches(entry) {
-            write_entry(&mut text, entry);
-            matched = Some(entry.index);
-        }
+fn page_of(app: &App, mut entries: &[Entry], filter: &Filter) -> Result<Page, ApiError> {
+    let (mut text, mut matched, mut ends_unknown) = (Vec::new(), None, false);
+    for (place, entry) in entries.iter().enumerate() {
+        let (name, json) = if filter.matches(entry) {
+            match convert::check_value(entry) {
+                Ok(()) => {}
+                Err(error) if place == 0 => return Err(error),
+                // The client gets the entries before the damage.
+                Err(_) => {
+                    entries = &entries[..place];
+                    break;
+                }
+            }
+            let view = View { raw: false, value_length_max: limits::WATCH_VALUE_LENGTH_MAX };
+            // An older client would take an `entry` without a value for a long one, and fail to fetch it.
+            let name = if entry.erased_by.is_some() { EVENT_ERASED } else { EVENT_ENTRY };
+            (name, serde_json::to_vec(&convert::shown(entry, view)))
+        } else if filter.is_erasure(entry) {
+            let view = app.node.with_erasures(|all| {
+                all.get(entry.index).map(|logged| erasures::view(all, logged))
+            })?;
+            let unread = || ApiError::unavailable(format!("entry {} is not applied", entry.index));
+            (EVENT_ERASURE, serde_json::to_vec(&view.ok_or_else(unread)?))
+        } else {
+            continue;
+        };
+        write_event(&mut text, name, Some(EventId::of(entry)), &json.unwrap_or_default());
+        (matched, ends_unknown) = (Some(entry.index), name != EVENT_ENTRY);
     }
     let least = limits::PAGE_BYTES_MAX / limits::PAGE_LIMIT_MAX;
     let cost = entries.iter().map(|entry| entry.value().len().max(least)).sum();
-    Page { text, last: entries.last().map(EventId::of), matched, cost }
-}
-
-fn write_entry(text: &mut Vec<u8>, entry: &Entry) {
-    let view = View { raw: false, value_length_max: limits::WATCH_VALUE_LENGTH_MAX };
-    let json = serde_json::to_vec(&convert::entry(entry, view)).unwrap_or_default();
-    write_event(text, EVENT_ENTRY, Some(EventId::of(entry)), &json);
+    Ok(Page { text, last: entries.last().map(EventId::of), matched, ends_unknown, cost })
 }
 
 /// JSON has no plain newlines, so one `data` line is enough.

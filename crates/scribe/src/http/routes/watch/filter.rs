@@ -1,6 +1,7 @@
 //! Which entries a watch sends.
 
 use bytes::Bytes;
+use scribe_proof::erasure::{Erasure, Keys};
 use scribe_proof::leaf::{Leaf, LeafKind};
 
 use crate::http::reply::error::ApiError;
@@ -36,6 +37,17 @@ impl Filter {
                 "prefix and key are both given, allowed is one of them",
             )),
         }
+    }
+
+    /// Whether the entry erases values of watched keys. A watch of all entries gets it as any other.
+    pub(super) fn is_erasure(&self, entry: &Entry) -> bool {
+        let leaf = Leaf::parse(&entry.leaf).ok();
+        let erasure = leaf.and_then(|leaf| Erasure::of_leaf(&leaf, entry.index).ok());
+        erasure.filter(Erasure::erases).is_some_and(|erasure| match self {
+            Filter::All => false,
+            Filter::Prefix(prefix) => erasure.keys.overlaps(&Keys::prefix(prefix)),
+            Filter::Key(key) => erasure.keys.has(key),
+        })
     }
 
     pub(super) fn matches(&self, entry: &Entry) -> bool {

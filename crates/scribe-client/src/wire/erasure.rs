@@ -1,0 +1,500 @@
+//! Erasures, their rules, and the responses that can have an erased version.
+
+use scribe_proof::erasure::{Action, Erasure, InArchive, Keys};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::bytes::{from_members, to_members};
+use super::{EntryView, KeyPrefix, KeyVersion, Problem, WatchEvent, capped};
+
+/// Leaf indexes in one `POST /v1/erasures`.
+pub const ERASURE_INDEXES_MAX: usize = 1_024;
+/// Name of a watch event that carries a put without its value: an [`EntryView`] with `erased_by`.
+pub const EVENT_ERASED: &str = "erased";
+/// Name of a watch event that carries an [`ErasureView`].
+pub const EVENT_ERASURE: &str = "erasure";
+
+/// A version together with its field `erased_by`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WithErasure<T> {
+    /// All other fields. An erased version has no value, salt or metadata.
+    #[serde(flatten)]
+    pub version: T,
+    /// Leaf index of the first entry that erases it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erased_by: Option<u64>,
+}
+
+impl<T> WithErasure<T> {
+    /// Adds the field `erased_by` to a version.
+    pub fn new(version: T, erased_by: Option<u64>) -> Self {
+        Self { version, erased_by }
+    }
+}
+
+/// An [`EntryPage`](super::EntryPage) that tells which entries are erased.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct EntryPageWithErasures {
+    /// In the order of their indexes, without gaps.
+    pub entries: Vec<WithErasure<EntryView>>,
+    /// The next page's `from`; `null` if this page reached the end of the ledger.
+    pub next: Option<u64>,
+    /// The tree size the page was read at.
+    pub tree_size: u64,
+}
+
+/// A [`KeyList`](super::KeyList) whose details tell which versions are erased.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct KeyListWithErasures {
+    /// The keys of this page.
+    pub keys: Vec<WithErasure<KeyVersion>>,
+    /// With `delimiter`: the folders of this page.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub prefixes: Vec<KeyPrefix>,
+    /// The next page's `cursor`; `null` at the end. Opaque.
+    pub next: Option<String>,
+    /// The tree size the page was read at.
+    pub tree_size: u64,
+}
+
+/// A [`KeysGetResponse`](super::KeysGetResponse) that tells which versions are erased.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct KeysGetWithErasures {
+    /// The tree size the read saw.
+    pub tree_size: u64,
+    /// One per key asked for.
+    pub entries: Vec<KeyEntryWithErasure>,
+}
+
+/// One key's state in a [`KeysGetWithErasures`].
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct KeyEntryWithErasure {
+    /// The key, if it is UTF-8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// The key otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_base64: Option<String>,
+    /// Its version, possibly a tombstone; `null` if it never had one.
+    pub entry: Option<WithErasure<EntryView>>,
+}
+
+/// The refusal of a read of an erased version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ErasedProblem {
+    /// All other fields.
+    #[serde(flatten)]
+    pub problem: Problem,
+    /// Leaf index of the version.
+    pub index: u64,
+    /// Leaf index of the first entry that erases it.
+    pub erased_by: u64,
+}
+
+impl ErasedProblem {
+    /// Adds both indexes to a problem.
+    pub fn new(problem: Problem, index: u64, erased_by: u64) -> Self {
+        Self { problem, index, erased_by }
+    }
+}
+
+/// An event of `GET /v1/watch`, those of erasures included.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub enum WatchEventWithErasures {
+    /// An entry that is not erased, or progress.
+    Plain(WatchEvent),
+    /// A put whose value is erased.
+    Erased(Box<WithErasure<EntryView>>),
+    /// With a prefix: an entry that erases values of such keys. Without one, it is an entry of the ledger's own.
+    Erasure(Box<ErasureView>),
+}
+
+impl WatchEventWithErasures {
+    /// The index to resume after.
+    #[must_use]
+    pub fn index(&self) -> u64 {
+        match self {
+            Self::Plain(event) => event.index(),
+            Self::Erased(entry) => entry.version.index,
+            Self::Erasure(erasure) => erasure.index,
+        }
+    }
+}
+
+/// Declares a type with the fields that name a range of keys. `flatten` would let unknown fields pass.
+macro_rules! with_keys {
+    ($(#[$meta:meta])* pub struct $name:ident { $($rest:tt)* }) => {
+        #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+        $(#[$meta])*
+        #[non_exhaustive]
+        pub struct $name {
+            $($rest)*
+            /// Exactly this key.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub key: Option<String>,
+            /// The key, if it is not UTF-8.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub key_base64: Option<String>,
+            /// All keys that begin with this.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub prefix: Option<String>,
+            /// The prefix, if it is not UTF-8.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub prefix_base64: Option<String>,
+            /// All keys from this one on.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub start: Option<String>,
+            /// The start, if it is not UTF-8.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub start_base64: Option<String>,
+            /// With `start`: only keys before this one.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub end: Option<String>,
+            /// The end, if it is not UTF-8.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub end_base64: Option<String>,
+        }
+
+        impl $name {
+            /// The keys that it names, if any.
+            ///
+            /// # Errors
+            /// The rule that its fields break.
+            pub fn keys(&self) -> Result<Option<Keys>, String> {
+                let key = optional("key", &self.key, &self.key_base64)?;
+                let prefix = optional("prefix", &self.prefix, &self.prefix_base64)?;
+                let start = optional("start", &self.start, &self.start_base64)?;
+                range(key, prefix, start, optional("end", &self.end, &self.end_base64)?)
+            }
+
+            /// Writes the shortest form.
+            fn name_keys(&mut self, keys: &Keys) {
+                if let Some(key) = keys.as_one() {
+                    (self.key, self.key_base64) = to_members(key);
+                } else if let Some(prefix) = keys.as_prefix() {
+                    (self.prefix, self.prefix_base64) = to_members(prefix);
+                } else {
+                    (self.start, self.start_base64) = to_members(&keys.start);
+                    (self.end, self.end_base64) = keys.end.as_deref().map(to_members).unwrap_or_default();
+                }
+            }
+        }
+    };
+}
+
+type Part = Option<Vec<u8>>;
+
+fn optional(
+    name: &'static str,
+    text: &Option<String>,
+    base64: &Option<String>,
+) -> Result<Part, String> {
+    match (text.as_deref(), base64.as_deref()) {
+        (None, None) => Ok(None),
+        (text, base64) => {
+            from_members(name, text, base64).map(Some).map_err(|error| error.to_string())
+        }
+    }
+}
+
+fn range(key: Part, prefix: Part, start: Part, end: Part) -> Result<Option<Keys>, String> {
+    match (key, prefix, start, end) {
+        (None, None, None, None) => Ok(None),
+        (Some(key), None, None, None) => Ok(Some(Keys::one(&key))),
+        (None, Some(prefix), None, None) => Ok(Some(Keys::prefix(&prefix))),
+        (None, None, Some(start), end) => Ok(Some(Keys::between(&start, end.as_deref()))),
+        _ => Err("keys are named by one of `key`, `prefix` and `start`; `end` goes with `start`"
+            .to_owned()),
+    }
+}
+
+with_keys! {
+    /// Body of `POST /v1/erasures`. The node refuses a field that the action does not use.
+    #[serde(deny_unknown_fields)]
+    pub struct ErasureRequest {
+        /// `erase`, `hold`, `retain`, `guard`, `allow`, `end`, `confirm` or `run`.
+        pub action: String,
+        /// `erase`: only the version at this leaf index.
+        #[serde(default, deserialize_with = "some_number", skip_serializing_if = "Option::is_none")]
+        pub index: Option<u64>,
+        /// `erase`: only the versions at these leaf indexes, 1 to 1,024.
+        #[serde(default, deserialize_with = "some_indexes", skip_serializing_if = "Option::is_none")]
+        pub indexes: Option<Vec<u64>>,
+        /// `erase`: `request` (the default), `mistake`, `lost` or `again`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub ground: Option<String>,
+        /// A ticket or a case number, which stays for ever: at most 64 of `A-Z a-z 0-9 - _ .`
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub reference: Option<String>,
+        /// `erase`: only versions among so many entries. Pass the `below` of a dry run.
+        #[serde(default, deserialize_with = "some_number", skip_serializing_if = "Option::is_none")]
+        pub below: Option<u64>,
+        /// `erase`, `confirm`: delete each key whose newest version is erased. `true` unless given.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub tombstones: Option<bool>,
+        /// `hold`: hold only younger entries. `retain`: erase at this age. `guard`: the delay.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub age_ms: Option<u64>,
+        /// `guard`: another author must confirm each request.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub second_author: Option<bool>,
+        /// `allow`: the id of the principal that may erase and delete the keys.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub principal: Option<u64>,
+        /// `end`: the request, hold, rule or right that ends. `confirm`: the request.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub basis: Option<u64>,
+        /// `erase`, `retain`, `run`: count, and write nothing.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub dry_run: bool,
+    }
+}
+
+/// Refuses `null`: a caller's unset variable must not widen an erasure to all versions.
+fn some_number<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
+    u64::deserialize(from).map(Some)
+}
+
+fn some_indexes<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Vec<u64>>, D::Error> {
+    capped::list::<_, _, ERASURE_INDEXES_MAX>(from).map(Some)
+}
+
+impl ErasureRequest {
+    fn new(action: &str, keys: Option<&Keys>) -> Self {
+        let mut request = Self { action: action.to_owned(), ..Self::default() };
+        if let Some(keys) = keys {
+            request.name_keys(keys);
+        }
+        request
+    }
+
+    /// Erases all versions that these keys have so far.
+    pub fn erase(keys: &Keys) -> Self {
+        Self::new("erase", Some(keys))
+    }
+
+    /// Forbids erasures of these keys; with an age, of their younger entries.
+    pub fn hold(keys: &Keys, age_ms: Option<u64>) -> Self {
+        Self { age_ms, ..Self::new("hold", Some(keys)) }
+    }
+
+    /// Has the ledger erase each value of these keys at an age.
+    pub fn retain(keys: &Keys, age_ms: u64) -> Self {
+        Self { age_ms: Some(age_ms), ..Self::new("retain", Some(keys)) }
+    }
+
+    /// Demands a request before each erasure. Without delay and second author, the guard ends.
+    pub fn guard(delay_ms: u64, second_author: bool) -> Self {
+        Self {
+            age_ms: Some(delay_ms),
+            second_author: Some(second_author),
+            ..Self::new("guard", None)
+        }
+    }
+
+    /// Lets a principal erase and delete these keys.
+    pub fn allow(keys: &Keys, principal: u64) -> Self {
+        Self { principal: Some(principal), ..Self::new("allow", Some(keys)) }
+    }
+
+    /// Ends the request, hold, rule of retention or right at this leaf index.
+    pub fn end(index: u64) -> Self {
+        Self { basis: Some(index), ..Self::new("end", None) }
+    }
+
+    /// Confirms the request at this leaf index, and the others of its transaction.
+    pub fn confirm(index: u64) -> Self {
+        Self { basis: Some(index), ..Self::new("confirm", None) }
+    }
+
+    /// Runs all rules of retention, also overdue ones.
+    pub fn run() -> Self {
+        Self::new("run", None)
+    }
+}
+
+/// Response to `POST /v1/erasures`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ErasureOutcome {
+    /// The values that it covers, and that were not erased before.
+    pub values: u64,
+    /// Their keys.
+    pub keys: u64,
+    /// Those of the values that are the newest version of their key.
+    pub current: u64,
+    /// The keys that got a tombstone.
+    pub deleted: u64,
+    /// The values are among so many entries.
+    pub below: u64,
+    /// Leaf indexes of the erasure entries. With nothing left to erase: of earlier erasures of these keys.
+    pub entries: Vec<u64>,
+    /// Whether the entries are requests, which have no effect before they are confirmed.
+    pub requested: bool,
+    /// Whether this call wrote the entries.
+    pub written: bool,
+}
+
+with_keys! {
+    /// An erasure entry.
+    pub struct ErasureView {
+        /// Leaf index.
+        pub index: u64,
+        /// When it was appended.
+        pub timestamp_ms: u64,
+        /// `p` and the id of a principal, or `n` and the id of an operator's node. Empty for the ledger itself.
+        pub author: String,
+        /// `erase`, `hold`, `retain`, `guard`, `end`, `done` or `allow`.
+        pub action: String,
+        /// `requested`, `confirmed`, `ended`, `in_force` or `done`.
+        pub state: String,
+        /// The entry that confirmed it, ended it, or reported it done.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub closed_by: Option<u64>,
+        /// `erase`: `request`, `mistake`, `retention`, `lost` or `again`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub ground: Option<String>,
+        /// `erase`: the versions are among so many entries. `done`: so are the erasures.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub below: Option<u64>,
+        /// `erase`: the one version that it covers.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub only_index: Option<u64>,
+        /// `hold`, `retain`: the age. `guard`: the delay.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub age_ms: Option<u64>,
+        /// `guard`: whether another author must confirm each request.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub second_author: Option<bool>,
+        /// `allow`: the principal's id.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub principal: Option<u64>,
+        /// The request that it confirms, or the rule of retention that it follows.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub basis: Option<u64>,
+        /// `end`: the entry that ends.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub ends: Option<u64>,
+        /// `done`: `none`, `replaced` or `may_keep_versions`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub in_archive: Option<String>,
+        /// A ticket or a case number.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub reference: Option<String>,
+        /// In `GET /v1/erasures/{index}` of an erasure: how far each member is.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub nodes: Vec<NodeErasure>,
+        /// Likewise the archive, if the ledger has one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub archive: Option<ArchiveErasure>,
+    }
+}
+
+impl ErasureView {
+    /// All that an entry's leaf says. `state` is that of its first moment.
+    pub fn new(index: u64, timestamp_ms: u64, author: &[u8], erasure: &Erasure) -> Self {
+        let mut view = Self {
+            index,
+            timestamp_ms,
+            author: String::from_utf8_lossy(author).into_owned(),
+            state: if erasure.requested { "requested" } else { "in_force" }.to_owned(),
+            basis: erasure.basis.map(|basis| basis.get()),
+            reference: Some(erasure.reference.clone()).filter(|text| !text.is_empty()),
+            ..Self::default()
+        };
+        match erasure.action {
+            Action::Erase { ground, below, only_last } => {
+                (view.ground, view.below) = (Some(ground.name().to_owned()), Some(below.get()));
+                view.only_index = below.last_index().filter(|_| only_last).map(|last| last.get());
+            }
+            Action::Hold { age_ms } => view.age_ms = Some(age_ms).filter(|age_ms| *age_ms > 0),
+            Action::Retain { age_ms } => view.age_ms = Some(age_ms),
+            Action::Guard { delay_ms, second_author } => {
+                (view.age_ms, view.second_author) = (Some(delay_ms), Some(second_author));
+            }
+            Action::End { of } => view.ends = Some(of.get()),
+            Action::Done { below, archive } => {
+                let archive = match archive {
+                    InArchive::NoArchive => "none",
+                    InArchive::Replaced => "replaced",
+                    _ => "may_keep_versions",
+                };
+                (view.below, view.in_archive) = (Some(below.get()), Some(archive.to_owned()));
+            }
+            Action::Allow { principal } => view.principal = Some(principal),
+            _ => {}
+        }
+        view.action = Self::name_of(&erasure.action).to_owned();
+        if Self::names_keys(&erasure.action) {
+            view.name_keys(&erasure.keys);
+        }
+        view
+    }
+
+    /// The field `action` of an entry.
+    pub fn name_of(action: &Action) -> &'static str {
+        match action {
+            Action::Erase { .. } => "erase",
+            Action::Hold { .. } => "hold",
+            Action::Retain { .. } => "retain",
+            Action::Guard { .. } => "guard",
+            Action::End { .. } => "end",
+            Action::Done { .. } => "done",
+            Action::Allow { .. } => "allow",
+            _ => "unknown",
+        }
+    }
+
+    /// Whether an entry with this action is about keys.
+    pub fn names_keys(action: &Action) -> bool {
+        !matches!(action, Action::Guard { .. } | Action::End { .. } | Action::Done { .. })
+    }
+}
+
+/// How far a member is with an erasure.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct NodeErasure {
+    /// Raft id.
+    pub node_id: u64,
+    /// Whether it has applied the erasure, and so serves none of the values.
+    pub in_force: bool,
+    /// Whether the bytes are gone from its files.
+    pub done: bool,
+    /// What holds it up, if anything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+}
+
+/// How far the archive is with an erasure.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ArchiveErasure {
+    /// Whether its objects are replaced.
+    pub done: bool,
+    /// What holds it up, if anything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problem: Option<String>,
+}
+
+/// Response to `GET /v1/erasures`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ErasureList {
+    /// The entries that the caller may see, oldest first.
+    pub erasures: Vec<ErasureView>,
+    /// The next page's `from`; `null` at the end. A page may be empty and still have one.
+    pub next: Option<u64>,
+    /// The tree size the page was read at.
+    pub tree_size: u64,
+    /// Why retention has stopped, if it has. Only for callers who may see all names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention_problem: Option<String>,
+}

@@ -1,0 +1,253 @@
+//! Follows an erasure from its entry to *done*, and keeps its receipts.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use scribe_client::Client;
+use scribe_client::wire::{ErasureOutcome, ErasureView};
+use scribe_proof::Receipt;
+use serde::{Deserialize, Serialize};
+
+use super::draft::Draft;
+use super::erasures::expect_in_force;
+use super::files::read_text;
+use super::search::counted;
+use crate::cli::args::parse_duration;
+use crate::cli::output::{Failure, Output, ProgressUnit, progress, say};
+use crate::cli::settings::units::format_duration_ms;
+
+const LOOK_FIRST: Duration = Duration::from_millis(50);
+const LOOK_MAX: Duration = Duration::from_secs(1);
+/// About 500,000 receipts.
+const LIST_LENGTH_MAX: u64 = 1 << 30;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct FollowArgs {
+    /// Wait this long, such as 10m, until the bytes are gone from every node and the archive; exit 2 if they are not
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    wait: Option<Duration>,
+    /// Keep the receipts here: erasures.jsonl, erasure.proof if there is one entry, and done.proof once it is done
+    #[arg(long, value_name = "DIR")]
+    out_dir: Option<PathBuf>,
+}
+
+/// A line of `erasures.jsonl`, or of the file that a restore keeps.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Line {
+    /// A whole receipt.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) erasure: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) index: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) leaf_base64: Option<String>,
+}
+
+/// The lines of a list of erasures, each with its number.
+pub(crate) fn parse_lines(text: &str) -> impl Iterator<Item = (usize, Result<Line, String>)> {
+    let lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
+    lines.map(|(number, line)| {
+        let line = scribe_client::wire::json::from_slice(line.as_bytes());
+        (number, line.map_err(|error| error.to_string()))
+    })
+}
+
+pub(crate) fn read_list(path: &Path) -> Result<String, Failure> {
+    read_text(path, LIST_LENGTH_MAX)
+}
+
+/// Writes a list: `before`, then the receipts of these entries.
+pub(crate) async fn write_list(
+    client: &Client,
+    path: &Path,
+    before: &str,
+    indexes: &[u64],
+) -> Result<(), Failure> {
+    let mut draft = Draft::create(path)?;
+    draft.write(before.as_bytes())?;
+    let bar = progress(Some(indexes.len() as u64), ProgressUnit::Entries)
+        .with_finish(indicatif::ProgressFinish::AndClear);
+    for index in indexes {
+        let erasure = Some(client.erasure_receipt(*index).await?.to_text());
+        let line = serde_json::to_string(&Line { erasure, ..Line::default() });
+        draft.write((line.unwrap_or_default() + "\n").as_bytes())?;
+        bar.inc(1);
+    }
+    draft.finish()
+}
+
+impl FollowArgs {
+    /// Finds a directory that cannot be written before anything is erased.
+    pub(crate) fn prepare(&self) -> Result<(), Failure> {
+        let Some(directory) = &self.out_dir else { return Ok(()) };
+        std::fs::create_dir_all(directory)
+            .map_err(|error| Failure::file("create", directory, &error))?;
+        Draft::create(&directory.join("erasures.jsonl")).map(drop)
+    }
+
+    /// Reports what an order did, keeps its receipts, and waits. `flags` are those that a confirmation needs.
+    pub(crate) async fn report(
+        &self,
+        client: &Client,
+        output: Output,
+        outcome: &ErasureOutcome,
+        flags: &str,
+    ) -> Result<(), Failure> {
+        if output.is_json() {
+            output.print("", outcome)?;
+        }
+        let tell = |text: String| if output.is_json() { Ok(()) } else { output.print(text, &()) };
+        expect_in_force(outcome, flags)?;
+        let Some(last) = outcome.entries.iter().max() else {
+            return tell("there is nothing to erase".to_owned());
+        };
+        let view = client.erasure(*last).await;
+        let view =
+            view.map_err(|error| Failure::from(error).after(format!("entry {last} is in force")))?;
+        if view.action != "erase" {
+            return tell(format!("entry {last} is in force"));
+        }
+        let erased = match outcome.written {
+            true => format!(
+                "{} erased, {} deleted",
+                counted(outcome.values, "value"),
+                counted(outcome.deleted, "key")
+            ),
+            false => "nothing is left to erase".to_owned(),
+        };
+        let which = match outcome.entries.len() {
+            1 => format!("erasure {last} is"),
+            count => format!("{count} erasures up to {last} are"),
+        };
+        let reached = view.nodes.iter().filter(|node| node.in_force).count();
+        tell(format!("{erased}; {which} in force on {reached} of {}", nodes(&view)))?;
+        let view = self.follow(client, view, &outcome.entries).await?;
+        match view.closed_by {
+            Some(_) => tell(show_progress(client, &view).await?),
+            None => {
+                say(format_args!("`scribe erasure status {last}` says when the bytes are gone"));
+                Ok(())
+            }
+        }
+    }
+
+    /// Keeps the receipts of `entries`, and waits for `view`, the last of them. Returns its newest state.
+    pub(crate) async fn follow(
+        &self,
+        client: &Client,
+        mut view: ErasureView,
+        entries: &[u64],
+    ) -> Result<ErasureView, Failure> {
+        let index = view.index;
+        let unkept = |failure: Failure| {
+            let again = format!("`scribe erasure status {index} --out-dir DIR` fetches it again");
+            failure
+                .after(format!("erasure {index} is in force, but a receipt is not kept"))
+                .hint(again)
+        };
+        self.keep(client, entries).await.map_err(unkept)?;
+        if let Some(patience) = self.wait {
+            view = wait(client, view, patience).await?;
+        }
+        if let Some(done) = view.closed_by {
+            self.keep_one(client, "done.proof", done).await.map_err(unkept)?;
+        }
+        Ok(view)
+    }
+
+    async fn keep(&self, client: &Client, entries: &[u64]) -> Result<(), Failure> {
+        let Some(directory) = &self.out_dir else { return Ok(()) };
+        if let [index] = entries {
+            self.keep_one(client, "erasure.proof", *index).await?;
+        }
+        // A second run of a command finds less to erase, and must not cost the receipts of the first.
+        let path = directory.join("erasures.jsonl");
+        let before = if path.exists() { read_list(&path)? } else { String::new() };
+        let receipts = parse_lines(&before).filter_map(|(_, line)| line.ok()?.erasure);
+        let kept: BTreeSet<u64> =
+            receipts.filter_map(|text| Some(Receipt::parse(&text).ok()?.index.get())).collect();
+        let new: Vec<u64> = entries.iter().copied().filter(|index| !kept.contains(index)).collect();
+        let before: String = before.lines().flat_map(|line| [line, "\n"]).collect();
+        write_list(client, &path, &before, &new).await
+    }
+
+    async fn keep_one(&self, client: &Client, name: &str, index: u64) -> Result<(), Failure> {
+        let Some(directory) = &self.out_dir else { return Ok(()) };
+        let receipt = client.erasure_receipt(index).await?;
+        let mut draft = Draft::create(&directory.join(name))?;
+        draft.write(receipt.to_text().as_bytes())?;
+        draft.finish()
+    }
+
+    pub(crate) fn is_given(&self) -> bool {
+        self.wait.is_some() || self.out_dir.is_some()
+    }
+}
+
+/// Waits until an erasure is done, and says who holds it up whenever that changes.
+async fn wait(
+    client: &Client,
+    mut view: ErasureView,
+    patience: Duration,
+) -> Result<ErasureView, Failure> {
+    let (began, mut look, mut said) = (Instant::now(), LOOK_FIRST, String::new());
+    let (index, mut holders) = (view.index, holders(&view));
+    while view.closed_by.is_none() {
+        let Some(left) = patience.checked_sub(began.elapsed()) else {
+            let waited = format_duration_ms(patience.as_millis().try_into().unwrap_or(u64::MAX));
+            return Err(Failure::unexpected(format!(
+                "erasure {index} is in force, but not done after {waited}; it waits for {holders}"
+            ))
+            .hint(format!("the ledger goes on: `scribe erasure status {index} --wait 1h`")));
+        };
+        if said != holders {
+            say(format_args!("waiting for {holders}"));
+            said.clone_from(&holders);
+        }
+        tokio::time::sleep(look.min(left)).await;
+        look = LOOK_MAX.min(look * 2);
+        match client.erasure(index).await {
+            Ok(found) => (holders, view) = (self::holders(&found), found),
+            // The node may restart meanwhile.
+            Err(error) if error.is_retryable() => holders = format!("a response ({error})"),
+            Err(error) => {
+                return Err(Failure::from(error).after(format!("entry {index} is in force")));
+            }
+        }
+    }
+    Ok(view)
+}
+
+/// Who still has the bytes, and why.
+fn holders(view: &ErasureView) -> String {
+    let named = |name: String, problem: &Option<String>| match problem {
+        Some(problem) => format!("{name} ({problem})"),
+        None => name,
+    };
+    let nodes = view.nodes.iter().filter(|node| !node.done);
+    let nodes = nodes.map(|node| named(format!("node {}", node.node_id), &node.problem));
+    let archive = view.archive.iter().filter(|archive| !archive.done);
+    let archive = archive.map(|archive| named("the archive".to_owned(), &archive.problem));
+    match nodes.chain(archive).collect::<Vec<_>>().as_slice() {
+        [] => "the leader's report".to_owned(),
+        holders => holders.join(", "),
+    }
+}
+
+fn nodes(view: &ErasureView) -> String {
+    counted(view.nodes.len() as u64, "node")
+}
+
+/// How far an erasure is.
+pub(crate) async fn show_progress(client: &Client, view: &ErasureView) -> Result<String, Failure> {
+    let Some(done) = view.closed_by else {
+        return Ok(format!("not done: it waits for {}", holders(view)));
+    };
+    let archive = match client.erasure(done).await?.in_archive.as_deref() {
+        Some("none") => "",
+        Some("replaced") => " and the archive",
+        _ => " and the archive, whose store may keep older versions of its objects",
+    };
+    Ok(format!("done at {done}: gone from {}{archive}", nodes(view)))
+}

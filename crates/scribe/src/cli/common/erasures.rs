@@ -1,0 +1,261 @@
+//! What the commands for erasures share: their flags, their requests, and an erasure entry in words.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
+use scribe_client::{Client, Error, Keys};
+
+use super::search::counted;
+use crate::cli::args::{ClientArgs, key_bytes, read_key, socket_client};
+use crate::cli::output::{Failure, Format, Output, show_time};
+use crate::cli::settings::units::{format_duration_ms, parse_count, parse_duration_ms};
+use crate::http::server::operators::SOCKET_FILE;
+use crate::limits::PAGE_LIMIT_MAX;
+
+/// 365.25 days.
+const YEAR_MS: u64 = 31_557_600_000;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct NodeArgs {
+    /// Key directory of the node on this machine: ask it as its operator, in place of --server
+    #[arg(long, value_name = "DIR")]
+    key_dir: Option<PathBuf>,
+    #[command(flatten)]
+    client: ClientArgs,
+    /// Short for --output json
+    #[arg(long)]
+    json: bool,
+}
+
+impl NodeArgs {
+    pub(crate) fn connect(&self) -> Result<Client, Failure> {
+        match &self.key_dir {
+            Some(directory) => socket_client(&directory.join(SOCKET_FILE)),
+            None => self.client.connect(),
+        }
+    }
+
+    pub(crate) fn output(&self) -> Output {
+        if self.json { Output::new(Format::Json) } else { self.client.output() }
+    }
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ReferenceArgs {
+    /// A ticket or a case number, at most 64 of A-Z a-z 0-9 - _ . It stays for ever: put no name into it
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) reference: Option<String>,
+}
+
+impl ReferenceArgs {
+    pub(crate) fn add_to(&self, mut request: ErasureRequest) -> ErasureRequest {
+        request.reference.clone_from(&self.reference);
+        request
+    }
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct RangeArgs {
+    /// The key, as text or as `scribe list` prints it
+    #[arg(value_name = "KEY", conflicts_with = "prefix")]
+    key: Option<OsString>,
+    /// All keys that begin with this text, such as customers/1042/
+    #[arg(long, value_name = "TEXT")]
+    prefix: Option<OsString>,
+}
+
+impl RangeArgs {
+    pub(crate) fn keys(&self) -> Result<Keys, Failure> {
+        match (&self.key, &self.prefix) {
+            (Some(key), _) => Ok(Keys::one(&key_bytes(key, false)?)),
+            (None, Some(prefix)) => Ok(Keys::prefix(&read_key(prefix)?)),
+            (None, None) => Err(Failure::user("a KEY or --prefix is needed")),
+        }
+    }
+}
+
+/// Refuses the range that an unset variable of a shell makes.
+pub(crate) fn expect_start(keys: Keys) -> Result<Keys, Failure> {
+    match keys.start.is_empty() {
+        true => Err(Failure::user("an empty prefix would erase the whole ledger")
+            .hint("name the keys, such as customers/1042/; is a variable of the shell unset?")),
+        false => Ok(keys),
+    }
+}
+
+/// Milliseconds of a duration, which may be in years.
+pub(crate) fn parse_age(text: &str) -> Result<u64, String> {
+    let age_ms = match text.strip_suffix('y') {
+        Some(years) => parse_count(years).ok().and_then(|years| years.checked_mul(YEAR_MS)),
+        None => parse_duration_ms(text).ok(),
+    };
+    age_ms.ok_or_else(|| {
+        "a time is a whole number with a unit: ms, s, m (minutes), h, d or y (365.25 days)".into()
+    })
+}
+
+pub(crate) fn show_age(age_ms: u64) -> String {
+    match age_ms > 0 && age_ms.is_multiple_of(YEAR_MS) {
+        true => format!("{}y", age_ms / YEAR_MS),
+        false => format_duration_ms(age_ms),
+    }
+}
+
+pub(crate) async fn send(
+    client: &Client,
+    request: &ErasureRequest,
+) -> Result<ErasureOutcome, Failure> {
+    client.order_erasure(request).send().await.map_err(|error| match error {
+        Error::OutcomeUnknown { last, .. } => Failure::unexpected(format!(
+            "the outcome is unknown, the entry may be appended: {last}"
+        ))
+        .hint("`scribe erasure list` shows it if so"),
+        error if error.code() == Some(scribe_client::ErrorCode::NoSuchPath) => {
+            Failure::from(error).hint("erasure needs a newer version on every node")
+        }
+        error => error.into(),
+    })
+}
+
+/// Sends a request that sets or ends a rule, and prints its entry.
+pub(crate) async fn set_rule(node: &NodeArgs, request: &ErasureRequest) -> Result<(), Failure> {
+    let client = node.connect()?;
+    let outcome = send(&client, request).await?;
+    for index in &outcome.entries {
+        let view = client.erasure(*index).await;
+        let done = |error: Error| Failure::from(error).after(format!("entry {index} is appended"));
+        print(node.output(), &view.map_err(done)?)?;
+    }
+    expect_in_force(&outcome, "")
+}
+
+/// Ends an entry of one kind. A mistyped index must not end a hold in the place of a request.
+pub(crate) async fn end_rule(
+    node: &NodeArgs,
+    reference: &ReferenceArgs,
+    index: u64,
+    what: &str,
+    is_such: fn(&ErasureView) -> bool,
+) -> Result<(), Failure> {
+    let found = node.connect()?.erasure(index).await?;
+    if !is_such(&found) {
+        let (says, state) = (in_words(&found), show_state(&found));
+        return Err(Failure::user(format!(
+            "entry {index} is no {what}; it says: {says} ({state})"
+        )));
+    }
+    set_rule(node, &reference.add_to(ErasureRequest::end(index))).await
+}
+
+/// Fails after a request, so that no script takes it for the act. `flags` are those that its confirmation needs.
+pub(crate) fn expect_in_force(outcome: &ErasureOutcome, flags: &str) -> Result<(), Failure> {
+    match outcome.entries.first().filter(|_| outcome.requested) {
+        None => Ok(()),
+        Some(index) => Err(Failure::unexpected(format!(
+            "the ledger has a guard, so entry {index} is only a request, and has no effect yet"
+        ))
+        .hint(format!(
+            "after the delay: `scribe erasure confirm {index}{flags}`; or `scribe erasure cancel {index}`"
+        ))),
+    }
+}
+
+/// The entries that the caller may see, and why retention has stopped.
+pub(crate) async fn entries(
+    client: &Client,
+    action: Option<&str>,
+) -> Result<(Vec<ErasureView>, Option<String>), Error> {
+    let (mut all, mut from) = (Vec::new(), 0);
+    loop {
+        let request = client.erasures(from).limit(PAGE_LIMIT_MAX as u64);
+        let page = action.into_iter().fold(request, |request, name| request.action(name)).send();
+        let page = page.await?;
+        all.extend(page.erasures);
+        match page.next.filter(|next| *next > from) {
+            Some(next) => from = next,
+            None => return Ok((all, page.retention_problem)),
+        }
+    }
+}
+
+/// Whether a rule holds, or waits for its confirmation.
+pub(crate) fn is_open(view: &ErasureView) -> bool {
+    matches!(view.state.as_str(), "in_force" | "requested")
+}
+
+/// Prints an entry as one line.
+pub(crate) fn print(output: Output, view: &ErasureView) -> Result<(), Failure> {
+    let (time, state, author) = (show_time(view.timestamp_ms), show_state(view), author(view));
+    output
+        .print(format_args!("{}\t{time}\t{author}\t{state}\t{}", view.index, in_words(view)), view)
+}
+
+pub(crate) fn author(view: &ErasureView) -> String {
+    match view.author.as_str() {
+        "" => "the ledger".to_owned(),
+        author => scribe_proof::readable::line(author),
+    }
+}
+
+pub(crate) fn show_state(view: &ErasureView) -> String {
+    let state = view.state.replace('_', " ");
+    view.closed_by.map_or_else(|| state.clone(), |index| format!("{state} at {index}"))
+}
+
+/// Ground and reference in brackets, after a space; nothing without both.
+pub(crate) fn show_reason(view: &ErasureView) -> String {
+    let parts: Vec<&str> = view.ground.iter().chain(&view.reference).map(String::as_str).collect();
+    if parts.is_empty() { String::new() } else { format!(" ({})", parts.join(", ")) }
+}
+
+/// What an entry says.
+pub(crate) fn in_words(view: &ErasureView) -> String {
+    let keys = view.keys().ok().flatten().unwrap_or_default();
+    let (age, below) = (show_age(view.age_ms.unwrap_or(0)), view.below.unwrap_or(0));
+    let says = match (view.action.as_str(), view.only_index, view.age_ms) {
+        ("erase", Some(index), _) => format!("erase entry {index} of {keys}"),
+        ("erase", None, _) => format!("erase {keys} in the first {below} entries"),
+        ("hold", _, None) => format!("hold {keys}"),
+        ("hold", ..) => format!("hold {keys} while younger than {age}"),
+        ("retain", ..) => format!("erase {keys} after {age}"),
+        ("guard", _, age_ms) => match (age_ms.unwrap_or(0), view.second_author == Some(true)) {
+            (0, false) => "no guard".to_owned(),
+            (_, false) => format!("guard with a delay of {age}"),
+            (_, true) => format!("guard with a delay of {age} and a second author"),
+        },
+        ("end", ..) => format!("end entry {}", view.ends.unwrap_or(0)),
+        ("done", ..) => format!(
+            "the erasures in the first {below} entries are carried out{}",
+            match view.in_archive.as_deref() {
+                Some("none") => "",
+                Some("replaced") => ", also in the archive",
+                _ => ", also in the archive, whose store may keep older versions",
+            }
+        ),
+        ("allow", ..) => format!("p{} may erase {keys}", view.principal.unwrap_or(0)),
+        (other, ..) => format!("{other}, which this version does not know"),
+    };
+    says + &show_reason(view)
+}
+
+/// `14 values of 5 keys, 3 of them current`
+pub(crate) fn show_counts(outcome: &ErasureOutcome) -> String {
+    let (values, keys) = (counted(outcome.values, "value"), counted(outcome.keys, "key"));
+    format!("{values} of {keys}, {} of them current", outcome.current)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn printed_age_parses_to_the_same_number() {
+        for text in ["10y", "90d", "72m", "1ms"] {
+            assert_eq!(show_age(parse_age(text).unwrap()), text);
+        }
+        for wrong in ["", "y", "90", "1.5y", "3M", "99999999999y"] {
+            assert!(parse_age(wrong).is_err(), "{wrong}");
+        }
+    }
+}

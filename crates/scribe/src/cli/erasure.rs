@@ -1,0 +1,171 @@
+//! `scribe erasure`: lists erasures, says how far they are, and guards them.
+
+use std::path::PathBuf;
+
+use scribe_client::wire::ErasureRequest;
+
+use super::common::erasing::{FollowArgs, show_progress, write_list};
+use super::common::erasures::{
+    NodeArgs, ReferenceArgs, author, end_rule, entries, in_words, parse_age, print, send, set_rule,
+    show_state,
+};
+use super::common::search::counted;
+use super::output::{Failure, say, show_time};
+
+/// List erasures, see who still has their bytes, or guard them
+///
+/// Each erasure, hold, rule of retention and guard is an entry of the ledger, so `scribe audit` checks that each erasure
+/// obeyed the rules. `scribe erase` erases.
+#[derive(Debug, clap::Args)]
+#[command(
+    disable_help_subcommand = true,
+    after_help = "Example: is erasure 4711 done?
+  $ scribe erasure status 4711
+
+Example: each erasure waits three days, and needs two people
+  $ scribe erasure guard --delay 72h --second-author"
+)]
+pub struct Arguments {
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Verb {
+    /// List the entries about erasures, oldest first: index, time, author, state, and what each says
+    #[command(after_help = "Example: keep the list beside a backup, for `scribe erase --again`
+  $ scribe erasure list --out erasures.jsonl")]
+    List {
+        /// Write their receipts to this file instead
+        #[arg(long, value_name = "FILE")]
+        out: Option<PathBuf>,
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+    /// Say how far an erasure is, and who still has its bytes
+    #[command(after_help = "Example: wait until it is done, and keep the receipts
+  $ scribe erasure status 4711 --wait 1h --out-dir T-17")]
+    Status {
+        /// Index of its entry [default: the newest erasure]
+        #[arg(value_name = "INDEX")]
+        index: Option<u64>,
+        #[command(flatten)]
+        follow: FollowArgs,
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+    /// Demand a request before each erasure, rule of retention and end of a hold
+    ///
+    /// Such a command then writes only a request, which `scribe monitor --entries` reports. `scribe erasure confirm` carries
+    /// it out after the delay. A change of the guard needs a request, too. Only operators set it.
+    #[command(after_help = "Example: set the guard, and ask for its end
+  $ scribe erasure guard --delay 72h --second-author
+  $ scribe erasure guard --delay 0")]
+    Guard {
+        /// How long a request waits, such as 72h
+        #[arg(long, value_name = "DURATION", value_parser = parse_age)]
+        delay: u64,
+        /// Another principal, or the operator of another node, must confirm each request
+        #[arg(long)]
+        second_author: bool,
+        #[command(flatten)]
+        reference: ReferenceArgs,
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+    /// Carry out a request that has waited long enough
+    #[command(after_help = "Example: read the request, then confirm it
+  $ scribe erasure status 4711
+  $ scribe erasure confirm 4711 --wait 10m")]
+    Confirm {
+        /// Index of the request
+        #[arg(value_name = "INDEX")]
+        index: u64,
+        /// Do not delete a key whose newest version is erased: for streams
+        #[arg(long)]
+        no_delete: bool,
+        #[command(flatten)]
+        follow: FollowArgs,
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+    /// Cancel a request
+    #[command(after_help = "Example:
+  $ scribe erasure cancel 4711")]
+    Cancel {
+        /// Index of the request
+        #[arg(value_name = "INDEX")]
+        index: u64,
+        #[command(flatten)]
+        reference: ReferenceArgs,
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+}
+
+/// # Errors
+/// No right or no such entry (exit 1). Only a request was written, or the erasure is not done in time (exit 2).
+pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+    match arguments.verb {
+        Verb::List { out, node } => {
+            let client = node.connect()?;
+            let (all, _) = entries(&client, None).await?;
+            if let Some(path) = out {
+                let indexes: Vec<u64> = all.iter().map(|view| view.index).collect();
+                write_list(&client, &path, "", &indexes).await?;
+                let receipts = counted(indexes.len() as u64, "receipt");
+                say(format_args!("{receipts} written to {}", path.display()));
+                return Ok(());
+            }
+            if all.is_empty() {
+                say("there is no erasure that you may see");
+            }
+            all.iter().try_for_each(|view| print(node.output(), view))
+        }
+        Verb::Status { index, follow, node } => status(index, &follow, &node).await,
+        Verb::Guard { delay, second_author, reference, node } => {
+            set_rule(&node, &reference.add_to(ErasureRequest::guard(delay, second_author))).await
+        }
+        Verb::Confirm { index, no_delete, follow, node } => {
+            let (client, mut request) = (node.connect()?, ErasureRequest::confirm(index));
+            request.tombstones = no_delete.then_some(false);
+            follow.prepare()?;
+            follow.report(&client, node.output(), &send(&client, &request).await?, "").await
+        }
+        Verb::Cancel { index, reference, node } => {
+            end_rule(&node, &reference, index, "request that waits", |view| {
+                view.state == "requested"
+            })
+            .await
+        }
+    }
+}
+
+async fn status(index: Option<u64>, follow: &FollowArgs, node: &NodeArgs) -> Result<(), Failure> {
+    let client = node.connect()?;
+    let erases = |state: &str| matches!(state, "in_force" | "done");
+    let index = match index {
+        Some(index) => index,
+        None => {
+            let (all, _) = entries(&client, Some("erase")).await?;
+            let newest = all.iter().rev().find(|view| erases(&view.state));
+            newest.ok_or_else(|| Failure::user("there is no erasure that you may see"))?.index
+        }
+    };
+    let mut view = client.erasure(index).await?;
+    let is_erasure = view.action == "erase" && erases(&view.state);
+    if is_erasure {
+        follow.prepare()?;
+        view = follow.follow(&client, view, &[index]).await?;
+    }
+    let (time, state) = (show_time(view.timestamp_ms), show_state(&view));
+    let mut text = format!("entry {index}, by {} at {time}: {}\n", author(&view), in_words(&view));
+    text += &if is_erasure { show_progress(&client, &view).await? } else { state.clone() };
+    node.output().print(text, &view)?;
+    match !is_erasure && follow.is_given() {
+        true => Err(Failure::user(format!(
+            "--wait and --out-dir go with an erasure that is in force, and entry {index} is none"
+        ))),
+        false => Ok(()),
+    }
+}

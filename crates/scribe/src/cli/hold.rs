@@ -1,0 +1,86 @@
+//! `scribe hold`: legal holds, which forbid erasures.
+
+use scribe_client::wire::ErasureRequest;
+
+use super::common::erasures::{
+    NodeArgs, RangeArgs, ReferenceArgs, end_rule, entries, is_open, parse_age, print, set_rule,
+};
+use super::output::{Failure, say};
+
+/// Forbid erasures of some keys: a legal hold, or a duty to keep
+///
+/// The ledger refuses each erasure that overlaps a hold, and retention leaves held values alone. Writes and deletes go on.
+/// Only operators add and end holds. An operator can end each hold, but not in secret: both are entries of the ledger.
+#[derive(Debug, clap::Args)]
+#[command(
+    disable_help_subcommand = true,
+    after_help = "Example: a lawsuit, and invoices that must be kept for ten years
+  $ scribe hold add --prefix customers/1042/ --reference case-88
+  $ scribe hold add --prefix invoices/ --younger-than 10y"
+)]
+pub struct Arguments {
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Verb {
+    /// Hold a key, or all keys with a prefix; also their later versions
+    #[command(after_help = "Example: hold the whole ledger
+  $ scribe hold add --prefix \"\" --reference case-88")]
+    Add {
+        #[command(flatten)]
+        range: RangeArgs,
+        /// Hold only entries that are younger than this, such as 10y
+        #[arg(long, value_name = "DURATION", value_parser = parse_age)]
+        younger_than: Option<u64>,
+        #[command(flatten)]
+        reference: ReferenceArgs,
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+    /// End a hold. Retention then erases what is due
+    #[command(after_help = "Example:
+  $ scribe hold end 4711")]
+    End {
+        /// Index of the hold; `scribe hold list` shows it
+        #[arg(value_name = "INDEX")]
+        index: u64,
+        #[command(flatten)]
+        reference: ReferenceArgs,
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+    /// List the holds that are in force
+    #[command(after_help = "Example:
+  $ scribe hold list")]
+    List {
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+}
+
+/// # Errors
+/// The caller is no operator (exit 1), or only a request was written (exit 2).
+pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+    match arguments.verb {
+        Verb::Add { younger_than: Some(0), .. } => {
+            Err(Failure::user("--younger-than must be above 0").hint("leave it out to hold all"))
+        }
+        Verb::Add { range, younger_than, reference, node } => {
+            let request = ErasureRequest::hold(&range.keys()?, younger_than);
+            set_rule(&node, &reference.add_to(request)).await
+        }
+        Verb::End { index, reference, node } => {
+            end_rule(&node, &reference, index, "hold", |view| view.action == "hold").await
+        }
+        Verb::List { node } => {
+            let (mut holds, _) = entries(&node.connect()?, Some("hold")).await?;
+            holds.retain(is_open);
+            if holds.is_empty() {
+                say("there is no hold that you may see");
+            }
+            holds.iter().try_for_each(|view| print(node.output(), view))
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! `scribe retention`: rules by which the ledger erases old values.
+
+use std::ffi::OsString;
+
+use scribe_client::Keys;
+use scribe_client::wire::ErasureRequest;
+
+use super::args::read_key;
+use super::common::erasing::FollowArgs;
+use super::common::erasures::{
+    NodeArgs, ReferenceArgs, end_rule, entries, expect_start, is_open, parse_age, print, send,
+    set_rule, show_age, show_counts,
+};
+use super::output::{Failure, say};
+
+/// Have the ledger erase values at an age
+///
+/// Once a day the ledger erases the values that are due, current ones too. It deletes no key. The longest prefix wins, and
+/// held values stay. If a value is more than 7 days overdue, a clock may be wrong: then retention stops until
+/// `scribe retention run`. Only operators change the rules.
+#[derive(Debug, clap::Args)]
+#[command(
+    disable_help_subcommand = true,
+    after_help = "Example: see what is due, then set the rule
+  $ scribe retention set logs/ --after 90d
+  $ scribe retention set logs/ --after 90d --yes"
+)]
+pub struct Arguments {
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Verb {
+    /// Set the rule of a prefix, and erase what is due. Without --yes it only counts
+    #[command(after_help = "Example:
+  $ scribe retention set logs/ --after 90d --yes")]
+    Set {
+        /// The rule is for all keys that begin with this text
+        #[arg(value_name = "PREFIX")]
+        prefix: OsString,
+        /// Erase each value at this age, such as 90d or 7y; m is minutes
+        #[arg(long, value_name = "DURATION", value_parser = parse_age)]
+        after: u64,
+        #[command(flatten)]
+        reference: ReferenceArgs,
+        /// Set the rule; without it, the command only counts
+        #[arg(long)]
+        yes: bool,
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+    /// End a rule
+    #[command(after_help = "Example:
+  $ scribe retention end 4711")]
+    End {
+        /// Index of the rule; `scribe retention list` shows it
+        #[arg(value_name = "INDEX")]
+        index: u64,
+        #[command(flatten)]
+        reference: ReferenceArgs,
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+    /// Erase all that is due now, also after retention has stopped. Without --yes it only counts
+    #[command(after_help = "Example: check the clocks and the count, then go on
+  $ scribe retention run
+  $ scribe retention run --yes")]
+    Run {
+        /// Erase; without it, the command only counts
+        #[arg(long)]
+        yes: bool,
+        #[command(flatten)]
+        follow: FollowArgs,
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+    /// List the rules, and say whether retention has stopped
+    #[command(after_help = "Example:
+  $ scribe retention list")]
+    List {
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+}
+
+/// # Errors
+/// The caller is no operator (exit 1), or only a request was written (exit 2).
+pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+    match arguments.verb {
+        Verb::Set { prefix, after, reference, yes, node } => {
+            let keys = expect_start(Keys::prefix(&read_key(&prefix)?))?;
+            let request = reference.add_to(ErasureRequest::retain(&keys, after));
+            if yes {
+                return set_rule(&node, &request).await;
+            }
+            dry_run(&node, request).await?;
+            let age = show_age(after);
+            say(format_args!(
+                "nothing was changed: with --yes, {keys} lose each value after {age}"
+            ));
+            Ok(())
+        }
+        Verb::End { index, reference, node } => {
+            end_rule(&node, &reference, index, "rule of retention", |view| view.action == "retain")
+                .await
+        }
+        Verb::Run { yes: false, node, .. } => {
+            dry_run(&node, ErasureRequest::run()).await?;
+            say("nothing was erased: --yes does it");
+            Ok(())
+        }
+        Verb::Run { follow, node, .. } => {
+            let client = node.connect()?;
+            follow.prepare()?;
+            let outcome = send(&client, &ErasureRequest::run()).await?;
+            follow.report(&client, node.output(), &outcome, "").await
+        }
+        Verb::List { node } => {
+            let (mut rules, problem) = entries(&node.connect()?, Some("retain")).await?;
+            rules.retain(is_open);
+            if rules.is_empty() {
+                say("there is no rule that you may see: values stay for ever");
+            }
+            if let Some(problem) = problem {
+                say(format_args!("warning: retention has stopped: {problem}"));
+            }
+            rules.iter().try_for_each(|view| print(node.output(), view))
+        }
+    }
+}
+
+async fn dry_run(node: &NodeArgs, mut request: ErasureRequest) -> Result<(), Failure> {
+    request.dry_run = true;
+    let due = send(&node.connect()?, &request).await?;
+    node.output().print(format_args!("would erase now: {}", show_counts(&due)), &due)
+}

@@ -1,0 +1,221 @@
+//! `/v1/erasures`: erasures, holds, retention, the guard and the right to erase.
+
+mod order;
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use http::StatusCode;
+use scribe_client::wire::{
+    ArchiveErasure, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, NodeErasure, json,
+};
+use scribe_proof::erasure::Erasure;
+use scribe_proof::index::LeafIndex;
+
+use super::cluster::fresh;
+use super::keys::receipt_of;
+use super::transactions::read_json;
+use crate::access::reach::reaches_into;
+use crate::http::app::{App, read_size};
+use crate::http::reply::error::{ApiError, Reply, bad_json, json_reply};
+use crate::http::request::caller::{Caller, Needs};
+use crate::http::request::operator::Operator;
+use crate::http::request::query::{self, Query};
+use crate::ledger::erasures::{Erasures, Logged, State as Stage};
+use crate::node::{ErasureOrder, Order, Writer};
+
+/// Longest body, in bytes: 1,024 indexes and two keys, each byte of them as an escape.
+const BODY_LENGTH_MAX: usize = 64 * 1_024;
+/// Entries that one page looks at. The node applies nothing meanwhile.
+const SCAN_MAX: usize = 10_000;
+const ACTIONS: [&str; 7] = ["erase", "hold", "retain", "guard", "end", "done", "allow"];
+
+/// Whether the caller may see an erasure entry, which may name keys.
+pub(super) fn sees(caller: &Caller, erasures: &Erasures, erasure: &Erasure) -> bool {
+    if !ErasureView::names_keys(&erasure.action) {
+        return caller.check(Needs::Erasures).is_ok();
+    }
+    caller.check(Needs::Names).is_ok()
+        || caller.principal().is_some_and(|(id, principal)| {
+            reaches_into(principal, &erasure.keys)
+                || erasures.rights_of(id).any(|right| right.erasure.keys.overlaps(&erasure.keys))
+        })
+}
+
+pub(super) fn view(erasures: &Erasures, logged: &Logged) -> ErasureView {
+    let Logged { index, timestamp_ms, author, erasure, .. } = logged;
+    let mut view = ErasureView::new(index.get(), *timestamp_ms, author, erasure);
+    if let Some((stage, closed_by)) = erasures.state(*index) {
+        let name = match stage {
+            Stage::Requested => "requested",
+            Stage::Confirmed => "confirmed",
+            Stage::Ended => "ended",
+            Stage::InForce => "in_force",
+            Stage::Done => "done",
+        };
+        (view.state, view.closed_by) = (name.to_owned(), closed_by.map(LeafIndex::get));
+    }
+    view
+}
+
+/// `POST /v1/erasures`
+pub(crate) async fn order(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    operator: Result<Operator, ApiError>,
+    request: Request,
+) -> Reply {
+    // On an open ledger each program of the machine may write, but only an operator may erase.
+    let operator = match caller.principal() {
+        Some(_) => None,
+        None => Some(operator?),
+    };
+    let idempotency_key = query::idempotency_key(request.headers())?;
+    let body = read_json(&app, request, BODY_LENGTH_MAX).await?;
+    let asked: ErasureRequest = json::from_slice(&body.bytes).map_err(|error| bad_json(&error))?;
+    drop(body);
+    let what = order::of(&asked)?;
+    let writer = match operator {
+        Some(operator) => {
+            operator.confirm(&app).await?;
+            Writer::Operator(app.node.health().node_id)
+        }
+        None => {
+            check_principal(&app, &caller, &what).await?;
+            caller.writer(&app)
+        }
+    };
+    let (reference, dry_run) = (asked.reference.unwrap_or_default(), asked.dry_run);
+    let order = ErasureOrder { what, reference, dry_run, idempotency_key, writer };
+    let ordered = app.node.order_erasure(order).await?;
+    let mut told = ErasureOutcome::default();
+    (told.values, told.keys, told.current) = (ordered.values, ordered.keys, ordered.current);
+    (told.deleted, told.below) = (ordered.deleted, ordered.below.get());
+    told.entries = ordered.entries.into_iter().map(LeafIndex::get).collect();
+    (told.requested, told.written) = (ordered.requested, ordered.written);
+    let mut reply = json_reply(&told);
+    *reply.status_mut() = if told.written { StatusCode::CREATED } else { StatusCode::OK };
+    Ok(fresh(reply))
+}
+
+/// Refuses a principal before the node counts: a dry run tells of keys, too. The leader judges each entry again.
+async fn check_principal(app: &App, caller: &Caller, what: &Order) -> Result<(), ApiError> {
+    let Some((id, principal)) = caller.principal() else { return caller.check(Needs::Operator) };
+    app.node.barrier().await?;
+    let (keys, index) = match what {
+        Order::Erase { keys, .. } => (Some(keys), None),
+        Order::End(index) | Order::Confirm { request: index, .. } => (None, Some(*index)),
+        _ => return caller.check(Needs::Operator),
+    };
+    let is_allowed = app.node.with_erasures(|erasures| {
+        let named = index.and_then(|index| erasures.get(index));
+        let keys = keys.or(named.map(|logged| &logged.erasure.keys));
+        keys.is_some_and(|keys| erasures.may_erase(id, keys))
+    })?;
+    if is_allowed {
+        return Ok(());
+    }
+    let what = keys.map_or_else(|| "the keys of this entry".to_owned(), ToString::to_string);
+    let name = &principal.name;
+    Err(ApiError::forbidden(format!("`{name}` may not erase {what}")).hint(format!(
+        "an operator gives the right: `scribe access change {name} --erase PREFIX/`, with its other rights"
+    )))
+}
+
+/// `GET /v1/erasures?from=&limit=&action=`
+pub(crate) async fn list(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> Reply {
+    let query = Query::of(&request)?;
+    let (from, limit) = (LeafIndex::new(query.number("from")?.unwrap_or(0)), query.limit()?);
+    let action = query.text("action")?;
+    if let Some(found) = action.filter(|action| !ACTIONS.contains(action)) {
+        let rule = format!("action must be one of {}, found {found:?}", ACTIONS.join(", "));
+        return Err(ApiError::invalid_argument(rule));
+    }
+    let size = read_size(&app, None, query.consistency()?, request.headers()).await?;
+    let mut page = ErasureList::default();
+    page.tree_size = size.get();
+    app.node.with_erasures(|erasures| {
+        let all = erasures.since(from).iter().take_while(|logged| size.contains(logged.index));
+        for (looked_at, logged) in all.enumerate() {
+            if page.erasures.len() == limit || looked_at == SCAN_MAX {
+                page.next = Some(logged.index.get());
+                break;
+            }
+            if action.is_none_or(|action| action == ErasureView::name_of(&logged.erasure.action))
+                && sees(&caller, erasures, &logged.erasure)
+            {
+                page.erasures.push(view(erasures, logged));
+            }
+        }
+    })?;
+    page.retention_problem =
+        app.node.retention_problem().filter(|_| caller.check(Needs::Names).is_ok());
+    Ok(fresh(json_reply(&page)))
+}
+
+/// The entry that a path names, and whether it erases values.
+async fn find(
+    app: &App,
+    caller: &Caller,
+    request: &http::Request<()>,
+) -> Result<(ErasureView, bool), ApiError> {
+    let index = query::parse_index(request.uri().path().split('/').nth(3).unwrap_or_default())?;
+    let consistency = Query::of(request)?.consistency()?;
+    read_size(app, None, consistency, request.headers()).await?;
+    app.node.with_erasures(|erasures| match erasures.get(index) {
+        None => Err(ApiError::not_found(format!("there is no erasure entry at index {index}"))
+            .hint("`scribe erasure list` shows them")),
+        Some(logged) if sees(caller, erasures, &logged.erasure) => {
+            Ok((view(erasures, logged), logged.erasure.erases()))
+        }
+        Some(_) => {
+            Err(ApiError::forbidden(format!("the entry at index {index} is outside your rights")))
+        }
+    })?
+}
+
+/// `GET /v1/erasures/{index}`
+pub(crate) async fn one(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> Reply {
+    let (mut view, erases) = find(&app, &caller, &request.map(drop)).await?;
+    if erases {
+        let progress = app.node.erasure_progress(LeafIndex::new(view.index)).await;
+        // A problem may name paths and buckets.
+        let tells = caller.check(Needs::Status).is_ok();
+        let shown = |problem: Option<String>| match problem {
+            Some(_) if !tells => Some("it is held up; an operator sees why".to_owned()),
+            problem => problem,
+        };
+        for holder in progress.nodes {
+            let mut node = NodeErasure::default();
+            (node.node_id, node.in_force) = (holder.node_id, holder.in_force);
+            (node.done, node.problem) = (holder.done, shown(holder.problem));
+            view.nodes.push(node);
+        }
+        view.archive = progress.archive.map(|holder| {
+            let mut archive = ArchiveErasure::default();
+            (archive.done, archive.problem) = (holder.done, shown(holder.problem));
+            archive
+        });
+    }
+    Ok(fresh(json_reply(&view)))
+}
+
+/// `GET /v1/erasures/{index}/receipt`
+pub(crate) async fn receipt(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> Reply {
+    let index = LeafIndex::new(find(&app, &caller, &request.map(drop)).await?.0.index);
+    match app.node.read_entry(index).await? {
+        Some(entry) => receipt_of(&app, entry).await,
+        None => Err(ApiError::not_found(format!("there is no entry at index {index}"))),
+    }
+}

@@ -1,0 +1,132 @@
+//! Reads the body of `POST /v1/erasures`. A field that is ignored could widen an erasure, so each one is used or refused.
+
+use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureRequest};
+use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
+use scribe_proof::index::{LeafIndex, TreeSize};
+
+use crate::http::reply::error::ApiError;
+use crate::node::Order;
+
+/// Each action, and the fields that it takes besides `reference`.
+const FIELDS: [(&str, &[&str]); 8] = [
+    ("erase", &["keys", "index", "indexes", "ground", "below", "tombstones", "dry_run"]),
+    ("hold", &["keys", "age_ms"]),
+    ("retain", &["keys", "age_ms", "dry_run"]),
+    ("guard", &["age_ms", "second_author"]),
+    ("allow", &["keys", "principal"]),
+    ("end", &["basis"]),
+    ("confirm", &["basis", "tombstones"]),
+    ("run", &["dry_run"]),
+];
+
+/// # Errors
+/// 400, with the rule that the request breaks.
+pub(super) fn of(asked: &ErasureRequest) -> Result<Order, ApiError> {
+    let action = asked.action.as_str();
+    let keys = asked.keys().map_err(ApiError::invalid_argument)?;
+    check_fields(asked, keys.is_some())?;
+    let missing = |name| ApiError::invalid_argument(format!("the action {action} needs {name}"));
+    let keys = keys.ok_or_else(|| missing("`key`, `prefix` or `start`"));
+    let age_ms = asked.age_ms.ok_or_else(|| missing("`age_ms`"));
+    let basis = asked.basis.map(LeafIndex::new).ok_or_else(|| missing("`basis`"));
+    let tombstones = asked.tombstones.unwrap_or(true);
+    let order = match action {
+        "erase" => Order::Erase {
+            keys: keys?,
+            indexes: indexes(asked)?,
+            ground: ground(asked.ground.as_deref())?,
+            below: asked.below.map(TreeSize::new),
+            tombstones,
+        },
+        "hold" => Order::Rule(Action::Hold { age_ms: age_ms.unwrap_or(0) }, keys?),
+        "retain" => Order::Rule(Action::Retain { age_ms: age_ms? }, keys?),
+        "guard" => {
+            let second_author = asked.second_author.unwrap_or(false);
+            Order::Rule(Action::Guard { delay_ms: age_ms?, second_author }, Keys::default())
+        }
+        "allow" => {
+            let principal = asked.principal.ok_or_else(|| missing("`principal`"))?;
+            Order::Rule(Action::Allow { principal }, keys?)
+        }
+        "end" => Order::End(basis?),
+        "confirm" => Order::Confirm { request: basis?, tombstones },
+        _ => Order::RunRetention,
+    };
+    check_format(&order, asked)?;
+    Ok(order)
+}
+
+fn check_fields(asked: &ErasureRequest, has_keys: bool) -> Result<(), ApiError> {
+    let action = &asked.action;
+    let Some((_, allowed)) = FIELDS.iter().find(|(name, _)| name == action) else {
+        let all = FIELDS.map(|(name, _)| name).join(", ");
+        return Err(ApiError::invalid_argument(format!(
+            "action must be one of {all}, found {action:?}"
+        )));
+    };
+    let given = [
+        ("keys", has_keys),
+        ("index", asked.index.is_some()),
+        ("indexes", asked.indexes.is_some()),
+        ("ground", asked.ground.is_some()),
+        ("below", asked.below.is_some()),
+        ("tombstones", asked.tombstones.is_some()),
+        ("age_ms", asked.age_ms.is_some()),
+        ("second_author", asked.second_author.is_some()),
+        ("principal", asked.principal.is_some()),
+        ("basis", asked.basis.is_some()),
+        ("dry_run", asked.dry_run),
+    ];
+    match given.iter().find(|(name, is_given)| *is_given && !allowed.contains(name)) {
+        None => Ok(()),
+        Some((name, _)) => Err(ApiError::invalid_argument(format!(
+            "the action {action} takes {} and reference, found {name}",
+            allowed.join(", ")
+        ))),
+    }
+}
+
+/// Checks keys and reference by the rules of the entry, so that a dry run refuses what the real call would.
+fn check_format(order: &Order, asked: &ErasureRequest) -> Result<(), ApiError> {
+    let mut entry = match order {
+        Order::Erase { keys, ground, .. } => {
+            let below = TreeSize::new(u64::MAX);
+            Erasure::new(Action::Erase { ground: *ground, below, only_last: false }, keys.clone())
+        }
+        Order::Rule(action, keys) => Erasure::new(*action, keys.clone()),
+        _ => Erasure::new(Action::Hold { age_ms: 0 }, Keys::default()),
+    };
+    entry.reference = asked.reference.clone().unwrap_or_default();
+    entry.check().map_err(|error| ApiError::invalid_argument(error.to_string()))
+}
+
+fn indexes(asked: &ErasureRequest) -> Result<Option<Vec<LeafIndex>>, ApiError> {
+    let indexes = match (&asked.index, &asked.indexes) {
+        (None, None) => return Ok(None),
+        (Some(index), None) => std::slice::from_ref(index),
+        (None, Some(indexes)) => indexes,
+        (Some(_), Some(_)) => {
+            return Err(ApiError::invalid_argument(
+                "index and indexes are both given, allowed is one of them",
+            ));
+        }
+    };
+    if !(1..=ERASURE_INDEXES_MAX).contains(&indexes.len()) {
+        let found = if indexes.is_empty() { "none" } else { "more" };
+        return Err(ApiError::invalid_argument(format!(
+            "indexes must have 1 to {ERASURE_INDEXES_MAX} numbers, found {found}"
+        )));
+    }
+    Ok(Some(indexes.iter().copied().map(LeafIndex::new).collect()))
+}
+
+fn ground(name: Option<&str>) -> Result<Ground, ApiError> {
+    let Some(name) = name else { return Ok(Ground::Request) };
+    // Only the ledger erases on the ground of retention.
+    let mut grounds = Ground::ALL.iter().copied().filter(|ground| *ground != Ground::Retention);
+    grounds.find(|ground| ground.name() == name).ok_or_else(|| {
+        ApiError::invalid_argument(format!(
+            "ground must be request, mistake, lost or again, found {name:?}"
+        ))
+    })
+}
