@@ -155,7 +155,9 @@ def run_seed(seed: int, shop: Shop, counts: Counter[str]) -> None:
     def compared() -> list[Any] | None:
         revive(shop)
         done = shop.scribe("compare", "--output=json", "--wait=2s", code=None)
-        assert done.returncode in (0, 3) or "needs the follower" in done.stderr, done.stderr
+        # On a busy machine the follower may need longer than compare waits.
+        is_early = "needs the follower" in done.stderr or "has not recorded or copied" in done.stderr
+        assert done.returncode in (0, 3) or is_early, done.stderr
         return [json.loads(line) for line in done.stdout.splitlines()]
 
     lines = wait("compare meets a follower", compared)
