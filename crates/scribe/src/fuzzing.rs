@@ -42,6 +42,7 @@ targets! {
     /// Keys and values of the key index.
     index_record => crate::store::fuzzing::index_record,
     batch => crate::ledger::fuzzing::batch,
+    erasure_entries => crate::ledger::fuzzing::erasure_entries,
     /// The body of an access entry.
     access_record => crate::access::fuzzing::access_record,
     /// A committed frame.

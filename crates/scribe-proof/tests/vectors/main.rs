@@ -8,6 +8,7 @@ mod answers;
 #[path = "../common/mod.rs"]
 mod common;
 mod entries;
+mod erasures;
 #[path = "../events/mod.rs"]
 mod events;
 mod evidence;

@@ -1,11 +1,15 @@
 //! Fuzz targets: the two parts of a frame, and what a committed frame does.
 
 use bytes::Bytes;
+use scribe_proof::erasure::Erasure;
 use scribe_proof::hash::leaf_hash;
-use scribe_proof::index::TreeSize;
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::Leaf;
 
 use super::apply::{EntriesFrame, LedgerState, Outcome, apply as decide};
 use super::batch::{Batch, BatchBuilder, REFUSALS_TERM};
+use super::erasures::{Erasures, Facts, Logged};
+use super::filter::Filter;
 use crate::limits;
 
 /// Cuts the input into a leaf count, a public and a private part.
@@ -39,11 +43,47 @@ pub fn batch(data: &[u8]) {
     }
     assert_eq!(batch.leaf(batch.count()), None);
     assert_eq!(batch.private(batch.count()), None);
+    let filter = Filter { erasures: &Erasures::default(), size: TreeSize::EMPTY, strays: true };
+    if let Some(filtered) = filter.void(&batch) {
+        let again = Batch::parse(batch.count(), public.clone(), filtered).expect("the tables stay");
+        assert!((0..again.count()).all(|position| again.private(position).is_none()));
+        assert_eq!(filter.void(&again), None);
+    }
     let (public_again, private_again) = builder.finish();
     assert_eq!(public_again, public, "a second encoding");
     assert!(private_again.len() <= private.len());
     if private_again.len() == private.len() {
         assert_eq!(private_again, private, "a second encoding");
+    }
+}
+
+/// Erasure entries, each as `u8 length ‖ leaf`: an accepted one has one encoding, and the table names the first that covers.
+pub fn erasure_entries(mut data: &[u8]) {
+    let (mut all, mut index) = (Erasures::default(), LeafIndex::new(100));
+    while let Some((length, rest)) = data.split_first()
+        && let Some((bytes, rest)) = rest.split_at_checked(usize::from(*length))
+    {
+        (data, index) = (rest, index.next());
+        let Ok(leaf) = Leaf::parse(bytes) else { continue };
+        if let Ok(erasure) = Erasure::of_leaf(&leaf, index) {
+            assert_eq!(erasure.to_body(), leaf.body, "a second encoding");
+            let _ = all.judge(
+                &erasure,
+                &Facts { author: leaf.author, now_ms: leaf.timestamp_ms, newest_ms: 0 },
+            );
+        }
+        all.fold(index, &leaf);
+    }
+    let log = all.since(LeafIndex::FIRST);
+    for Logged { index, erasure, newly, .. } in log {
+        assert!(all.state(*index).is_some());
+        for (part, _) in all.retention_ranges(&erasure.keys, 1) {
+            assert!(erasure.keys.contains(&part));
+        }
+        for put in [newly.start, newly.end.saturating_sub(1), newly.end].map(LeafIndex::new) {
+            let first = log.iter().find(|entry| entry.erasure.covers_put(&erasure.keys.start, put));
+            assert_eq!(all.erased_by(&erasure.keys.start, put), first.map(|entry| entry.index));
+        }
     }
 }
 

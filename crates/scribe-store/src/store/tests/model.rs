@@ -119,7 +119,8 @@ pub fn key_bytes(key: u8) -> Vec<u8> {
 }
 
 pub fn key_hash(number: u8) -> [u8; 16] {
-    [number; 16]
+    // An erasure leaves zeros.
+    [number + 1; 16]
 }
 
 /// The model of a ledger, with its frames.

@@ -1,0 +1,237 @@
+//! The pass of an erasure, with a power cut at each of its disk operations.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
+
+use super::model::*;
+use crate::ledger::batch::{Batch, BatchBuilder, ZEROS, parse_refusals};
+use crate::ledger::level::FormatLevel;
+use crate::store::segment::frame::{Frame, FrameKind, LogId};
+use crate::store::segment::reader::PlacedFrame;
+use crate::store::view::Store;
+use crate::store::view::index::IndexKind;
+use crate::store::{Finished, Verdict};
+use crate::world::disk::simulated::SimDisk;
+
+const DIR: &str = "/data";
+
+/// The frames of a model, and after them each erasure with a roll.
+fn frames_with(model: &Model, erasures: &[Erasure]) -> Vec<Frame> {
+    let mut frames = model.frames.clone();
+    let blank = frames.iter().find(|frame| frame.kind == FrameKind::Blank).unwrap().clone();
+    let level = FormatLevel::ERASURE.get().to_be_bytes().to_vec().into();
+    frames.push(Frame { kind: FrameKind::Level, public: level, ..blank.clone() });
+    for (index, erasure) in (model.leaves.len() as u64..).zip(erasures) {
+        let (mut batch, body) = (BatchBuilder::new(), erasure.to_body());
+        let (kind, subtype) = (LeafKind::System, SystemKind::Erasure as u16);
+        let leaf = Leaf {
+            kind,
+            subtype,
+            timestamp_ms: 9_000,
+            key: &erasure.keys.start,
+            body: &body,
+            ..Leaf::PUT
+        };
+        batch.push(&leaf.encode().unwrap(), None);
+        let ((public, private), first_leaf) = (batch.finish(), LeafIndex::new(index));
+        frames.push(Frame {
+            kind: FrameKind::Entries,
+            first_leaf,
+            count: 1,
+            public,
+            private,
+            ..blank.clone()
+        });
+        frames.push(Frame { kind: FrameKind::Roll, ..blank.clone() });
+    }
+    let numbered =
+        (0..).zip(frames).map(|(index, frame)| Frame { log_id: LogId::new(2, index), ..frame });
+    numbered.collect()
+}
+
+fn erasure(key: u8, below: u64) -> Erasure {
+    let action =
+        Action::Erase { ground: Ground::Request, below: TreeSize::new(below), only_last: false };
+    Erasure::new(action, Keys::one(&key_bytes(key)))
+}
+
+fn open_on(disk: &SimDisk) -> Store {
+    open(Arc::new(disk.clone()), Path::new(DIR), IndexKind::Memory).0
+}
+
+fn pass(store: &Store) -> io::Result<()> {
+    let (below, (from, _)) = (store.sealed_erasures()?, store.carried_out());
+    for number in store.segments_to_erase(from, below)? {
+        store.erase_in_segment(number, below)?;
+    }
+    store.files_erased(below)?;
+    store.erase_in_key_index(below)
+}
+
+fn files(disk: &SimDisk, store: &Store) -> Vec<Vec<u8>> {
+    let paths =
+        (0..store.log().sealed().len()).map(|number| segment_path(store, Path::new(DIR), number));
+    paths.map(|path| disk.bytes(&path).unwrap()).collect()
+}
+
+/// Each value is that of the model, unless one of the erasures covers it.
+fn compare(store: &Store, model: &Model, erasures: &[Erasure]) {
+    for (index, (leaf, value, _)) in (0..).map(LeafIndex::new).zip(&model.leaves) {
+        let is_covered =
+            erasures.iter().any(|erasure| erasure.covers(&Leaf::parse(leaf).unwrap(), index));
+        let entry = store.entry(index).unwrap().unwrap();
+        assert_eq!(entry.erased_by.is_some(), is_covered, "entry {index}");
+        assert_eq!(
+            entry.private.map(|private| private.value),
+            value.clone().filter(|_| !is_covered)
+        );
+    }
+}
+
+fn all_frames(store: &Store) -> Vec<PlacedFrame> {
+    let mut all = Vec::new();
+    for segment in store.log().sealed().iter() {
+        let mut frames = store.log().frames_of(segment).unwrap();
+        all.extend(std::iter::from_fn(|| frames.next_frame().unwrap()));
+    }
+    all
+}
+
+fn filled(frames: &[Frame]) -> SimDisk {
+    let disk = SimDisk::new();
+    let store = open_on(&disk);
+    feed(&store, frames).unwrap();
+    settle(&store);
+    store.shutdown();
+    disk
+}
+
+#[test]
+fn files_lose_covered_records_their_fingerprints_and_all_strays() {
+    let (model, erasures) = (Model::of(&some_ops(60)), [erasure(3, 70), erasure(6, 40)]);
+    let store = open_on(&filled(&frames_with(&model, &erasures)));
+    pass(&store).unwrap();
+    let mut seen = [0; 4];
+    for placed in all_frames(&store) {
+        let frame = &placed.frame;
+        let Ok(batch) =
+            Batch::parse(frame.count as usize, frame.public.clone(), frame.private.clone())
+        else {
+            for refusal in parse_refusals(&frame.private).unwrap_or_default() {
+                assert_eq!(refusal.fingerprint, ZEROS);
+                seen[0] += 1;
+            }
+            continue;
+        };
+        let is_gone = |slot: usize| {
+            let (leaf, index) =
+                (batch.leaf(slot).unwrap(), LeafIndex::new(frame.first_leaf.get() + slot as u64));
+            !placed.takes_leaves
+                || erasures.iter().any(|it| it.covers(&Leaf::parse(&leaf).unwrap(), index))
+        };
+        (0..batch.count()).for_each(|slot| assert_eq!(batch.is_marked(slot), is_gone(slot)));
+        for digest in batch.digests() {
+            let is_gone = is_gone(digest.first.into());
+            assert_eq!(
+                (digest.fingerprint == ZEROS, digest.key_hash == ZEROS),
+                (is_gone, !placed.takes_leaves)
+            );
+            seen[1 + usize::from(is_gone) + usize::from(!placed.takes_leaves)] += 1;
+        }
+    }
+    assert!(seen.iter().all(|count| *count > 0), "{seen:?}");
+    compare(&store, &model, &erasures);
+    store.check(|_, _| {}).unwrap();
+}
+
+#[test]
+fn power_cut_at_any_step_of_a_pass_loses_nothing_else() {
+    let (model, erasures) = (Model::of(&some_ops(40)), [erasure(3, 50), erasure(6, 40)]);
+    let frames = frames_with(&model, &erasures);
+    let before = filled(&frames);
+
+    // One pass for each erasure gives the same bytes as one for both.
+    let whole = filled(&frames[..frames.len() - 2]);
+    let store = open_on(&whole);
+    pass(&store).unwrap();
+    apply_rest(&store, &frames[..frames.len() - 2]).unwrap();
+    feed(&store, &frames[frames.len() - 2..]).unwrap();
+    settle(&store);
+    pass(&store).unwrap();
+    let wanted = files(&whole, &store);
+
+    for step in 0.. {
+        let disk = before.kill();
+        let store = open_on(&disk);
+        disk.crash_at(disk.operations() + step);
+        let has_ended = pass(&store).is_ok();
+        store.shutdown();
+        for image in [disk.crash(step), disk.crash(!step), disk.kill()] {
+            let store = open_on(&image);
+            compare(&store, &model, &erasures);
+            store.check(|_, _| {}).unwrap_or_else(|error| panic!("step {step}: {error}"));
+            if has_ended || store.carried_out().0 > TreeSize::EMPTY {
+                assert!(files(&image, &store) == wanted, "step {step}: it was noted too early");
+            }
+            pass(&store).unwrap();
+            assert!(files(&image, &store) == wanted, "step {step}");
+            assert_eq!(image.bytes(&Path::new(DIR).join("erasing.part")), None);
+            store.shutdown();
+        }
+        if has_ended {
+            assert!(step > 20, "{step} steps");
+            break;
+        }
+    }
+}
+
+#[test]
+fn repair_filters_an_old_copy_and_refuses_a_changed_one() {
+    let (model, erasures) = (Model::of(&some_ops(40)), [erasure(3, 50)]);
+    let disk = filled(&frames_with(&model, &erasures));
+    let store = open_on(&disk);
+    let old = files(&disk, &store).swap_remove(0);
+    pass(&store).unwrap();
+    let new = files(&disk, &store).swap_remove(0);
+    assert!(old != new);
+    let repair_from = |copy: &[u8]| {
+        let repair = store.repair(0).unwrap();
+        repair.clear();
+        repair.append(0, copy).unwrap();
+        repair.finish().unwrap()
+    };
+    assert!(matches!(repair_from(&old), Finished::Repaired(_)));
+    assert!(files(&disk, &store)[0] == new);
+
+    // Both have CRCs that fit: another value, and a mark that no erasure covers.
+    let unmarked = |placed: &PlacedFrame| {
+        let batch = placed.entries().unwrap()?;
+        let slot = (0..batch.count())
+            .find(|slot| batch.opening(*slot).is_some_and(|it| it.value.len() > 9))?;
+        batch.record_range(slot)
+    };
+    let (placed, record) = all_frames(&store)
+        .into_iter()
+        .find_map(|it| unmarked(&it).map(|record| (it, record)))
+        .unwrap();
+    let mark = [&crate::ledger::batch::MARK[..], &vec![0; record.len() - 18]].concat();
+    let mut changed = placed.frame.private[record.clone()].to_vec();
+    *changed.last_mut().unwrap() ^= 1;
+    for forged in [mark, changed] {
+        let (mut copy, mut private) = (new.clone(), placed.frame.private.to_vec());
+        private[record.clone()].copy_from_slice(&forged);
+        crate::store::segment::erased::overwrite(
+            &mut copy[placed.position.offset as usize..],
+            &placed.frame,
+            &private,
+        );
+        assert!(matches!(repair_from(&copy), Finished::Wrong(_)));
+    }
+    assert_eq!(store.check_segment(0).unwrap(), Verdict::Sound);
+    compare(&store, &model, &erasures);
+}
