@@ -53,17 +53,29 @@ func (l *Ledger) Latest(ctx context.Context, key string, options ...ReadOption) 
 	switch {
 	case found.latest == nil:
 	case found.latest.Kind == KindPut:
-		value, err := l.client.get(ctx, key, &reading{index: strconv.FormatUint(found.latest.Index, 10), proved: true})
+		value, err := l.value(ctx, found.latest)
 		if err != nil {
 			return nil, err
 		}
-		if result.Entry, err = found.latest.Open(value.Value); err != nil {
+		if result.Entry, err = found.latest.Open(value); err != nil {
 			return nil, err
 		}
 	default:
 		result.Deleted = found.latest
 	}
 	return result, nil
+}
+
+// endOf is the first key behind all that begin so, or empty if there is none.
+func endOf(prefix string) string {
+	end := []byte(prefix)
+	for len(end) > 0 && end[len(end)-1] == 0xff {
+		end = end[:len(end)-1]
+	}
+	if len(end) > 0 {
+		end[len(end)-1]++
+	}
+	return string(end)
 }
 
 // Keys returns all keys that begin with this prefix and have a value, with proof that none is missing. Of the options, it
@@ -73,15 +85,7 @@ func (l *Ledger) Keys(ctx context.Context, prefix string, options ...ReadOption)
 	if err != nil {
 		return nil, err
 	}
-	// The first key behind all that begin so.
-	end := []byte(prefix)
-	for len(end) > 0 && end[len(end)-1] == 0xff {
-		end = end[:len(end)-1]
-	}
-	if len(end) > 0 {
-		end[len(end)-1]++
-	}
-	result, next := &Keys{}, question{claim: claimList, key: prefix, end: string(end)}
+	result, next := &Keys{}, question{claim: claimList, key: prefix, end: endOf(prefix)}
 	for {
 		found, text, err := l.answer(ctx, next, at)
 		if err != nil {

@@ -44,6 +44,8 @@ type Refused struct {
 	// Operation says which operation of a transaction, or which event of [Ledger.Append], was refused, from 0. It is nil
 	// for other refusals.
 	Operation *int
+	// Index and ErasedBy come with the code "erased": the version and its erasure, by the node's word. Only [Erased] is proved.
+	Index, ErasedBy uint64
 }
 
 func (e *Refused) Error() string {
@@ -61,7 +63,7 @@ func (e *Refused) Is(target error) bool {
 // VerificationFailed means that an answer is not what the ledger signed. Do not use it, and keep the evidence.
 type VerificationFailed struct {
 	// Step is what failed: trust, receipt, inclusion, origin, signature, later, key, value, consistency, sent,
-	// question, state, complete, version, stale or evidence.
+	// question, state, complete, version, stale, evidence or erasure.
 	Step   string
 	Detail string
 	// Evidence is the receipt. With the step "consistency" it is two signed checkpoints, the remembered one first: if no

@@ -44,20 +44,29 @@ func (l *Ledger) Append(ctx context.Context, key string, events []any, options .
 		writes[at] = write
 	}
 	var entries []*Entry
+	var erased error
+	done, last := 0, uint64(0)
 	for entry, err := range l.PutMany(ctx, slices.Values(writes)) {
-		done := len(entries)
-		if err == nil && done > 0 && entry.Index <= entries[done-1].Index {
-			err = entry.failed("sent", fmt.Errorf("event %d is entry %d, not after the event before it", done, entry.Index))
+		var version *Version
+		if gone := asErased(err); gone != nil {
+			version, erased, err = gone.Version, cmp.Or(erased, err), nil
+		} else if err == nil {
+			version = &entry.Version
+		}
+		if err == nil && done > 0 && version.Index <= last {
+			err = version.failed("sent", fmt.Errorf("event %d is entry %d, not after the event before it", done, version.Index))
 		}
 		if err != nil {
 			return entries, endedAt(err, done, shared.IdempotencyKey)
 		}
-		entries = append(entries, entry)
+		if done, last = done+1, version.Index; erased == nil {
+			entries = append(entries, entry)
+		}
 	}
-	if len(entries) < len(writes) {
-		return entries, &OutcomeUnknown{shared.IdempotencyKey, fmt.Errorf("event %d has no result", len(entries))}
+	if done < len(writes) {
+		return entries, &OutcomeUnknown{shared.IdempotencyKey, fmt.Errorf("event %d has no result", done)}
 	}
-	return entries, nil
+	return entries, erased
 }
 
 // endedAt is the error of Append after `done` events were verified. It must not say that nothing was written.

@@ -18,6 +18,7 @@ type evidenceFile struct {
 	// The fields of the line that were not taken yet, as they are written.
 	fields           map[string]string
 	current, largest *Checkpoint
+	erased           uint64
 	err              error
 }
 
@@ -167,10 +168,16 @@ func (f *evidenceFile) latest(at uint64) *Version {
 	return found.latest
 }
 
-// entry returns the result that a match is, or nil if a later version replaced it.
+// entry returns the result that a match is, or nil if a later version replaced it, or if it is erased.
 func (f *evidenceFile) entry(asked search, timeField, place string, latest *Version) *Match {
 	f.next()
-	text := f.proof("entry")
+	var text, erasure string
+	if f.has("erased") {
+		text, erasure = f.proof("erased"), f.proof("erasure")
+		f.endLine()
+	} else {
+		text = f.proof("entry")
+	}
 	value, hasValue := []byte(nil), len(f.fields) > 0
 	if f.has("value") {
 		value = []byte(f.text("value"))
@@ -185,7 +192,17 @@ func (f *evidenceFile) entry(asked search, timeField, place string, latest *Vers
 	isNamed := bigEndian(version.Index) == place[24:] && version.Kind == KindPut && asked.covers(version.Key) &&
 		(latest == nil || latest.Key == version.Key && latest.Index >= version.Index)
 	f.need(isNamed, "evidence", "an entry is not the next one that the page names: a line is missing, repeated or moved")
-	if latest != nil && latest.Index > version.Index {
+	isReplaced := latest != nil && latest.Index > version.Index
+	if erasure != "" {
+		f.need(!isReplaced && version.opening == nil, "evidence", "an erased version is redacted, and stands for a result")
+		if order, _, err := verifyReceipt(erasure, f.signed); f.ok(err) {
+			found, err := order.asErasure()
+			f.need(err == nil && found.Covers(version.Key, version.Index), "evidence", "a value is missing, and the erasure does not cover it")
+		}
+		f.erased++
+		return nil
+	}
+	if isReplaced {
 		f.need(!hasValue && version.opening == nil, "evidence", "a replaced version must be redacted")
 		return nil
 	}
@@ -245,8 +262,10 @@ func verifyEvidence(data []byte, check func(*Checkpoint) error, asked *search) (
 		if first == nil {
 			first, reach = page, page.at
 			found.TimeField, found.AsOf, found.AsOfTime = page.rule.timeField, page.at, page.time
-			found.Unreadable, found.Erased = page.unreadable, page.erased
+			found.Unreadable = page.unreadable
 		}
+		// Under a newer state, a match that was erased since is gone.
+		file.erased = max(file.erased, page.erased)
 		file.need(page.rule == first.rule, "question", "a page is of another index than the first")
 		// A state entry changes no key.
 		if page.stateIndex == reach {
@@ -270,6 +289,6 @@ func verifyEvidence(data []byte, check func(*Checkpoint) error, asked *search) (
 	if !file.need(len(bytes.Trim(file.rest, "\r\n")) == 0, "evidence", "something follows the last line") {
 		return nil, file.err
 	}
-	found.Evidence, found.Reach, found.largest = data, reach, file.largest
+	found.Evidence, found.Reach, found.largest, found.Erased = data, reach, file.largest, file.erased
 	return found, nil
 }

@@ -148,6 +148,11 @@ func (l *Ledger) Find(ctx context.Context, prefix, field, value string, options 
 			return nil, err
 		}
 		for at, version := range versions {
+			if err := l.checkKept(ctx, version, named[at].ErasedBy); asErased(err) != nil {
+				continue
+			} else if err != nil {
+				return nil, err
+			}
 			entry, err := version.Open(named[at].Value)
 			if err != nil {
 				return nil, err

@@ -6,8 +6,8 @@
 // reached through [Ledger.Unverified].
 //
 // Errors are of six types, by what one does next: [Unreachable], [Refused], [VerificationFailed], [OutcomeUnknown],
-// [InvalidArgument] and [UnexpectedAnswer]. [NeedsNewerVersion] is a format that this package does not know. [ErrNotFound]
-// is for [errors.Is].
+// [InvalidArgument] and [UnexpectedAnswer]. [NeedsNewerVersion] is a format that this package does not know. [Erased] is a value
+// that is proved to be gone. [ErrNotFound] is for [errors.Is].
 package scribe
 
 import (
@@ -41,6 +41,8 @@ type Ledger struct {
 	pinned atomic.Pointer[Checkpoint]
 	// The leaves that were verified last.
 	bundle atomic.Pointer[bundle]
+	// The erasure entry that was verified last: one covers many entries.
+	lastErasure atomic.Pointer[Erasure]
 }
 
 // Close closes the connections that are not in use. To end a call or a watch, cancel its context.
@@ -226,14 +228,19 @@ func AtTime(moment time.Time) ReadOption {
 }
 
 // Get returns a value that is in the ledger under this key: the version that the node calls the newest, or an older one.
-// The error is [ErrNotFound] if the node has no such version.
+// The error is [ErrNotFound] if the node has no such version, and [Erased] if its value is erased.
 func (l *Ledger) Get(ctx context.Context, key string, options ...ReadOption) (*Entry, error) {
 	wanted := &reading{holds: func(*Version) bool { return true }, prove: l.proofWanted()}
 	for _, option := range options {
 		option(wanted)
 	}
 	found, err := l.client.get(ctx, key, wanted)
-	if err != nil {
+	if refused := saidErased(err); refused != nil {
+		found = &Listed{Key: key, Index: refused.Index, ErasedBy: refused.ErasedBy}
+		if found.ErasedBy == 0 || wanted.index != "" && wanted.index != strconv.FormatUint(found.Index, 10) {
+			return nil, failed("erasure", errors.New("the node says that a value is erased, and names no erasure, or another version"))
+		}
+	} else if err != nil {
 		return nil, err
 	}
 	versions, err := l.proveWith(ctx, []*Listed{found}, wanted.came)
@@ -242,6 +249,9 @@ func (l *Ledger) Get(ctx context.Context, key string, options ...ReadOption) (*E
 	}
 	if !wanted.holds(versions[0]) {
 		return nil, versions[0].failed("question", fmt.Errorf("the node sent entry %d, which a read at %s does not see", found.Index, wanted.at))
+	}
+	if err := l.checkKept(ctx, versions[0], found.ErasedBy); err != nil {
+		return nil, err
 	}
 	return versions[0].Open(found.Value)
 }
@@ -260,12 +270,18 @@ func (l *Ledger) History(ctx context.Context, key string) iter.Seq2[*Version, er
 				yield(nil, err)
 				return
 			}
-			for _, version := range versions {
+			for at, version := range versions {
 				if version.Index >= before {
 					yield(nil, version.failed("question", fmt.Errorf("a history is newest first, found %d after %d", version.Index, before)))
 					return
 				}
 				before = version.Index
+				if by := page[at].ErasedBy; by != 0 {
+					if err := l.proveErased(ctx, version, by); asErased(err) == nil {
+						yield(nil, err)
+						return
+					}
+				}
 				if !yield(version, nil) {
 					return
 				}

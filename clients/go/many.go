@@ -348,7 +348,8 @@ func (l *Ledger) proveLines(ctx context.Context, part []*line) bool {
 				line.write.known = max(line.write.known, after[line.write.Key])
 			}
 			after[line.write.Key] = max(after[line.write.Key], versions[at].Index+1)
-			line.entry, line.err = line.write.compare(versions[at])
+			entry, err := l.compare(ctx, line.write, versions[at])
+			line.entry, line.err = entry, unproved(err, line.write)
 		case at == len(versions):
 			line.err = unproved(asSent(err), line.write)
 		default:

@@ -48,11 +48,14 @@ type Version struct {
 	TreeSize uint64
 	// Receipt proves the same to anyone, offline.
 	Receipt string
+	// Erasure is the entry that erased the value, in a history and in [Erased]. This is proved, too.
+	Erasure *Erasure
 
 	// The entry's place in its transaction, and that transaction's number of entries.
 	position, length uint64
 
 	subtype    uint64
+	body       string
 	leaf       hash
 	prev       uint64
 	commitment hash
@@ -272,7 +275,7 @@ func parseLeaf(leaf []byte) (version *Version, later, err error) {
 	version.prev = input.number(8)
 	copy(version.commitment[:], input.take(sha256.Size))
 	version.Key, version.Author = string(input.sized(2)), string(input.sized(1))
-	body := input.sized(2)
+	version.body = string(input.sized(2))
 	if err := input.end(); err != nil {
 		return nil, nil, err
 	}
@@ -282,7 +285,7 @@ func parseLeaf(leaf []byte) (version *Version, later, err error) {
 	}
 	version.Kind = []Kind{KindPut, KindDelete, KindSystem}[kind-1]
 	switch {
-	case !isSystem && len(body) > 0:
+	case !isSystem && version.body != "":
 		err = errors.New("a put or delete has no body")
 	case isSystem && version.commitment != hash{}:
 		err = errors.New("an entry of the ledger about itself has no commitment")

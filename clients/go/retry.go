@@ -51,10 +51,12 @@ type problem struct {
 	RequestID    string  `json:"request_id"`
 	RetryAfterMs uint64  `json:"retry_after_ms"`
 	Operation    *int
+	Index        uint64
+	ErasedBy     uint64 `json:"erased_by"`
 }
 
 func (p *problem) refused() *Refused {
-	return &Refused{shown(p.Code), p.Status, shown(p.Detail), shown(p.Hint), p.CurrentIndex, shown(p.RequestID), p.Operation}
+	return &Refused{shown(p.Code), p.Status, shown(p.Detail), shown(p.Hint), p.CurrentIndex, shown(p.RequestID), p.Operation, p.Index, p.ErasedBy}
 }
 
 // failure judges a refusal. Codes that are not named here, also a newer node's, are judged by their status.

@@ -2,6 +2,7 @@ package scribe
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -117,6 +118,7 @@ func (t *Transaction) verify(ctx context.Context, whole *Write, named []*Listed,
 		return nil, asSent(err)
 	}
 	var entries []*Entry
+	var erased error
 	for at, version := range versions {
 		position, write := uint64(at), t.writes[at]
 		isInPlace := version.position == position && version.length == uint64(len(versions)) && version.Index == versions[0].Index+position
@@ -124,11 +126,14 @@ func (t *Transaction) verify(ctx context.Context, whole *Write, named []*Listed,
 			return nil, version.failed("sent", fmt.Errorf("entry %d is not write %d of one transaction", version.Index, at))
 		}
 		write.isNew, write.known, write.replayed = whole.isNew, whole.known, whole.replayed
-		entry, err := write.compare(version)
-		if err != nil {
+		entry, err := t.ledger.compare(ctx, &write, version)
+		if err != nil && asErased(err) == nil {
 			return nil, err
 		}
-		entries = append(entries, entry)
+		entries, erased = append(entries, entry), cmp.Or(erased, err)
+	}
+	if erased != nil {
+		return nil, erased
 	}
 	return entries, nil
 }

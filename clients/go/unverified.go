@@ -32,6 +32,8 @@ type Listed struct {
 	Value []byte
 	// ValueLength counts the bytes of the value, also where that is left out.
 	ValueLength uint64
+	// ErasedBy is the index of the entry that erased the value, or 0.
+	ErasedBy uint64
 }
 
 // Get returns the newest version of a key, or an older one. The error is [ErrNotFound] if there is none.
@@ -75,7 +77,7 @@ func (u Unverified) Entries(ctx context.Context, from uint64) iter.Seq2[*Listed,
 	return flat(u.ledger.client.pages(ctx, call, "from"))
 }
 
-// Watch follows the ledger as [Ledger.Watch] does, without waiting for proofs.
+// Watch follows the ledger as [Ledger.Watch] does, without waiting for proofs. Erased versions are left out.
 func (u Unverified) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[*Listed, error] {
 	return func(yield func(*Listed, error) bool) {
 		stopped := false
@@ -83,7 +85,7 @@ func (u Unverified) Watch(ctx context.Context, options ...WatchOption) iter.Seq2
 		stream, err := u.ledger.client.span(ctx, watch)
 		if err == nil {
 			err = u.ledger.client.follow(ctx, watch.prefix, stream, func(entry *Listed) bool {
-				stopped = !yield(entry, nil)
+				stopped = entry.ErasedBy == 0 && !yield(entry, nil)
 				return !stopped
 			})
 		}
@@ -120,13 +122,14 @@ func (e *Listed) UnmarshalJSON(text []byte) error {
 		Value        *string
 		ValueBase64  []byte `json:"value_base64"`
 		ValueLength  uint64 `json:"value_length"`
+		ErasedBy     uint64 `json:"erased_by"`
 	}
 	if err := json.Unmarshal(text, &view); err != nil {
 		return err
 	}
 	*e = Listed{
 		view.Key + string(view.KeyBase64), view.Index, time.UnixMilli(view.TimestampMs).UTC(), view.Kind,
-		view.Author + string(view.AuthorBase64), view.ContentType, view.Metadata, view.ValueBase64, view.ValueLength,
+		view.Author + string(view.AuthorBase64), view.ContentType, view.Metadata, view.ValueBase64, view.ValueLength, view.ErasedBy,
 	}
 	if view.Value != nil {
 		e.Value = []byte(*view.Value)

@@ -30,6 +30,7 @@ type watching struct {
 	from     *uint64
 	untilNow bool
 	prefix   string
+	onErased func(*Erased)
 }
 
 // From begins with the entry at this index. Without it, a watch begins with the next new entry.
@@ -41,6 +42,9 @@ func UntilNow() WatchOption { return func(w *watching) { w.untilNow = true } }
 
 // Prefix leaves out keys that do not begin with this.
 func Prefix(prefix string) WatchOption { return func(w *watching) { w.prefix = prefix } }
+
+// OnErased is called by [Ledger.Watch] in place of yielding a version whose value is erased.
+func OnErased(tell func(*Erased)) WatchOption { return func(w *watching) { w.onErased = tell } }
 
 func newWatch(options []WatchOption) *watching {
 	watch := &watching{}
@@ -91,6 +95,10 @@ func (l *Ledger) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[*E
 			versions, failed := l.prove(ctx, batch)
 			for at, version := range versions {
 				entry, err := l.openListed(ctx, version, batch[at])
+				erased := asErased(err)
+				if erased != nil {
+					err = nil
+				}
 				if err == nil && !strings.HasPrefix(version.Key, watch.prefix) {
 					err = version.failed("question", fmt.Errorf("the key of entry %d has another prefix", version.Index))
 				}
@@ -99,6 +107,11 @@ func (l *Ledger) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[*E
 				}
 				if accounted = version.Index + 1; err != nil {
 					entry = nil
+				} else if erased != nil {
+					if watch.onErased != nil {
+						watch.onErased(erased)
+					}
+					continue
 				}
 				if !yield(entry, err) || err != nil {
 					return
@@ -124,13 +137,12 @@ func (l *Ledger) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[*E
 
 // openListed opens a version with the value from a list, or fetches a value that was left out.
 func (l *Ledger) openListed(ctx context.Context, version *Version, listed *Listed) (*Entry, error) {
-	value := listed.Value
-	if value == nil && version.Kind == KindPut {
-		found, err := l.client.get(ctx, version.Key, &reading{index: strconv.FormatUint(version.Index, 10), proved: true})
-		if err != nil {
-			return nil, err
-		}
-		value = found.Value
+	value, err := listed.Value, l.checkKept(ctx, version, listed.ErasedBy)
+	if err == nil && value == nil && version.Kind == KindPut {
+		value, err = l.value(ctx, version)
+	}
+	if err != nil {
+		return nil, err
 	}
 	return version.open(value)
 }
@@ -264,7 +276,7 @@ func (s *eventStream) read(response *http.Response, emit func(*Listed) bool) err
 
 func (s *eventStream) event(name, id string, data []byte, emit func(*Listed) bool) (bool, error) {
 	switch name {
-	case "entry", "progress":
+	case "entry", "erased", "erasure", "progress":
 		entry := &Listed{}
 		if err := json.Unmarshal(data, entry); err != nil {
 			return false, unexpected("an event cannot be read: %v", err)
@@ -274,7 +286,7 @@ func (s *eventStream) event(name, id string, data []byte, emit func(*Listed) boo
 			return true, nil
 		}
 		s.next, s.lastID = entry.Index+1, id
-		if name == "entry" && entry.Kind != KindSystem && entry.Key != "" && entry.Index < s.end && !emit(entry) {
+		if (name == "entry" || name == "erased") && entry.Kind != KindSystem && entry.Key != "" && entry.Index < s.end && !emit(entry) {
 			return false, nil
 		}
 		return s.next < s.end, nil

@@ -158,7 +158,7 @@ func (l *Ledger) meet(ctx context.Context) error {
 // unproved is the error of a write that was appended, but not verified.
 func unproved(err error, write *Write) error {
 	var failure *VerificationFailed
-	if err == nil || errors.As(err, &failure) {
+	if err == nil || errors.As(err, &failure) || asErased(err) != nil {
 		return err
 	}
 	if hasCode(err, "forbidden") {
@@ -183,7 +183,7 @@ func (a *Appended) Verify(ctx context.Context) (*Entry, error) {
 	if err != nil {
 		return nil, asSent(err)
 	}
-	return a.write.compare(versions[0])
+	return a.ledger.compare(ctx, a.write, versions[0])
 }
 
 // asSent names the step `sent` if the entry in the ledger has another key than the write.
@@ -195,37 +195,39 @@ func asSent(err error) error {
 	return err
 }
 
-// compare verifies that a version is what was sent.
-func (w *Write) compare(version *Version) (*Entry, error) {
+// compare verifies that a version is what was sent. Of an erased value, only the leaf is left.
+func (l *Ledger) compare(ctx context.Context, w *Write, version *Version) (*Entry, error) {
+	differs := func(what string) error {
+		return version.failed("sent", fmt.Errorf("the entry has another %s than what was sent", what))
+	}
+	kind := KindPut
+	if w.Delete {
+		kind = KindDelete
+	}
+	switch {
+	case version.Kind != kind:
+		return nil, differs("kind")
+	case w.ifAbsent && version.prev == prevNotAsserted, w.ifIndex != nil && version.prev != *w.ifIndex+1:
+		return nil, differs("previous version")
+	case w.isNew && version.Index < w.known:
+		return nil, version.failed("sent", fmt.Errorf("the node names entry %d as the write, and the ledger had %d entries before it", version.Index, w.known))
+	}
+	if err := l.checkKept(ctx, version, 0); err != nil {
+		return nil, err
+	}
 	entry, err := version.open(w.Value)
 	if err != nil {
 		return nil, asSent(err)
 	}
-	kind, contentType := KindPut, entry.ContentType
-	if w.Delete {
-		kind = KindDelete
+	// A node may fill in HTTP's default.
+	if entry.ContentType != w.ContentType && (w.ContentType != "" || entry.ContentType != "application/octet-stream") {
+		return nil, differs("content type")
 	}
-	if w.ContentType == "" && contentType == "application/octet-stream" {
-		// HTTP's default, which a node may fill in.
-		contentType = ""
+	if !maps.Equal(entry.Metadata, w.Metadata) {
+		return nil, differs("metadata")
 	}
-	differs := ""
-	switch {
-	case version.Kind != kind:
-		differs = "kind"
-	case contentType != w.ContentType:
-		differs = "content type"
-	case !maps.Equal(entry.Metadata, w.Metadata):
-		differs = "metadata"
-	case w.ifAbsent && version.prev == prevNotAsserted, w.ifIndex != nil && version.prev != *w.ifIndex+1:
-		differs = "previous version"
-	case w.isNew && version.Index < w.known:
-		return nil, version.failed("sent", fmt.Errorf("the node names entry %d as the write, and the ledger had %d entries before it", version.Index, w.known))
-	default:
-		entry.Replayed = !w.isNew && (w.replayed || version.Index < w.known)
-		return entry, nil
-	}
-	return nil, version.failed("sent", fmt.Errorf("the entry has another %s than what was sent", differs))
+	entry.Replayed = !w.isNew && (w.replayed || version.Index < w.known)
+	return entry, nil
 }
 
 // check finds what a node would refuse, or HTTP would change on the way. It gives the write an idempotency key.

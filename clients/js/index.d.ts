@@ -1,3 +1,5 @@
+import type { Trust, VerifiedReceipt } from './verify.js';
+
 /** A key or value: text travels as UTF-8. */
 export type Data = string | Uint8Array | ArrayBuffer;
 
@@ -66,6 +68,8 @@ export interface Version {
   metadata: Record<string, string>;
   /** Where the node says it. */
   author?: string | null;
+  /** The index of the entry that erased the value. */
+  erasedBy?: number;
   /** The value as text, empty for a delete. Throws where the call did not fetch the value. */
   text(): string;
 }
@@ -94,6 +98,8 @@ export class Included {
   readonly receipt: string;
   /** Of a write with your idempotency key: an earlier call appended it, so newer versions may exist. */
   readonly replayed: boolean;
+  /** In a history: the entry that erased the value. This is proved, too. */
+  readonly erasure?: Erasure;
   /** Only results of `putMany` that were refused have one. */
   readonly error?: undefined;
   /** The value as text, empty for a delete. Throws in a history, which has no values. */
@@ -194,8 +200,92 @@ export type Write =
 
 export interface RefusedWrite {
   key: string | Uint8Array;
+  /** Rarely it is an `Erased`: the write was appended, and erased before it was verified. */
   error: Refused;
 }
+
+/** An erasure entry that is in the ledger. It has only the fields that its action uses. */
+export interface Erasure {
+  readonly index: number;
+  readonly time: Date;
+  readonly author: string;
+  readonly action: 'erase' | 'hold' | 'retain' | 'guard' | 'end' | 'done' | 'allow';
+  /** It is only a request, and has no effect. */
+  readonly requested: boolean;
+  /** The first key of its range, and the first key after it. */
+  readonly start: string | Uint8Array;
+  readonly end: string | Uint8Array | null;
+  readonly reference: string;
+  /** The request that it confirms, or the rule of retention that it follows. */
+  readonly basis?: number;
+  readonly ground?: 'request' | 'mistake' | 'retention' | 'lost' | 'again';
+  /** It erases puts below this index. Or it reports the erasures below it as done. */
+  readonly below?: number;
+  readonly onlyIndex?: number;
+  readonly ageMs?: number;
+  readonly secondAuthor?: boolean;
+  readonly ends?: number;
+  readonly principal?: number;
+  readonly inArchive?: 'none' | 'replaced' | 'may_keep_versions';
+  /** It proves the same to anyone, offline. */
+  readonly receipt: string;
+  /** Whether it erases the value of a put with this key and index. */
+  covers(key: Data, index: number): boolean;
+}
+
+export interface OrderOptions extends CallOptions {
+  key?: Data;
+  /** All keys that begin so, in place of one key. */
+  prefix?: Data;
+  /** A ticket or a case number. It stays in the ledger for ever. */
+  reference?: string;
+  /** Only counts what would be erased. */
+  dryRun?: boolean;
+  /** False does not delete the keys whose newest version is erased. */
+  tombstones?: boolean;
+  idempotencyKey?: string;
+}
+export interface EraseOptions extends OrderOptions {
+  /** Only this version, or only these: 1 to 1,024. */
+  index?: number;
+  indexes?: Iterable<number>;
+  ground?: 'request' | 'mistake' | 'lost' | 'again';
+  /** That of a dry run: no more is erased than it has counted. */
+  below?: number;
+}
+/** docs/api.md says which action takes which. */
+export interface RuleOptions extends OrderOptions {
+  ageMs?: number;
+  secondAuthor?: boolean;
+  principal?: number;
+  basis?: number;
+}
+/** What an order has done, or would do. `erasures` are proved; the rest is the node's word. */
+export interface Ordered {
+  /** How many values it erases that were not erased before, of how many keys, and how many are the newest of their key. */
+  values: number;
+  keys: number;
+  current: number;
+  deleted: number;
+  below: number;
+  /** A guard is in force, so this is only a request. Nothing is erased before it is confirmed. */
+  requested: boolean;
+  written: boolean;
+  /** The entries that were written. If nothing was left to erase, the earlier ones. */
+  erasures: Erasure[];
+}
+/** An erasure entry as docs/api.md describes it. */
+export interface ErasureView {
+  index: number;
+  action: Erasure['action'];
+  state: 'requested' | 'confirmed' | 'ended' | 'in_force' | 'done';
+  [field: string]: unknown;
+}
+
+/** Verifies offline that the entry of `receipt` was erased by that of `erasure`, and that `done` reports it carried out. */
+export function verifyErasure(
+  receipt: string | Uint8Array, erasure: string | Uint8Array, trust: Trust, done?: string | Uint8Array,
+): Promise<VerifiedReceipt & { erasure: Erasure }>;
 
 export interface WatchOptions extends CallOptions {
   prefix?: Data;
@@ -235,7 +325,17 @@ export class Ledger {
   /** Newest first, without values: `get(key, { index })` fetches one. That the list is complete is not proved. */
   history(key: Data, options?: AtOptions): AsyncGenerator<Included, void, void>;
   /** Has no end unless it is `untilNow`: use `break`, `return()`, `signal` or `close()`. With a prefix, that no entry is missing is the node's word. */
-  watch(options?: WatchOptions): AsyncGenerator<Included, void, void>;
+  watch(options?: WatchOptions & {
+    /** Is called in place of yielding a version whose value is erased. */
+    onErased?: (erased: Erased) => unknown;
+  }): AsyncGenerator<Included, void, void>;
+  /** Erases values for good. Names, times and authors stay. Returns when that is in force, and its entries are verified. */
+  erase(options: EraseOptions): Promise<Ordered>;
+  /** Waits until an erasure is carried out everywhere, and returns the done entry. After 10 minutes, or `timeoutMs`: `Unreachable`. */
+  waitErased(index: number, options?: CallOptions & { timeoutMs?: number }): Promise<Erasure>;
+  erasure(index: number, options?: CallOptions): Promise<Erasure>;
+  /** Sets or ends a hold, a rule of retention, the guard or a right; confirms a request; runs retention. */
+  orderErasure(action: 'hold' | 'retain' | 'guard' | 'allow' | 'end' | 'confirm' | 'run', options?: RuleOptions): Promise<Ordered>;
   /** Yields a result for each write, in order. `done` counts those that were refused, too. */
   putMany(
     writes: Iterable<Write> | AsyncIterable<Write>,
@@ -258,6 +358,8 @@ export interface Unverified {
   keys(options?: AtOptions & { prefix?: Data; start?: Data; end?: Data }): AsyncGenerator<{ key: string | Uint8Array; index: number }, void, void>;
   history(key: Data, options?: AtOptions): AsyncGenerator<Version, void, void>;
   find(prefix: string, field: string, value: FieldValue, options?: FindOptions): AsyncGenerator<Version & EventTime, void, void>;
+  erasures(options?: CallOptions & { from?: number; action?: Erasure['action'] }): AsyncGenerator<ErasureView, void, void>;
+  erasureStatus(index: number, options?: CallOptions): Promise<ErasureView>;
   entries(options?: CallOptions & { from?: number }): AsyncGenerator<Version, void, void>;
   watch(options?: WatchOptions): AsyncGenerator<Version, void, void>;
 }
@@ -279,6 +381,14 @@ export class Refused extends Error {
   readonly requestId?: string;
   /** Which operation of a transaction, or which event of `append`, was refused, from 0. */
   readonly operation?: number;
+  /** With the code `erased`: the version and its erasure, by the node's word. Only `Erased` is proved. */
+  readonly index?: number;
+  readonly erasedBy?: number;
+}
+/** The value of `entry` is gone for good, by the order `erasure`: both are proved. After a write, all of it is appended. */
+export class Erased extends Error {
+  readonly entry: Included;
+  readonly erasure: Erasure;
 }
 /** Something does not match. Do not use the answer. */
 export { VerificationError as VerificationFailed } from './verify.js';

@@ -1,6 +1,6 @@
 export type Step =
   | 'trust' | 'receipt' | 'inclusion' | 'origin' | 'signature' | 'later' | 'key' | 'value' | 'consistency' | 'sent'
-  | 'question' | 'state' | 'complete' | 'version' | 'stale';
+  | 'question' | 'state' | 'complete' | 'version' | 'stale' | 'evidence' | 'erasure';
 
 export class VerificationError extends Error {
   constructor(step: Step, message: string, evidence?: string);

@@ -478,6 +478,28 @@ def live(page, port):
     print("console: entries come in by themselves, by prefix, and wait while it is paused")
 
 
+def erased(page, port):
+    """An erased value is called so only after its erasure is verified."""
+    put(port, "people/7/name", "Ann")
+    index = json.loads(ask(port, "GET", "/v1/keys/people/7/name/history")[1])["versions"][0]["index"]
+    for order in ({"action": "erase", "prefix": "people/7/", "reference": "T-17"}, {"action": "hold", "prefix": HOSTILE, "age_ms": 86_400_000}):
+        answer, text = ask(port, "POST", "/v1/erasures", json.dumps(order), {"Content-Type": "application/json"})
+        if answer.status != 201:
+            fail(f"the node does not take an order: {text}")
+    page.open(f"#/key/people%2F7%2Fname?index={index}")
+    page.verdict("good")
+    page.shows("its value was erased")
+    page.shows("request T-17")
+    page.check("erased", allowed=["410 (Gone)"])
+    page.click(".verdict a[href^='#/entry/']")
+    page.shows("erase keys that begin with people/7/")
+    page.shows(f"hold keys that begin with {HOSTILE} (1 day)")
+    page.check("erasures")
+    page.go("#/entries?prefix=people/7/")
+    page.shows("people/7/nameerased")
+    print("console: an erased version shows its erasure, verified; erasures and holds are listed")
+
+
 def weight(page, port):
     """What the browser was given, from its own requests."""
     files = {url.split("#")[0].split("?")[0] for url in page.requests() if f":{port}/ui/" in url}
@@ -641,6 +663,7 @@ def main():
             live(page, port)
             records(directory, page, port)
             period(page, port)
+            erased(page, port)
             weight(page, port)
             exported(scribe, directory, page, port)
             closed(scribe, first, page, port)

@@ -2,12 +2,12 @@
 
 /**
  * @typedef {{key: string, index: string, kind: string, time_ms?: string, author?: string, value?: string | null,
- *   is_cut?: boolean, length?: string}} Row
+ *   is_cut?: boolean, length?: string, erased_by?: string}} Row
  * @typedef {{proves: string, about: string, field: string, value: string, all: boolean, from_ms: string | null,
  *   until_ms: string | null}} Question
  * @typedef {{time_field: string | null, unreadable: string, erased: string, untimed: string}} Search
  * @typedef {{question: Question, at: string, time_ms: string | null, results: string, rows: Row[],
- *   search: Search | null}} Proved
+ *   search: Search | null, erased?: string}} Proved
  */
 
 /** @param {string} digits */
@@ -70,7 +70,7 @@ export function warnings({ question, time_ms: time, search }, cosigners) {
  * @param {string[]} cosigners
  * @returns {[string, string | null, boolean?][]}
  */
-export function facts({ question, at, time_ms: time, results, search }, cosigners) {
+export function facts({ question, at, time_ms: time, results, search, erased = "0" }, cosigners) {
   const { proves, about, field, value, all, from_ms: from } = question;
   /** @type {[string, string | null, boolean?][]} */
   const asked = !search ? [] : [
@@ -86,13 +86,15 @@ export function facts({ question, at, time_ms: time, results, search }, cosigner
     [proves === "list" || (search && about.endsWith("/")) ? "Prefix" : "Key", about || "none: all keys", Boolean(about)],
     ...asked,
     ["Results", `${grouped(results)}, and no others`],
+    ["Erased", search || erased === "0" ? null : `${counted(erased, "value")}: each by an erasure in the ledger`],
     ["As of", `the first ${grouped(at)} entries${time ? `, ${shortTime(time)} by the ledger’s clock` : ""}`],
     ["Cosigned by", cosigners.join(", ") || "nobody that you asked for"],
   ];
 }
 
 /** @param {Row} row */
-function valueText({ kind, value, is_cut: isCut, length = "0" }) {
+function valueText({ kind, value, is_cut: isCut, length = "0", erased_by: by }) {
+  if (by) return ["", `erased by entry ${grouped(by)}`];
   if (kind === "delete") return ["", "deleted"];
   if (typeof value !== "string") return ["", `${counted(length, "byte")}, not text`];
   return [value, isCut ? `… cut here; it has ${counted(length, "byte")}` : value ? "" : "empty"];

@@ -1,16 +1,12 @@
 // Verifies answers: what is the latest version of a key, and which keys there are, as of a number of entries.
 // Written from docs/format-proof.md, on top of verify.js, which imports nothing.
 import {
-  checkVersion, concat, fromBase64, hashLeaf, NeedsNewerVersion, node, parseReceipt, toBase64, VerificationError, verifyReceipt,
+  checkVersion, concat, during, fromBase64, hashLeaf, need, NeedsNewerVersion, node, parseReceipt, Reader, toBase64, verifyReceipt,
 } from './verify.js';
 
 export const LATEST = 1, HISTORY = 2, LIST = 3;
 const KINDS = [, 'put', 'delete', 'system'];
 const NOTHING = new Uint8Array();
-
-function need(holds, step, message) {
-  if (!holds) throw new VerificationError(step, message);
-}
 
 /** Which of two byte strings comes first: negative, 0 or positive. */
 export function compareBytes(a, b) {
@@ -28,30 +24,11 @@ export function endOf(prefix) {
 /** Records are ordered by subtype, key and leaf index. */
 const compare = (a, b) => a.subtype - b.subtype || compareBytes(a.key, b.key) || a.index - b.index;
 
-export class Reader {
-  constructor(bytes) {
-    this.bytes = bytes;
-    this.at = 0;
-  }
-  take(count) {
-    need(this.at + count <= this.bytes.length, 'receipt', 'the answer is cut short');
-    return this.bytes.subarray(this.at, this.at += count);
-  }
-  number(width) {
-    return this.take(width).reduce((number, byte) => number * 256 + byte, 0);
-  }
-  sized(width) {
-    return this.take(this.number(width));
-  }
-  rest() {
-    return this.take(this.bytes.length - this.at);
-  }
-  record() {
-    const start = this.at, version = this.number(1), subtype = this.number(2), key = this.sized(2), index = this.number(8);
-    const kind = KINDS[this.number(1)];
-    need(version === 2 && kind && (kind === 'system') === (subtype !== 0), 'receipt', 'a record is malformed');
-    return { subtype, key, index, kind, hash: hashLeaf(this.bytes.subarray(start, this.at)) };
-  }
+function readRecord(reader) {
+  const start = reader.at, version = reader.number(1), subtype = reader.number(2), key = reader.sized(2), index = reader.number(8);
+  const kind = KINDS[reader.number(1)];
+  need(version === 2 && kind && (kind === 'system') === (subtype !== 0), 'receipt', 'a record is malformed');
+  return { subtype, key, index, kind, hash: hashLeaf(reader.bytes.subarray(start, reader.at)) };
 }
 
 /** The runs of a state, oldest first. */
@@ -63,7 +40,7 @@ export function runsOf(covered) {
 }
 
 /** The extra data of a receipt. */
-export const receiptExtra = (leaf, opening = NOTHING) => toBase64(concat([1, leaf.length >> 8, leaf.length & 255], leaf, opening));
+const receiptExtra = (leaf, opening = NOTHING) => toBase64(concat([1, leaf.length >> 8, leaf.length & 255], leaf, opening));
 
 /** Reads the question of an answer, behind the state's leaf. `at` is the number of entries that it speaks of. */
 function readQuestion(reader) {
@@ -81,23 +58,29 @@ export function questionOf(text) {
   }
 }
 
+/** Reads an answer of this version up to its question. `verifyState` verifies the state entry that it rests on. */
+export function openAnswer(text, version) {
+  checkVersion(text);
+  const [header, extra = '', ...rest] = text.split('\n');
+  need(text.length <= 2097152 && extra.startsWith('extra '), 'receipt', 'this is no answer of a ledger');
+  const reader = new Reader(during('receipt', () => fromBase64(extra.slice(6)), 'the answer'));
+  need(reader.number(1) === version, 'receipt', 'this is no answer of this kind: it may be a receipt');
+  const receipt = [header, `extra ${receiptExtra(reader.sized(2))}`, ...rest].join('\n');
+  async function verifyState(trust, wanted) {
+    const state = await verifyReceipt(receipt, trust), { subtype, body } = parseReceipt(receipt).leaf;
+    need(subtype === wanted && state.index === state.treeSize - 1, 'state', 'the checkpoint does not end with a state of this kind');
+    if (body[0] > 1) throw new NeedsNewerVersion('state', 'the state is in the ledger, but of a later format');
+    return { state, body };
+  }
+  return { reader, verifyState };
+}
+
 /**
  * Verifies that `text` answers a question: `claim`, `key`, of a list also `end` (empty for all), of a history `since`. It
  * speaks of the first `at` entries, or else of all that its state covers. With `mayEndEarly`, a list may end before `end`.
  */
 export async function verifyAnswer(text, trust, { claim, key, end = NOTHING, since = 0, subtype = 0 }, { at, mayEndEarly } = {}) {
-  checkVersion(text);
-  const [header, extra = '', ...rest] = text.split('\n');
-  need(text.length <= 2097152 && extra.startsWith('extra '), 'receipt', 'this is no answer of a ledger');
-  let bytes;
-  try {
-    bytes = fromBase64(extra.slice(6));
-  } catch (error) {
-    need(false, 'receipt', error.message);
-  }
-  const reader = new Reader(bytes);
-  need(reader.number(1) === 2, 'receipt', 'this is no answer: it may be a receipt');
-  const leaf = reader.sized(2), found = readQuestion(reader), size = found.at;
+  const { reader, verifyState } = openAnswer(text, 2), found = readQuestion(reader), size = found.at;
   need(found.claim >= 1 && found.claim <= 3 && found.since <= size && (found.claim === HISTORY || !found.since)
     && (!found.end.length || compareBytes(found.end, found.key) > 0), 'receipt', 'the answer has no possible question');
   const shorter = mayEndEarly && found.end.length && (!end.length || compareBytes(found.end, end) < 0);
@@ -105,10 +88,7 @@ export async function verifyAnswer(text, trust, { claim, key, end = NOTHING, sin
   need(found.claim === claim && (isLate || found.since === since) && found.subtype === subtype && !compareBytes(found.key, key)
     && (shorter || !compareBytes(found.end, end)), 'question', 'the answer is about something else');
 
-  const receipt = [header, `extra ${receiptExtra(leaf)}`, ...rest].join('\n');
-  const state = await verifyReceipt(receipt, trust), { leaf: { subtype: stateKind, body } } = parseReceipt(receipt);
-  need(state.kind === 'system' && stateKind === 4 && state.index === state.treeSize - 1, 'state', 'the checkpoint does not end with a state');
-  if (body[0] > 1) throw new NeedsNewerVersion('state', 'the state is in the ledger, but of a later format');
+  const { state, body } = await verifyState(trust, 4);
   const version = body[0], covered = new Reader(body.subarray(1)).number(Math.min(8, body.length - 1));
   need(version === 1 && covered > 0 && covered <= state.index && Number.isSafeInteger(covered), 'state', 'the state is malformed');
   const runs = runsOf(covered);
@@ -128,7 +108,7 @@ export async function verifyAnswer(text, trust, { claim, key, end = NOTHING, sin
     }
     if (claim === LATEST && versions.length) latest = await readVersion(reader, versions[0], state.checkpoint, trust);
   }
-  need(!reader.rest().length, 'receipt', 'something follows the answer');
+  reader.end();
   versions.sort((a, b) => compareBytes(a.key, b.key) || a.index - b.index);
   const { origin, treeSize, rootHash, cosigners, checkpoint } = state;
   return { at: size, end: found.end, since: found.since, versions, latest, origin, treeSize, rootHash, cosigners, checkpoint };
@@ -145,7 +125,7 @@ export function readShown(reader, run, root, length) {
     stretches.push({ first, behind: first + count });
   }
   for (const { first, behind } of stretches) {
-    for (let place = first; place < behind; place++) shown.push({ place, ...reader.record() });
+    for (let place = first; place < behind; place++) shown.push({ place, ...readRecord(reader) });
   }
   complete(shown.every((record, i) => !i || compare(shown[i - 1], record) < 0), 'the records are not in order');
   complete(shown.every(({ index }) => index >= run.start && index < run.end), 'an entry is not of this run');

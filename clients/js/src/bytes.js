@@ -1,8 +1,6 @@
 // Keys and values on their way into requests, and out of answers.
 import { InvalidArgument } from './errors.js';
-import { fromBase64, toBase64, toBytes as convert } from './verify.js';
-
-const encode = (text) => new TextEncoder().encode(text);
+import { encode, fromBase64, toBase64, toBytes as convert } from './verify.js';
 
 export function toBytes(data, what) {
   try {

@@ -3,7 +3,9 @@ import { linkOf } from './along.js';
 import { compareBytes, endOf, HISTORY, LATEST, LIST, verifyAnswer } from './answer.js';
 import { fromMember, keyTarget, readable, target, toBytes, toFields, toHeader, toKey, toMember } from './bytes.js';
 import { stoppable } from './ending.js';
-import { exact, InvalidArgument, listOf, OutcomeUnknown, parse, show, UnexpectedAnswer, Unreachable, VerificationFailed } from './errors.js';
+import { order, toErasure, toIndex, waitDone } from './erasing.js';
+import { provedErasure } from './erasure.js';
+import { Erased, exact, InvalidArgument, listOf, OutcomeUnknown, parse, Refused, show, UnexpectedAnswer, Unreachable, VerificationFailed } from './errors.js';
 import { endedAt, EVENT, toValues } from './events.js';
 import { covers, verifyEvidence } from './evidence.js';
 import { parsePath, readField, TIME_END } from './field.js';
@@ -15,10 +17,11 @@ import { DOUBTED, Failure, notMissing, refusal } from './requests.js';
 import { follow, lines, span, WATCH_OPTIONS } from './stream.js';
 import { Transaction } from './transaction.js';
 import { fetchVersion, Unverified, Version, WITHOUT_VALUE } from './unverified.js';
-import { concat, NeedsNewerVersion, parseLeaf, showKey, toHex, verifyCheckpoint, verifyConsistency, verifyReceipt } from './verify.js';
+import { concat, NeedsNewerVersion, parseLeaf, parseReceipt, showKey, toHex, verifyCheckpoint, verifyConsistency, verifyReceipt } from './verify.js';
 
 const PART_LENGTH_MAX = 1024 * 1024;
 const BATCH_MAX = 1000;
+const RECEIPT_LENGTH_MAX = 192 * 1024;
 /** No ledger can be configured to take longer values. A longer line would end an upload. */
 const VALUE_LENGTH_MAX = 32 * 1024 * 1024;
 
@@ -72,16 +75,35 @@ function checkAt({ index, time, receipt }, at) {
 
 /** The part in which the ledger's entry differs from what was sent; undefined if there is none. Key and value are the same. */
 function difference(found, { isDelete, contentType, metadata, ifAbsent, ifIndex }, told) {
+  // Of an erased value, only the leaf is left.
+  const isBare = isDelete || !found.metadata;
   const pairs = (metadata) => JSON.stringify(Object.entries(metadata).sort(([a], [b]) => a < b ? -1 : 1));
   const parts = {
     kind: found.kind === (isDelete ? 'delete' : 'put'),
     hash: toHex(found.leafHash) === told.leaf_hash,
     // A node may fill in HTTP's default type.
-    'content type': isDelete || [contentType || '', contentType || 'application/octet-stream'].includes(found.contentType),
-    metadata: isDelete || pairs(Object.fromEntries(found.metadata)) === pairs(metadata),
+    'content type': isBare || [contentType || '', contentType || 'application/octet-stream'].includes(found.contentType),
+    metadata: isBare || pairs(Object.fromEntries(found.metadata)) === pairs(metadata),
     'previous version': ifIndex === undefined ? !ifAbsent || found.prev !== undefined : found.prev === ifIndex,
   };
   return Object.keys(parts).find((part) => !parts[part]);
+}
+
+/** Throws the first `Erased` among verified versions. */
+function withValues(results) {
+  const erased = results.find((result) => result instanceof Erased);
+  if (erased) throw erased;
+  return results;
+}
+
+/** The version of a result, whether it is erased or not. */
+const entryOf = (result) => result instanceof Erased ? result.entry : result;
+
+/** The erasure that a refusal names. Without one, the node's word that a value is erased is no answer. */
+function erasureIn(error) {
+  if (error.code !== 'erased') throw error;
+  check(Number.isSafeInteger(error.erasedBy), 'erasure', 'the node says that a value is erased, and names no erasure');
+  return error.erasedBy;
 }
 
 /** What a write returns if its entry is appended, but cannot be verified now. */
@@ -89,7 +111,7 @@ async function settle(verified, idempotencyKey, index) {
   try {
     return await verified;
   } catch (error) {
-    if (error instanceof VerificationFailed) throw error;
+    if (error instanceof VerificationFailed || error instanceof Erased) throw error;
     const message = `the entry was appended, but could not be verified: ${error.message}`;
     const advice = error.code === 'forbidden' ? ". Do not send it again: ask for the right to read the key, or write with wait: 'appended'" : '';
     throw new OutcomeUnknown(message + advice, { idempotencyKey, index, cause: error });
@@ -143,6 +165,8 @@ export class Ledger {
   #acknowledged = 0;
   /** The leaves that were verified last. */
   #bundle = { first: 0, leaves: [] };
+  /** The erasure entry that was verified last: one covers many entries. */
+  #lastErasure;
 
   constructor(requests, trust, store, pinned) {
     this.#requests = requests;
@@ -172,11 +196,12 @@ export class Ledger {
   async get(key, options) {
     const { index, at, signal } = checkOptions(options, 'read', 'get', ['index', 'at', 'signal']);
     key = toKey(key);
-    const requests = this.#requests.until(signal), { version: told, proof } = await fetchVersion(requests, key, { index, at }, this.#askProof()) ?? {};
+    const requests = this.#requests.until(signal), { version: told, proof } = await fetchVersion(requests, key, { index, at }, this.#askProof())
+      .catch((error) => ({ version: { erasedBy: erasureIn(error), index: exact(index ?? error.index) } })) ?? {};
     if (!told) return null;
-    const [found] = await this.#prove(requests, [{ key, index: index ?? told.index, value: told.value, kind: 'put' }], proof);
-    checkAt(found, at);
-    return found;
+    const found = await this.#prove(requests, [{ key, index: index ?? told.index, value: told.value, kind: 'put', erasedBy: told.erasedBy }], proof);
+    checkAt(entryOf(found[0]), at);
+    return withValues(found)[0];
   }
 
   /**
@@ -190,8 +215,8 @@ export class Ledger {
     const result = { asOf: found.at, version: null, deleted: null, answer: text };
     if (!found.latest) return result;
     const { receipt, kind, index } = found.latest;
-    const told = kind === 'put' ? await this.unverified.get(key, { index, signal }) : undefined;
-    if (told === null) throw new UnexpectedAnswer(`the node does not have the value of entry ${index}`);
+    const requests = this.#requests.until(signal), told = kind === 'put' ? await this.#value(requests, key, index) : undefined;
+    if (told?.erasedBy !== undefined) throw await this.#erased(requests, toIncluded(found.latest, receipt), told.erasedBy);
     result[told ? 'version' : 'deleted'] = await this.verify(receipt, { key, value: told?.value, signal });
     return result;
   }
@@ -249,9 +274,10 @@ export class Ledger {
     for await (const page of findPages(requests, question)) {
       if (timeField === undefined) timeField = page.timeField;
       check(page.timeField === timeField, 'question', 'a page has another time field than the first');
-      const wanted = page.entries.map((entry) => ({ key: fromMember(entry ?? {}, 'key'), index: exact(entry?.index), value: fromMember(entry, 'value'), kind: 'put' }));
-      if (wanted.some(({ key, value }) => !key || !value)) throw new UnexpectedAnswer('a result of a search has no key, or no value');
+      const wanted = page.entries.map((entry) => ({ key: fromMember(entry ?? {}, 'key'), index: exact(entry?.index), value: fromMember(entry, 'value'), kind: 'put', erasedBy: entry.erased_by ?? undefined }));
+      if (wanted.some(({ key, value, erasedBy }) => !key || !(value || erasedBy))) throw new UnexpectedAnswer('a result of a search has no key, or no value');
       for (const [at, found] of (await this.#prove(requests, wanted)).entries()) {
+        if (found instanceof Erased) continue;
         const asked = (holds, why) => check(holds, 'question', `the node sent entry ${found.index}, ${why}`, found.receipt);
         const read = readField(found.value, path, timeField && parsePath(timeField)), eventMs = read?.timeMs ?? Math.min(found.time, TIME_END - 1);
         const name = question.all ? found.index : toHex(wanted[at].key);
@@ -329,7 +355,7 @@ export class Ledger {
     };
     const body = new TextEncoder().encode(JSON.stringify({ operations }));
     const wanted = await requests.call(target('/v1/transactions', { wait: wait ?? 'published' }), { method: 'POST', headers, body, idempotencyKey, read });
-    return settle(this.#prove(requests, wanted, proof), idempotencyKey, wanted[0].index);
+    return withValues(await settle(this.#prove(requests, wanted, proof), idempotencyKey, wanted[0].index));
   }
 
   /**
@@ -366,7 +392,7 @@ export class Ledger {
     }
     const sent = { isDelete: !value, contentType, metadata, ifAbsent, ifIndex, isNew: idempotencyKey !== options.idempotencyKey, known: this.#known() };
     const told = await requests.call(keyTarget(key, '', { wait: wait === 'archived' ? wait : null }), { method, headers, body: value, idempotencyKey });
-    const verify = async (signal) => (await this.#prove(this.#requests.until(signal), [{ key, value, told, index: exact(told.index), sent }], told.proof))[0];
+    const verify = async (signal) => withValues(await this.#prove(this.#requests.until(signal), [{ key, value, told, index: exact(told.index), sent }], told.proof))[0];
     if (wait !== 'appended') return settle(verify(signal), idempotencyKey, told.index);
     this.#acknowledged = Math.max(this.#acknowledged, exact(told.index) + 1);
     return new Appended({ key: readable(key), index: told.index, time: new Date(told.timestamp_ms) }, verify);
@@ -377,7 +403,7 @@ export class Ledger {
     const { at, signal } = checkOptions(options, 'read', 'history', ['at', 'signal']), bytes = toKey(key);
     let batch = [], before = Infinity;
     const proveBatch = async () => {
-      const versions = await this.#prove(this.#requests.until(signal), batch);
+      const versions = (await this.#prove(this.#requests.until(signal), batch)).map(entryOf);
       batch = [];
       for (const version of versions) {
         check(version.index < before, 'question', `a history is newest first, found ${version.index} after ${before}`, version.receipt);
@@ -386,8 +412,8 @@ export class Ledger {
       }
       return versions;
     };
-    for await (const { index, kind } of this.unverified.history(bytes, { at, signal })) {
-      if (batch.push({ key: bytes, index, kind }) === BATCH_MAX) yield* await proveBatch();
+    for await (const { index, kind, erasedBy } of this.unverified.history(bytes, { at, signal })) {
+      if (batch.push({ key: bytes, index, kind, erasedBy }) === BATCH_MAX) yield* await proveBatch();
     }
     yield* await proveBatch();
   }
@@ -395,14 +421,15 @@ export class Ledger {
   /**
    * Entries in order, verified, from an index on or from now on. It ends with `break`, `return()`, `signal` or `close()`. Or it
    * ends with the newest entry of now, if `untilNow` says so. After a lost connection it continues at the next node. Without a
-   * prefix it is proved that no entry is missing. With a prefix, that is the node's word.
+   * prefix it is proved that no entry is missing. With a prefix, that is the node's word. A version whose value is erased is not
+   * yielded: `onErased` is called in its place.
    */
   watch(options) {
-    return stoppable((stop) => this.#watch(checkOptions(options, 'read', 'watch', WATCH_OPTIONS), stop));
+    return stoppable((stop) => this.#watch(checkOptions(options, 'read', 'watch', [...WATCH_OPTIONS, 'onErased']), stop));
   }
 
   async *#watch(options, stop) {
-    const requests = this.#requests.until(options.signal, stop), unverified = new Unverified(requests);
+    const requests = this.#requests.until(options.signal, stop);
     const prefix = toBytes(options.prefix ?? '', 'a prefix'), known = this.#known(), { next, end } = await span(requests, options, known);
     let accounted = next;
     for await (const batch of follow(requests, options.prefix, { next, end })) {
@@ -410,19 +437,19 @@ export class Ledger {
       for (const entry of batch) {
         const key = fromMember(entry, 'key'), { index, kind } = entry;
         if (kind === 'system' || !key?.length) continue;
+        const value = fromMember(entry, 'value') ?? undefined, erasedBy = entry.erased_by ?? undefined;
         // Events leave long values out.
-        let value = fromMember(entry, 'value') ?? undefined;
-        if (kind === 'put') value ??= (await unverified.get(key, { index }))?.value;
-        if (kind === 'put' && !value) throw new UnexpectedAnswer(`the node does not have the value of entry ${index}`);
-        wanted.push({ key, index, kind, value });
+        const told = kind === 'put' && !value && erasedBy === undefined ? await this.#value(requests, key, index) : { value, erasedBy };
+        wanted.push({ key, index, kind, ...told });
       }
-      for (const found of await this.#prove(requests, wanted)) {
-        const hasPrefix = !compareBytes(toKey(found.key).subarray(0, prefix.length), prefix);
+      for (const result of await this.#prove(requests, wanted)) {
+        const found = entryOf(result), hasPrefix = !compareBytes(toKey(found.key).subarray(0, prefix.length), prefix);
         check(hasPrefix, 'question', `the key of entry ${found.index} has another prefix`, found.receipt);
         if (!prefix.length) await this.#account(requests, accounted, found.index);
         accounted = found.index + 1;
         if (requests.ended) throw requests.ended;
-        yield found;
+        if (result instanceof Erased) await options.onErased?.(result);
+        else yield found;
       }
     }
     if (prefix.length || accounted >= end) return;
@@ -522,14 +549,15 @@ export class Ledger {
       .map((event, at) => ({ ...event, key: name, metadata, idempotencyKey: `${idempotencyKey}.${at}`, [EVENT]: given !== idempotencyKey }));
     try {
       for await (const found of this.putMany(writes, { signal })) {
-        if (found.error) throw found.error;
-        check(found.index > (results.at(-1)?.index ?? -1), 'sent', `event ${results.length} is entry ${found.index}, not after the event before it`, found.receipt);
-        results.push(found);
+        if (found.error && !(found.error instanceof Erased)) throw found.error;
+        const { index, receipt } = found.error?.entry ?? found;
+        check(index > (entryOf(results.at(-1))?.index ?? -1), 'sent', `event ${results.length} is entry ${index}, not after the event before it`, receipt);
+        results.push(found.error ?? found);
       }
     } catch (error) {
       throw endedAt(error, results.length, idempotencyKey);
     }
-    return results;
+    return withValues(results);
   }
 
   /**
@@ -593,10 +621,68 @@ export class Ledger {
     });
     const verify = async () => {
       const proved = await settle(this.#prove(requests, appended), idempotencyKey);
-      return done.map(({ key, told }) => told.error ? { key: readable(key), error: told.error } : proved.shift());
+      return done.map(({ key, told }) => {
+        const result = told.error ?? proved.shift();
+        return result instanceof Included ? result : { key: readable(key), error: result };
+      });
     };
     const isWhole = !error && appended.length === part.length;
     return { verify, error, end: isWhole ? Math.max(...appended.map(({ index }) => index + 1)) : undefined };
+  }
+
+  /**
+   * Erases the values of a `key` or a `prefix` for good. Names, times and authors stay. Try `dryRun` first. Returns when the erasure
+   * is in force, and its entries are verified.
+   */
+  async erase(options) {
+    return this.orderErasure('erase', options);
+  }
+
+  /** Sets or ends a hold, a rule of retention, the guard or a right; confirms a request; runs retention. */
+  async orderErasure(action, options = {}) {
+    if (typeof options !== 'object' || !options) throw new InvalidArgument(`the options are an object such as { key }, found ${show(options)}`);
+    const requests = this.#requests.until(options.signal);
+    return order(requests, action, options, () => this.#meet(requests), (index) => this.#erasure(requests, index));
+  }
+
+  /** Waits until the erasure at this index is carried out on all nodes and in the archive. Returns the done entry. */
+  async waitErased(index, options) {
+    const { timeoutMs = 600_000, signal } = checkOptions(options, 'read', 'waitErased', ['timeoutMs', 'signal']), requests = this.#requests.until(signal);
+    return waitDone(requests, index, timeoutMs, (at) => this.#erasure(requests, at));
+  }
+
+  /** The erasure entry at an index, with its receipt. */
+  async erasure(index, options) {
+    return this.#erasure(this.#requests.until(checkOptions(options, 'read', 'erasure', ['signal']).signal), toIndex(index));
+  }
+
+  async #erasure(requests, index) {
+    if (this.#lastErasure?.index === exact(index)) return this.#lastErasure;
+    const receipt = await requests.call(`/v1/erasures/${index}/receipt`, { read: (answer) => answer.text(RECEIPT_LENGTH_MAX) });
+    const found = await provedErasure(receipt, this.#trust);
+    check(found.index === index, 'erasure', `the receipt is for the entry at index ${found.index}, asked for was ${index}`, receipt);
+    await this.#include(requests, found, receipt);
+    return this.#lastErasure = Object.freeze(toErasure(found, receipt));
+  }
+
+  /** The only place that makes this error: after the erasure is seen to cover the verified entry. */
+  async #erased(requests, entry, by) {
+    const erasure = await this.#erasure(requests, by), why = [erasure.ground, erasure.reference].filter(Boolean).join(', ');
+    check(entry.kind === 'put' && erasure.covers(entry.key, entry.index), 'erasure', `entry ${by} does not erase entry ${entry.index}`, erasure.receipt);
+    return new Erased(`the value of entry ${entry.index} was erased by entry ${by} (${why})`, { entry: Object.assign(entry, { erasure }), erasure });
+  }
+
+  /** The value of a put that must be there, or the index of its erasure: both by the node's word. */
+  async #value(requests, key, index) {
+    const told = await fetchVersion(requests, key, { index }).catch((error) => ({ erasedBy: erasureIn(error) }));
+    if (!told) throw new UnexpectedAnswer(`the node does not have the value of entry ${index}`);
+    return { value: told.version?.value, erasedBy: told.erasedBy };
+  }
+
+  /** A receipt that must open a value may be redacted because the value was erased since. Returns the erasure that the node names. */
+  async #erasedSince(requests, receipt, key, index) {
+    if (parseReceipt(receipt).opening) return undefined;
+    return fetchVersion(requests, key, { index }).then(() => undefined, (error) => error instanceof Refused && error.code !== 'erased' ? undefined : erasureIn(error));
   }
 
   /** The newest checkpoint, verified. */
@@ -634,7 +720,7 @@ export class Ledger {
     return listOf(await requests.call('/v1/receipts', { method: 'POST', headers, body }), 'receipts');
   }
 
-  /** Verifies the receipts of versions. Fetches them, unless a `proof` came with a response. */
+  /** Verifies the receipts of versions. Fetches them, unless a `proof` came with a response. An erased one gives an `Erased`. */
   async #prove(requests, wanted, proof) {
     if (!wanted.length) return [];
     if (wanted.length > BATCH_MAX && !proof) {
@@ -643,13 +729,16 @@ export class Ledger {
     const receipts = proof ? listOf(proof, 'receipts').map((receipt) => ({ receipt })) : await this.#fetchReceipts(requests, wanted);
     if (receipts.length !== wanted.length) throw new UnexpectedAnswer(`asked for were ${wanted.length} receipts, found ${receipts.length}`);
     const results = [];
-    for (const [at, { key, index, value, kind, sent, told, place }] of wanted.entries()) {
+    for (const [at, { key, index, value, kind, sent, told, place, erasedBy: named }] of wanted.entries()) {
       const { receipt, error } = receipts[at] ?? {};
       if (error) throw notMissing(refusal(error).error);
       const checkIndex = (found) => check(found === index, 'key', `the receipt is for the entry at index ${found}, asked for was ${index}`, receipt);
-      const found = await verifyReceipt(String(receipt), this.#trust, { key, value }).catch((error) => {
+      let erasedBy = named;
+      const found = await verifyReceipt(String(receipt), this.#trust, { key, value: named === undefined ? value : undefined }).catch(async (error) => {
         if (error instanceof NeedsNewerVersion) checkIndex(error.index ?? index);
-        throw error;
+        if (error.step === 'value') erasedBy = await this.#erasedSince(requests, receipt, key, index);
+        if (error.step !== 'value' || erasedBy === undefined) throw error;
+        return verifyReceipt(receipt, this.#trust, { key });
       });
       checkIndex(found.index);
       check(!kind || found.kind === kind, 'key', `the entry at index ${index} is a ${found.kind}, not a ${show(kind)}`, receipt);
@@ -658,7 +747,9 @@ export class Ledger {
       check(!(isOld && sent.isNew), 'sent', `the node names entry ${index} as the write, and the ledger had ${sent?.known} entries before it`, receipt);
       const isInPlace = !place || (found.position === place.position && found.length === place.length && index === place.first + place.position);
       check(isInPlace, 'sent', `entry ${index} is not write ${place?.position} of one transaction`, receipt);
-      results.push(await this.#include(requests, found, receipt, value, sent?.isNew === false && (isOld || told.replayed === true), proof));
+      const isReplayed = sent?.isNew === false && (isOld || told.replayed === true);
+      const entry = await this.#include(requests, found, receipt, erasedBy === undefined ? value : undefined, isReplayed, proof);
+      results.push(erasedBy === undefined ? entry : await this.#erased(requests, entry, erasedBy));
     }
     return results;
   }

@@ -19,6 +19,9 @@ export class Unreachable extends ScribeError {}
 /** The node refused. `code` is stable: branch on it. `currentIndex` is the key's newest version, if the node told it. */
 export class Refused extends ScribeError {}
 
+/** The value of `entry` is gone for good, by the order `erasure`: both are proved. After a write, all of it is appended. */
+export class Erased extends ScribeError {}
+
 /** The write may be in the ledger. Sent again with the same `idempotencyKey`, it is appended at most once. */
 export class OutcomeUnknown extends ScribeError {}
 

@@ -1,10 +1,11 @@
 // Verifies the evidence file of a search: each result is in the ledger and matches, and the index has no other.
-// Written from docs/format-search.md. It runs in browsers, Node and Deno, as the three files that it imports do.
-import { compareBytes, LATEST, questionOf, Reader, readShown, receiptExtra, runsOf, verifyAnswer } from './answer.js';
+// Written from docs/format-search.md. It runs in browsers, Node and Deno, as the files that it imports do.
+import { compareBytes, LATEST, openAnswer, questionOf, readShown, runsOf, verifyAnswer } from './answer.js';
+import { provedErasure } from './erasure.js';
 import { parsePath, readField, Scanner, textOf, TIME_END } from './field.js';
 import {
-  checkVersion, concat, fromBase64, NeedsNewerVersion, parseReceipt, sha256, toHex, VerificationError, verifyCheckpoint, verifyConsistency,
-  verifyReceipt, visible,
+  concat, decoder, during, encode, fromBase64, need, NeedsNewerVersion, parseReceipt, Reader, sha256, toHex, VerificationError,
+  verifyCheckpoint, verifyConsistency, verifyReceipt, visible,
 } from './verify.js';
 
 /**
@@ -19,38 +20,11 @@ import {
 const LINE_LENGTH_MAX = 50_331_648;
 const UNREADABLE = '00'.repeat(16), ERASED = 'ff'.repeat(16);
 
-const encode = (/** @type {string} */ text) => new TextEncoder().encode(text);
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const hex64 = (/** @type {number} */ number) => number.toString(16).padStart(16, '0');
 /** The first place of a millisecond. Places are hexadecimal digits here: these sort as their bytes do. */
 const placeOf = (/** @type {number} */ ms) => hex64(ms).padEnd(64, '0');
 const hashOf = (/** @type {string} */ purpose, /** @type {Uint8Array[]} */ ...parts) => toHex(sha256(concat(encode(purpose), ...parts)).subarray(0, 16));
 const tagOf = (/** @type {Rule} */ rule, /** @type {string} */ text) => hashOf('scribe/index/v1\n', rule.salt, encode(text));
-
-/**
- * @param {unknown} holds
- * @param {string} step
- * @param {string} message
- * @returns {asserts holds}
- */
-function need(holds, step, message) {
-  if (!holds) throw new VerificationError(step, message, undefined);
-}
-
-/**
- * Whatever is wrong while `read` runs is an error of this step.
- * @template T
- * @param {string} step
- * @param {string} what
- * @param {() => T} read
- */
-function during(step, what, read) {
-  try {
-    return read();
-  } catch (error) {
-    throw new VerificationError(step, `${what} is malformed: ${/** @type {Error} */ (error).message}`, undefined);
-  }
-}
 
 /**
  * Whether an index of this prefix holds this key.
@@ -94,23 +68,15 @@ function readState(body, index) {
  * @param {number} [size] the number of entries that it must speak of; without it, all that its state covers
  */
 async function verifyPage(text, trust, asked, start, size) {
-  checkVersion(text);
-  const [header, extra = '', ...rest] = text.split('\n');
-  need(text.length <= 2097152 && extra.startsWith('extra '), 'receipt', 'this is no answer of a ledger');
-  const reader = new Reader(during('receipt', 'the answer', () => fromBase64(extra.slice(6))));
-  need(reader.number(1) === 3, 'receipt', 'this is no answer to a search');
-  const leaf = reader.sized(2), at = reader.number(8), value = reader.sized(2), fromMs = reader.number(8), untilMs = reader.number(8);
+  const { reader, verifyState } = openAnswer(text, 3);
+  const at = reader.number(8), value = reader.sized(2), fromMs = reader.number(8), untilMs = reader.number(8);
   const [first, end] = [toHex(reader.take(32)), toHex(reader.take(32))];
-  during('receipt', 'the answer', () => decoder.decode(value));
+  during('receipt', () => decoder.decode(value), 'the answer');
   need(at > 0 && value.length <= 4096 && fromMs < untilMs && untilMs <= TIME_END && placeOf(fromMs) <= first && first < end
     && end <= placeOf(untilMs), 'receipt', 'the answer has no possible question');
 
-  const receipt = [header, `extra ${receiptExtra(leaf)}`, ...rest].join('\n');
-  const entry = await verifyReceipt(receipt, trust), { subtype, body } = parseReceipt(receipt).leaf;
-  need(entry.kind === 'system' && subtype === 9 && entry.index === entry.treeSize - 1, 'state',
-    'the checkpoint does not end with the state of an index');
-  if (body[0] > 1) throw new NeedsNewerVersion('state', 'the state of the index is in the ledger, but of a later format', undefined);
-  const { rule, covered, timeMs, runs } = during('state', 'the state of the index', () => readState(body, entry.index));
+  const { state: entry, body } = await verifyState(trust, 9);
+  const { rule, covered, timeMs, runs } = during('state', () => readState(body, entry.index), 'the state of the index');
   need(rule.prefix === asked.prefix && rule.field === asked.field && !compareBytes(value, encode(asked.value)) && fromMs === asked.fromMs
     && untilMs === asked.untilMs, 'question', 'the answer is about something else');
   need(first === start, 'question', 'the page does not begin where it must');
@@ -128,7 +94,7 @@ async function verifyPage(text, trust, asked, start, size) {
     unreadable += ranks[3] - ranks[2];
     erased += ranks[5] - ranks[4];
   }
-  need(!reader.rest().length, 'receipt', 'something follows the answer');
+  reader.end();
   matches.sort((a, b) => a.order < b.order ? -1 : 1);
   return { rule, at, end, matches, unreadable, erased, stateIndex: entry.index, timeMs: entry.index === covered ? entry.timeMs : timeMs };
 }
@@ -161,7 +127,7 @@ class Line {
 
   /** @param {Uint8Array} bytes */
   constructor(bytes) {
-    during('evidence', 'the line', () => {
+    during('evidence', () => {
       const scanner = new Scanner(bytes), skip = (/** @type {number} */ depth) => scanner.value(depth, () => void skip(depth + 1));
       const kind = scanner.value(0, (name) => {
         need(!this.#members.has(name) && this.#members.size < 64, 'evidence', 'it has a field twice, or too many');
@@ -169,7 +135,7 @@ class Line {
       });
       scanner.end();
       need(kind === '{', 'evidence', 'it is no object');
-    });
+    }, 'the line');
   }
 
   /** @param {string} name */
@@ -197,7 +163,7 @@ class Line {
   text = (/** @type {string} */ name) => this.#read(name, /^"/);
   number = (/** @type {string} */ name) => Number(this.#read(name, /^\d+$/));
   flag = (/** @type {string} */ name) => this.#read(name, /^(true|false)$/) === 'true';
-  base64 = (/** @type {string} */ name) => during('evidence', `the field ${name}`, () => fromBase64(this.text(name)));
+  base64 = (/** @type {string} */ name) => during('evidence', () => fromBase64(this.text(name)), `the field ${name}`);
 }
 
 /**
@@ -231,6 +197,7 @@ class File {
   largest;
   /** The number of the line that was read last, from 1. */
   number = 0;
+  erased = 0;
 
   /**
    * @param {AsyncGenerator<Uint8Array, void, void>} lines
@@ -307,7 +274,7 @@ function readQuestion(line) {
 }
 
 /**
- * Verifies the entry of a match. Returns it with its value, or null if a later version replaced it.
+ * Verifies the entry of a match. Returns it with its value; null if a later version replaced it, or if it is erased.
  * @param {File} file
  * @param {Trust} trust
  * @param {Rule} rule
@@ -318,15 +285,17 @@ function readQuestion(line) {
  */
 async function verifyEntry(file, trust, rule, question, match, latest) {
   const line = await file.next(), name = line.has('value_base64') ? 'value_base64' : 'value';
-  const receipt = file.proof(line, 'entry', ...line.has(name) ? [name] : []);
+  const erasure = line.has('erased') && file.proof(line, 'erasure', 'erased');
+  const receipt = erasure ? file.proof(line, 'erased', 'erasure') : file.proof(line, 'entry', ...line.has(name) ? [name] : []);
   const value = !line.has(name) ? undefined : name === 'value' ? encode(line.text(name)) : line.base64(name);
   const { index, leaf, opening } = parseReceipt(receipt), isNamed = Number(index) === match.index && leaf?.kind === 'put'
     && covers(rule.prefix, leaf.key) && (!latest || (!compareBytes(latest.key, leaf.key) && latest.index >= match.index));
   const isReplaced = latest && latest.index > match.index;
   const found = await verifyReceipt(receipt, trust, { value: isNamed && !isReplaced ? value : undefined });
   need(isNamed, 'evidence', `entry ${found.index} is not the next one that the page names: a line is missing, repeated or moved`);
-  need(!isReplaced || !(value || opening), 'evidence', 'a replaced version must be redacted');
-  if (isReplaced) return null;
+  need(!(isReplaced || erasure) || !(value || opening || (isReplaced && erasure)), 'evidence', 'a replaced or erased version must be redacted');
+  if (erasure) await provedErasure(erasure, trust, found, 'evidence').then(() => file.erased++);
+  if (isReplaced || erasure) return null;
   need(value, 'value', 'the line has no value');
   const read = readField(value, rule.path, rule.timePath), eventMs = read?.timeMs ?? Math.min(found.timeMs, TIME_END - 1);
   need(read?.text === question.value, 'evidence', `the field of entry ${found.index} has another text`);
@@ -366,6 +335,7 @@ export async function verifyEvidence(pieces, trust, { question: asked = {}, onRe
       first ??= page;
       need(page.rule.whole === first.rule.whole, 'question', 'the page is of another index than the first');
       reach ||= page.at;
+      file.erased = Math.max(file.erased, page.erased);
       // A state entry changes no key.
       if (page.stateIndex === reach) reach++;
       for (const match of page.matches) {
@@ -387,7 +357,7 @@ export async function verifyEvidence(pieces, trust, { question: asked = {}, onRe
     }
     await file.end(line);
     need(file.largest, 'evidence', 'the file has no checkpoint');
-    const { at, timeMs, unreadable, erased, rule } = first;
+    const { at, timeMs, unreadable, rule } = first, { erased } = file;
     return { question, timeField: rule.timeField || null, count, at, reach, timeMs, unreadable, erased, untimed, checkpoint: file.largest };
   } catch (error) {
     throw error instanceof VerificationError ? Object.assign(error, { line: file.number }) : error;

@@ -78,14 +78,14 @@ export async function* follow(requests, prefix, { next, end }) {
         for (const { event, data, id } of batch) {
           if (event === 'error') {
             ended = refusal(parse(data));
-          } else if (event === 'entry' || event === 'progress') {
+          } else if (['entry', 'erased', 'erasure', 'progress'].includes(event)) {
             const entry = parse(data);
             // After a reconnect a node may repeat events.
             if (exact(entry.index) < next) continue;
             next = entry.index + 1;
             lastId = id;
             failures = 0;
-            if (event === 'entry' && entry.index < end) entries.push(entry);
+            if ((event === 'entry' || event === 'erased') && entry.index < end) entries.push(entry);
           }
         }
         if (entries.length) yield entries;

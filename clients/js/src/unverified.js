@@ -2,6 +2,7 @@
 import { splitValue } from './along.js';
 import { fromHeader, fromMember, keyTarget, readable, target, toKey } from './bytes.js';
 import { stoppable } from './ending.js';
+import { statusOf } from './erasing.js';
 import { exact, InvalidArgument, listOf, UnexpectedAnswer } from './errors.js';
 import { findPages, toQuestion } from './find.js';
 import { checkOptions } from './options.js';
@@ -18,6 +19,7 @@ export class Version {
 
   /** The value as text. A delete has none: its text is empty. */
   text() {
+    if (this.erasure || this.erasedBy) throw new InvalidArgument(`the value of entry ${this.index} is erased`);
     if (this.kind === 'put' && !this.value) throw new InvalidArgument(WITHOUT_VALUE);
     return new TextDecoder().decode(this.value ?? new Uint8Array());
   }
@@ -28,6 +30,7 @@ function fromEntry(entry, key) {
     key: readable(fromMember(entry, 'key') ?? key ?? new Uint8Array()), index: exact(entry.index), kind: entry.kind,
     time: new Date(entry.timestamp_ms), value: fromMember(entry, 'value'), valueLength: entry.value_length,
     contentType: entry.content_type ?? null, metadata: entry.metadata ?? {}, author: entry.author ?? null,
+    ...entry.erased_by !== undefined && entry.erased_by !== null && { value: null, erasedBy: exact(entry.erased_by) },
   });
 }
 
@@ -115,7 +118,22 @@ export class Unverified {
     }
   }
 
-  /** Entries as they come. Values over 64 KiB are left out. */
+  /** The erasure entries with their `state`, oldest first, as `GET /v1/erasures` has them. */
+  async *erasures(options) {
+    const { from: first = 0, action, signal } = checkOptions(options, 'read', 'erasures', ['from', 'action', 'signal']);
+    for (let from = first; from !== null;) {
+      const page = await this.#requests.until(signal).call(target('/v1/erasures', { from, action, limit: 1000 }));
+      yield* listOf(page, 'erasures');
+      from = page.next ?? null;
+    }
+  }
+
+  /** One erasure entry, and who still has its bytes, as `GET /v1/erasures/{index}` has it. */
+  async erasureStatus(index, options) {
+    return statusOf(this.#requests.until(checkOptions(options, 'read', 'erasureStatus', ['signal']).signal), index);
+  }
+
+  /** Entries as they come. Values over 64 KiB and erased versions are left out. */
   watch(options) {
     return stoppable((stop) => this.#watch(checkOptions(options, 'read', 'watch', WATCH_OPTIONS), stop));
   }
@@ -123,7 +141,7 @@ export class Unverified {
   async *#watch(options, stop) {
     const requests = this.#requests.until(options.signal, stop);
     for await (const batch of follow(requests, options.prefix, await span(requests, options, this.#known()))) {
-      yield* batch.map((entry) => fromEntry(entry));
+      yield* batch.map((entry) => fromEntry(entry)).filter(({ erasedBy }) => erasedBy === undefined);
     }
   }
 }

@@ -29,21 +29,27 @@ export function checkVersion(text) {
   }
 }
 
+/** @type {(holds: unknown, step: string, message: string) => asserts holds} */
+export const need = (holds, step, message) => check(holds, message, step);
+
 function check(holds, message, step) {
   if (!holds) throw step ? new VerificationError(step, message) : new Error(message);
 }
 
-/** Whatever is wrong while `read` runs is an error of this step. */
-function during(step, read) {
+/**
+ * Whatever is wrong while `read` runs is an error of this step.
+ * @type {<T>(step: string, read: () => T, what?: string) => T}
+ */
+export function during(step, read, what) {
   try {
     return read();
   } catch (error) {
-    throw error instanceof NeedsNewerVersion ? error : new VerificationError(step, error.message);
+    throw error instanceof NeedsNewerVersion ? error : new VerificationError(step, (what ? `${what} is malformed: ` : '') + error.message);
   }
 }
 
-const encode = (text) => new TextEncoder().encode(text);
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+export const encode = (text) => new TextEncoder().encode(text);
+export const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const readText = (text) => decoder.decode(typeof text === 'string' ? encode(text) : text);
 
 export function toBase64(bytes) {
@@ -378,15 +384,17 @@ export async function verifyCheckpoint(note, trust) {
 
 // Receipts
 
-class Reader {
+export class Reader {
   constructor(bytes) {
-    this.rest = bytes;
+    this.bytes = bytes;
+    this.at = 0;
   }
-  take(length) {
-    check(length <= this.rest.length, 'an entry ends early');
-    const taken = this.rest.subarray(0, length);
-    this.rest = this.rest.subarray(length);
-    return taken;
+  take(count) {
+    check(this.at + count <= this.bytes.length, 'it is cut short', 'receipt');
+    return this.bytes.subarray(this.at, this.at += count);
+  }
+  rest() {
+    return this.take(this.bytes.length - this.at);
   }
   number(width) {
     return this.take(width).reduce((number, byte) => number * 256 + byte, 0);
@@ -396,7 +404,7 @@ class Reader {
     return this.take(this.number(width));
   }
   end() {
-    check(!this.rest.length, 'bytes follow the end of an entry');
+    check(!this.rest().length, 'something follows its end', 'receipt');
   }
 }
 
@@ -436,6 +444,7 @@ export function parseMetadata(bytes) {
 /**
  * Reads a receipt. Nothing is verified. `leaf` is null if it is of a later format, `opening` if the receipt is redacted.
  * Numbers of 64 bits are BigInt.
+ * @returns {any}
  */
 export function parseReceipt(text) {
   return during('receipt', () => {
@@ -448,7 +457,7 @@ export function parseReceipt(text) {
     check(reader.number(1) === 1, 'this is no receipt: it may be an answer');
     const leafBytes = reader.sized(2), leaf = parseLeaf(leafBytes);
     let opening = null;
-    if (reader.rest.length) {
+    if (reader.at < reader.bytes.length) {
       const salt = reader.take(16), metadataBytes = reader.sized(2);
       reader.end();
       opening = { salt, metadataBytes, ...parseMetadata(metadataBytes) };

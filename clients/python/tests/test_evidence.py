@@ -45,7 +45,7 @@ def test_evidence(case: Case) -> None:
         {"key": proof.leaf.key.hex(), "index": proof.leaf_index, "kind": 1, "value": value.hex(), "event_ms": event_ms}
         for proof, value, event_ms in found.results
     ]
-    facts = found.first._asdict() | {"reach": found.reach, "tree_size": found.largest.size}
+    facts = found.first._asdict() | {"reach": found.reach, "tree_size": found.largest.size, "erased": found.erased}
     facts["time_field"] = found.first.rule.time_field or None
     names = ["at", "reach", "tree_size", "time_field", "time_ms", "unreadable", "erased"]
     assert [facts[name] for name in names] == [case[name] for name in names]

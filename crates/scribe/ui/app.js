@@ -1,15 +1,12 @@
 // The console: reads the address, shows its page, and keeps what all pages need.
-import { html, nothing, render } from "./vendor/lit-html.js";
-import { getHashes, json, link } from "./lib/api.js";
-import { count, date } from "./lib/format.js";
-import { note, problem } from "./lib/parts.js";
-import { remember, trust } from "./lib/trust.js";
-import { learnRights, mayRead, me } from "./lib/who.js";
+import { count, date, getHashes, html, json, learnRights, link, mayRead, me, note, nothing, problem, remember, render, sleep, trust } from
+  "./lib/common.js";
 import { Access } from "./pages/access.js";
 import { Append } from "./pages/append.js";
 import { Cluster } from "./pages/cluster.js";
 import { Entries } from "./pages/entries.js";
 import { Entry } from "./pages/entry.js";
+import { Erasures } from "./pages/erasures.js";
 import { Key } from "./pages/key.js";
 import { Keys } from "./pages/keys.js";
 import { Ledger } from "./pages/ledger.js";
@@ -19,10 +16,10 @@ import { Start } from "./pages/start.js";
 
 const PAGES = {
   start: Start, search: Search, keys: Keys, key: Key, append: Append, entries: Entries, entry: Entry, live: Live, ledger: Ledger,
-  cluster: Cluster, access: Access,
+  cluster: Cluster, access: Access, erasures: Erasures,
 };
 const MENU = ["Search", "Keys", "Entries", "Live", "Ledger", "Cluster", "Access"];
-const BELOW = { key: "keys", append: "keys", entry: "entries" };
+const BELOW = { key: "keys", append: "keys", entry: "entries", erasures: "entries" };
 const EVERY = 1000;
 
 const app = {
@@ -140,7 +137,7 @@ if (app.error?.status && !app.error.code) {
   addEventListener("hashchange", app.open);
   app.open();
   for (;;) {
-    await new Promise((done) => setTimeout(done, EVERY));
+    await sleep(EVERY);
     if (!document.hidden && !app.refused) await app.load();
   }
 }

@@ -85,6 +85,9 @@ type result map[string]any
 func (r result) addVersion(v *scribe.Version) result {
 	shown := result{"key": v.Key, "index": v.Index, "kind": v.Kind, "time_ms": v.Time.UnixMilli(), "author": v.Author,
 		"tree_size": v.TreeSize, "value": nil, "by": nil}
+	if v.Erasure != nil {
+		shown["erased_by"] = v.Erasure.Index
+	}
 	entries, _ := r["entries"].([]result)
 	r["entries"] = append(entries, shown)
 	return shown
@@ -176,7 +179,8 @@ func read(ctx context.Context, ledger *scribe.Ledger, c call, r result) error {
 			r.addVersion(version)
 		}
 	case "watch":
-		return r.addAll(ledger.Watch(ctx, scribe.Prefix(c.Prefix), scribe.From(c.From), scribe.UntilNow()))
+		onErased := scribe.OnErased(func(erased *scribe.Erased) { r.addVersion(erased.Version) })
+		return r.addAll(ledger.Watch(ctx, scribe.Prefix(c.Prefix), scribe.From(c.From), scribe.UntilNow(), onErased))
 	default:
 		return write(ctx, ledger, c, r)
 	}

@@ -9,8 +9,23 @@ ledger.put("invoice/42", "100 EUR")
 from .arrow import export_parquet
 from .asynchronous import AsyncLedger, connect_async
 from .blocking import Ledger, connect
-from .entries import Appended, Checkpoint, Included, IncludedValue, Keys, Latest, Unverified, Versions, Write, verify_receipt
+from .entries import (
+    Appended,
+    Checkpoint,
+    Included,
+    IncludedValue,
+    Keys,
+    Latest,
+    Unverified,
+    Versions,
+    Write,
+    verify_erasure,
+    verify_receipt,
+)
+from .erasing import Ordered
+from .erasure import Erasure
 from .errors import (
+    Erased,
     InvalidArgument,
     NeedsNewerVersion,
     OutcomeUnknown,
@@ -28,6 +43,8 @@ __all__ = [
     "AsyncLedger",
     "Checkpoint",
     "CompleteMatches",
+    "Erased",
+    "Erasure",
     "Included",
     "IncludedValue",
     "InvalidArgument",
@@ -37,6 +54,7 @@ __all__ = [
     "Match",
     "Matches",
     "NeedsNewerVersion",
+    "Ordered",
     "OutcomeUnknown",
     "Refused",
     "ScribeError",
@@ -51,5 +69,6 @@ __all__ = [
     "connect",
     "connect_async",
     "export_parquet",
+    "verify_erasure",
     "verify_receipt",
 ]

@@ -23,10 +23,10 @@ Effect = Literal["none", "unknown", "appended"]
 
 _CODES = frozenset(
     """bad_request body_too_large cluster_refused condition_failed damaged deleted disk_full erased forbidden future
-    headers_too_large idempotency_mismatch internal invalid_argument invalid_key key_too_long malformed_line metadata_invalid
-    method_not_allowed no_index no_such_path not_applied not_found not_leader not_published not_supported overloaded
-    range_not_satisfiable rate_limited request_timeout transaction_too_large unauthorized unavailable unknown_outcome
-    unknown_parameter unsupported_encoding unsupported_media_type uri_too_long value_too_large""".split()
+    headers_too_large held idempotency_mismatch internal invalid_argument invalid_key key_too_long malformed_line
+    metadata_invalid method_not_allowed no_index no_such_path not_applied not_found not_leader not_published not_supported
+    overloaded range_not_satisfiable rate_limited request_timeout transaction_too_large unauthorized unavailable
+    unknown_outcome unknown_parameter unsupported_encoding unsupported_media_type uri_too_long value_too_large""".split()
 )
 _ELSEWHERE = {"not_applied", "not_leader", "unavailable", "unknown_outcome"}
 _RETRYABLE = _ELSEWHERE | {"not_published", "overloaded", "rate_limited", "request_timeout"}
@@ -83,9 +83,16 @@ def problem(status: int, body: object) -> Refused:
             body["type"].startswith("urn:scribe-ledger:problem:"),
             body.get("request_id"),
             operation if type(operation) is int else None,
+            number(body, "index"),
+            number(body, "erased_by"),
         )
     hint = "a ledger's node did not send this answer: check the address, and any proxy before the node"
     return Refused(f"status_{status}", status, "no reason was given", hint, from_node=False)
+
+
+def number(source: Json, name: str) -> int | None:
+    found = source.get(name)
+    return found if type(found) is int else None
 
 
 def load(body: bytes | str) -> Any:
@@ -165,13 +172,15 @@ def to_json(name: str, data: bytes) -> Json:
 
 
 def unverified(view: Json, key: bytes | None = None) -> Unverified:
-    metadata = view.get("metadata") or {}
+    metadata, erased_by = view.get("metadata") or {}, number(view, "erased_by")
+    value = b"" if view.get("value_length") == 0 else json_bytes(view, "value")
     return Unverified(
         key_bytes=json_bytes(view, "key") or b"" if key is None else key,
         index=member(view, "index", int),
         kind=member(view, "kind", str),
         timestamp_ms=member(view, "timestamp_ms", int),
-        value=b"" if view.get("value_length") == 0 else json_bytes(view, "value"),
+        value=value if erased_by is None else None,
+        erased_by=erased_by,
         content_type=str(view.get("content_type") or ""),
         metadata=metadata if isinstance(metadata, dict) else {},
         author=(json_bytes(view, "author") or b"").decode("utf-8", "backslashreplace"),

@@ -11,7 +11,7 @@ from typing import Any, Literal, TypeVar, Unpack, cast, overload
 import httpx2
 
 from .blocking import File, Progress
-from .core import At, Core, is_verified
+from .core import At, Core, OnErased, is_verified
 from .entries import (
     Appended,
     Checkpoint,
@@ -26,6 +26,8 @@ from .entries import (
     Versions,
     Write,
 )
+from .erasing import EraseOptions, Ordered, Rule, RuleOptions, listed, order, status, wait_done
+from .erasure import Erasure
 from .errors import ScribeError
 from .events import AppendOptions, append
 from .find import (
@@ -123,10 +125,10 @@ class AsyncLedger:
         return self._drive(self._core.history(key, True))
 
     def watch(
-        self, prefix: Key = "", *, from_index: int | None = None, until_now: bool = False
+        self, prefix: Key = "", *, from_index: int | None = None, until_now: bool = False, on_erased: OnErased | None = None
     ) -> AsyncIterator[IncludedValue]:
         """See `Ledger.watch`. "Now" is when the first entry is asked for."""
-        return self._drive(self._core.watch_later(prefix, from_index, until_now, True))
+        return self._drive(self._core.watch_later(prefix, from_index, until_now, True, on_erased))
 
     async def checkpoint(self) -> Checkpoint:
         """See `Ledger.checkpoint`."""
@@ -193,6 +195,22 @@ class AsyncLedger:
     def transaction(self) -> Transaction[Awaitable[list[IncludedValue]]]:
         """See `Ledger.transaction`. Await its `commit()`."""
         return Transaction(lambda body, writes, wait: self._run(self._core.transact(body, writes, wait)))
+
+    async def erase(self, key: Key | None = None, **options: Unpack[EraseOptions]) -> Ordered:
+        """See `Ledger.erase`."""
+        return await self._run(order(self._core, "erase", key, options))
+
+    async def wait_erased(self, index: int, *, timeout: float = 600.0) -> Erasure:
+        """See `Ledger.wait_erased`."""
+        return await self._run(wait_done(self._core, index, timeout))
+
+    async def erasure(self, index: int) -> Erasure:
+        """See `Ledger.erasure`."""
+        return await self._run(self._core.erasure(index))
+
+    async def order_erasure(self, action: Rule, key: Key | None = None, **options: Unpack[RuleOptions]) -> Ordered:
+        """See `Ledger.order_erasure`."""
+        return await self._run(order(self._core, action, key, options))
 
     async def _write(self, sent: Sent, wait: str) -> IncludedValue | Appended[Awaitable[IncludedValue]]:
         if is_verified(wait):
@@ -324,6 +342,12 @@ class AsyncNodesWord:
         self, prefix: str, field: str, value: FieldValue, **options: Unpack[FindOptions]
     ) -> AsyncIterator[UnverifiedMatch]:
         return self._ledger._drive(find_unverified(self._ledger._core, to_search(prefix, field, value, **options)))
+
+    def erasures(self, from_index: int = 0, *, action: str | None = None) -> AsyncIterator[dict[str, Any]]:
+        return self._ledger._drive(listed(self._ledger._core, from_index, action))
+
+    async def erasure_status(self, index: int) -> dict[str, Any]:
+        return await self._ledger._run(status(self._ledger._core, index))
 
     def entries(self, from_index: int = 0) -> AsyncIterator[Unverified]:
         return self._ledger._drive(self._ledger._core.entries(from_index))

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, TypeVar, Unpack, overload
 
 import httpx2
 
-from .core import At, Core, is_verified
+from .core import At, Core, OnErased, is_verified
 from .direct import Client
 from .entries import (
     Appended,
@@ -27,6 +27,8 @@ from .entries import (
     Versions,
     Write,
 )
+from .erasing import EraseOptions, Ordered, Rule, RuleOptions, listed, order, status, wait_done
+from .erasure import Erasure
 from .errors import ScribeError
 from .events import AppendOptions, append
 from .files import Store
@@ -105,7 +107,7 @@ class Ledger:
     def get(self, key: Key, *, index: int | None = None, at: At | None = None) -> IncludedValue | None:
         """The value of a key: the newest, the version at an index, or what was newest at a tree size or time.
 
-        `None` is the node's word, and so is "newest": `latest` proves both.
+        `None` is the node's word, and so is "newest": `latest` proves both. An erased value raises `Erased`.
         """
         return self._run(self._core.get(key, index, at))
 
@@ -152,14 +154,17 @@ class Ledger:
         """
         return self._drive(self._core.history(key, True))
 
-    def watch(self, prefix: Key = "", *, from_index: int | None = None, until_now: bool = False) -> Iterator[IncludedValue]:
+    def watch(
+        self, prefix: Key = "", *, from_index: int | None = None, until_now: bool = False, on_erased: OnErased | None = None
+    ) -> Iterator[IncludedValue]:
         """Entries in order, as they are written: from now on, or from an index on. Goes on after lost connections.
 
         `until_now` ends it with the newest entry of now. Then it begins with the first entry, unless told otherwise.
         Without a prefix it is proved that no entry is missing. With a prefix, that is the node's word.
+        A version whose value is erased is not yielded: `on_erased` is called in its place.
         """
         span = self._run(self._core.span(from_index, until_now, prefix))
-        return self._drive(self._core.watch(prefix, span, True))
+        return self._drive(self._core.watch(prefix, span, True, on_erased))
 
     def checkpoint(self) -> Checkpoint:
         """The newest signed state of the ledger."""
@@ -225,6 +230,28 @@ class Ledger:
     def transaction(self) -> Transaction[list[IncludedValue]]:
         """Writes that take effect together or not at all: `ledger.transaction().put(…).delete(…).check(…).commit()`."""
         return Transaction(lambda body, writes, wait: self._run(self._core.transact(body, writes, wait)))
+
+    def erase(self, key: Key | None = None, **options: Unpack[EraseOptions]) -> Ordered:
+        """Erases the values of a key, or of a `prefix`, for good. Names, times and authors stay. Try `dry_run=True` first.
+
+        Returns when the erasure is in force, and its entries are verified. `wait_erased` waits until the bytes are gone.
+        """
+        return self._run(order(self._core, "erase", key, options))
+
+    def wait_erased(self, index: int, *, timeout: float = 600.0) -> Erasure:
+        """Waits until the erasure at this index is carried out on all nodes and in the archive. Returns the done entry.
+
+        After `timeout` seconds, `Unreachable` says who still has the bytes.
+        """
+        return self._run(wait_done(self._core, index, timeout))
+
+    def erasure(self, index: int) -> Erasure:
+        """The erasure entry at an index, with its receipt."""
+        return self._run(self._core.erasure(index))
+
+    def order_erasure(self, action: Rule, key: Key | None = None, **options: Unpack[RuleOptions]) -> Ordered:
+        """Sets or ends a hold, a rule of retention, the guard or a right; confirms a request; runs retention."""
+        return self._run(order(self._core, action, key, options))
 
     def to_arrow(self, *, prefix: Key = "", progress: Progress | None = None) -> pyarrow.Table:
         """All versions of all keys as one table in memory, proved complete. See `scribe_ledger.export_parquet`."""
@@ -387,11 +414,19 @@ class NodesWord:
         """The versions whose field has this value, oldest event first."""
         return self._ledger._drive(find_unverified(self._ledger._core, to_search(prefix, field, value, **options)))
 
+    def erasures(self, from_index: int = 0, *, action: str | None = None) -> Iterator[dict[str, Any]]:
+        """The erasure entries with their `state`, oldest first, as `GET /v1/erasures` has them."""
+        return self._ledger._drive(listed(self._ledger._core, from_index, action))
+
+    def erasure_status(self, index: int) -> dict[str, Any]:
+        """One erasure entry, and who still has its bytes, as `GET /v1/erasures/{index}` has it."""
+        return self._ledger._run(status(self._ledger._core, index))
+
     def entries(self, from_index: int = 0) -> Iterator[Unverified]:
         """The whole ledger in order, with its entries about itself (kind `system`)."""
         return self._ledger._drive(self._ledger._core.entries(from_index))
 
     def watch(self, prefix: Key = "", *, from_index: int | None = None, until_now: bool = False) -> Iterator[Unverified]:
-        """As `Ledger.watch`. Large values are left out."""
+        """As `Ledger.watch`. Large values and erased versions are left out."""
         span = self._ledger._run(self._ledger._core.span(from_index, until_now, prefix))
         return self._ledger._drive(self._ledger._core.watch(prefix, span, False))

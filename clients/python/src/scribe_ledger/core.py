@@ -50,11 +50,14 @@ from .entries import (
     Unverified,
     Versions,
     check_receipt,
+    erased,
     included,
     included_value,
     key_bytes,
 )
+from .erasure import Erasure, erasure_of
 from .errors import (
+    Erased,
     InvalidArgument,
     NeedsNewerVersion,
     OutcomeUnknown,
@@ -73,6 +76,7 @@ from .verify import RECEIPT_MAX, Note, Proof, Trust, check, check_consistency, p
 
 T = TypeVar("T")
 At = int | datetime
+OnErased = Callable[[Erased], object]
 
 PAGE = 1_000
 ATTEMPT_TIMEOUT = 12.0
@@ -125,6 +129,7 @@ class Core:
         self._consistent: Note | None = None  # the checkpoint that was compared last
         self._acknowledged = 0  # the size up to the newest write that returned without a proof
         self._bundle: tuple[int, list[bytes]] = (0, [])  # the leaves that were verified last, and where they begin
+        self._erasure: Erasure | None = None  # verified last: one erasure covers many entries
 
     def known(self) -> int:
         """How many entries the ledger has at least. Nothing older is "latest", "now" or a new write."""
@@ -346,6 +351,50 @@ class Core:
             proofs.append(proof)
         return proofs
 
+    # Erased values
+
+    def erasure(self, index: int) -> Steps[Erasure]:
+        """The erasure entry at an index, verified."""
+        if (kept := self._erasure) and kept.index == index:
+            return kept
+        trust = yield from self.trust()
+        call = get(f"/v1/erasures/{quote(str(index), safe='')}/receipt", limit=RECEIPT_MAX)
+        proof = verify((yield from self.send(call, lambda answer: answer.body)), trust)
+        if proof.leaf_index != index:
+            raise VerificationFailed("erasure", f"the receipt is for index {proof.leaf_index}, not for {index}", proof.text)
+        yield from self.accept(proof.note)
+        self._erasure = found = erasure_of(proof)
+        return found
+
+    def _prove_erased(self, proof: Proof, by: int | None) -> Steps[Erased]:
+        if by is None:
+            raise VerificationFailed("erasure", f"the node names no erasure of entry {proof.leaf_index}", proof.text)
+        return erased(proof, (yield from self.erasure(by)))
+
+    def erased(self, proof: Proof, by: int | None = None) -> Steps[Erased | None]:
+        """Proves that a version is erased, if the node has said so, or if it redacts a receipt that must open a value."""
+        if by is not None:
+            return (yield from self._prove_erased(proof, by))
+        if proof.metadata is None and proof.leaf.kind == 1:  # it may have been erased since the node sent the value
+            try:
+                yield from self.fetch(proof.leaf.key, proof.leaf_index, None)
+            except Refused as error:
+                if error.code == "erased":
+                    return (yield from self._prove_erased(proof, error.erased_by))
+        return None
+
+    def _value(self, proof: Proof) -> Steps[bytes | Erased]:
+        """The value of a proved put, by the node's word."""
+        try:
+            found = yield from self.fetch(proof.leaf.key, proof.leaf_index, None)
+        except Refused as error:
+            if error.code != "erased":
+                raise
+            return (yield from self._prove_erased(proof, error.erased_by))
+        if found is None:
+            raise UnexpectedAnswer(f"the node does not have the value of entry {proof.leaf_index}")
+        return found.value or b""
+
     # Reading
 
     def fetch(self, key: Key, index: int | None, at: At | None) -> Steps[Unverified | None]:
@@ -381,11 +430,25 @@ class Core:
         return version, came
 
     def get(self, key: Key, index: int | None, at: At | None) -> Steps[IncludedValue | None]:
-        found, came = yield from self._fetch(key, index, at, self._ask_proof())
+        def seen(version: int, came: Along | None) -> Steps[Proof]:
+            [proof] = yield from self.prove([(key_bytes(key), version)], came)
+            _asked(_is_before(proof, at), f"a read at {_at(at)} does not see entry {version}", proof)
+            return proof
+
+        try:
+            found, came = yield from self._fetch(key, index, at, self._ask_proof())
+        except Refused as error:
+            if error.code != "erased":
+                raise
+            version = error.index if index is None else index
+            if version is None:
+                raise VerificationFailed("erasure", "the node does not say which version is erased") from None
+            raise (yield from self._prove_erased((yield from seen(version, None)), error.erased_by)) from None
         if found is None:
             return None
-        [proof] = yield from self.prove([(found.key_bytes, found.index)], came)
-        _asked(_is_before(proof, at), f"a read at {_at(at)} does not see entry {found.index}", proof)
+        proof = yield from seen(found.index, came)
+        if gone := (yield from self.erased(proof)):
+            raise gone
         value = found.value or b""
         proof.check_value(value)
         return included_value(proof, value)
@@ -395,20 +458,18 @@ class Core:
         found, text = yield from self._answer(Question(LATEST, name), {"proves": "latest", "key": name}, at)
         version = deleted = None
         if found.latest and found.latest.leaf.kind == 1:
-            fetched = yield from self.fetch(name, found.latest.leaf_index, None)
-            if fetched is None:
-                raise UnexpectedAnswer(f"the node does not have the value of entry {found.latest.leaf_index}")
-            found.latest.check_value(fetched.value or b"")
-            version = included_value(found.latest, fetched.value or b"")
+            value = yield from self._value(found.latest)
+            if isinstance(value, Erased):
+                raise value
+            found.latest.check_value(value)
+            version = included_value(found.latest, value)
         elif found.latest:
             deleted = included(found.latest)
         return Latest(as_of=found.at, version=version, deleted=deleted, answer=text)
 
     def proved_keys(self, prefix: Key, at: int | None) -> Steps[Keys]:
         start = prefix_bytes(prefix) or b""
-        # The first key behind all that begin so.
-        end = start.rstrip(b"\xff")
-        end = end and end[:-1] + bytes([end[-1] + 1])
+        end = prefix_end(start)
         keys: list[str] = []
         texts: list[str] = []
         while True:
@@ -475,12 +536,16 @@ class Core:
                 raise
             versions = [unverified(version, name) for version in member(page, "versions", list)]
             if verified and versions:
-                for proof in (yield from self.prove([(name, version.index) for version in versions])):
+                proofs = yield from self.prove([(name, version.index) for version in versions])
+                for version, proof in zip(versions, proofs, strict=True):
                     _asked(
                         proof.leaf_index < before, f"a history is newest first, found {proof.leaf_index} after {before}", proof
                     )
                     before = proof.leaf_index
-                    yield Emit(included(proof))
+                    if version.erased_by is None:
+                        yield Emit(included(proof))
+                    else:
+                        yield Emit((yield from self._prove_erased(proof, version.erased_by)).entry)
             elif versions:
                 for version in versions:
                     yield Emit(version)
@@ -523,11 +588,13 @@ class Core:
         size = yield from self.send(get("/v1/keys", {"prefix": prefix_bytes(prefix), "limit": 1}), read)
         return (from_index or 0, size) if until_now else (size, math.inf)
 
-    def watch_later(self, prefix: Key, from_index: int | None, until_now: bool, verified: bool) -> Steps[None]:
+    def watch_later(
+        self, prefix: Key, from_index: int | None, until_now: bool, verified: bool, on_erased: OnErased | None = None
+    ) -> Steps[None]:
         """As `watch`. "Now" is when the first entry is asked for."""
-        yield from self.watch(prefix, (yield from self.span(from_index, until_now, prefix)), verified)
+        yield from self.watch(prefix, (yield from self.span(from_index, until_now, prefix)), verified, on_erased)
 
-    def watch(self, prefix: Key, span: tuple[int, float], verified: bool) -> Steps[None]:
+    def watch(self, prefix: Key, span: tuple[int, float], verified: bool, on_erased: OnErased | None = None) -> Steps[None]:
         at, end = span
         last_id, failures = "", 0
         accounted, start, known = at, prefix_bytes(prefix) or b"", self.known()
@@ -546,16 +613,17 @@ class Core:
                         error = problem(member(view, "status", int), view)
                         ended = True
                         break
-                    if name not in ("entry", "progress"):
+                    if name not in ("entry", "erased", "erasure", "progress"):
                         continue
                     index = member(view, "index", int)
                     if index < at:  # after a reconnect a node may repeat events
                         continue
                     at, last_id, failures = index + 1, event_id, 0
-                    if index < end and name == "entry" and view.get("kind") != "system" and json_bytes(view, "key"):
+                    is_wanted = name == "entry" or (name == "erased" and verified)
+                    if index < end and is_wanted and view.get("kind") != "system" and json_bytes(view, "key"):
                         found.append(unverified(view))
                 for first in range(0, len(found), PAGE):
-                    accounted = yield from self._hand_over(found[first : first + PAGE], verified, start, accounted)
+                    accounted = yield from self._hand_over(found[first : first + PAGE], verified, start, accounted, on_erased)
                 if at >= end:
                     if verified and not start and accounted < end:
                         # Beyond all that is signed or known, even the size was the node's word.
@@ -578,7 +646,9 @@ class Core:
             if leaf[:2] != b"\1\3":
                 raise NeedsNewerVersion("later", f"entry {index} is in the ledger, but of a later format", index=index)
 
-    def _hand_over(self, found: list[Unverified], verified: bool, prefix: bytes, accounted: int) -> Steps[int]:
+    def _hand_over(
+        self, found: list[Unverified], verified: bool, prefix: bytes, accounted: int, on_erased: OnErased | None
+    ) -> Steps[int]:
         """Returns the index after the last entry."""
         if not verified:
             for entry in found:
@@ -590,12 +660,14 @@ class Core:
             if not prefix:
                 yield from self._account(accounted, entry.index)
             accounted = entry.index + 1
-            value = entry.value
+            value = (yield from self.erased(proof, entry.erased_by)) or entry.value
             if value is None:  # the event leaves large values out
-                whole = yield from self.fetch(entry.key_bytes, entry.index, None)
-                value = (whole.value if whole else None) or b""
-            proof.check_content(value)
-            yield Emit(included_value(proof, value))
+                value = (yield from self._value(proof)) if proof.leaf.kind == 1 else b""
+            if not isinstance(value, Erased):
+                proof.check_content(value)
+                yield Emit(included_value(proof, value))
+            elif on_erased:
+                on_erased(value)
         return accounted
 
     # Writing
@@ -629,7 +701,7 @@ class Core:
         return (yield from self.write_proof(sent))
 
     def write_proof(self, sent: Sent) -> Steps[IncludedValue]:
-        [found] = yield from self.confirm([sent], came=sent.came)
+        [found] = with_values((yield from self.confirm([sent], came=sent.came)))
         return found
 
     def transact(self, body: bytes, writes: list[Sent], wait: str) -> Steps[list[IncludedValue]]:
@@ -649,9 +721,11 @@ class Core:
 
         headers = {"content-type": "application/json", "idempotency-key": key} | self._ask_proof()
         came = yield from self.send(get("/v1/transactions", {"wait": wait}, "POST", headers=headers, body=body), read, key)
-        return (yield from self.confirm(writes, together=True, came=came))
+        return with_values((yield from self.confirm(writes, together=True, came=came)))
 
-    def confirm(self, sent: Sequence[Sent], together: bool = False, came: Along | None = None) -> Steps[list[IncludedValue]]:
+    def confirm(
+        self, sent: Sequence[Sent], together: bool = False, came: Along | None = None
+    ) -> Steps[list[IncludedValue | Erased]]:
         """Verifies writes that were acknowledged: in order for each key, or `together` as one transaction."""
         try:
             proofs = yield from self.prove([(write.key, write.index) for write in sent], came)
@@ -665,7 +739,11 @@ class Core:
                 if write.is_new and write.index <= newest.get(write.key, -1):
                     raise VerificationFailed("sent", f"entry {write.index} is not after the key's earlier write", proof.text)
                 newest[write.key] = max(write.index, newest.get(write.key, -1))
-            return [write.check(proof) for write, proof in zip(sent, proofs, strict=True)]
+            results: list[IncludedValue | Erased] = []
+            for write, proof in zip(sent, proofs, strict=True):
+                write.check_leaf(proof)
+                results.append((yield from self.erased(proof)) or write.check(proof))
+            return results
         except VerificationFailed as error:
             if error.step not in ("key", "value"):
                 raise
@@ -735,6 +813,16 @@ class Core:
         return None
 
 
+def with_values(results: Sequence[IncludedValue | Erased]) -> list[IncludedValue]:
+    """Raises the first `Erased`."""
+    found = []
+    for result in results:
+        if isinstance(result, Erased):
+            raise result
+        found.append(result)
+    return found
+
+
 def _asked(holds: bool, why: str, proof: Proof) -> None:
     if not holds:
         raise VerificationFailed("question", f"the node sent a true entry that was not asked for: {why}", proof.text)
@@ -780,6 +868,12 @@ def post(path: str, body: bytes, kind: str) -> Call:
 
 def prefix_bytes(prefix: Key) -> bytes | None:
     return key_bytes(prefix) if prefix else None
+
+
+def prefix_end(prefix: bytes) -> bytes:
+    """The first key behind all that begin so; empty if there is none."""
+    stem = prefix.rstrip(b"\xff")
+    return stem and stem[:-1] + bytes([stem[-1] + 1])
 
 
 def _at(at: At | None) -> str | None:

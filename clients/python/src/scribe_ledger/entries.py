@@ -8,7 +8,8 @@ from dataclasses import KW_ONLY, dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Generic, TypedDict, TypeVar
 
-from .errors import InvalidArgument
+from .erasure import Erasure, check_covers, check_done, erasure_of
+from .errors import Erased, InvalidArgument, VerificationFailed
 from .verify import KINDS, NOT_ASSERTED, Proof, Trust, parse_metadata, verify
 
 Key = str | bytes
@@ -74,11 +75,13 @@ class Unverified(Entry):
     """What the node says, without a proof."""
 
     value: bytes | None
-    """`None` where the node left it out: in a history, and for large values of a watch."""
+    """`None` where the node left it out: in a history, for large values of a watch, and if it is erased."""
     content_type: str
     metadata: Mapping[str, str] = field(hash=False)
     author: str = field(default="", compare=False)
     """Empty where the node does not say it."""
+    erased_by: int | None = None
+    """The index of the entry that erased the value."""
 
     @property
     def text(self) -> str | None:
@@ -99,6 +102,8 @@ class Included(Entry):
     origin: str
     receipt: str = field(compare=False)
     """Keep it: it proves the same to anyone, offline."""
+    erasure: Erasure | None = field(default=None, compare=False)
+    """In a history: the entry that erased the value. This is proved, too."""
 
 
 @dataclass(frozen=True, kw_only=True, slots=True, repr=False)
@@ -144,6 +149,12 @@ def included(proof: Proof) -> Included:
     return Included(**_fields(proof))  # type: ignore[arg-type]
 
 
+def erased(proof: Proof, erasure: Erasure) -> Erased:
+    """The only place that makes this error: after the erasure is seen to cover the entry."""
+    check_covers(erasure, proof.leaf, proof.leaf_index)
+    return Erased(Included(**_fields(proof), erasure=erasure), erasure)  # type: ignore[arg-type]
+
+
 def included_value(proof: Proof, value: bytes) -> IncludedValue:
     """The caller has checked the value: then the metadata is proved, too."""
     content_type, metadata = parse_metadata(proof.metadata or b"\0\0")
@@ -153,6 +164,18 @@ def included_value(proof: Proof, value: bytes) -> IncludedValue:
 def verify_receipt(receipt: str | bytes, trust: str, *, key: Key | None = None, value: str | bytes | None = None) -> Included:
     """Verifies a receipt offline. `trust` is a verifier key or a policy. With `value` the result is an `IncludedValue`."""
     return check_receipt(receipt, Trust(trust), key, value)[1]
+
+
+def verify_erasure(receipt: str | bytes, erasure: str | bytes, trust: str, *, done: str | bytes | None = None) -> Included:
+    """Verifies offline that the entry of `receipt` was erased by that of `erasure`, and that `done` reports it carried out."""
+    trusted = Trust(trust)
+    put, order, *reports = (verify(text, trusted) for text in (receipt, erasure, done) if text is not None)
+    if any(other.note.origin != put.note.origin for other in (order, *reports)):
+        raise VerificationFailed("origin", "the receipts are of different ledgers")
+    found = erased(put, erasure_of(order))
+    for report in reports:
+        check_done(erasure_of(report), found.erasure)
+    return found.entry
 
 
 def check_receipt(receipt: str | bytes, trust: Trust, key: Key | None, value: str | bytes | None) -> tuple[Proof, Included]:

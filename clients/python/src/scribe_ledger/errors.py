@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import re
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from .entries import Included
+    from .erasure import Erasure
 
 TEXT_MAX = 1_000
 
@@ -51,13 +55,26 @@ class Refused(ScribeError):
         from_node: bool = True,
         request_id: str | None = None,
         operation: int | None = None,
+        index: int | None = None,
+        erased_by: int | None = None,
     ) -> None:
+        self.index, self.erased_by = index, erased_by
+        """With the code `erased`: the version and its erasure, by the node's word. Only `Erased` is proved."""
         self.operation = operation
         """Which operation of a transaction, or which event of `append`, was refused, from 0."""
         self.request_id = None if request_id is None else visible(request_id)
         self.code, self.status, self.current_index, self.from_node = visible(code), status, current_index, from_node
         self.detail, self.hint = visible(detail), None if hint is None else visible(hint)
         super().__init__(f"{self.code}: {self.detail}" + (f"; hint: {self.hint}" if self.hint else ""))
+
+
+class Erased(ScribeError):
+    """The value of `entry` is gone for good, by the order `erasure`: both are proved. After a write, all of it is appended."""
+
+    def __init__(self, entry: Included, erasure: Erasure) -> None:
+        self.entry, self.erasure = entry, erasure
+        why = ", ".join(text for text in (erasure.ground, erasure.reference) if text)
+        super().__init__(f"the value of entry {entry.index} was erased by entry {erasure.index} ({why})")
 
 
 class VerificationFailed(ScribeError):

@@ -6,9 +6,9 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any, TypedDict
 
-from .core import Core
+from .core import Core, with_values
 from .entries import IncludedValue, Key, Write, key_bytes
-from .errors import InvalidArgument, OutcomeUnknown, Refused, ScribeError, VerificationFailed, visible
+from .errors import Erased, InvalidArgument, OutcomeUnknown, Refused, ScribeError, VerificationFailed, visible
 from .sent import Sent, check_idempotency_key
 from .steps import END, Emit, Next, Steps
 
@@ -56,21 +56,23 @@ def append(
 
 def _append(core: Core, writes: list[Sent], idempotency_key: str) -> Steps[list[IncludedValue]]:
     steps, source = core.put_many(None, None), iter(writes)
-    results: list[IncludedValue] = []
+    results: list[IncludedValue | Erased] = []
     reply: Any = None
+    last = -1
     try:
         while len(results) < len(writes):
             match steps.send(reply):
                 case Next():
                     reply = next(source, END)
-                case Emit(ScribeError() as error):
+                case Emit(ScribeError() as error) if not isinstance(error, Erased):
                     raise error
                 case Emit(found):
-                    if results and found.index <= results[-1].index:
-                        text = f"event {len(results)} is entry {found.index}, not after the event before it"
-                        raise VerificationFailed("sent", text, found.receipt)
+                    entry = found.entry if isinstance(found, Erased) else found
+                    if entry.index <= last:
+                        text = f"event {len(results)} is entry {entry.index}, not after the event before it"
+                        raise VerificationFailed("sent", text, entry.receipt)
                     results.append(found)
-                    reply = None
+                    reply, last = None, entry.index
                 case step:
                     reply = yield step
     # After the first event, no error may say that nothing was written.
@@ -84,4 +86,4 @@ def _append(core: Core, writes: list[Sent], idempotency_key: str) -> Steps[list[
         if isinstance(error, VerificationFailed) or not results:
             raise
         raise OutcomeUnknown(idempotency_key, error) from error
-    return results
+    return with_values(results)

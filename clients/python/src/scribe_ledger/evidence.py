@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from .answer import ANSWER_MAX, LATEST, Incomplete, Question, Reader, read_shown, receipt_extra, runs, verify_answer
 from .answers import LINE_MAX
+from .erasure import check_covers, erasure_of
 from .errors import NeedsNewerVersion, VerificationFailed, visible
 from .field import TIME_END, Scanner, parse_path, read_field, text_of
 from .verify import Note, Proof, Trust, check, check_consistency, check_version, hashed, unbase64, verify
@@ -64,6 +65,8 @@ class Verified(NamedTuple):
     largest: Note
     results: list[tuple[Proof, bytes, int]]
     """Proof, value and event time."""
+    erased: int
+    """The versions that the index knows as erased, and the matches that were erased since."""
 
 
 def _need(step: str, holds: object, message: str) -> None:
@@ -271,19 +274,35 @@ def _verify_latest(file: _File, trust: Trust, at: int) -> Proof:
     return latest
 
 
+def _check_named(proof: Proof, search: Search, place: bytes, latest: Proof | None) -> None:
+    index = int.from_bytes(place[24:], "big")
+    is_named = proof.leaf_index == index and proof.leaf.kind == 1 and search.covers(proof.leaf.key)
+    is_named &= latest is None or (latest.leaf.key == proof.leaf.key and latest.leaf_index >= index)
+    _need("evidence", is_named, f"entry {proof.leaf_index} is not the next one that the page names")
+
+
+def _verify_erased(file: _File, line: _Line, trust: Trust, search: Search, place: bytes, latest: Proof | None) -> None:
+    """Verifies a line that stands for a result whose value is erased."""
+    texts = file.proof(line, "erased", "erasure"), file.proof(line, "erasure", "erased")
+    proof = verify(texts[0], trust)
+    _check_named(proof, search, place, latest)
+    is_due = latest is None or latest.leaf_index == proof.leaf_index
+    _need("evidence", is_due and proof.metadata is None, "an erased version is redacted, and stands for a result")
+    order = verify(texts[1], trust)
+    _need("evidence", order.leaf.body[:1] == b"\1", "the erasure is of no known format")
+    check_covers(erasure_of(order, "evidence"), proof.leaf, proof.leaf_index, "evidence")
+
+
 def _verify_entry(
-    file: _File, trust: Trust, search: Search, rule: Rule, place: bytes, latest: Proof | None
+    file: _File, line: _Line, trust: Trust, search: Search, rule: Rule, place: bytes, latest: Proof | None
 ) -> tuple[Proof, bytes, int] | None:
     """The result that a match is; `None` if a later version replaced it."""
     index = int.from_bytes(place[24:], "big")
-    line = file.next()
     name = "value_base64" if "value_base64" in line.members else "value"
     text = file.proof(line, "entry", *line.members.keys() & {name})
     value = None if name not in line.members else line.text(name).encode() if name == "value" else line.base64(name)
     proof = verify(text, trust)
-    is_named = proof.leaf_index == index and proof.leaf.kind == 1 and search.covers(proof.leaf.key)
-    is_named &= latest is None or (latest.leaf.key == proof.leaf.key and latest.leaf_index >= index)
-    _need("evidence", is_named, f"entry {proof.leaf_index} is not the next one that the page names")
+    _check_named(proof, search, place, latest)
     if latest and latest.leaf_index > index:
         _need("evidence", value is None and proof.metadata is None, "a replaced version must be redacted")
         return None
@@ -304,7 +323,7 @@ def verify_evidence(data: bytes, trust: Trust, asked: Search | None = None) -> V
     search = _read_search(file.line())
     _need("question", asked in (None, search), "the file is about something else")
     first: Page | None = None
-    start, reach, results = _place(search.from_ms), 0, []
+    start, reach, erased, results = _place(search.from_ms), 0, 0, []
     while True:
         line = file.next()
         if first and "state" in line.members:
@@ -317,11 +336,16 @@ def verify_evidence(data: bytes, trust: Trust, asked: Search | None = None) -> V
         page = _verify_page(file.proof(line, "answer"), trust, search, start, first.at if first else None)
         first, start, reach = first or page, page.end, reach or page.at
         _need("question", page.rule == first.rule, "the page is of another index than the first")
+        erased = max(erased, page.erased)  # under a newer state, a match that was erased since is gone
         reach += page.state_index == reach  # a state entry changes no key
         for place in page.places:
             latest = None if search.all else _verify_latest(file, trust, page.at)
             reach += latest is not None and latest.note.size - 1 == reach
-            if result := _verify_entry(file, trust, search, page.rule, place, latest):
+            line = file.next()
+            if "erased" in line.members:
+                _verify_erased(file, line, trust, search, place, latest)
+                erased += 1
+            elif result := _verify_entry(file, line, trust, search, page.rule, place, latest):
                 results.append(result)
     file.end(line)
-    return Verified(search, first, reach, file.largest, results)
+    return Verified(search, first, reach, file.largest, results, erased)

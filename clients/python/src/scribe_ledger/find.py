@@ -189,6 +189,8 @@ def find_included(core: Core, search: Search) -> Steps[Matches]:
     while True:
         proofs = (yield from core.prove([(entry.key_bytes, entry.index) for entry in entries])) if entries else []
         for entry, proof in zip(entries, proofs, strict=True):
+            if (yield from core.erased(proof, entry.erased_by)):
+                continue
             value, name = entry.value or b"", entry.index if search.all else entry.key_bytes
             proof.check_value(value)
             event_ms, last = search.event_ms(proof, value, time_field), results[-1].event_ms if results else search.from_ms
@@ -235,6 +237,6 @@ def find_complete(core: Core, search: Search) -> Steps[CompleteMatches]:
         as_of=found.first.at,
         as_of_time=to_time(found.first.time_ms),
         unreadable=found.first.unreadable,
-        erased=found.first.erased,
+        erased=found.erased,
         evidence=evidence,
     )

@@ -29,7 +29,7 @@ def judge(line: str | bytes) -> str:
         if "evidence" in members:
             found = verify_evidence(b64decode(members["evidence"]), _trust((trust or b"").decode()))
             indexes = ",".join(str(proof.leaf_index) for proof, _, _ in found.results) or "-"
-            return f"valid {found.first.at} {found.reach} {found.first.unreadable} {found.first.erased} {indexes}"
+            return f"valid {found.first.at} {found.reach} {found.first.unreadable} {found.erased} {indexes}"
         if "question" in members:
             asked = members["question"]
             question = Question(asked["claim"], b64decode(asked["key"]), b64decode(asked["end"] or ""), asked["since"])

@@ -103,27 +103,28 @@ class Sent:
         self.replayed = isinstance(result, dict) and result.get("replayed") is True
         self.came = along(result.get("proof")) if isinstance(result, dict) else None
 
-    def check(self, proof: Proof) -> IncludedValue:
-        """Compares the entry in the ledger with what was sent."""
+    def check_leaf(self, proof: Proof) -> None:
+        """Compares the leaf with what was sent. Of an erased value, nothing else is left."""
         leaf = proof.leaf
         parts = [("kind", leaf.kind == (2 if self.delete else 1)), ("leaf hash", proof.leaf_hash.hex() == self.leaf_hash)]
         if self.if_absent:  # a previous version must be a tombstone; that it is one is not proved
             parts.append(("condition", leaf.prev != 2**64 - 1))
         if self.if_index is not None:
             parts.append(("condition", leaf.prev == self.if_index + 1))
-        found = included_value(proof, self.value)
-        default = ("", "application/octet-stream")  # a node may fill in HTTP's default type
-        parts.append(("content type", found.content_type in ([self.content_type] if self.content_type else default)))
-        parts.append(("metadata", found.metadata == self.metadata))
-        for what, holds in parts:
-            if not holds:
-                raise VerificationFailed("sent", f"the entry in the ledger has another {what} than the write", proof.text)
-        proof.check_content(self.value)
+        _check_parts(parts, proof)
         is_old = self.index < self.known
         if self.is_new and is_old:
             text = f"the node names entry {self.index} as the write, and the ledger had {self.known} entries before it"
             raise VerificationFailed("sent", text, proof.text)
-        return replace(found, replayed=True) if not self.is_new and (is_old or self.replayed) else found
+
+    def check(self, proof: Proof) -> IncludedValue:
+        """After `check_leaf`, compares value and metadata with what was sent."""
+        found = included_value(proof, self.value)
+        default = ("", "application/octet-stream")  # a node may fill in HTTP's default type
+        has_type = found.content_type in ([self.content_type] if self.content_type else default)
+        _check_parts([("content type", has_type), ("metadata", found.metadata == self.metadata)], proof)
+        proof.check_content(self.value)
+        return replace(found, replayed=True) if not self.is_new and (self.index < self.known or self.replayed) else found
 
     def fields(self) -> dict[str, Any]:
         """Key, value and metadata, as uploads and transactions take them."""
@@ -142,6 +143,12 @@ class Sent:
         """The write as a line of a bulk upload."""
         line = self.fields() | {"idempotency_key": self.idempotency_key} | ({"delete": True} if self.delete else {})
         return json.dumps(line, ensure_ascii=False, separators=(",", ":")).encode() + b"\n"
+
+
+def _check_parts(parts: list[tuple[str, bool]], proof: Proof) -> None:
+    for what, holds in parts:
+        if not holds:
+            raise VerificationFailed("sent", f"the entry in the ledger has another {what} than the write", proof.text)
 
 
 def reopen_overtaken(writes: list[Sent]) -> list[tuple[Sent, bytes]]:

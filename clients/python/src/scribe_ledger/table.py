@@ -6,9 +6,10 @@ from base64 import b64decode
 from collections.abc import Callable
 from typing import NamedTuple
 
-from .answers import json_bytes, json_object, member
+from .answers import json_bytes, json_object, member, number
 from .core import PAGE, Core, get, prefix_bytes
 from .entries import Key
+from .erasure import Erasure, check_covers
 from .errors import NeedsNewerVersion, UnexpectedAnswer, VerificationFailed, visible
 from .steps import Emit, Steps
 from .verify import Tree, commitment, encode_metadata, hashed, parse_leaf
@@ -28,7 +29,7 @@ class Row(NamedTuple):
     value: bytes | None
 
 
-def check_row(view: object, tree: Tree) -> Row | None:
+def check_row(view: object, tree: Tree, erasure: Erasure | None = None) -> Row | None:
     """Adds an entry's leaf to the tree. Key, time and author are the leaf's own, the rest is what the leaf commits to."""
     index = tree.size
     try:
@@ -42,6 +43,10 @@ def check_row(view: object, tree: Tree) -> Row | None:
         raise NeedsNewerVersion("later", f"entry {index} is in the ledger, but of a later format", index=index)
     if leaf.kind == 3:
         return None
+    author = leaf.author.decode("utf-8", "backslashreplace")
+    if erasure:
+        check_covers(erasure, leaf, index)
+        return Row(index, leaf_hash.hex(), leaf.key, "erased", leaf.timestamp_ms, author, "", {}, None)
     assert isinstance(view, dict)
     content_type, metadata = view.get("content_type") or "", view.get("metadata") or {}
     value = json_bytes(view, "value") if leaf.kind == 1 else b""
@@ -52,7 +57,6 @@ def check_row(view: object, tree: Tree) -> Row | None:
         fits = False
     if not fits:
         raise VerificationFailed("value", f"entry {index} has another value or metadata than its leaf commits to")
-    author = leaf.author.decode("utf-8", "backslashreplace")
     if leaf.kind == 2:
         return Row(index, leaf_hash.hex(), leaf.key, "delete", leaf.timestamp_ms, author, "", {}, None)
     return Row(index, leaf_hash.hex(), leaf.key, "put", leaf.timestamp_ms, author, content_type, metadata, value or b"")
@@ -71,8 +75,10 @@ def read_table(core: Core, prefix: Key, progress: Callable[[int, int | None], ob
             raise UnexpectedAnswer(f"{limit} entries were asked for, found {len(page)}")
         rows = []
         for view in page:
+            by = number(view, "erased_by") if isinstance(view, dict) else None
+            erasure = None if by is None else (yield from core.erasure(by))
             try:
-                row = check_row(view, tree)
+                row = check_row(view, tree, erasure)
             except NeedsNewerVersion as error:  # true only if the root hash proves the leaf
                 row, later = None, later or error
             if row and row.key.startswith(begin):

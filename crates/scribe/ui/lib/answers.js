@@ -3,7 +3,7 @@ import { compareBytes, endOf, LATEST, LIST, verifyAnswer } from "../answer.js";
 import { concat, VerificationError } from "../verify.js";
 import { link, send } from "./api.js";
 import { keyOf, shown, toBase64Url, toBytes } from "./keys.js";
-import { doubt, provedLeaf, rememberProof, trust, trusted } from "./trust.js";
+import { doubt, provedLeaf, rememberProof, tooOld, trust, trusted } from "./trust.js";
 
 const SLASH = 47;
 
@@ -15,9 +15,7 @@ async function ask(app, question, query, signal, at) {
   const missing = doubt(await rememberProof(app.ledger, text));
   if (missing) throw new Error(`the answer is not proved. ${missing}`);
   // The state entry itself may follow what it covers.
-  if (at === undefined && found.at < known && !(found.at + 1 === known && found.treeSize === known)) {
-    throw new VerificationError("stale", `it is as of ${found.at} entries, and this browser has seen ${known}`);
-  }
+  if (at === undefined && found.at < known && !(found.at + 1 === known && found.treeSize === known)) throw tooOld(found.at, known);
   return found;
 }
 
@@ -58,7 +56,7 @@ export async function compareList(app, { folder, start, end, at, known, tree_siz
     if (earlier.treeSize !== size) throw error;
     return earlier;
   });
-  if (!at && size < known) throw new VerificationError("stale", `it is as of ${size} entries, and this browser has seen ${known}`);
+  if (!at && size < known) throw tooOld(size, known);
   const fits = !at || await isSizeAt(size, at);
   if (!fits) throw new VerificationError("question", `the list is as of ${size} entries, not of ${at}`);
   const proved = new Map();

@@ -15,6 +15,7 @@ export class Problem extends Error {
     super(body.detail || body.title || `The answer has status ${status}`);
     this.status = status;
     this.code = body.code || "";
+    this.erasedBy = body.erased_by;
     this.hint = HINTS[body.code] || body.hint || "";
     if (status >= 500 && body.request_id) this.hint += ` (request ${body.request_id})`;
   }
@@ -54,6 +55,8 @@ export async function send(path, { query = {}, headers, ...options } = {}) {
   throw new Problem(response.status, await response.json().catch(() => ({})));
 }
 
+export const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
+
 const LOST = ["unavailable", "not_leader", "not_applied"];
 const PATIENCE = 1500;
 
@@ -65,7 +68,7 @@ export async function read(path, { query = {}, signal } = {}) {
   if (link.stale) return old();
   const fresh = send(path, { signal, query });
   try {
-    const answer = await Promise.race([fresh, new Promise((done) => setTimeout(done, PATIENCE, null))]);
+    const answer = await Promise.race([fresh, sleep(PATIENCE)]);
     if (answer) return answer;
     fresh.catch(() => {});
   } catch (error) {
@@ -82,7 +85,7 @@ export async function read(path, { query = {}, signal } = {}) {
 async function watchMajority() {
   for (;;) {
     if (await send("health/ready").catch(() => null)) return mark("stale", false);
-    await new Promise((done) => setTimeout(done, 3000));
+    await sleep(3000);
   }
 }
 

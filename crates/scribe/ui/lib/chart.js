@@ -1,14 +1,6 @@
 // Events over time. A click, a drag or the keyboard chooses a shorter period.
 import { html } from "../vendor/lit-html.js";
-import { count, many, typed } from "./format.js";
-
-const UNITS = /** @type {const} */ ([["day", 86400000], ["hour", 3600000], ["minute", 60000], ["second", 1000], ["millisecond", 1]]);
-
-/** @param {number} ms */
-function duration(ms) {
-  const [unit, length] = UNITS.find(([, length]) => ms >= length) ?? UNITS[4];
-  return `${ms % length ? "about " : ""}${many(Math.round(ms / length * 10) / 10, unit)}`;
-}
+import { count, duration, many, typed } from "./format.js";
 
 export class Chart {
   /** The bar under the pointer or the keyboard, and the one at which a drag began. -1 for none. */

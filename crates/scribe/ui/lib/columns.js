@@ -1,11 +1,6 @@
 // The table of a search: which columns it has, and its rows.
-import { html, nothing } from "../vendor/lit-html.js";
-import { visible } from "./format.js";
+import { author, authorOf, entryLink, given, html, keyLink, nothing, shown, visible, when } from "./common.js";
 import { textOfField } from "./json.js";
-import { given, keyLink, shown } from "./keys.js";
-import { authorOf } from "./log.js";
-import { entryLink, when } from "./parts.js";
-import { author } from "./who.js";
 
 /**
  * @typedef {import("./log.js").Entry & {fields: Map<string, string[]> | null}} Row

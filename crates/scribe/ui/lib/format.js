@@ -33,10 +33,14 @@ export function readPeriod({ from, until }) {
   throw new Error("“Until” must be later than “From”. It is not included: for one day, give the next day");
 }
 
-export function age(ms) {
-  const seconds = Math.max(0, Math.round((Date.now() - ms) / 1000));
-  const [unit, length] = [["day", 86400], ["hour", 3600], ["minute", 60]].find(([, length]) => seconds >= 2 * length) || ["second", 1];
-  return `${many(Math.floor(seconds / length), unit)} ago`;
+const UNITS = [["day", 86400000], ["hour", 3600000], ["minute", 60000], ["second", 1000], ["millisecond", 1]];
+export function duration(ms) {
+  const [unit, length] = UNITS.find(([, length]) => ms >= length) ?? UNITS[4];
+  return `${ms % length ? "about " : ""}${many(Math.round(ms / length * 10) / 10, unit)}`;
+}
+export function age(then) {
+  const ms = Math.max(0, Date.now() - then), [unit, length] = UNITS.slice(0, 3).find(([, length]) => ms >= 2 * length) ?? UNITS[3];
+  return `${many(Math.floor(ms / length), unit)} ago`;
 }
 
 /** Text from the node: control characters, and those that turn the direction of the text, are shown as escapes. */

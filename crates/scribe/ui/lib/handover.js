@@ -1,12 +1,7 @@
 // Downloads the evidence file of a search, verifies it here, and says what it proves.
-import { html, nothing } from "../vendor/lit-html.js";
+import { authorOf, button, byWhat, canVerify, command, count, doubtful, download, entries, fileName, given, html, many, moment, NO_CRYPTOGRAPHY,
+  note, nothing, option, problem, remember, send, sentence, shown, size, sleep, Task, textOf, tooOld, trust, trusted, verdict, visible } from "./common.js";
 import { verifyEvidence } from "../evidence.js";
-import { option, send } from "./api.js";
-import { count, entries, many, moment, size, visible } from "./format.js";
-import { given, shown, textOf } from "./keys.js";
-import { authorOf } from "./log.js";
-import { button, command, download, fileName, note, problem, sentence, Task, verdict } from "./parts.js";
-import { canVerify, doubt, NO_CRYPTOGRAPHY, remember, trust, trusted, whoseKey } from "./trust.js";
 import { NeedsNewerVersion, VerificationError } from "../verify.js";
 
 /**
@@ -33,7 +28,7 @@ async function part(path, query, signal) {
       return { text: await response.blob(), next: response.headers.get("scribe-next") };
     } catch (/** @type {any} */ error) {
       if (signal.aborted || attempt === ATTEMPTS || ![undefined, 0, 429, 503].includes(error.status)) throw error;
-      await new Promise((done) => setTimeout(done, 1000 * attempt));
+      await sleep(1000 * attempt);
     }
   }
 }
@@ -57,7 +52,7 @@ export async function checkEvidence(app, file, { signal, passed, known = 0, ...o
   }
   try {
     const proved = await verifyEvidence(slices(), trusted(), options);
-    if (proved.reach < known) throw new VerificationError("stale", `it is as of ${proved.at} entries, and this browser has seen ${known}`, undefined);
+    if (proved.reach < known) throw tooOld(proved.at, known);
     return { proved, state: await remember(app.ledger, proved.checkpoint.note) };
   } catch (failed) {
     if (failed instanceof VerificationError) return { failed };
@@ -77,10 +72,7 @@ export function evidenceVerdict({ proved, failed, state }, more = nothing) {
     const isOther = failed instanceof NeedsNewerVersion || /not a search/.test(failed.message);
     return verdict(isOther ? "wait" : "bad", isOther ? "Not verified" : "The evidence does not hold", html`<p>${line}${sentence(failed.message)}</p>${more}`);
   }
-  const now = trust.state === "fork" ? "fork" : state, missing = doubt(now);
-  if (missing) {
-    return verdict(now === "fork" ? "bad" : "wait", "Signed, but not shown to be of the history that this browser knows", html`<p>${missing}</p>${more}`);
-  }
+  if (doubtful(state)) return doubtful(state, more);
   const { question: { prefix, field, value, all, fromMs, untilMs }, timeField, at, timeMs, unreadable, erased, untimed, checkpoint } = proved;
   const period = `${fromMs ? ` from ${moment(fromMs)}` : ""}${untilMs < NO_END ? ` ${fromMs ? "until" : "before"} ${moment(untilMs)}` : ""}`;
   const code = (/** @type {string} */ text) => html`<b class="code">${visible(text)}</b>`;
@@ -91,8 +83,7 @@ export function evidenceVerdict({ proved, failed, state }, more = nothing) {
       ${untilMs < NO_END && untilMs > timeMs ? html`<b>The period ends later, so more may come.</b>` : nothing}
       ${timeField && untimed ? html`<b>${count(untimed)} of them count by the time of appending: that field has no time.</b>` : nothing}
       ${unreadable + erased ? html`<b>Not searched: ${count(unreadable)} unreadable and ${count(erased)} erased versions.</b>` : nothing}</p>
-    <p>Signed by ${visible(checkpoint.origin)}, whose signers vouch that the index is complete. Checked here, by code that this node sent
-      and with ${whoseKey()}. <a href="#/ledger">Use a key from elsewhere</a></p>${more}`);
+    <p>Signed by ${visible(checkpoint.origin)}, whose signers vouch that the index is complete. Checked here, ${byWhat()}</p>${more}`);
 }
 
 export class Handover extends Task {
@@ -108,9 +99,9 @@ export class Handover extends Task {
       this.progress = { text, done, all: of };
       this.app.refresh();
     };
-    Object.assign(this, { value: null, error: null });
+    this.clear();
     report("Asking the node for the evidence.");
-    const isDone = await this.run(async (/** @type {AbortSignal} */ signal) => {
+    const isDone = await this.run(async (signal) => {
       await remember(this.app.ledger);
       const known = Math.max(trust.record.size, told.first.tree_size);
       const path = `v1/evidence?${new URLSearchParams({ proves: "find", prefix, field, value, all: String(all) })}`;
@@ -142,8 +133,7 @@ export class Handover extends Task {
   }
   save = () => download(this.value.name, this.value.file);
   cancel = () => {
-    this.stop();
-    this.busy = false;
+    this.clear();
     this.app.refresh();
   };
 

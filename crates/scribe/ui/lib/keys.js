@@ -1,12 +1,10 @@
 // Keys are bytes. Here a key is a string if its bytes are UTF-8, and a Uint8Array otherwise.
-import { fromBase64, showKey, toBase64 } from "../verify.js";
+import { decoder, encode, fromBase64, showKey, toBase64 } from "../verify.js";
 
-const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-
-export const toBytes = (key) => (typeof key === "string" ? new TextEncoder().encode(key) : key);
+export const toBytes = (key) => (typeof key === "string" ? encode(key) : key);
 export function textOf(bytes) {
   try {
-    return utf8.decode(bytes);
+    return decoder.decode(bytes);
   } catch {
     return null;
   }

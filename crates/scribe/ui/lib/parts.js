@@ -1,6 +1,7 @@
 // Pieces that several pages show.
 import { html, nothing } from "../vendor/lit-html.js";
 import { count, moment, readTime, typed, visible } from "./format.js";
+import { doubt, trust, whoseKey } from "./trust.js";
 
 /**
  * Something that is loaded. What an older run finds is dropped; `value` stays until the next one is there.
@@ -15,6 +16,7 @@ export class Task {
   constructor(app) {
     this.app = app;
   }
+  /** @param {(signal: AbortSignal) => unknown} work */
   async run(work) {
     this.stop();
     const control = this.control = new AbortController();
@@ -34,6 +36,10 @@ export class Task {
   stop() {
     this.control?.abort();
     this.control = null;
+  }
+  clear() {
+    this.stop();
+    Object.assign(this, { value: undefined, error: null, busy: false });
   }
 }
 
@@ -80,6 +86,14 @@ export function problem(error) {
 export const verdict = (kind, title, more) => html`
   <section class="verdict" data-kind=${kind} aria-live="polite"><h2>${title}</h2>${more}</section>`;
 
+/** The verdict on a proof whose checkpoint is in this state, unless that is good. */
+export function doubtful(state, more) {
+  if (trust.state === "fork") state = "fork";
+  return doubt(state) && verdict(state === "fork" ? "bad" : "wait", "Signed, but not shown to be of the history that this browser knows",
+    html`<p>${doubt(state)}</p>${more}`);
+}
+export const byWhat = () => html`by code that this node sent and with ${whoseKey()}. <a href="#/ledger">Use a key from elsewhere</a>`;
+
 export const button = (label, click, kind = "quiet", off = false) =>
   html`<button type="button" class=${kind} ?disabled=${off} @click=${click}>${label}</button>`;
 export const when = (ms) => html`<time title=${new Date(ms)}>${moment(ms)}</time>`;
@@ -97,7 +111,7 @@ export const table = (columns, rows) => html`<table><thead><tr>${columns.map((co
 export const search = (label, hint, value, type) => html`<label>${label} <input type="search" placeholder=${hint} autocomplete="off"
   .value=${value} @input=${(event) => type(event.target.value)}></label>`;
 /** The handler of a form: `take` gets its fields by name. */
-export const submitted = (take) => (event) => {
+export const submitted = (/** @type {(fields: any) => unknown} */ take) => (event) => {
   event.preventDefault();
   take(Object.fromEntries(new FormData(event.target)));
 };

@@ -1,12 +1,9 @@
 // Verifies one version here, again after each change, and says what holds up to where.
-import { html, nothing } from "../vendor/lit-html.js";
+import { button, byWhat, canVerify, count, doubtful, entries, entryLink, facts, html, keyLink, keyPath, many, moment, NO_CRYPTOGRAPHY, note,
+  nothing, problem, rememberProof, send, sentence, size, toBytes, trusted, verdict, visible } from "./common.js";
 import { HISTORY, LATEST, questionOf, verifyAnswer } from "../answer.js";
+import { GROUNDS, provedErasure } from "../erasure.js";
 import { latest } from "./answers.js";
-import { keyPath, send } from "./api.js";
-import { count, entries, many, moment, size, visible } from "./format.js";
-import { keyLink, toBytes } from "./keys.js";
-import { button, facts, note, problem, sentence, verdict } from "./parts.js";
-import { canVerify, doubt, NO_CRYPTOGRAPHY, rememberProof, trust, trusted, whoseKey } from "./trust.js";
 import { fromBase64, NeedsNewerVersion, parseReceipt, showKey, toBase64, toHex, verifyReceipt } from "../verify.js";
 
 const STEPS = {
@@ -38,7 +35,7 @@ function dayEarlier(receipt) {
 function differences(told, { kind, timeMs, author, contentType, metadata }, hasValue) {
   const pairs = (rows) => JSON.stringify([...rows].map(([name, text]) => [name, text.trim()]).sort());
   const same = {
-    kind: (kind === "put") === Boolean(told.bytes),
+    kind: (kind === "put") === Boolean(told.bytes || told.isErased),
     time: told.ms === timeMs,
     author: told.author === undefined || told.author === author,
     // A value without a type comes as bytes.
@@ -97,11 +94,21 @@ export class Proof {
   /** A file may also be an answer. That speaks of its own question, and proves the value of a latest version. */
   async verify(receipt, key, value) {
     const question = this.file && questionOf(receipt);
-    if (!question) return { ...await verifyReceipt(receipt, trusted(), { key, value }), hashes: parseReceipt(receipt).hashes.length };
+    if (!question) {
+      const entry = await verifyReceipt(receipt, trusted(), { key, value });
+      return { ...entry, hashes: parseReceipt(receipt).hashes.length, erasure: this.told?.isErased && await this.erasure(entry) };
+    }
     const answer = await verifyAnswer(receipt, trusted(), question, { at: question.at });
     if (value && !answer.latest) throw new Error("this answer proves no value: drop it alone");
     if (value) await verifyReceipt(answer.latest.receipt, trusted(), { value });
     return { answer, question };
+  }
+  /** Without an erasure that covers it, a missing value is lost. */
+  async erasure(entry) {
+    const receipt = await (await send(`v1/erasures/${Number(this.told.erasedBy)}/receipt`)).text();
+    const found = await provedErasure(receipt, trusted(), entry);
+    if (this.state === "consistent") this.state = await rememberProof(this.app.ledger, receipt);
+    return found;
   }
   /** Proves which version is the latest, so that it need not be believed. */
   async findLatest() {
@@ -138,7 +145,7 @@ export class Proof {
     if (failed instanceof NeedsNewerVersion) return verdict("wait", "Not verified", html`<p>${sentence(failed.message)}</p>`);
     if (failed) {
       const claim = { time: "Claimed: written a day earlier.", key: "Claimed: the value of “another/key”." }[this.lie];
-      return verdict("bad", "Does not match", html`<p>${claim} ${FAILS[failed.step] || sentence(failed.message)}</p>
+      return verdict("bad", "Does not match", html`<p>${claim} ${(!/redacted/.test(failed.message) && FAILS[failed.step]) || sentence(failed.message)}</p>
         ${failed.step in STEPS ? this.steps() : nothing}`);
     }
     if (differs.length) {
@@ -146,10 +153,7 @@ export class Proof {
         ${differs.join(" and ")}. The page now shows what the entry has.</p>`);
     }
     const [title, more] = answer ? this.answered() : this.included();
-    const state = trust.state === "fork" ? "fork" : this.state, missing = doubt(state);
-    if (!missing) return verdict("good", `Valid: ${title}`, more);
-    return verdict(state === "fork" ? "bad" : "wait", "Signed, but not shown to be of the history that this browser knows",
-      html`<p>${missing}</p>`);
+    return doubtful(this.state) || verdict("good", `Valid: ${title}`, more);
   }
   answered() {
     const { answer: { at, versions, origin }, question: { claim, key, end, since, subtype }, value } = this.result;
@@ -161,11 +165,11 @@ export class Proof {
     const rows = versions.slice(0, 100).map((found) => [name(found.key), `entry ${count(found.index)}${found.kind === "delete" ? ", deleted" : ""}`]);
     return [`a true answer${value ? ", with this value" : ""}`, html`<p>${about}, as of the first ${entries(at)}.</p>
       ${facts(rows)}${versions.length > rows.length ? html`<p>And ${count(versions.length - rows.length)} more.</p>` : nothing}
-      <p>Signed by ${visible(origin)}. Checked here, by code that this node sent and with ${whoseKey()}.</p>`];
+      <p>Signed by ${visible(origin)}. Checked here, ${byWhat()}</p>`];
   }
   included() {
-    const { ms, value, hashes, treeSize, rootHash, origin, cosigners, timeMs, index, kind, key, author } = this.result;
-    const title = kind === "delete" ? "the key was deleted by this entry" : value ? "in the ledger, with this value" : "in the ledger";
+    const { ms, value, hashes, treeSize, rootHash, origin, cosigners, timeMs, index, kind, key, author, erasure } = this.result;
+    const title = erasure ? "in the ledger, and its value was erased" : kind === "delete" ? "the key was deleted by this entry" : value ? "in the ledger, with this value" : "in the ledger";
     return [title, html`
       <ol class="chain">
         ${value ? html`<li><b>value</b> ${size(value.length)}</li>` : nothing}
@@ -174,8 +178,9 @@ export class Proof {
         <li><b>root</b> <code title=${toHex(rootHash)}>${toHex(rootHash).slice(0, 12)}…</code> over ${entries(treeSize)}</li>
         <li><b>signed</b> by ${origin}${cosigners.length ? `, ${many(cosigners.length, "cosigner")}` : ""}</li>
       </ol>
-      <p>Checked here in ${Math.ceil(ms)} ms, by code that this node sent and with ${whoseKey()}.
-        <a href="#/ledger">Use a key from elsewhere</a></p>
+      ${erasure ? html`<p>Erased by entry ${entryLink(erasure.index)} on ${moment(erasure.timeMs)}${writer(erasure.author)}:
+        ${GROUNDS[erasure.detail]} ${erasure.reference}</p>` : nothing}
+      <p>Checked here in ${Math.ceil(ms)} ms, ${byWhat()}</p>
       ${this.newest(showKey(key))}
       <details><summary>What was checked</summary>${this.steps()}</details>`];
   }

@@ -1,5 +1,5 @@
 // Entries as they come. Read with `fetch`: an EventSource cannot send a token.
-import { Problem, send } from "./api.js";
+import { Problem, send, sleep } from "./api.js";
 
 export const LOST = "connection lost, trying again";
 
@@ -42,7 +42,7 @@ export async function follow({ from, prefix = "", key = "", signal, take, state,
           throw new Problem(problem.status, problem);
         }
         if (event.id) last = event.id;
-        if (event.event === "entry") take(JSON.parse(event.data));
+        if (["entry", "erased"].includes(event.event)) take(JSON.parse(event.data));
         if (event.id) passed(parseInt(event.id, 10));
         if (signal.aborted) return;
       }
@@ -54,7 +54,7 @@ export async function follow({ from, prefix = "", key = "", signal, take, state,
       else if (error.status >= 400 && error.status < 500 && error.status !== 429) return state("refused", error);
       state(LOST);
     }
-    await new Promise((done) => setTimeout(done, Math.min(4000, 500 * 2 ** failures)));
+    await sleep(Math.min(4000, 500 * 2 ** failures));
     failures += 1;
   }
 }

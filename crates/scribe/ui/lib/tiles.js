@@ -1,6 +1,6 @@
 // Reads a ledger that lies beside this page as files (`scribe export --tiles`), and proves entries from its tiles.
 import { BASE } from "./api.js";
-import { node, parseLeaf, sha256, toBase64, toHex } from "../verify.js";
+import { concat, encode, node, parseLeaf, sha256, toBase64, toHex } from "../verify.js";
 
 export const WIDTH = 256;
 const place = (number) => {
@@ -36,7 +36,7 @@ const half = (length) => (length > 2 ? 2 * half(Math.ceil(length / 2)) : 1);
 export function announcedKey(origin, leaves) {
   const leaf = leaves.map((bytes) => parseLeaf(bytes)).find((found) => found?.kind === "system" && found.subtype === 2);
   if (!leaf || leaf.body.length !== 33) return null;
-  const id = sha256(Uint8Array.of(...new TextEncoder().encode(`${origin}\n`), ...leaf.body)).subarray(0, 4);
+  const id = sha256(concat(encode(`${origin}\n`), leaf.body)).subarray(0, 4);
   return `${origin}+${toHex(id)}+${toBase64(leaf.body)}`;
 }
 

@@ -2,8 +2,8 @@
 // that shows another history then contradicts it, with both signatures as evidence.
 import { getHashes, json } from "./api.js";
 import { textOf } from "./keys.js";
-import { fromBase64, hashLeaf, Key, parseLeaf, parseNote, parseTrust, toHex, verifyCheckpoint, verifyConsistency, verifyInclusion }
-  from "../verify.js";
+import { fromBase64, hashLeaf, Key, parseLeaf, parseNote, parseTrust, toHex, VerificationError, verifyCheckpoint, verifyConsistency,
+  verifyInclusion } from "../verify.js";
 
 const PLACE = "scribe-ledger ";
 const fromHex = (text) => Uint8Array.from(text.match(/../g) || [], (byte) => parseInt(byte, 16));
@@ -99,6 +99,8 @@ async function compare(ledger, note) {
 
 /** As `remember`, with the checkpoint of a receipt or answer: it stands behind the first empty line. */
 export const rememberProof = (ledger, text) => remember(ledger, text.slice(text.indexOf("\n\n") + 2));
+
+export const tooOld = (size, known) => new VerificationError("stale", `it is as of ${size} entries, and this browser has seen ${known}`);
 
 const DOUBTS = {
   fork: "Its checkpoint contradicts what this browser saw before.",

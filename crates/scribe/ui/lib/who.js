@@ -1,6 +1,6 @@
 // What this tab's token may do, and the names of authors as far as it may know them.
 import { html } from "../vendor/lit-html.js";
-import { get, getHashes, token } from "./api.js";
+import { get, getHashes, sleep, token } from "./api.js";
 import { visible } from "./format.js";
 import { textOf, toBytes } from "./keys.js";
 import { fromBase64 } from "../verify.js";
@@ -53,7 +53,7 @@ export const mayWrite = (key) => Boolean(me.rights.write_all || me.rights.write?
 export const seesNames = () => Boolean(me.rights.read_all || me.rights.audit);
 
 /** Waits before a request that nobody clicked for, so that half of the token's limit is left for clicks. */
-export const pace = () => new Promise((done) => setTimeout(done, 2000 / (me.rights.requests_per_second || Infinity)));
+export const pace = () => sleep(2000 / (me.rights.requests_per_second || Infinity));
 
 /**
  * The body of an entry of the ledger itself, by the node's word. Null until it is there, and if the token may not see it.

@@ -1,8 +1,6 @@
 // What this tab may do, and its token.
-import { html, nothing } from "../vendor/lit-html.js";
-import { BASE, get, token } from "../lib/api.js";
-import { folderLink, keyLink } from "../lib/keys.js";
-import { ask, button, commands, facts, note, Page, problem, sentence, Task } from "../lib/parts.js";
+import { ask, BASE, button, commands, facts, folderLink, get, html, keyLink, note, nothing, Page, problem, sentence, Task, token } from
+  "../lib/common.js";
 
 const HERE = /^(localhost|127\.[\d.]+|\[::1\])$/;
 const names = (list = [], all) => (all ? "every key" : list.length ? list.map((name) =>

@@ -1,10 +1,6 @@
 // Appends a new key, or a version after the one that the address names: text or a file, with content type and metadata.
-import { html, nothing } from "../vendor/lit-html.js";
-import { json, put } from "../lib/api.js";
-import { count, size } from "../lib/format.js";
-import { keyLink, routeKey, shown, toBytes } from "../lib/keys.js";
-import { input, note, Page, problem, submitted, Task } from "../lib/parts.js";
-import { mayRead } from "../lib/who.js";
+import { count, html, input, json, keyLink, mayRead, note, nothing, Page, problem, put, routeKey, shown, size, submitted, Task, toBytes } from
+  "../lib/common.js";
 
 const EDITABLE = 1024 * 1024;
 const LARGEST = 32 * 1024 * 1024;
@@ -42,7 +38,7 @@ export class Append extends Page {
     if (!this.after) this.before.value = null;
     // What is typed stays when the connection comes back.
     else if (String(this.before.value?.index) !== this.after) {
-      this.before.run((/** @type {AbortSignal} */ signal) => json(`v1/entries/${Number(this.after)}`, { signal }));
+      this.before.run((signal) => json(`v1/entries/${Number(this.after)}`, { signal }));
     }
   }
 
@@ -72,7 +68,7 @@ export class Append extends Page {
     if (after && (before.busy || before.error)) return html`<h1>Append a version</h1>${problem(before.error)}`;
     const old = before.value ?? {};
     return html`<div class="start"><h1>${after ? html`Append a version of <span class="code">${shown(key)}</span>` : "Append an entry"}</h1>
-      <form @submit=${submitted((/** @type {any} */ form) => this.append(form))}>
+      <form @submit=${submitted((form) => this.append(form))}>
         ${after ? nothing : html`<label>Key <input name="key" required maxlength="1024" autocomplete="off" .value=${key}></label>`}
         <label>Value <textarea name="text" rows="8" .value=${this.text}></textarea></label>
         <label>Or a file, in place of the text <input name="file" type="file"></label>
@@ -80,7 +76,7 @@ export class Append extends Page {
         <label>Metadata, one pair a line <textarea name="metadata" rows="3" placeholder="approved-by: accounting"
           .value=${Object.entries(old.metadata ?? {}).map(([name, value]) => `${name}: ${value}`).join("\n")}></textarea></label>
         <p class="row"><button class="main" ?disabled=${busy}>Append</button>
-          <span class="soft">It stays in the ledger for ever, and so does every version before.</span></p>
+          <span class="soft">It cannot be changed, and every version before stays.</span></p>
       </form>
       ${error?.code === "condition_failed" ? note("wait", after ? "Another version came first." : "This key has a value already.",
         "Nothing was appended.", html` <a href=${keyLink(error.key)}>Open the key</a>`)

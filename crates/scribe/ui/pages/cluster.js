@@ -1,8 +1,5 @@
 // How the nodes are. Nothing here changes the cluster: the page shows the command to run on a member.
-import { html, nothing } from "../vendor/lit-html.js";
-import { get } from "../lib/api.js";
-import { count, size } from "../lib/format.js";
-import { commands, note, Page, problem, sentence, table, Task } from "../lib/parts.js";
+import { commands, count, get, html, note, nothing, Page, problem, sentence, size, table, Task } from "../lib/common.js";
 
 const EVERY = 2000;
 

@@ -1,9 +1,6 @@
 // The entries of a period, oldest first.
-import { html, nothing } from "../vendor/lit-html.js";
-import { count, readPeriod } from "../lib/format.js";
-import { pageLink } from "../lib/keys.js";
-import { cells, COLUMNS, needsBundles, readRange, scopes, sizeBefore } from "../lib/log.js";
-import { input, note, Page, pager, periodInputs, problem, submitted, table, Task } from "../lib/parts.js";
+import { cells, COLUMNS, count, html, input, needsBundles, note, nothing, Page, pageLink, pager, periodInputs, problem, readPeriod, readRange,
+  scopes, sizeBefore, submitted, table, Task } from "../lib/common.js";
 
 const ROWS = 100;
 
@@ -23,7 +20,7 @@ export class Entries extends Page {
   load(starts) {
     const { prefix } = this.asked;
     this.passed = 0;
-    return this.found.run(async (/** @type {AbortSignal} */ signal) => {
+    return this.found.run(async (signal) => {
       const [fromMs, untilMs] = readPeriod(this.asked);
       await this.app.load();
       const size = this.app.ledger[needsBundles(prefix) ? "published_size" : "tree_size"];
@@ -37,11 +34,11 @@ export class Entries extends Page {
   view() {
     const { asked, found: { value, error, busy } } = this;
     const turn = (/** @type {number[]} */ starts) => () => this.load(starts);
-    return html`<div class="title"><h1>Entries</h1>
-        <form class="row" @submit=${submitted((/** @type {{index: string}} */ { index }) => this.app.go(`#/entry/${index.replace(/\D/g, "")}`))}>
+    return html`<div class="title"><h1>Entries</h1><a href="#/erasures">Erasures and holds</a>
+        <form class="row" @submit=${submitted(({ index }) => this.app.go(`#/entry/${index.replace(/\D/g, "")}`))}>
           <input name="index" aria-label="Number of an entry" placeholder="Entry number" inputmode="numeric" pattern="[0-9][0-9, ]*" size="14"
             required autocomplete="off"> <button>Open</button></form></div>
-      <form class="filters" @submit=${submitted((/** @type {object} */ fields) => this.app.go(pageLink("entries", fields)))}>
+      <form class="filters" @submit=${submitted((fields) => this.app.go(pageLink("entries", fields)))}>
         ${input("Key begins with", "prefix", asked.prefix, "any key", scopes())}${periodInputs(asked)}<button class="main">Show</button></form>
       ${error ? problem(error) : busy && !value ? note("wait", "Reading the ledger.", this.passed ? `At entry ${count(this.passed)}.` : "")
         : !value ? nothing : !value.rows.length ? html`<p class="empty">There is no such entry.</p>`

@@ -1,12 +1,7 @@
 // An entry by its number. That of a key leads to the key's page; one of the ledger itself is shown here.
-import { html, nothing } from "../vendor/lit-html.js";
-import { json } from "../lib/api.js";
-import { count, size } from "../lib/format.js";
+import { author, block, count, describe, facts, given, html, json, jsonBlock, keyLink, me, moments, nothing, Page, problem, readBundle, size, Task,
+  textOf, when } from "../lib/common.js";
 import { indented } from "../lib/json.js";
-import { given, keyLink, textOf } from "../lib/keys.js";
-import { describe, readBundle } from "../lib/log.js";
-import { block, facts, jsonBlock, moments, Page, problem, Task, when } from "../lib/parts.js";
-import { author, me } from "../lib/who.js";
 import { fromBase64, toHex } from "../verify.js";
 
 const SHOWN = 65536;
@@ -19,7 +14,7 @@ export class Entry extends Page {
   async open({ text }) {
     this.title = /^\d{1,15}$/.test(text) ? `Entry ${count(Number(text))}` : "Entry";
     this.found.value = undefined;
-    const isThere = await this.found.run(async (/** @type {AbortSignal} */ signal) => {
+    const isThere = await this.found.run(async (signal) => {
       if (this.title === "Entry") throw new Error("the number of an entry has 1 to 15 digits");
       const [index, published] = [Number(text), this.app.ledger.published_size];
       // An auditor sees the entries of keys in bundles alone.
@@ -28,6 +23,7 @@ export class Entry extends Page {
     });
     const entry = this.found.value;
     if (isThere && entry.kind !== "system") location.replace(keyLink(given(entry), { index: entry.index }));
+    if (isThere && entry.subtype === 5) location.replace(`#/erasures/${text}`);
   }
 
   view() {

@@ -1,11 +1,7 @@
 // An exported ledger on a web server that is no node: checkpoint, entries and their proofs, from files alone.
-import { html, nothing } from "../vendor/lit-html.js";
-import { count, many, moment, size } from "../lib/format.js";
-import { keyOf, shown, textOf } from "../lib/keys.js";
-import { askKey, block, button, facts, note, Page, pager, problem, table, Task, verdict, when } from "../lib/parts.js";
-import { describe } from "../lib/log.js";
+import { askKey, block, button, canVerify, count, describe, facts, html, keyOf, many, moment, NO_CRYPTOGRAPHY, note, nothing, Page, pager, problem,
+  shown, size, table, Task, textOf, verdict, when } from "../lib/common.js";
 import { announcedKey, readCheckpoint, Tiles, WIDTH } from "../lib/tiles.js";
-import { canVerify, NO_CRYPTOGRAPHY } from "../lib/trust.js";
 import { commitment, fromBase64, hashLeaf, parseLeaf, parseTrust, toHex, verifyCheckpoint, verifyInclusion } from "../verify.js";
 
 const SHOWN = 4096;

@@ -1,16 +1,11 @@
 // One key: its versions, the value of one of them, and the proof of it.
-import { html, nothing } from "../vendor/lit-html.js";
+import { appendLink, author, authorOf, block, button, command, copy, count, curl, download, entries, facts, fileName, folders, given, html, json,
+  jsonBlock, keyLink, keyPath, many, mayRead, mayWrite, me, moment, moments, note, nothing, option, Page, problem, quoted, read, remove, routeKey,
+  seesNames, shown, size, table, Task, textOf, toBase64Url, trust, visible, when } from "../lib/common.js";
 import { latest } from "../lib/answers.js";
-import { curl, json, keyPath, option, read, remove } from "../lib/api.js";
 import { diff } from "../lib/diff.js";
-import { count, entries, many, moment, size, visible } from "../lib/format.js";
 import { compareFields, indented } from "../lib/json.js";
-import { appendLink, folders, given, keyLink, routeKey, shown, textOf, toBase64Url } from "../lib/keys.js";
-import { authorOf } from "../lib/log.js";
-import { block, button, command, copy, download, facts, fileName, jsonBlock, moments, note, Page, problem, table, Task, when } from "../lib/parts.js";
 import { Proof } from "../lib/proof.js";
-import { trust } from "../lib/trust.js";
-import { author, mayRead, mayWrite, me, seesNames } from "../lib/who.js";
 import { toBase64 } from "../verify.js";
 import { crumbs } from "./keys.js";
 
@@ -78,6 +73,7 @@ export class Key extends Page {
     this.compare(null);
     this.ways = value.bytes ? ways(value) : {};
     this.set({ way: Object.keys(this.ways).at(-1), proof: new Proof(this.app, { key: this.key, index, value: value.bytes, told: value }) });
+    if (value.isErased) await this.proof.check();
   }
   more = () => this.history.run(async (signal) => {
     const { versions, next } = await json(keyPath(this.key, "/history"), { signal, query: { limit: 50, cursor: this.next } });
@@ -98,7 +94,8 @@ export class Key extends Page {
     const known = this.rows.find((version) => version.index === index);
     const by = known && (authorOf(known) ?? "");
     if (known?.kind === "delete") return { ms: known.timestamp_ms, author: by, bytes: null };
-    const response = await read(keyPath(this.key), { signal, query: { index } });
+    const response = await read(keyPath(this.key), { signal, query: { index } }).catch((error) => (error.code === "erased" ? error : Promise.reject(error)));
+    if (response.code) return { ms: known?.timestamp_ms, author: by, bytes: null, isErased: true, erasedBy: response.erasedBy };
     const headers = [...response.headers].map(([name, value]) => [name, headerText(value)]);
     return {
       ms: Number(response.headers.get("scribe-timestamp")), type: headerText(response.headers.get("content-type") || ""), author: by,
@@ -131,7 +128,8 @@ export class Key extends Page {
   };
 
   value() {
-    const { way, ways: all, entry: { value: { bytes } } } = this;
+    const { way, ways: all, entry: { value: { bytes, isErased } } } = this;
+    if (isErased) return html`<p class="empty">The value is erased${this.proof.entry ? "" : ", says the node"}.</p>`;
     if (!bytes) return html`<p class="empty">The key was deleted here. Earlier versions stay readable.</p>`;
     const part = SHOWN[way];
     return html`<div class="title"><h2>Value</h2>
@@ -159,7 +157,7 @@ export class Key extends Page {
   }
   comparing() {
     const { proof: { index: own }, other: { value, error } } = this;
-    const others = this.rows.filter(({ index, kind }) => index !== own && kind === "put");
+    const others = this.rows.filter((row) => row.index !== own && row.kind === "put" && !row.erased_by);
     if (!others.length || !this.entry.value.bytes) return nothing;
     return html`<section class="comparing"><label>Compare with <select @change=${({ target }) => this.compare(target.value ? Number(target.value) : null)}>
       <option value="" .selected=${!value && !this.other.busy}>another version…</option>
@@ -177,7 +175,7 @@ export class Key extends Page {
     const row = (version) => {
       const { index, kind, value_length: length, timestamp_ms: ms, ...rest } = version.index === entry?.index ? { ...version, ...proved } : version;
       return html`<li><a href=${keyLink(this.key, { index })} aria-current=${index === this.proof.index}><b>Entry ${count(index)}</b>
-        ${author(authorOf(rest))} ${when(ms)} <span>${kind === "put" ? size(length) : "deleted"}</span></a></li>`;
+        ${author(authorOf(rest))} ${when(ms)} <span>${rest.erased_by ? "erased" : kind === "put" ? size(length) : "deleted"}</span></a></li>`;
     };
     return html`<section><h2>${this.next ? "Newest versions" : many(this.versions.length, "version")}</h2>
       <ol class="versions">${this.versions.map(row)}</ol>
@@ -218,7 +216,8 @@ export class Key extends Page {
     const { key, deleting, writing, versions: [newest] } = this;
     if (!mayWrite(key)) return nothing;
     return html`<section><h2>Change it</h2>${problem(writing.error)}
-      ${deleting ? html`<p>A deletion is an entry, too. Earlier versions stay readable, for ever.</p>
+      ${deleting ? html`<p>A deletion is an entry, too. Earlier versions stay readable, until they are erased:</p>
+          ${command(`scribe erase -- ${quoted(shown(key))}`)}
           <p class="row">${button("Cancel", () => this.set({ deleting: false }))} ${button(`Delete ${shown(key)}`, this.remove, "danger", writing.busy)}</p>`
         : html`<p class="row"><a class="button" href=${appendLink(key, { after: newest.index })}>Append a version</a>
           ${newest.kind === "put" ? button("Delete", () => this.set({ deleting: true }), "") : nothing}</p>`}</section>`;

@@ -1,14 +1,9 @@
 // Folders and keys, newest versions, now or at any past time. Always a page of results, never all.
-import { html, nothing } from "../vendor/lit-html.js";
+import { appendLink, author, authorOf, button, count, entries, folderLink, folders, given, html, json, keyLink, keyOf, many, mayRead, mayWrite, me,
+  moment, note, nothing, pace, Page, pager, problem, readTime, routeKey, search, seesNames, send, shown, size, submitted, table, Task, timeInput,
+  toBase64Url, toBytes, trust, visible, when, within } from "../lib/common.js";
 import { endOf } from "../answer.js";
 import { behind, compareList } from "../lib/answers.js";
-import { json, send } from "../lib/api.js";
-import { count, entries, many, moment, readTime, size, visible } from "../lib/format.js";
-import { appendLink, folderLink, folders, given, keyLink, keyOf, routeKey, shown, toBase64Url, toBytes, within } from "../lib/keys.js";
-import { authorOf } from "../lib/log.js";
-import { button, note, Page, pager, problem, search, submitted, table, Task, timeInput, when } from "../lib/parts.js";
-import { trust } from "../lib/trust.js";
-import { author, mayRead, mayWrite, me, pace, seesNames } from "../lib/who.js";
 import { toBase64 } from "../verify.js";
 
 const ROWS = 100;
@@ -97,7 +92,7 @@ export class Keys extends Page {
       ${!keys.length ? nothing : html`<div class="keys">${table(["Key", ...(hasValues ? ["Size|wide right", "Type|wide"] : []), "Author", "Appended", "Entry|right"],
         keys.map((found) => html`<tr><td><a href=${keyLink(given(found), { index: this.at && found.index })}>
           ${shown(within(given(found), folder)) || "(no name)"}</a></td>
-        ${hasValues ? html`<td class="wide right">${size(found.value_length)}</td>
+        ${hasValues ? html`<td class="wide right">${found.erased_by ? "erased" : size(found.value_length)}</td>
           <td class="wide soft">${visible(found.content_type ?? "")}</td>` : nothing}
         <td>${found.author === undefined ? nothing : author(found.author)}</td><td>${when(found.timestamp_ms)}</td>
         <td class="right">${count(found.index)}</td></tr>`))}</div>`}`;

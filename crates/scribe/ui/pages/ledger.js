@@ -1,11 +1,8 @@
 // What is signed, by whom, and whether it continues what this browser saw before.
-import { html, nothing } from "../vendor/lit-html.js";
-import { get } from "../lib/api.js";
-import { age, count, date, entries, moment } from "../lib/format.js";
+import { age, askKey, block, button, canVerify, command, copy, count, date, download, entries, fileName, forget, get, html, moment, NO_CRYPTOGRAPHY,
+  note, nothing, Page, problem, remember, sentence, table, Task, trust, useKey } from "../lib/common.js";
 import { checkEvidence, evidenceVerdict } from "../lib/handover.js";
-import { askKey, block, button, command, copy, download, fileName, note, Page, problem, sentence, table, Task } from "../lib/parts.js";
 import { Proof } from "../lib/proof.js";
-import { canVerify, forget, NO_CRYPTOGRAPHY, remember, trust, useKey } from "../lib/trust.js";
 
 const save = (name, text, label = "Download") => button(label, () => download(`${fileName(trust.origin)}.${name}`, text));
 
@@ -52,8 +49,7 @@ export class Ledger extends Page {
   }
 
   async take([...files]) {
-    this.evidence.stop();
-    Object.assign(this.evidence, { value: null, error: null, busy: false });
+    this.evidence.clear();
     if (files.length === 1 && canVerify() && /^\s*\{\s*"scribe_evidence"/.test(await files[0].slice(0, 64).text())) {
       Object.assign(this, { files: {}, proof: null });
       return this.evidence.run(async (signal) => ({ name: files[0].name, ...await checkEvidence(this.app, files[0], { signal }) }));

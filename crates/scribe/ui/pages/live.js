@@ -1,10 +1,7 @@
 // Entries as they come.
-import { html, nothing, render } from "../vendor/lit-html.js";
-import { count } from "../lib/format.js";
-import { cells, COLUMNS, filterOf, needsBundles, readBundle, scopes } from "../lib/log.js";
-import { button, Page, problem, search, table } from "../lib/parts.js";
+import { button, cells, COLUMNS, count, filterOf, html, me, needsBundles, nothing, Page, problem, readBundle, render, scopes, search, sleep, table }
+  from "../lib/common.js";
 import { follow, LOST } from "../lib/stream.js";
-import { me } from "../lib/who.js";
 
 const ROWS = 1000;
 const AT_ONCE = 100;
@@ -60,7 +57,7 @@ export class Live extends Page {
         if ([401, 403].includes(error.status)) return state("refused", error);
         state(LOST);
       }
-      await new Promise((done) => setTimeout(done, EVERY));
+      await sleep(EVERY);
     }
   };
   close() {

@@ -1,14 +1,10 @@
 // Finds the versions whose field has a value, in a period. The address keeps the search.
-import { html, nothing } from "../vendor/lit-html.js";
-import { get, json, link, quoted } from "../lib/api.js";
+import { button, command, count, get, html, json, link, many, mayRead, me, note, nothing, Page, pageLink, pager, periodInputs, problem, quoted,
+  readPeriod, sentence, submitted, Task, typed, visible } from "../lib/common.js";
 import { Chart } from "../lib/chart.js";
 import { chooser, firstChoice, resultTable } from "../lib/columns.js";
-import { count, many, readPeriod, typed, visible } from "../lib/format.js";
 import { Handover } from "../lib/handover.js";
 import { fieldsOf } from "../lib/json.js";
-import { pageLink } from "../lib/keys.js";
-import { button, command, note, Page, pager, periodInputs, problem, sentence, submitted, Task } from "../lib/parts.js";
-import { mayRead, me } from "../lib/who.js";
 
 /**
  * @typedef {import("../lib/columns.js").Index} Index
@@ -48,14 +44,14 @@ export class Search extends Page {
     if (show.length || column.length) this.choice = { show, column };
     else if (prefix !== this.asked.prefix || field !== this.asked.field) this.choice = null;
     this.asked = asked;
-    this.indexes.run(async (/** @type {AbortSignal} */ signal) => (await json("v1/indexes", { signal })).indexes);
+    this.indexes.run(async (signal) => (await json("v1/indexes", { signal })).indexes);
     // A download continues when the connection comes back.
     if (!isSame || this.found.error) this.begin(history.state);
   }
   /** @param {{places: Place[], first: object} | null} kept the page of results that the user left, to open an entry */
   begin(kept = null) {
     this.close();
-    Object.assign(this.found, { value: undefined, error: null, busy: false });
+    this.found.clear();
     this.handover = new Handover(this.app);
     if (this.asked.value !== null) this.load(kept?.places ?? [{ before: 0 }], kept?.first);
   }
@@ -81,7 +77,7 @@ export class Search extends Page {
    * @param {any} known the counts and the chart, which came with the first page
    */
   async load(places, known) {
-    const isThere = await this.found.run(async (/** @type {AbortSignal} */ signal) => {
+    const isThere = await this.found.run(async (signal) => {
       const { prefix, field, value, all, from, until } = this.question;
       const path = `v1/find?${new URLSearchParams({ prefix, field, value, all: String(all) })}`;
       const rows = [];
@@ -94,7 +90,7 @@ export class Search extends Page {
           .catch((error) => (error.status === 503 && !progressOf(error) ? json(path, { signal, query }) : Promise.reject(error)));
         first ??= { ...page, entries: null };
         cursor = page.next;
-        rows.push(...page.entries.map((/** @type {{value?: string}} */ entry) => ({ ...entry, fields: fieldsOf(entry.value) })));
+        for (const entry of page.entries) rows.push({ ...entry, fields: fieldsOf(entry.value) });
       } while (cursor && !all && rows.length < ROWS);
       return { first, rows, places, next: cursor };
     });

@@ -1,9 +1,5 @@
 // From an empty ledger to a forged entry in half a minute: append, see the three moments, verify, change a letter.
-import { html, nothing } from "../vendor/lit-html.js";
-import { put } from "../lib/api.js";
-import { count } from "../lib/format.js";
-import { keyLink, toBytes } from "../lib/keys.js";
-import { button, moments, Page, problem, Task } from "../lib/parts.js";
+import { button, count, html, keyLink, moments, nothing, Page, problem, put, Task, toBytes } from "../lib/common.js";
 import { Proof } from "../lib/proof.js";
 
 // The next thing to do has the focus, once it is drawn.

@@ -33,6 +33,7 @@ macro_rules! files {
 const FILES: &[(&str, &[u8])] = files![
     "answer.js"
     "app.js"
+    "erasure.js"
     "evidence.js"
     "field.js"
     "index.html"
@@ -40,6 +41,7 @@ const FILES: &[(&str, &[u8])] = files![
     "lib/api.js"
     "lib/chart.js"
     "lib/columns.js"
+    "lib/common.js"
     "lib/diff.js"
     "lib/format.js"
     "lib/handover.js"
@@ -57,6 +59,7 @@ const FILES: &[(&str, &[u8])] = files![
     "pages/cluster.js"
     "pages/entries.js"
     "pages/entry.js"
+    "pages/erasures.js"
     "pages/export.js"
     "pages/key.js"
     "pages/keys.js"

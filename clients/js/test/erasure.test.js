@@ -1,0 +1,107 @@
+// Erasure, with the shared vectors and a real node: SCRIBE names the binary. The lies about it are in clients/liar.
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
+import { actionOf } from '../src/erasing.js';
+import { readErasure } from '../src/erasure.js';
+import { connect, Erased, InvalidArgument, verifyErasure } from '../src/index.js';
+import { parseLeaf, parseTrust, toHex } from '../src/verify.js';
+
+const { SCRIBE } = process.env;
+const leafOf = (hex) => parseLeaf(Uint8Array.from(Buffer.from(hex, 'hex')));
+
+async function collect(items) {
+  const found = [];
+  for await (const item of items) found.push(item);
+  return found;
+}
+
+test('[ERASE-1] erasure.json', () => {
+  const { cases, pairs } = JSON.parse(readFileSync(new URL('../../../testdata/vectors/erasure.json', import.meta.url), 'utf8'));
+  for (const { name, leaf, index, fields } of cases) {
+    const found = readErasure(leafOf(leaf), index), action = found && actionOf(found);
+    const { detail, requested, from, below, basis, ageMs, start, end, reference } = found ?? {};
+    const read = action && { action, detail, requested: requested === 1, from, below, basis, age_ms: ageMs, key: toHex(start), end: toHex(end) || null, reference };
+    assert.deepEqual(read ?? undefined, fields, name);
+  }
+  for (const { name, erasure, erasure_index: at, leaf, index, covers } of pairs) {
+    assert.equal(readErasure(leafOf(erasure), at).covers({ ...leafOf(leaf), index }), covers, name);
+  }
+});
+
+describe('erasure with a real node', { skip: !SCRIBE && 'SCRIBE does not name the binary', timeout: 180_000 }, () => {
+  let directory, node, vkey, ledger;
+
+  before(async () => {
+    directory = mkdtempSync(join(tmpdir(), 'scribe-js-'));
+    node = spawn(SCRIBE, ['serve', '--http-addr', '127.0.0.1:0'], { cwd: directory, stdio: ['ignore', 'ignore', 'pipe'] });
+    let output = '';
+    await new Promise((done, fail) => {
+      node.once('exit', () => fail(new Error(`scribe ended: ${output}`)));
+      node.stderr.on('data', (text) => /Try it/.test(output += text) && done());
+    });
+    vkey = /public key\s+(\S+)/.exec(output)[1];
+    ledger = await connect(/URL\s+(\S+)/.exec(output)[1], { vkey });
+  });
+  after(async () => {
+    if (node.kill()) await once(node, 'exit');
+    rmSync(directory, { recursive: true });
+  });
+
+  test('[ERASE-2] [ERASE-3] [ERASE-5] [ERASE-6] erase, read, watch, and verify offline', async () => {
+    const old = await ledger.put('p/1/a', 'secret'), empty = await ledger.put('p/2/a', ''), large = await ledger.put('p/1/b', 'x'.repeat(100_000));
+    const shown = await ledger.erase({ prefix: 'p/1/', dryRun: true }), later = await ledger.put('p/1/a', 'later');
+    assert.deepEqual([shown.values, shown.keys, shown.written, shown.erasures], [2, 2, false, []]);
+    const { values, deleted, erasures: [erasure] } = await ledger.erase({ prefix: 'p/1/', below: shown.below, ground: 'mistake', reference: 'T-17' });
+    assert.deepEqual([values, deleted, erasure.start, erasure.end, erasure.ground], [2, 1, 'p/1/', 'p/10', 'mistake']);
+
+    for (const [call, options] of [['get', { index: old.index }], ['get', { at: old.index + 1 }], ['latest', { at: old.index + 1 }]]) {
+      const error = await ledger[call]('p/1/a', options).catch((failure) => failure);
+      assert.ok(error instanceof Erased, error.stack);
+      assert.deepEqual([error.entry.index, error.entry.value, error.erasure.index], [old.index, null, erasure.index]);
+      assert.throws(() => error.entry.text(), /is erased/);
+    }
+    await assert.rejects(ledger.unverified.get('p/1/a', { index: old.index }), { name: 'Refused', erasedBy: erasure.index });
+    assert.deepEqual((await collect(ledger.history('p/1/a'))).map((version) => version.erasure?.index), [undefined, erasure.index]);
+    const listed = await collect(ledger.unverified.entries());
+    assert.deepEqual([listed[old.index].value, listed[old.index].erasedBy, listed[empty.index].text()], [null, erasure.index, '']);
+    for (const prefix of ['', 'p/']) {
+      const erased = [], watched = await collect(ledger.watch({ prefix, untilNow: true, onErased: ({ entry }) => erased.push(entry.index) }));
+      assert.deepEqual([watched.map((entry) => entry.kind + entry.text()), erased], [['put', 'putlater', 'delete'], [old.index, large.index]]);
+    }
+
+    const done = await ledger.waitErased(erasure.index), trust = parseTrust(vkey);
+    assert.equal((await ledger.unverified.erasureStatus(erasure.index)).closed_by, done.index);
+    assert.equal((await verifyErasure(old.receipt, erasure.receipt, trust, done.receipt)).erasure.reference, 'T-17');
+    for (const [put, order, report] of [[later, erasure, done], [empty, erasure, done], [old, done, done], [old, erasure, erasure]]) {
+      await assert.rejects(verifyErasure(put.receipt, order.receipt, trust, report.receipt), { step: 'erasure' });
+    }
+    const again = await ledger.erase({ key: 'p/1/b' });
+    assert.deepEqual([again.written, again.erasures[0].index], [false, erasure.index]);
+  });
+
+  test('[ERASE-4] [ERASE-5] versions, wrong options, a hold and the guard', async () => {
+    const key = Uint8Array.of(107, 255), one = await ledger.put(key, 'a', { wait: 'appended' }), two = await ledger.put(key, 'b');
+    for (const wrong of [{ index: undefined }, { indexes: [] }, { version: 1 }, { prefix: 'k' }, { reference: 'a b' }, { key: undefined, prefix: '' }]) {
+      await assert.rejects(ledger.erase({ key, ...wrong }), InvalidArgument);
+    }
+    assert.equal((await ledger.erase({ key, index: one.index })).erasures[0].onlyIndex, one.index);
+    await assert.rejects(one.verify(), Erased);
+
+    const { erasures: [hold] } = await ledger.orderErasure('hold', { prefix: '' });
+    await assert.rejects(ledger.erase({ key }), { code: 'held' });
+    await ledger.orderErasure('end', { basis: hold.index });
+    assert.deepEqual((await collect(ledger.unverified.erasures({ action: 'hold' }))).map(({ state }) => state), ['ended']);
+    assert.equal((await ledger.orderErasure('retain', { prefix: 'logs/', ageMs: 86_400_000 })).erasures[0].ageMs, 86_400_000);
+    await ledger.orderErasure('guard', { ageMs: 1 });
+    const { requested, erasures: [request] } = await ledger.erase({ key });
+    assert.deepEqual([requested, (await ledger.get(key)).text()], [true, 'b']);
+    await assert.rejects(ledger.waitErased(request.index), InvalidArgument);
+    await ledger.orderErasure('confirm', { basis: request.index });
+    await assert.rejects(ledger.get(key, { index: two.index }), Erased);
+  });
+});
