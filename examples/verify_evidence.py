@@ -247,6 +247,22 @@ class Result(NamedTuple):
     kind: str
     value: bytes | None = None
     time_ms: int | None = None
+    erased_by: int | None = None
+
+
+def erases(leaf: bytes, own_index: int, put: Result) -> bool:
+    """Whether this leaf is an erase entry that covers the put: see docs/format-erasure.md."""
+    key_end = 58 + int.from_bytes(leaf[56:58], "big")
+    start, body = leaf[58:key_end], leaf[key_end + leaf[key_end] + 3 :]
+    first, below, basis, age = (int.from_bytes(body[at : at + 8], "big") for at in range(4, 36, 8))
+    behind = 38 + int.from_bytes(body[36:38], "big")
+    end, reference = body[38:behind], body[behind + 1 :]
+    is_whole = list(body[behind : behind + 1]) == [len(reference)] and re.fullmatch(rb"[\w.-]{0,64}", reference)
+    # A system leaf of subtype 5; version 1, the action erase, a ground, and no request.
+    is_order = leaf[1:4] == b"\3\0\5" and re.match(rb"\x01\x01[\x01-\x05]\x00", body)
+    is_allowed = start and len(end) <= 1025 and 2 <= below <= own_index and first in (0, below - 1) and basis < own_index
+    has_put = put.kind == "put" and first <= put.leaf_index < below and start <= put.key and (not end or put.key < end)
+    return bool(is_whole and is_order and is_allowed and not age and has_put)
 
 
 FIRST = {
@@ -260,6 +276,7 @@ LINES: list[dict[str, type]] = [
     {"latest": str},
     {"entry": str, "value": bytes},
     {"entry": str},
+    {"erased": str, "erasure": str},
     {"state": str},
     {"end": bool},
 ]
@@ -313,7 +330,7 @@ class Evidence:
         self.largest: Any = None
         self.cosigners: list[str] | None = None
         self.at: int | None = None
-        self.reach = self.untimed = 0
+        self.reach = self.untimed = self.erased = 0
         self.first_page: Page | None = None
 
     def evaluate(self, note: Any) -> None:
@@ -397,8 +414,17 @@ class Evidence:
 
     def entry(self, is_opened: bool = True) -> tuple[Result, bytes]:
         """The next entry, and its salt."""
-        line = self.next("entry")
-        index, (kind, key, time_ms, commitment), opening, _, _ = receipts.verify(line["entry"] + self.note.whole, self)
+        line = self.next("entry", "erased")
+        proof = line.get("entry") or line["erased"]
+        index, (kind, key, time_ms, commitment), opening, _, _ = receipts.verify(proof + self.note.whole, self)
+        if "erased" in line:
+            check(is_opened and not opening, "evidence: an erased version is redacted, and stands for a result")
+            check(line["erasure"].find("\n\n") == len(line["erasure"]) - 2 > 0, "evidence: the proof is malformed")
+            by = receipts.verify(line["erasure"] + self.note.whole, self)[0]
+            extra = receipts.unbase64(line["erasure"].split("\n")[1].removeprefix("extra "))
+            check(erases(extra[3:], by, Result(key, index, kind)), "evidence: a value is missing, and no erasure covers it")
+            self.erased += 1
+            return Result(key, index, kind, erased_by=by), b""
         value = line.get("value")
         check(bool(opening) == (value is not None) == is_opened, "value: only a replaced version is redacted, and each is")
         if value is not None:
@@ -436,6 +462,7 @@ class Evidence:
             self.first_page, start = self.first_page or page, page.end
             check(page.rule == self.first_page.rule, "question: the pages are of two indexes")
             self.saw_state(page.at)
+            self.erased = max(self.erased, page.erased)
             for record in page.matches:
                 yield from self.match(page.rule, record)
 
@@ -487,13 +514,15 @@ def summary(evidence: Evidence, count: int) -> Iterator[str]:
     if page is None:
         about = receipts.show_key(asked["prefix"] if "prefix" in asked else asked["key"])
         yield f"{count} keys begin with {about}. No others" if "prefix" in asked else f"{about} has {count} versions. No others"
+        if evidence.erased:
+            yield f"{evidence.erased} of their values are erased"
         return
     prefix, field, value = (receipts.show_key(asked[name].encode()) for name in ("prefix", "field", "value"))
     until = "" if asked["until_ms"] == TIME_END else f" and before {show_time(asked['until_ms'])}"
     period = f" and {page.rule.time_field or 'a ledger time'} from {show_time(asked['from_ms'])}{until}"
     period = period if asked["from_ms"] or until else ""
     yield f"{count} {'' if asked['all'] else 'current '}versions of {prefix} have {field} = {value}{period}. No others"
-    yield f"not searched, from the period's beginning on: {page.unreadable} unreadable, {page.erased} erased"
+    yield f"not searched, from the period's beginning on: {page.unreadable} unreadable, {evidence.erased} erased"
     if evidence.untimed:
         yield f"{evidence.untimed} results have no time in their time field, so the ledger's time counts"
     warning = "warning: the period ends later. " if until and asked["until_ms"] > page.time_ms else ""
@@ -502,6 +531,8 @@ def summary(evidence: Evidence, count: int) -> Iterator[str]:
 
 def row(result: Result) -> str:
     fields: dict[str, Any] = {"index": result.leaf_index, "kind": result.kind}
+    if result.erased_by is not None:
+        fields["erased_by"] = result.erased_by
     for name, data in (("key", result.key), ("value", result.value)):
         if data is not None:
             try:

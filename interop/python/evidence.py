@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Run examples/verify_evidence.py over testdata/vectors/field.json and evidence.json. Exit 1 if it differs from one.
+"""Run examples/verify_evidence.py over field.json, evidence.json and erasure.json in testdata/vectors. Exit 1 if it differs.
 
 With `--judge` it is a judge of evidence files for interop/differ. It names no steps: a forged file is `refused`.
 """
@@ -56,12 +56,13 @@ def told(file: bytes, policy: str) -> dict[str, Any]:
             "value": None if value is None else value.hex(),
             "event_ms": time_ms,
         }
-        for key, index, kind, value, time_ms in results
+        | ({} if erased_by is None else {"erased_by": erased_by})
+        for key, index, kind, value, time_ms, erased_by in results
     ]
     found = {"valid": True, "results": rows, "at": evidence.at, "reach": evidence.reach, "tree_size": evidence.largest.size}
     if page := evidence.first_page:
         found |= {"time_field": page.rule.time_field or None, "time_ms": page.time_ms, "untimed": evidence.untimed}
-        found |= {"unreadable": page.unreadable, "erased": page.erased}
+        found |= {"unreadable": page.unreadable, "erased": evidence.erased}
     return found
 
 
@@ -112,6 +113,14 @@ def main() -> None:
         expect(case, field(case))
     for case in files:
         expect(case, told(case["evidence"].encode(), case["policy"]))
+    erasures = json.loads((ROOT / "testdata/vectors/erasure.json").read_text())
+    for pair in erasures["pairs"]:
+        kind, key, _, _ = independent.receipts.parse_leaf(bytes.fromhex(pair["leaf"]))
+        put = independent.Result(key, pair["index"], kind)
+        expect(pair, {"covers": independent.erases(bytes.fromhex(pair["erasure"]), pair["erasure_index"], put)})
+    for case in (case for case in erasures["cases"] if not case["valid"]):
+        puts = (independent.Result(b"people/7/name", index, "put") for index in (0, 49))
+        expect(case, {"valid": any(independent.erases(bytes.fromhex(case["leaf"]), case["index"], put) for put in puts)})
     command({case["name"]: case for case in files})
     valid = sum(case["valid"] for case in files)
     counts = f"reads {len(fields)} values, takes {valid} files and refuses {len(files) - valid}"

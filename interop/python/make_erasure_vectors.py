@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Write testdata/vectors/erasure.json from docs/format-erasure.md. It shares no code with any parser, and each verdict is written here.
+"""Write testdata/vectors/erasure.json from docs/format-erasure.md. It uses no parser: each verdict is written here.
 
-    make_erasure_vectors.py [--check]      with --check: exit 1 if the file is not what this script makes
+make_erasure_vectors.py [--check]      with --check: exit 1 if the file is not what this script makes
 """
 
 import json
@@ -26,7 +26,17 @@ USUAL: dict[int, Case] = {
     DONE: {"below": 60},
     ALLOW: PREFIX | {"from": 12},
 }
-ZERO: Case = {"detail": 0, "requested": 0, "from": 0, "below": 0, "basis": 0, "age_ms": 0, "key": b"", "end": b"", "reference": b""}
+ZERO: Case = {
+    "detail": 0,
+    "requested": 0,
+    "from": 0,
+    "below": 0,
+    "basis": 0,
+    "age_ms": 0,
+    "key": b"",
+    "end": b"",
+    "reference": b"",
+}
 
 
 def leaf(kind: int, subtype: int, key: bytes, body: bytes = b"") -> str:
@@ -66,7 +76,8 @@ def valid_cases() -> list[Case]:
     found += [valid(f"erase on ground {ground}", ERASE, {"detail": ground}) for ground in range(2, 6)]
     found += [valid(f"request for {NAMES[action]}", action, {"requested": 1}) for action in (ERASE, RETAIN, GUARD, END)]
     found += [valid(f"{NAMES[action]} with a basis", action, {"basis": 99}) for action in (ERASE, RETAIN, GUARD, END)]
-    return found + [
+    return [
+        *found,
         valid("erase one key", ERASE, {"key": b"k", "end": b"k\0"}),
         valid("erase one version", ERASE, {"from": 49}),
         valid("erase entry 1", ERASE, {"from": 1, "below": 2}),
@@ -126,7 +137,9 @@ def invalid_cases() -> list[Case]:
         "basis": (HOLD, DONE, ALLOW),
     }
     broken += [(f"{NAMES[action]} with {name} 1", action, {name: 1}) for name, actions in unused.items() for action in actions]
-    broken += [(f"{NAMES[action]} with {name} k", action, {name: b"k"}) for name in ("key", "end") for action in (GUARD, END, DONE)]
+    broken += [
+        (f"{NAMES[action]} with {name} k", action, {name: b"k"}) for name in ("key", "end") for action in (GUARD, END, DONE)
+    ]
     key, good = PREFIX["key"], body(fields(ERASE, {"reference": b"T-17"}))
     return [
         *(invalid(name, entry(action, changes)) for name, action, changes in broken),
@@ -140,7 +153,9 @@ def invalid_cases() -> list[Case]:
 
 
 def pairs() -> list[Case]:
-    def pair(name: str, covers: bool, key: bytes, index: int, changes: Case | None = None, action: int = ERASE, kind: int = 1) -> Case:
+    def pair(
+        name: str, covers: bool, key: bytes, index: int, changes: Case | None = None, action: int = ERASE, kind: int = 1
+    ) -> Case:
         put = leaf(kind, 7 if kind == 3 else 0, key)
         erasure = entry(action, changes or {})
         return {"name": name, "erasure": erasure, "erasure_index": INDEX, "leaf": put, "index": index, "covers": covers}
@@ -181,7 +196,9 @@ def main() -> None:
         "Erasure entries (docs/format-erasure.md). `cases`: a leaf at `index`, with its `fields` if it is valid. "
         "`pairs`: whether the entry `erasure` covers `leaf` at `index`. Bytes are in hex."
     )
-    text = json.dumps({"description": about, "cases": valid_cases() + invalid_cases(), "pairs": pairs()}, indent=2, sort_keys=True)
+    text = json.dumps(
+        {"description": about, "cases": valid_cases() + invalid_cases(), "pairs": pairs()}, indent=2, sort_keys=True
+    )
     if sys.argv[1:] == []:
         FILE.write_text(text + "\n")
     elif sys.argv[1:] != ["--check"]:
