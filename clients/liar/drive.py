@@ -52,7 +52,11 @@ def run(ledger: scribe.Ledger, call: Json, result: Json) -> Iterator[scribe.Incl
         case "history":
             yield from ledger.history(key)
         case "watch":
-            yield from ledger.watch(call["prefix"], from_index=call["from"], until_now=True)
+
+            def on_erased(erased: scribe.Erased) -> None:
+                result["entries"].append(shown(erased.entry))
+
+            yield from ledger.watch(call["prefix"], from_index=call["from"], until_now=True, on_erased=on_erased)
         case "put":
             yield ledger.put(key, call["value"], **options(call))
         case "delete":
@@ -79,7 +83,7 @@ def shown(entry: scribe.Included) -> Json:
         found |= {"value": entry.text, "by": entry.metadata.get("by"), "replayed": entry.replayed}
     if isinstance(entry, scribe.Match):
         found["event_ms"] = entry.event_ms
-    return {"tree_size": entry.tree_size, "value": None} | found
+    return {"tree_size": entry.tree_size, "value": None, "erased_by": entry.erasure and entry.erasure.index} | found
 
 
 def main() -> None:

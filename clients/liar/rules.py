@@ -30,6 +30,9 @@ RULES: dict[str, dict[str, tuple[str, str, str]]] = {
         "FIND-3 forks": (PYTHON + "evidence.py", "            check_consistency(old.size,", "            (old.size,"),
         "FIND-4 fork": (PYTHON + "find.py", "yield from core.accept(found.largest)", "pass"),
         "FIND-4 stale": (PYTHON + "find.py", "if found.reach < known:", "if False:"),
+        "ERASE-2 covers": (PYTHON + "entries.py", "check_covers(erasure, proof.leaf, proof.leaf_index)", "pass"),
+        "ERASE-2 request": (PYTHON + "erasure.py", "and not self.requested and", "and"),
+        "ERASE-2 fork": (PYTHON + "core.py", "self.accept(proof.note)\n        self._erasure", "()\n        self._erasure"),
     },
     "js": {
         "PROOF-7 size": (JS + "client.js", "if (isEarlier) {", "if (false) {"),
@@ -53,6 +56,9 @@ RULES: dict[str, dict[str, tuple[str, str, str]]] = {
         "FIND-3 forks": (JS + "evidence.js", "    verifyConsistency(old.size,", "    void (old.size,"),
         "FIND-4 fork": (JS + "client.js", "await this.#accept(requests, found.checkpoint);", ""),
         "FIND-4 stale": (JS + "client.js", "check(found.reach >= known,", "check(true,"),
+        "ERASE-2 covers": (JS + "client.js", "erasure.covers(entry.key, entry.index)", "true"),
+        "ERASE-2 request": (JS + "erasure.js", "&& !requested &&", "&&"),
+        "ERASE-2 fork": (JS + "client.js", "await this.#include(requests, found, receipt);", ""),
     },
     "go": {
         "PROOF-7 size": ("go/answer.go", "at != nil && found.at < *at {", "false {"),
@@ -80,6 +86,9 @@ RULES: dict[str, dict[str, tuple[str, str, str]]] = {
         "FIND-3 forks": ("go/evidence.go", "newer.Origin || checkConsistency(", "newer.Origin && checkConsistency("),
         "FIND-4 fork": ("go/find.go", "err = l.accept(ctx, found.largest, nil)", ""),
         "FIND-4 stale": ("go/find.go", "if found.Reach < known {", "if false {"),
+        "ERASE-2 covers": ("go/erasure.go", "|| !erasure.Covers(v.Key, v.Index)", ""),
+        "ERASE-2 request": ("go/erasure.go", "&& !e.Requested &&", "&&"),
+        "ERASE-2 fork": ("go/erasing.go", "l.accept(ctx, checkpoint, nil); err != nil", "error(nil); checkpoint == nil"),
     },
     # The command line has no rules of its own: it calls this client.
     "rust": {

@@ -19,13 +19,14 @@ import tempfile
 import threading
 import tomllib
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from itertools import takewhile
 from pathlib import Path
 
 from calls import Calls, others_write
+from erasures import Eraser, try_erasures
 from judge import FalseResult, Json, Judge
 from proxy import LIES, Liar
 from rules import RULES, without
@@ -131,16 +132,14 @@ class Outcome:
     false: str | None = None
 
 
-def one_ledger(scribe: str, command: list[str], seed: int, count: int, outcome: Outcome) -> None:
-    """Makes this many calls. Raises `FalseResult`."""
+@contextlib.contextmanager
+def started(command: list[str]) -> Iterator[tuple[Callable[[Json], Json], Path]]:
+    """A function that makes a call with this driver, and the place of its pin."""
     pipe = subprocess.PIPE
     with (
-        forked_nodes(scribe, seed) as (port, vkey, fork),
         tempfile.TemporaryDirectory() as pins,
         subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True, env=os.environ | {"TMPDIR": pins}) as client,
     ):
-        liar, judge = Liar(port, seed), Judge(port)
-        calls, pin, end = Calls(seed, judge), Path(pins, "pin"), outcome.counts["calls"] + count
 
         def send(call: Json) -> Json:
             assert client.stdin and client.stdout
@@ -150,6 +149,28 @@ def one_ledger(scribe: str, command: list[str], seed: int, count: int, outcome: 
             result: Json = json.loads(client.stdout.readline() or '{"error": "the driver ended, or the call never did"}')
             patience.cancel()
             return result
+
+        try:
+            yield send, Path(pins, "pin")
+        finally:
+            client.kill()
+
+
+def erased_ledger(scribe: str, command: list[str], seed: int, outcome: Outcome) -> None:
+    """Makes the calls about erasure. Raises `FalseResult`."""
+    with forked_nodes(scribe, seed) as (port, vkey, fork), started(command) as (send, pin), Eraser(port, seed) as proxy:
+        try:
+            send({"call": "connect", "url": f"http://127.0.0.1:{proxy.server_port}", "vkey": vkey, "pin": str(pin)})
+            outcome.counts["erase failed"] = try_erasures(proxy, fork.port, send)
+        finally:
+            proxy.shutdown()
+
+
+def one_ledger(scribe: str, command: list[str], seed: int, count: int, outcome: Outcome) -> None:
+    """Makes this many calls. Raises `FalseResult`."""
+    with forked_nodes(scribe, seed) as (port, vkey, fork), started(command) as (send, pin):
+        liar, judge = Liar(port, seed), Judge(port)
+        calls, end = Calls(seed, judge), outcome.counts["calls"] + count
 
         def connect(more: Json) -> None:
             liar.plan([])
@@ -186,14 +207,15 @@ def one_ledger(scribe: str, command: list[str], seed: int, count: int, outcome: 
                     pin, judge.signed = pin.with_name(f"pin-{outcome.counts['calls']}"), 0
                 connect({})
         finally:
-            client.kill()
             liar.shutdown()
             liar.server_close()
 
 
-def try_client(scribe: str, command: list[str], seed: int, count: int) -> Outcome:
+def try_client(scribe: str, command: list[str], seed: int, count: int, rule: str) -> Outcome:
     outcome = Outcome()
     try:
+        if not rule or rule.startswith("ERASE"):
+            erased_ledger(scribe, command, seed, outcome)
         while (left := count - outcome.counts["calls"]) > 0:
             one_ledger(scribe, command, seed, min(CALLS_OF_A_LEDGER, left), outcome)
             seed += 1
@@ -226,7 +248,7 @@ def main() -> int:
                 root = copy_sources(work)
                 file, text = without(root / "clients", client, rule)
                 file.write_text(text)
-            outcome = try_client(given.scribe, driver(client, given.scribe, root, work), given.seed, given.calls)
+            outcome = try_client(given.scribe, driver(client, given.scribe, root, work), given.seed, given.calls, rule)
         counts, false = outcome.counts, outcome.false
         if rule:
             # A lie must show it: a copy that is only broken fails honest calls, too.
@@ -235,7 +257,7 @@ def main() -> int:
             print(f"{client} without {rule}: {said}", flush=True)
             return bool(found)
         passed[client] = outcome.rows
-        lies = ", ".join(f"{lie} {counts[f'{lie} failed']}/{counts[f'{lie} true']}" for lie in ["honest", *LIES])
+        lies = ", ".join(f"{lie} {counts[f'{lie} failed']}/{counts[f'{lie} true']}" for lie in ["honest", *LIES, "erase"])
         print(
             f"{client}: {counts['calls']} calls, {'FALSE: ' + false if false else '0 false results'}\n  failed/true: {lies}",
             flush=True,

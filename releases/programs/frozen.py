@@ -30,18 +30,17 @@ def uncalled(release: Path) -> Iterator[str]:
                 yield f"{release.name}/{program} does not call {name}"
 
 
-def run(language: str, program: Path, clients: Path, directory: Path, variables: dict[str, str]) -> None:
+def run(language: str, program: Path, clients: Path, directory: Path, variables: dict[str, str]) -> str:
     if language == "python":
-        output(sys.executable, "-B", program, cwd=directory, PYTHONPATH=str(clients / "python/src"), **variables)
-    elif language == "javascript":
+        return output(sys.executable, "-B", program, cwd=directory, PYTHONPATH=str(clients / "python/src"), **variables)
+    if language == "javascript":
         (directory / "node_modules").mkdir()
         (directory / "node_modules/scribe-ledger").symlink_to(clients / "js")
-        output("node", shutil.copy(program, directory), cwd=directory, **variables)
-    else:
-        shutil.copytree(program.parent, directory, dirs_exist_ok=True)
-        output("go", "mod", "edit", f"-replace={GO_MODULE}={clients / 'go'}", cwd=directory)
-        # Without paths in the build, the cache serves each copy of the same sources.
-        output("go", "run", "-trimpath", ".", cwd=directory, **variables)
+        return output("node", shutil.copy(program, directory), cwd=directory, **variables)
+    shutil.copytree(program.parent, directory, dirs_exist_ok=True)
+    output("go", "mod", "edit", f"-replace={GO_MODULE}={clients / 'go'}", cwd=directory)
+    # Without paths in the build, the cache serves each copy of the same sources.
+    return output("go", "run", "-trimpath", ".", cwd=directory, **variables)
 
 
 def failures(release: Path, whose: str, clients: Path, binary: Binary) -> Iterator[str]:

@@ -6,6 +6,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
+import crossing
 import frozen
 from names import command_line, javascript, served
 from nodes import Binary, Failed, workplace
@@ -71,6 +72,7 @@ def check(binary: Binary, work: Path) -> Iterator[str]:
             yield from frozen.uncalled(release)
             for whose, clients in (("today's", ROOT / "clients"), ("its own", own)):
                 yield from frozen.failures(release, whose, clients, binary)
+            yield from crossing.failures(release, own, binary)
 
 
 def freeze(binary: Binary, commit: str, work: Path) -> Iterator[str]:

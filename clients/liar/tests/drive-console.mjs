@@ -45,6 +45,7 @@ async function keyPage({ key, index }) {
   await page.proof.check();
   const { proof } = page, { bytes } = page.entry.value;
   if (!proof.result || !isGreen(proof.verdict())) return failed(proof.error ?? proof.result.failed);
+  if (proof.entry.erasure) return { error: 'Erased' };
   const { kind, timeMs, author, treeSize, metadata } = proof.entry;
   const entry = { key, index: proof.index, kind, time_ms: timeMs, author, tree_size: treeSize, by: metadata?.get('by') ?? null };
   return { entries: bytes ? [{ ...entry, value: textOf(bytes) }] : [] };

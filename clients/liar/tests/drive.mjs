@@ -42,7 +42,7 @@ async function* run(call, result) {
     case 'history':
       return yield* ledger.history(key);
     case 'watch':
-      return yield* ledger.watch({ prefix, from: call.from, untilNow: true });
+      return yield* ledger.watch({ prefix, from: call.from, untilNow: true, onErased: ({ entry }) => result.entries.push({ index: entry.index, value: null, erased_by: entry.erasure.index }) });
     case 'put':
       return yield ledger.put(key, value, options(call));
     case 'delete':
@@ -72,7 +72,7 @@ for await (const line of createInterface({ input: process.stdin })) {
       const { key, index, kind, time, author, treeSize, value, metadata, replayed } = entry;
       result.entries.push({
         key, index, kind, time_ms: time.getTime(), author, tree_size: treeSize, value: value && entry.text(), by: metadata?.by ?? null, replayed,
-        event_ms: entry.eventTime?.getTime(),
+        event_ms: entry.eventTime?.getTime(), erased_by: entry.erasure?.index,
       });
     }
   } catch (error) {
