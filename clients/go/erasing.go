@@ -109,6 +109,10 @@ func (l *Ledger) proveOrder(ctx context.Context, action Action, order *Order, te
 		}
 		told.Erasures = append(told.Erasures, found)
 	}
+	// The requests of one transaction end together.
+	if told.Written && action == ActionEnd && !slices.ContainsFunc(told.Erasures, func(e *Erasure) bool { return e.Ends == order.Basis }) {
+		return nil, failed("sent", errors.New("the node has ended another entry"), told.Erasures[0].Receipt)
+	}
 	return &told.Ordered, nil
 }
 
@@ -171,7 +175,7 @@ func (o *Order) isOrdered(action Action, found *Erasure, written bool) bool {
 	}
 	return fits && found.Action == action && found.Reference == o.Reference && found.AgeMs == uint64(o.Age.Milliseconds()) &&
 		(action != ActionErase || found.Ground == cmp.Or(o.Ground, "request")) &&
-		found.SecondAuthor == o.SecondAuthor && found.Principal == o.Principal && found.Ends == o.Basis
+		found.SecondAuthor == o.SecondAuthor && found.Principal == o.Principal
 }
 
 // Erasure returns the erasure entry at an index, verified.

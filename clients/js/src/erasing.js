@@ -120,7 +120,7 @@ function isOrdered(found, { body, start, end }, written) {
   if (!written) return found.action === action && overlaps;
   const fits = indexes ? overlaps && indexes.includes(found.onlyIndex) : !compareBytes(first, start) && !compareBytes(behind, end) && !found.onlyIndex;
   return fits && found.action === action && found.reference === (body.reference ?? '') && (action !== 'erase' || found.ground === (body.ground ?? 'request'))
-    && (found.ageMs ?? 0) === (body.age_ms ?? 0) && !found.secondAuthor === !body.second_author && found.principal === body.principal && found.ends === body.basis;
+    && (found.ageMs ?? 0) === (body.age_ms ?? 0) && !found.secondAuthor === !body.second_author && found.principal === body.principal;
 }
 
 /**
@@ -141,7 +141,9 @@ export async function order(requests, action, options, meet, prove) {
     const [values, keys, current, deleted, below] = ['values', 'keys', 'current', 'deleted', 'below'].map((name) => exact(told[name]));
     for (const index of listOf(told, 'entries')) erasures.push(await prove(index));
     const other = erasures.find((found) => !isOrdered(found, asked, written) || (written && found.requested !== requested));
-    if (other || (written && !erasures.length)) throw new VerificationFailed('sent', 'the entries that the node names are not what was ordered', other?.receipt);
+    // The requests of one transaction end together.
+    const isNamed = erasures.some(({ ends }) => action !== 'end' || ends === options.basis);
+    if (other || (written && !isNamed)) throw new VerificationFailed('sent', 'the entries that the node names are not what was ordered', other?.receipt);
     return { values, keys, current, deleted, below, requested, written, erasures };
   } catch (error) {
     if (error instanceof VerificationFailed || !idempotencyKey) throw error;

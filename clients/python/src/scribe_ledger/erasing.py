@@ -121,6 +121,9 @@ def order(core: Core, action: str, key: Key | None, options: EraseOptions | Rule
         raise OutcomeUnknown(idempotency_key, error) from error
     if written and not erasures:
         raise VerificationFailed("sent", "the node says that it wrote the order, and names no entry")
+    # The requests of one transaction end together.
+    if written and action == "end" and body.get("basis") not in [found.ends for found in erasures]:
+        raise VerificationFailed("sent", "the node has ended another entry", erasures[0].receipt)
     for found in erasures:
         if not _is_ordered(found, body, start, end or None, written) or (written and found.requested != requested):
             raise VerificationFailed("sent", f"entry {found.index} is not what was ordered", found.receipt)
@@ -147,7 +150,6 @@ def _is_ordered(found: Erasure, body: Json, start: bytes, end: bytes | None, wri
         (found.age_ms or 0, body.get("age_ms", 0)),
         (bool(found.second_author), body.get("second_author", False)),
         (found.principal, body.get("principal")),
-        (found.ends, body.get("basis")),
     ]
     return fits and all(one == two for one, two in pairs)
 
