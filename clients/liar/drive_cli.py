@@ -71,7 +71,7 @@ def command(call: Json) -> tuple[list[str], str] | None:
 
 
 def shown(printed: Json) -> Json:
-    found = {name: printed.get(name) for name in ("key", "index", "kind", "value", "replayed", "event_ms")}
+    found = {name: printed.get(name) for name in ("key", "index", "kind", "value", "replayed", "event_ms", "erased_by")}
     found |= {"time_ms": printed["timestamp_ms"], "tree_size": printed["checkpoint_size"], "author": printed.get("author", "")}
     return found | {"by": printed.get("metadata", {}).get("by")}
 
@@ -95,6 +95,7 @@ def result_of(call: Json, status: int, lines: list[Json], said: str) -> Json:
     if status and not is_absent:
         code = re.search(r"^error: .* \((\w+)\)$", said, re.MULTILINE)
         name = "NeedsNewerVersion" if "newer version of scribe" in said else ERRORS.get(status, f"exit {status}")
+        name = "Erased" if re.search(r"was erased by entry \d+; that is proved", said) else name
         return result | {"error": name, "code": code and code[1], "text": said}
     if as_of := re.search(r"as of the first ([\d,]+) entries", said):
         result["as_of"] = int(as_of[1].replace(",", ""))

@@ -8,6 +8,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Any
+from urllib.parse import quote
 
 from judge import Json, need
 from proxy import Items, Liar, with_items
@@ -27,8 +28,12 @@ def order(port: int, action: str, **fields: Any) -> int:
     return int(json.loads(reply.body)["entries"][0])
 
 
+def path_of(key: str) -> str:
+    return "/v1/keys/" + quote(key, safe="")
+
+
 def put(port: int, key: str) -> int:
-    return int(json.loads(ask(port, Request("PUT", f"/v1/keys/{key}", body=VALUE.encode())).body)["index"])
+    return int(json.loads(ask(port, Request("PUT", path_of(key), body=VALUE.encode())).body)["index"])
 
 
 def receipt_of(port: int, index: int) -> str:
@@ -142,7 +147,7 @@ def try_erasures(proxy: Eraser, fork_port: int, send: Callable[[Json], Json]) ->
     lies: dict[str, tuple[int | None, str]] = {name: (index, receipt_of(port, index)) for name, index in witnesses.items()}
     lies |= {
         "a forged receipt": (by, with_leaf(receipt_of(port, by), lambda leaf: leaf.replace(GONE.encode(), KEPT.encode()))),
-        "the receipt of a put": (kept, ask(port, Request("GET", f"/v1/keys/{KEPT}/receipt")).body.decode()),
+        "the receipt of a put": (kept, ask(port, Request("GET", path_of(KEPT) + "/receipt")).body.decode()),
         "an erasure in a fork": (forked, receipt_of(fork_port, forked)),
         "no erasure": (None, ""),
     }

@@ -481,7 +481,7 @@ def live(page, port):
 def erased(page, port):
     """An erased value is called so only after its erasure is verified."""
     put(port, "people/7/name", "Ann")
-    index = json.loads(ask(port, "GET", "/v1/keys/people/7/name/history")[1])["versions"][0]["index"]
+    index = json.loads(ask(port, "GET", "/v1/keys/people%2F7%2Fname/history")[1])["versions"][0]["index"]
     for order in ({"action": "erase", "prefix": "people/7/", "reference": "T-17"}, {"action": "hold", "prefix": HOSTILE, "age_ms": 86_400_000}):
         answer, text = ask(port, "POST", "/v1/erasures", json.dumps(order), {"Content-Type": "application/json"})
         if answer.status != 201:

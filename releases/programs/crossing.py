@@ -15,10 +15,10 @@ EXPECTED = ["after", "erased", "delete put", "before delete after", "before dele
 def failures(release: Path, clients: Path, binary: Binary) -> Iterator[str]:
     with workplace() as work:
         node = Node(work / "node").start(binary)
-        node.require("PUT", "/v1/keys/p/kept", "before")
-        index = node.require("PUT", "/v1/keys/p/gone", "secret").json()["index"]
+        node.require("PUT", "/v1/keys/p%2Fkept", "before")
+        index = node.require("PUT", "/v1/keys/p%2Fgone", "secret").json()["index"]
         node.require("POST", "/v1/erasures", {"action": "erase", "key": "p/gone"})
-        node.require("PUT", "/v1/keys/p/kept?wait=published", "after")
+        node.require("PUT", "/v1/keys/p%2Fkept?wait=published", "after")
         vkey = node.ask(binary, "checkpoint", "--print", "vkey").strip()
         for language, program in PROGRAMS.items():
             what = f"the {language} client of {release.name}, across an erasure"
