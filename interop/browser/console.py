@@ -491,7 +491,7 @@ def erased(page, port):
     page.shows("its value was erased")
     page.shows("request T-17")
     page.check("erased", allowed=["410 (Gone)"])
-    page.click(".verdict a[href^='#/entry/']")
+    page.browser.run("document.querySelector(arguments[0]).click()", ".verdict a[href^='#/entry/']")
     page.shows("erase keys that begin with people/7/")
     page.shows(f"hold keys that begin with {HOSTILE} (1 day)")
     page.check("erasures")
