@@ -5,7 +5,8 @@ import { author, commands, count, duration, given, html, json, Page, pager, prob
 function inWords(row) {
   const keys = Object.entries({ key: "the key", prefix: "keys that begin with", start: "keys from", end: "before" })
     .map(([name, words]) => (row[name] || row[`${name}_base64`]) && `${words} ${shown(given(row, name))}`);
-  return [row.action, row.only_index && `entry ${row.only_index} of`, ...keys, row.prefix === "" && "all keys", row.ends && `entry ${row.ends}`,
+  const what = { retain: "erase at an age:", done: "all erasures are done" }[String(row.action)];
+  return [what ?? row.action, row.only_index && `entry ${row.only_index} of`, ...keys, row.prefix === "" && "all keys", row.ends && `entry ${row.ends}`,
     row.principal && `for p${row.principal}`, row.below && !row.only_index && `below entry ${row.below}`,
     row.age_ms && `(${duration(row.age_ms)})`, row.second_author && "with a second author"].filter(Boolean).join(" ");
 }
@@ -22,9 +23,9 @@ export class Erasures extends Page {
   view() {
     const { value, error } = this.found;
     return html`<h1>Erasures</h1>${problem(error)}
-      <div class="keys">${table(["Entry", "Appended", "Author", "What", "Why", "State"], value?.erasures.map((/** @type {any} */ row) => html`<tr>
+      <div class="keys">${table(["Entry", "Appended", "Author", "What", "Why", "State|right"], value?.erasures.map((/** @type {any} */ row) => html`<tr>
         <td>${count(row.index)}</td><td>${when(row.timestamp_ms)}</td><td>${row.author ? author(row.author) : "the ledger"}</td>
-        <td>${inWords(row)}</td><td>${row.ground} ${row.reference}</td><td>${row.state.replace("_", " ")}</td></tr>`))}</div>
+        <td>${inWords(row)}</td><td>${row.ground} ${row.reference}</td><td class="right">${row.state.replace("_", " ")}</td></tr>`))}</div>
       ${pager("", null, value?.next && (() => this.app.go(`#/erasures/${value.next}`)))}
       <p class="soft">This list is the node’s word. Open an erased version to verify its erasure.</p>
       <section class="commands">${commands([
