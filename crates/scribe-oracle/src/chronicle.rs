@@ -23,6 +23,8 @@ pub enum Rule {
     Serves,
     /// A closed ledger gives no value to a request without a valid token.
     Closed,
+    /// No node serves an erased value, and once the erasure is done no file has a trace of it.
+    Erased,
 }
 
 impl Rule {
@@ -40,6 +42,7 @@ impl fmt::Display for Rule {
             Rule::Honest => "honest",
             Rule::Serves => "serves",
             Rule::Closed => "closed",
+            Rule::Erased => "erased",
         })
     }
 }

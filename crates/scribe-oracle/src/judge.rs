@@ -404,13 +404,13 @@ impl Judge {
     }
 
     /// The whole ledger of a node that has caught up, after the last operation, with values and leaf hashes. Call this
-    /// for each node before [`Judge::finish`].
+    /// for each node before [`Judge::finish`]. Whether a put may lack its value is for [`Erasures`](crate::Erasures).
     ///
     /// # Errors
     /// The promise this breaks.
     ///
     /// # Panics
-    /// If an entry has no leaf hash, or a put no value.
+    /// If an entry has no leaf hash.
     pub fn whole_ledger(
         &mut self,
         at: Moment,
@@ -421,8 +421,8 @@ impl Judge {
         let mut size = 0;
         for entry in entries {
             assert!(
-                entry.leaf_hash.is_some() && (entry.kind != LeafKind::Put || entry.value.is_some()),
-                "an entry of a whole ledger has its leaf hash and its value: {entry:?}"
+                entry.leaf_hash.is_some(),
+                "an entry of a whole ledger has its leaf hash: {entry:?}"
             );
             order::next_of_ledger(at, node, size, entry.index)?;
             self.entry(at, Source::Ledger(node), &entry)?;

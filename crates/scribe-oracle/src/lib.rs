@@ -10,7 +10,8 @@
 //! has come. In the end, heal all faults, wait until every node has caught up, and call `whole_ledger` for each,
 //! `finish`, and [`Checked::at_least`]: a run in which nothing was checked has not passed. An operation takes 1 kB.
 //!
-//! A [`Chronicle`] judges the whole life of a ledger, across the loss of all disks and restores.
+//! A [`Chronicle`] judges the whole life of a ledger, across the loss of all disks and restores. [`Erasures`] judges
+//! which values may be gone, and which must be.
 //!
 //! # What it must be told, and in which order
 //!
@@ -50,6 +51,7 @@ mod book;
 mod checked;
 mod chronicle;
 mod entries;
+mod erasures;
 mod event;
 mod floor;
 mod heads;
@@ -57,10 +59,12 @@ pub mod history;
 mod invariants;
 mod judge;
 mod places;
+pub mod segment;
 mod violation;
 
 pub use checked::Checked;
 pub use chronicle::{Breach, Chronicle, Rule, root_of};
+pub use erasures::{Erasures, Served};
 pub use event::{
     Answer, Appended, Change, ClientId, Condition, Consistency, Entry, Filter, Moment, NodeId,
     NodeState, OperationId, Outcome, Proved, Read, Request, Seen, Step, Version, WatchId, Write,

@@ -114,11 +114,11 @@ fn a_second_outcome_is_the_callers_fault() {
 }
 
 #[test]
-#[should_panic(expected = "has its leaf hash and its value")]
-fn a_ledger_without_values_is_the_callers_fault() {
+#[should_panic(expected = "has its leaf hash")]
+fn a_ledger_without_leaf_hashes_is_the_callers_fault() {
     let mut run = Run::new();
     run.put("a", "1");
-    run.ledger[0].value = None;
+    run.ledger[0].leaf_hash = None;
     let _ = run.finish();
 }
 
