@@ -33,7 +33,7 @@ use crate::requests::Request;
 use crate::searches::{self, NoResults, PREFIX, Searches, Wanted};
 
 /// Longest wait for an answer.
-const PATIENCE: Duration = Duration::from_secs(12);
+pub const PATIENCE: Duration = Duration::from_secs(12);
 const ATTEMPTS_MAX: u64 = 6;
 
 #[derive(Debug)]
@@ -60,9 +60,13 @@ enum Reply<T> {
 
 impl Clients {
     pub async fn run(self: Arc<Self>) -> turmoil::Result {
-        let tasks: Vec<_> = (0..self.options.clients)
+        let mut tasks: Vec<_> = (0..self.options.clients)
             .map(|id| tokio::spawn(Client::new(Arc::clone(&self), id).run()))
             .collect();
+        if self.options.erases {
+            self.running.fetch_add(1, Relaxed);
+            tasks.push(tokio::spawn(Arc::clone(self.court.erasing()).run(Arc::clone(&self))));
+        }
         let steward =
             tokio::spawn(Client::new(Arc::clone(&self), self.options.clients + 1).govern());
         let watch = tokio::spawn(Client::new(Arc::clone(&self), self.options.clients).watch());
@@ -312,13 +316,16 @@ impl Client {
         let Some(operation) = began else {
             return true;
         };
-        let reply = self.ask(&machine, |reply| Request::Write(write, reply)).await;
+        let reply = self.ask(&machine, |reply| Request::Write(write.clone(), reply)).await;
         let outcome = match reply {
             Reply::NotSent => Outcome::Refused,
             Reply::Lost => Outcome::Unknown,
             Reply::Said(said) => {
                 if let Ok(appended) = &said {
                     self.heard.insert(key, appended.index);
+                    if let WriteKind::Put { value, .. } = &write.kind {
+                        court.erasing().known().placed(&write.key, appended.index, value);
+                    }
                 }
                 if said == Err(AppendError::IdempotencyMismatch) {
                     court.violated(format!(
@@ -359,6 +366,9 @@ impl Client {
             .await;
         let outcome = match reply {
             Reply::Said(Ok((size, found))) => {
+                found
+                    .iter()
+                    .for_each(|entry| court.erasing().served(&machine.name, Some(size), entry));
                 let saw = found.as_ref().map(court::seen);
                 match saw {
                     Some(None) => {
@@ -445,7 +455,7 @@ impl Client {
         watch: Option<WatchId>,
     ) -> LeafIndex {
         let reply = self.ask(machine, |reply| Request::Follow(from, reply)).await;
-        let Reply::Said(Ok((_, entries))) = reply else {
+        let Reply::Said(Ok((size, entries))) = reply else {
             return from;
         };
         let mut next = from;
@@ -457,6 +467,7 @@ impl Client {
                 return next;
             };
             next = LeafIndex::new(entry.index.get() + 1);
+            self.all.court.erasing().served(&machine.name, Some(size), found);
             self.all.court.tell(|judge, at| match watch {
                 Some(watch) => judge.watch_event(at, watch, &entry),
                 None => judge.entry_seen(at, NodeId(machine.id), &entry),
@@ -466,7 +477,7 @@ impl Client {
     }
 }
 
-fn key(number: u64) -> Bytes {
+pub fn key(number: u64) -> Bytes {
     Bytes::from(format!("{PREFIX}{number}"))
 }
 
@@ -478,7 +489,8 @@ pub fn outcome(said: Result<Appended, AppendError>) -> Outcome {
             timestamp_ms: Some(appended.timestamp_ms),
             leaf_hash: Some(appended.leaf_hash),
         }]),
-        Err(AppendError::UnknownOutcome) => Outcome::Unknown,
+        // An earlier attempt was written, and the answer does not say where.
+        Err(AppendError::UnknownOutcome | AppendError::Erased) => Outcome::Unknown,
         Err(AppendError::ConditionFailed { operation, current_index, .. }) => {
             Outcome::ConditionFailed { step: operation, current: current_index }
         }

@@ -8,14 +8,16 @@ use scribe_oracle::{
     Checked, Judge, Moment, NodeId, OperationId, Outcome, Proved, Seen, Version, Violation,
 };
 use scribe_proof::answer::Found;
+use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::LeafKind;
-use scribe_proof::{AsOf, Claim, Question, sha256};
+use scribe_proof::{AsOf, Claim, Hash, Question, sha256};
 
+use crate::erasing::Erasing;
 use crate::machine::Machine;
 use crate::trace::Trace;
 
 #[derive(Debug, Clone)]
-pub struct Court(Arc<Mutex<Inner>>);
+pub struct Court(Arc<Mutex<Inner>>, Arc<Erasing>);
 
 #[derive(Debug)]
 struct Inner {
@@ -30,13 +32,31 @@ struct Inner {
 
 impl Court {
     pub fn new(trace: Trace) -> Self {
-        Self(Arc::new(Mutex::new(Inner {
-            judge: Judge::new(),
-            moment: 0,
-            violation: None,
-            reached: 0,
-            trace,
-        })))
+        Self(
+            Arc::new(Mutex::new(Inner {
+                judge: Judge::new(),
+                moment: 0,
+                violation: None,
+                reached: 0,
+                trace,
+            })),
+            Arc::default(),
+        )
+    }
+
+    /// What judges the erasures, and each value that is missing.
+    pub fn erasing(&self) -> &Arc<Erasing> {
+        &self.1
+    }
+
+    pub fn trace(&self, line: impl std::fmt::Display) {
+        self.0.lock().trace.line(line);
+    }
+
+    /// Entries up to this size were acknowledged to somebody who is no client of the judge.
+    pub fn reach(&self, size: TreeSize) {
+        let mut inner = self.0.lock();
+        inner.reached = inner.reached.max(size.get());
     }
 
     /// Tells the judge something. Does nothing after a violation.
@@ -134,6 +154,11 @@ impl Court {
     }
 }
 
+/// `None` if it is erased.
+fn value(entry: &Entry) -> Option<Hash> {
+    entry.private.as_ref().map(|private| sha256(&private.value))
+}
+
 /// An entry in the judge's form; `None` if it is damaged.
 pub fn entry(entry: &Entry) -> Option<scribe_oracle::Entry> {
     let leaf = entry.parsed().ok()?;
@@ -141,7 +166,7 @@ pub fn entry(entry: &Entry) -> Option<scribe_oracle::Entry> {
         index: entry.index,
         kind: leaf.kind,
         key: leaf.key.to_vec(),
-        value: (leaf.kind == LeafKind::Put).then(|| sha256(&entry.value())),
+        value: value(entry).filter(|_| leaf.kind == LeafKind::Put),
         timestamp_ms: Some(leaf.timestamp_ms),
         leaf_hash: Some(entry.leaf_hash()),
     })
@@ -153,7 +178,7 @@ pub fn seen(found: &Entry) -> Option<Seen> {
     Some(Seen {
         index: found.index,
         version: match leaf.kind {
-            LeafKind::Put => Version::Value(Some(sha256(&found.value()))),
+            LeafKind::Put => Version::Value(value(found)),
             _ => Version::Tombstone,
         },
     })

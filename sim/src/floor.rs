@@ -155,7 +155,7 @@ pub struct Feature {
 /// Seeds with a feature from which on its floors apply.
 const FEATURE_SEEDS_MIN: u64 = 4;
 
-pub const FEATURES: [Feature; 2] = [
+pub const FEATURES: [Feature; 3] = [
     Feature {
         seeds: ("archives", "seeds with an archive"),
         floors: &[
@@ -181,6 +181,16 @@ pub const FEATURES: [Feature; 2] = [
             ("outsiders_at_cut_off", "questions to a node that is cut off", 50),
             ("outsiders_at_joining", "questions to a joining node", 1),
         ],
+    },
+    Feature {
+        seeds: ("erasing_ledgers", "seeds that erase"),
+        floors: &[
+            ("erasures", "erasures", 20),
+            ("erasures_done", "erasures done", 10),
+            ("values_erased", "values served as erased", 200),
+            ("marks_checked", "marks checked in files", 1_000),
+        ],
+        under_faults: &[],
     },
 ];
 

@@ -17,6 +17,7 @@ mod chance;
 mod clients;
 mod cluster;
 mod court;
+mod erasing;
 mod faults;
 mod floor;
 mod kept;
@@ -97,6 +98,9 @@ struct Shape {
     /// Closes the ledger of every seed. Without this flag, half of the seeds close it.
     #[arg(long)]
     closed: bool,
+    /// Erases values in every seed. Without this flag, two seeds in five erase.
+    #[arg(long)]
+    erase: bool,
 }
 
 #[derive(Args)]
@@ -184,6 +188,7 @@ impl Shape {
         let archive = (self.archive || self.no_archive).then_some(self.archive);
         let mut options = Options::draw(seed, self.seconds, self.nodes, &only, archive);
         options.closed |= self.closed;
+        options.erases |= self.erase;
         if none {
             options.faults = only;
         }
@@ -201,6 +206,7 @@ impl Shape {
         arguments.extend(self.archive.then(|| "--archive".to_owned()));
         arguments.extend(self.no_archive.then(|| "--no-archive".to_owned()));
         arguments.extend(self.closed.then(|| "--closed".to_owned()));
+        arguments.extend(self.erase.then(|| "--erase".to_owned()));
         arguments
     }
 }

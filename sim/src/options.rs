@@ -186,6 +186,8 @@ pub struct Options {
     pub archive: Option<ArchiveShape>,
     /// Whether the first principal closes the ledger.
     pub closed: bool,
+    /// Whether an operator erases values.
+    pub erases: bool,
 }
 
 /// What a seed with an archive draws.
@@ -264,6 +266,7 @@ impl Options {
             faults: if only.is_empty() { faults } else { only.to_vec() },
             archive,
             closed: Chance::new(seed, "closed").percent(50),
+            erases: Chance::new(seed, "erases").percent(40),
         }
     }
 

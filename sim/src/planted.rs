@@ -8,7 +8,7 @@ use crate::real_time::RealTime;
 use crate::{Outcome, PlantedArgs};
 
 /// Name and effect of each bug in `planted/bugs.patch`.
-const BUGS: [(&str, &str); 55] = [
+const BUGS: [(&str, &str); 63] = [
     ("vote-not-synced", "a vote is given before it is on disk"),
     ("ack-before-sync", "entries are acknowledged before they are on disk"),
     ("directory-not-synced", "the name of a new segment is not made durable"),
@@ -67,9 +67,17 @@ const BUGS: [(&str, &str); 55] = [
     ("field-under-another-tag", "a field index has some versions under another tag than their own"),
     ("evicted-unread", "a segment is evicted before it was read back from the archive"),
     ("archived-before-stored", "entries count as archived when they are applied"),
+    ("erases-one-too-many", "the erasure of a version also takes the entry behind it"),
+    ("fingerprint-left", "an erased write keeps its fingerprint"),
+    ("refusal-left", "a refused write keeps its fingerprint"),
+    ("erased-value-served", "a node serves an erased value until its file is rewritten"),
+    ("repair-not-filtered", "a repair from an old copy brings erased values back"),
+    ("filtered-frame-sent", "a frame with marks travels as a log entry"),
+    ("done-without-a-member", "an erasure is done although a member does not answer"),
+    ("done-before-the-archive", "an erasure is done before the archive is rewritten"),
 ];
 /// Faults for bugs that few kinds bring out. They replace what seeds draw, unless the command names some.
-const FAULTS: [(&str, &[Fault]); 9] = [
+const FAULTS: [(&str, &[Fault]); 11] = [
     ("vote-not-synced", &[Fault::PowerCut, Fault::PowerCutMany, Fault::IsolateLeader]),
     ("directory-not-synced", CUTS),
     ("wall-clock-believed", &[Fault::ClockJump, Fault::IsolateLeader]),
@@ -79,12 +87,25 @@ const FAULTS: [(&str, &[Fault]); 9] = [
     ("unreadable-reads-as-zero", &[Fault::PowerCut, Fault::Kill, Fault::Unreadable]),
     ("manifest-before-data", CUTS),
     ("manifest-not-synced", CUTS),
+    ("filtered-frame-sent", &[Fault::Kill, Fault::Partition, Fault::Membership]),
+    ("done-without-a-member", &[Fault::Kill, Fault::Partition]),
 ];
 /// Bugs that need an archive. All others are looked for without one, which is faster.
-const OF_ARCHIVE: [&str; 2] = ["evicted-unread", "archived-before-stored"];
+const OF_ARCHIVE: [&str; 3] =
+    ["evicted-unread", "archived-before-stored", "done-before-the-archive"];
+/// Bugs that need an erasure.
+const OF_ERASURE: [&str; 7] = [
+    "erases-one-too-many",
+    "fingerprint-left",
+    "refusal-left",
+    "erased-value-served",
+    "filtered-frame-sent",
+    "done-without-a-member",
+    "done-before-the-archive",
+];
 const CUTS: &[Fault] = &[Fault::PowerCut, Fault::PowerCutMany, Fault::PowerCutInside];
 /// Bugs that runs find hardly ever or never, each with the test that finds it. `it` marks integration tests.
-const TESTS: [(&str, &str); 23] = [
+const TESTS: [(&str, &str); 24] = [
     // At the end of a run all nodes are up again, so the missing voter answers.
     (
         "dead-voter-counted",
@@ -105,6 +126,11 @@ const TESTS: [(&str, &str); 23] = [
     ),
     // The sync of the next frames also covers the cut: only a power cut between the two shows the bug.
     ("cut-not-durable", "store::log::tests::crash::nothing_acknowledged_is_lost_at_any_operation"),
+    // The simulation repairs too seldom, and mostly from a member that has filtered.
+    (
+        "repair-not-filtered",
+        "store::tests::erasing::repair_filters_an_old_copy_and_refuses_a_changed_one",
+    ),
     // The simulation has no HTTP.
     ("checks-not-judged", "it access::writer_without_the_right_to_read_cannot_guess_values"),
     ("open-ranges-covered", "access::reach::tests::a_range_must_fit_into_one_name"),
@@ -202,6 +228,7 @@ fn hunt(
         shape.faults = kinds.iter().map(|kind| kind.name().to_owned()).collect();
     }
     shape.archive |= OF_ARCHIVE.contains(&bug);
+    shape.erase |= OF_ERASURE.contains(&bug);
     shape.no_archive = !shape.archive;
     let pass = shape.arguments();
     let mut command = format!("planted {bug}");

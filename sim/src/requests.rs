@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use scribe::cluster::peer::JoinToken;
 use scribe::node::{
-    AccessError, AdminError, AppendError, Appended, ArchiveError, Change, Entry, Node, Purpose,
-    ReadError, Write,
+    AccessError, AdminError, AppendError, Appended, ArchiveError, Change, Entry, ErasureOrder,
+    Node, OrderError, Ordered, Purpose, ReadError, Write,
 };
 use scribe_client::wire::{AccessChange, AccessRequest};
 use scribe_proof::answer::Found;
@@ -35,6 +35,7 @@ pub enum Request {
     Search(Wanted, oneshot::Sender<Result<Results, NoResults>>),
     /// Adds the index of the clients' values, or drops it.
     Index(bool, oneshot::Sender<()>),
+    Erase(ErasureOrder, oneshot::Sender<Result<Ordered, OrderError>>),
     /// Waits for a checkpoint of at least this size.
     Publish(TreeSize, oneshot::Sender<Result<(), String>>),
     /// Waits until the archive holds so many entries.
@@ -107,6 +108,7 @@ pub async fn serve(node: Node, request: Request) {
             }
             let _ = reply.send(());
         }
+        Request::Erase(order, reply) => drop(reply.send(node.order_erasure(order).await)),
         Request::Publish(size, reply) => {
             drop(reply.send(node.publish(size).await.map(drop).map_err(|error| error.to_string())));
         }

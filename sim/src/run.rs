@@ -24,6 +24,7 @@ use crate::archive::Archive;
 use crate::clients::Clients;
 use crate::cluster::{Cluster, Counts};
 use crate::court::{self, Court};
+use crate::erasing::Erasing;
 use crate::faults::Faults;
 use crate::machine::{EPOCH_MS, Machine};
 use crate::operator::Operator;
@@ -37,6 +38,8 @@ const RECOVERY_MS_MAX: u64 = 60_000;
 /// The same with an archive: after the store has failed, a node pauses for up to a minute.
 const RECOVERY_WITH_ARCHIVE_MS_MAX: u64 = 130_000;
 const OBSERVE_EVERY_MS: u64 = 250;
+/// Files are searched for erased values after each *done*, and again after so long: nothing may bring them back.
+const SEARCH_EVERY_MS: u64 = 5_000;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Report {
@@ -90,6 +93,7 @@ pub fn run(
     world.lose_store(&mut sim)?;
     world.compare();
     world.lose_machines(&mut sim)?;
+    world.judge(|erasing, _| erasing.finish());
     let checked = world.court.finish();
     Ok(world.report(options.seed, checked))
 }
@@ -103,6 +107,8 @@ struct World {
     archive: Option<Archive>,
     now: Arc<AtomicU64>,
     observed_ms: u64,
+    /// When the files were last searched, and below which index the erasures were done then.
+    searched: (u64, u64),
     led: (u64, u64),
     home: std::path::PathBuf,
     sealed: BTreeMap<u64, usize>,
@@ -143,6 +149,7 @@ impl World {
             clients,
             now,
             observed_ms: 0,
+            searched: (0, 0),
             led: (0, 0),
             home: home.to_owned(),
             sealed: BTreeMap::new(),
@@ -165,6 +172,9 @@ impl World {
         let now = sim.elapsed().as_millis() as u64;
         self.now.store(now, Relaxed);
         self.trace.set_now(now);
+        if self.clients.options.erases {
+            self.court.erasing().observe(&self.cluster);
+        }
         self.cluster.tick(sim);
         if now >= self.observed_ms + OBSERVE_EVERY_MS {
             self.observed_ms = now;
@@ -172,8 +182,22 @@ impl World {
                 self.observe(&self.cluster.machine(id));
             }
             self.count_leader_change();
+            let (done, (then, before)) =
+                (self.court.erasing().known().erasures.done(), self.searched);
+            if done > before || (done > 0 && now >= then + SEARCH_EVERY_MS) {
+                self.searched = (now, done);
+                self.judge(Erasing::search_files);
+            }
         }
         Ok(())
+    }
+
+    fn judge(&self, check: impl FnOnce(&Erasing, &Cluster) -> Result<(), String>) {
+        if self.court.violation().is_none()
+            && let Err(violation) = check(self.court.erasing(), &self.cluster)
+        {
+            self.court.violated(violation);
+        }
     }
 
     fn count_leader_change(&mut self) {
@@ -342,6 +366,9 @@ impl World {
         if running > 0 {
             return Some(format!("{running} clients wait for answers"));
         }
+        if let Some(waiting) = self.court.erasing().waiting_for(&self.cluster) {
+            return Some(waiting);
+        }
         let mut heads = BTreeMap::new();
         for machine in self.cluster.machines.iter().filter(healthy) {
             let Some(node) = machine.node() else {
@@ -368,6 +395,10 @@ impl World {
 
     /// Compares the whole ledger of every node with what clients were told and nodes showed.
     fn compare(&mut self) {
+        if self.court.erasing().has_begun() {
+            self.judge(Erasing::search_files);
+            self.judge(Erasing::compare_files);
+        }
         for machine in &self.cluster.machines {
             let damaged = machine.damaged.load(Relaxed);
             let Some(node) = machine.node() else { continue };
@@ -389,6 +420,9 @@ impl World {
                         if let Some(wrong) = wrong {
                             self.court.violated(wrong);
                         }
+                        for entry in &found {
+                            self.court.erasing().served(&machine.name, Some(size), entry);
+                        }
                         entries.extend(found.iter().filter_map(court::entry));
                         read.extend(found);
                     }
@@ -403,7 +437,8 @@ impl World {
                     }
                 }
             };
-            if let Some(wrong) = self.clients.searches.check(&read) {
+            let wrong = self.clients.searches.check(&read, &self.court.erasing().known());
+            if let Some(wrong) = wrong {
                 self.court.violated(wrong);
             }
             // A damaged node may lag, or refuse damaged entries.
@@ -428,12 +463,13 @@ impl World {
         let of_store = self.cluster.store.as_ref().map(|store| store.counts()).unwrap_or_default();
         let outsiders = self.clients.outsiders.as_ref();
         let of_outsiders = outsiders.map(|outsiders| outsiders.counts()).unwrap_or_default();
-        let counts: [Counts; 5] = [
+        let counts: [Counts; 6] = [
             self.cluster.counts.clone(),
             self.operator.counts(),
             of_store,
             of_outsiders,
             self.clients.searches.counts(),
+            self.court.erasing().counts(),
         ];
         let mut counts: BTreeMap<String, u64> =
             counts.into_iter().flatten().map(|(name, count)| (name.to_owned(), count)).collect();

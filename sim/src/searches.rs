@@ -8,6 +8,8 @@ use scribe_proof::evidence::{Asked, Verifier};
 use scribe_proof::leaf::LeafKind;
 use scribe_proof::{Search, VerifierKey};
 
+use crate::erasing::Known;
+
 /// All keys of the clients are below it.
 pub const PREFIX: &str = "key/";
 pub const FIELD: &str = "client";
@@ -35,6 +37,7 @@ pub struct Results {
     pub at: u64,
     indexes: Vec<u64>,
     unreadable: u64,
+    erased: u64,
 }
 
 /// Why a node gave no result.
@@ -61,7 +64,12 @@ pub async fn search(
             .filter(|page| page.next.is_none())
             .ok_or(NoResults::Refused)?;
         let indexes = page.entries.iter().map(|(entry, _)| entry.index.get()).collect();
-        return Ok(Results { at: page.at.get(), indexes, unreadable: page.unreadable });
+        return Ok(Results {
+            at: page.at.get(),
+            indexes,
+            unreadable: page.unreadable,
+            erased: page.erased,
+        });
     }
     let key: VerifierKey = node.verifier_key().await.map_err(|_| NoResults::Refused)?;
     let (mut verifier, mut indexes) = (Verifier::new(key), Vec::new());
@@ -81,8 +89,9 @@ pub async fn search(
         request.cursor = part.next;
         if request.cursor.is_none() {
             let proved = verifier.finish().map_err(invalid)?;
-            let unreadable = proved.searched.map_or(0, |searched| searched.unreadable);
-            return Ok(Results { at: proved.at.get(), indexes, unreadable });
+            let (unreadable, erased) =
+                proved.searched.map_or((0, 0), |searched| (searched.unreadable, searched.erased));
+            return Ok(Results { at: proved.at.get(), indexes, unreadable, erased });
         }
     }
 }
@@ -107,26 +116,72 @@ impl Searches {
     }
 
     /// The first result that a scan of these entries does not give. They begin with the ledger's first.
-    pub fn check(&self, ledger: &[Entry]) -> Option<String> {
+    pub fn check(&self, ledger: &[Entry], known: &Known) -> Option<String> {
         let read = |entry: &Entry| {
-            let leaf = entry.parsed().ok()?;
-            let client = serde_json::from_slice::<serde_json::Value>(&entry.value())
-                .ok()
-                .and_then(|value| value[FIELD].as_u64());
-            leaf.key
-                .starts_with(PREFIX.as_bytes())
-                .then(|| (entry.index.get(), leaf.key.to_vec(), leaf.kind, client))
+            let (leaf, index) = (entry.parsed().ok()?, entry.index.get());
+            let client = known.values.get(&index).map(|value| {
+                serde_json::from_slice::<serde_json::Value>(value).ok()?[FIELD].as_u64()
+            });
+            let (key, is_put) = (leaf.key.to_vec(), leaf.kind == LeafKind::Put);
+            let erased_by = known.erasures.erased_by(&key, index).filter(|_| is_put);
+            key.starts_with(PREFIX.as_bytes()).then_some(Version {
+                index,
+                key,
+                is_put,
+                client,
+                erased_by,
+            })
         };
         let versions: Vec<_> = ledger.iter().filter_map(read).collect();
-        self.0.lock().iter().filter(|(.., results)| results.at <= ledger.len() as u64).find_map(|(machine, wanted, results)| {
-            let versions = &versions[..versions.partition_point(|(index, ..)| *index < results.at)];
-            let latest: BTreeMap<_, _> = versions.iter().map(|(index, key, ..)| (key, index)).collect();
-            let puts = versions.iter().filter(|(_, _, kind, _)| *kind == LeafKind::Put);
-            let unreadable = puts.clone().filter(|(.., client)| client.is_none()).count() as u64;
-            let matches = puts.filter(|(index, key, _, client)| *client == Some(wanted.client) && (wanted.all || latest[key] == index));
-            let indexes: Vec<u64> = matches.map(|(index, ..)| *index).collect();
-            ((&indexes, unreadable) != (&results.indexes, results.unreadable))
-                .then(|| format!("{machine} found {results:?} for {wanted:?}; a scan gives {indexes:?}, and {unreadable} unreadable"))
+        let searches = self.0.lock();
+        let mut within = searches.iter().filter(|(.., results)| results.at <= ledger.len() as u64);
+        within.find_map(|(machine, wanted, results)| {
+            let versions =
+                &versions[..versions.partition_point(|version| version.index < results.at)];
+            let wrong = compare(versions, *wanted, results).err()?;
+            Some(format!("{machine} found {results:?} for {wanted:?}; {wrong}"))
         })
     }
+}
+
+struct Version {
+    index: u64,
+    key: Vec<u8>,
+    is_put: bool,
+    /// The field of its value, if that is readable. The outer `None`: it was erased before anybody saw it.
+    client: Option<Option<u64>>,
+    erased_by: Option<u64>,
+}
+
+/// A version that is erased behind the size of the search may be a result or not: the node may be further.
+fn compare(versions: &[Version], wanted: Wanted, results: &Results) -> Result<(), String> {
+    let latest: BTreeMap<_, _> =
+        versions.iter().map(|version| (&version.key, version.index)).collect();
+    let (mut indexes, mut unreadable, mut erased, mut erased_matches) = (Vec::new(), 0, 0, 0);
+    for put in versions.iter().filter(|version| version.is_put) {
+        let is_asked = wanted.all || latest[&put.key] == put.index;
+        let is_match = is_asked && put.client == Some(Some(wanted.client));
+        let Some(by) = put.erased_by else {
+            indexes.extend(is_match.then_some(put.index));
+            unreadable += u64::from(put.client == Some(None));
+            continue;
+        };
+        erased += 1;
+        let may_be_found = by >= results.at && (is_match || (is_asked && put.client.is_none()));
+        if may_be_found && results.indexes.binary_search(&put.index).is_ok() {
+            indexes.push(put.index);
+        } else {
+            erased_matches += u64::from(is_match);
+        }
+    }
+    // An erased match does not vanish: it is counted.
+    let is_right = indexes == results.indexes
+        && (unreadable..=unreadable + erased).contains(&results.unreadable)
+        && (erased_matches..=erased).contains(&results.erased);
+    if is_right {
+        return Ok(());
+    }
+    Err(format!(
+        "a scan gives {indexes:?}, {unreadable} unreadable, and {erased} erased, of which {erased_matches} match"
+    ))
 }

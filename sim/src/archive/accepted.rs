@@ -1,10 +1,11 @@
-//! The bytes of the log that the store has ever accepted, whatever it has lost since. Pure.
+//! The bytes of the log as the store has first accepted them, whatever it has lost since. Pure.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use scribe::archive::cursor::{Cursor, Place};
 use scribe::store::segment::format::SegmentHeader;
+use scribe_oracle::segment::differ_only_in_private;
 use scribe_proof::index::TreeSize;
 
 #[derive(Debug, Default)]
@@ -17,7 +18,7 @@ pub struct Accepted {
 
 impl Accepted {
     /// Adds a piece. The error says why it cannot be of the same log as those before.
-    pub fn add(&mut self, place: Place, bytes: &Bytes) -> Result<(), String> {
+    pub fn add(&mut self, place: Place, bytes: &Bytes, may_be_erased: bool) -> Result<(), String> {
         let mut end = match self.end {
             Some(end) => end,
             None => {
@@ -29,7 +30,11 @@ impl Accepted {
             return Err(format!("the archive never had `{}`", end.place.name()));
         }
         let known = self.bytes(place, bytes.len() as u64);
-        if !bytes.starts_with(known) {
+        // Either copy may be the one from before an erasure.
+        let both = (known, &bytes[..known.len()]);
+        if both.0 != both.1
+            && !(may_be_erased && differ_only_in_private(both, place.offset, |_| true))
+        {
             return Err("an earlier object had other bytes there".to_owned());
         }
         let new = bytes.slice(known.len()..);

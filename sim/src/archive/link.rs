@@ -112,7 +112,7 @@ impl Link {
         let part = bytes.slice(range.start as usize..range.end as usize);
         Ok(GetResult {
             payload: GetResultPayload::Stream(stream::iter([Ok(part)]).boxed()),
-            meta: meta(name, size),
+            meta: ObjectMeta { e_tag: state.e_tag(name), ..meta(name, size) },
             range,
             attributes: Default::default(),
             extensions: Default::default(),
@@ -140,7 +140,7 @@ impl ObjectStore for Link {
         self.arrive().await?;
         let (stored, lost, repeated) = {
             let mut state = self.store.lock();
-            let stored = state.put(self.machine, name, bytes, create);
+            let stored = state.put(self.machine, name, bytes, &options.mode);
             let lost = state.trouble == Some(Trouble::LosesAnswers) && state.chance.percent(50);
             (stored, lost, state.chance.percent(50))
         };
@@ -151,10 +151,13 @@ impl ObjectStore for Link {
                 return Err(self.failed("connection reset by peer"));
             }
         }
-        // A create that the library repeats finds its own object.
-        match stored && !(lost && create) {
+        // A put with a condition that the library repeats finds its own object.
+        match stored && (!lost || options.mode == PutMode::Overwrite) {
             true => Ok(PutResult { e_tag: None, version: None, extensions: Default::default() }),
-            false => Err(Error::AlreadyExists { path: name.to_owned(), source: "412".into() }),
+            false if create => {
+                Err(Error::AlreadyExists { path: name.to_owned(), source: "412".into() })
+            }
+            false => Err(Error::Precondition { path: name.to_owned(), source: "412".into() }),
         }
     }
 

@@ -277,6 +277,7 @@ impl Restorer {
                 other => return Err(format!("the node does not give entry {next}: {other:?}")),
             };
             for entry in &entries {
+                self.court.erasing().served("a restored node", None, entry);
                 let entry = court::entry(entry).ok_or("an entry does not parse")?;
                 self.court.tell(|judge, at| judge.entry_seen(at, id, &entry));
             }

@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use object_store::PutMode;
 use parking_lot::{Mutex, MutexGuard};
 use scribe::archive::Bucket;
 use scribe::archive::bucket::CHECKPOINT;
 use scribe::archive::cursor::Place;
 use scribe::archive::progress::ArchiveOptions;
 use scribe::store::segment::format::SegmentHeader;
+use scribe_oracle::segment::differ_only_in_private;
 use scribe_proof::SignedCheckpoint;
 use scribe_proof::index::TreeSize;
 
@@ -59,6 +61,10 @@ pub(super) struct State {
     accepted: Accepted,
     /// Pieces with a flipped bit.
     changed: BTreeSet<Place>,
+    /// Pieces that came from an old copy or from an ended process, after erasures began. No node can know of them.
+    stale: BTreeSet<Place>,
+    /// How often each object was written.
+    versions: BTreeMap<String, u64>,
     /// Whether an object was lost or changed since the operator last looked.
     unmended: bool,
     /// By machine and segment: the bytes from its start on that the machine has read back unchanged.
@@ -75,13 +81,27 @@ impl State {
         *self.counts.entry(what).or_default() += 1;
     }
 
-    /// Stores an object. `false` if it must be new, and there is one of this name.
-    pub(super) fn put(&mut self, by: u64, name: &str, bytes: Bytes, create: bool) -> bool {
+    pub(super) fn e_tag(&self, name: &str) -> Option<String> {
+        self.object(name).and(self.versions.get(name)).map(u64::to_string)
+    }
+
+    fn new_version(&mut self, name: &str) {
+        *self.versions.entry(name.to_owned()).or_default() += 1;
+    }
+
+    /// Stores an object. `false` if the condition of `mode` does not hold.
+    pub(super) fn put(&mut self, by: u64, name: &str, bytes: Bytes, mode: &PutMode) -> bool {
         if by == super::restore::DRILL {
             self.court.violated(format!("archive: a restore for practice writes `{name}`"));
         }
-        if create && self.object(name).is_some() {
-            return false;
+        match mode {
+            PutMode::Create if self.object(name).is_some() => return false,
+            PutMode::Update(seen)
+                if self.object(name).is_none() || seen.e_tag != self.e_tag(name) =>
+            {
+                return false;
+            }
+            _ => self.new_version(name),
         }
         self.trace.line(format_args!("store: n{by} puts `{name}`, {} bytes", bytes.len()));
         let Some(place) = Place::parse(name) else {
@@ -91,10 +111,25 @@ impl State {
             self.others.insert(name.to_owned(), bytes);
             return true;
         };
-        if !create {
-            self.court.violated(format!("archive: n{by} replaces `{name}`"));
+        let erases = self.court.erasing().has_begun();
+        if *mode != PutMode::Create {
+            let is_erased = |old: &Bytes| {
+                differ_only_in_private((old, &bytes), place.offset, |byte| {
+                    [0, 0xff].contains(&byte)
+                })
+            };
+            if *mode == PutMode::Overwrite
+                || !erases
+                || !self.pieces.get(&place).is_some_and(is_erased)
+            {
+                self.court
+                    .violated(format!("archive: n{by} replaces `{name}`, and not only to erase"));
+            }
+            self.changed.remove(&place);
+            self.count("pieces_replaced");
         }
-        if let Err(reason) = self.accepted.add(place, &bytes) {
+        self.stale.remove(&place);
+        if let Err(reason) = self.accepted.add(place, &bytes, erases) {
             self.court.violated(format!("archive: n{by} creates `{name}`, but {reason}"));
         }
         self.pieces.insert(place, bytes);
@@ -153,6 +188,8 @@ impl Store {
             others: BTreeMap::new(),
             accepted: Accepted::default(),
             changed: BTreeSet::new(),
+            stale: BTreeSet::new(),
+            versions: BTreeMap::new(),
             unmended: false,
             read_back: BTreeMap::new(),
             called: TreeSize::EMPTY,
@@ -211,7 +248,11 @@ impl Store {
         state.trouble = None;
         for (by, name, bytes) in std::mem::take(&mut state.late) {
             state.count("late_puts");
-            state.put(by, &name, bytes, true);
+            if state.put(by, &name, bytes, &PutMode::Create) && state.court.erasing().has_begun() {
+                // A first upload is not stale: the leader finds it, and must filter it.
+                let place = Place::parse(&name).filter(|_| state.versions[&name] > 1);
+                state.stale.extend(place);
+            }
         }
     }
 
@@ -231,6 +272,7 @@ impl Store {
             bytes[at] ^= 1 << state.chance.below(8);
             state.pieces.insert(*place, bytes.into());
             state.changed.insert(*place);
+            state.new_version(&place.name());
             place.name()
         } else if state.chance.percent(10) {
             state.others.remove(OWNER);
@@ -259,11 +301,27 @@ impl Store {
                 let bytes = Bytes::copy_from_slice(state.accepted.bytes(place, length));
                 state.trace.line(format_args!("operator: puts `{}` back", place.name()));
                 state.pieces.insert(place, bytes);
+                state.new_version(&place.name());
+                if state.court.erasing().has_begun() {
+                    state.stale.insert(place);
+                }
                 state.count("objects_put_back");
                 state.unmended = true;
             }
         }
         std::mem::take(&mut state.unmended)
+    }
+
+    /// By segment: the pieces that the nodes answer for, joined, and whether none is left out or changed.
+    pub fn segments(&self) -> BTreeMap<u32, (Vec<u8>, bool)> {
+        let (state, mut segments) = (self.lock(), BTreeMap::new());
+        for (place, bytes) in state.pieces.iter().filter(|(place, _)| !state.stale.contains(place))
+        {
+            let (file, is_whole) = segments.entry(place.segment).or_insert((Vec::new(), true));
+            *is_whole &= file.len() as u64 == place.offset && !state.changed.contains(place);
+            file.extend_from_slice(bytes);
+        }
+        segments
     }
 
     /// The first object that is lost or changed.

@@ -1,0 +1,342 @@
+//! An operator erases values while the faults go on. What nodes serve, and what their disks and the store hold, is judged.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+use memchr::memmem;
+use parking_lot::{Mutex, MutexGuard};
+use scribe::node::{Entry, ErasureOrder, Order, Writer};
+use scribe_oracle::{ClientId, Erasures, Request as Asked, Served, Write as AskedWrite, segment};
+use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::LeafKind;
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
+
+use crate::chance::Chance;
+use crate::clients::{self, Clients, PATIENCE};
+use crate::cluster::{Cluster, Counts};
+use crate::machine::{Machine, Presence};
+use crate::options::Fault;
+use crate::requests::Request;
+use crate::searches::{FIELD, PREFIX};
+
+/// Client id of the tombstones that an erasure writes.
+const ERASER: u64 = 1_001;
+/// More than the disk operations of a node from an order to the end of its pass.
+const PASS_OPERATIONS: u64 = 200;
+
+/// What an order may erase.
+#[derive(Debug, Clone)]
+struct Wish {
+    keys: Keys,
+    indexes: Option<Vec<LeafIndex>>,
+    below: Option<TreeSize>,
+}
+
+impl Wish {
+    fn allows(&self, erasure: &Erasure) -> bool {
+        let Action::Erase { below, only_last, .. } = erasure.action else { return false };
+        let is_named = |indexes: &Vec<_>| {
+            only_last && below.last_index().is_some_and(|last| indexes.contains(&last))
+        };
+        self.keys.contains(&erasure.keys)
+            && self.below.is_none_or(|most| below <= most)
+            && self.indexes.as_ref().is_none_or(is_named)
+    }
+}
+
+/// All that a run knows of its erasures, and of the values that they may cover.
+#[derive(Debug, Default)]
+pub struct Known {
+    pub erasures: Erasures,
+    /// No node has shown an erasure entry from here on.
+    unseen: LeafIndex,
+    /// Key and leaf index of each value of a client, by its text up to the closing brace.
+    places: BTreeMap<Vec<u8>, (Bytes, u64)>,
+    /// The values themselves, without padding, by leaf index.
+    pub values: BTreeMap<u64, Bytes>,
+    /// By the reference of their orders.
+    wishes: BTreeMap<String, Wish>,
+    /// Each order that has returned, with the entries below which it must have erased all that it names.
+    fulfilled: Vec<(Wish, u64)>,
+    counts: Counts,
+}
+
+#[derive(Debug, Default)]
+pub struct Erasing(Mutex<Known>);
+
+fn marker(bytes: &[u8]) -> Option<&[u8]> {
+    Some(&bytes[..=bytes.iter().take(48).position(|byte| *byte == b'}')?])
+}
+
+impl Known {
+    fn count(&mut self, what: &'static str, count: u64) {
+        *self.counts.entry(what).or_default() += count;
+    }
+
+    /// The ledger has this value at this index.
+    pub fn placed(&mut self, key: &[u8], index: LeafIndex, value: &[u8]) {
+        let Some(marker) = marker(value).filter(|_| !self.values.contains_key(&index.get())) else {
+            return;
+        };
+        self.places.insert(marker.to_vec(), (Bytes::copy_from_slice(key), index.get()));
+        // The byte behind the marker says whether it is JSON.
+        let text = &value[..value.len().min(marker.len() + 1)];
+        self.values.insert(index.get(), Bytes::copy_from_slice(text));
+    }
+
+    /// Looks for the text of each value whose erasure is done, in a file of any kind.
+    fn search(&self, file: &[u8]) -> Result<(), String> {
+        for at in memmem::find_iter(file, format!("{{\"{FIELD}\":").as_bytes()) {
+            let place = marker(&file[at..]).and_then(|marker| self.places.get(marker));
+            if let Some((_, index)) =
+                place.filter(|(key, index)| self.erasures.is_done(key, *index))
+            {
+                let done = self.erasures.done();
+                return Err(format!(
+                    "byte {at} begins the value of entry {index}, although all erasures below {done} are done"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn judge_file(&mut self, file: &[u8], may_be_damaged: bool) -> Result<(), String> {
+        self.search(file)?;
+        let marks = if may_be_damaged { 0 } else { self.erasures.sealed_file(file)? };
+        self.count("files_searched", 1);
+        self.count("marks_checked", marks);
+        Ok(())
+    }
+}
+
+impl Erasing {
+    pub fn known(&self) -> MutexGuard<'_, Known> {
+        self.0.lock()
+    }
+
+    /// Whether an erasure may have been ordered.
+    pub fn has_begun(&self) -> bool {
+        !self.known().wishes.is_empty()
+    }
+
+    /// A node has served an entry. It had applied so many before; `None` for a restored node, whose later entries are
+    /// its own.
+    pub fn served(&self, node: &str, applied: Option<TreeSize>, entry: &Entry) {
+        let (Ok(leaf), mut known) = (entry.parsed(), self.known()) else { return };
+        if let Ok(erasure) = Erasure::of_leaf(&leaf, entry.index) {
+            known.erasures.entry(entry.index.get(), &erasure);
+        }
+        if leaf.kind != LeafKind::Put {
+            return;
+        }
+        let served = match (&entry.private, applied, entry.erased_by) {
+            (Some(private), ..) => {
+                known.placed(leaf.key, entry.index, &private.value);
+                Served::Value { applied: applied.unwrap_or_default().get() }
+            }
+            (None, None, _) => Served::Gone,
+            (None, _, Some(by)) => Served::Erased { by: by.get() },
+            (None, _, None) => Served::Nothing,
+        };
+        known.erasures.served(node, leaf.key, entry.index.get(), served);
+    }
+
+    /// Learns the erasure entries that nodes have applied: at each step, before a crash can hide them.
+    pub fn observe(&self, cluster: &Cluster) {
+        for node in cluster.machines.iter().filter_map(|machine| machine.node()) {
+            let _ = node.with_erasures(|table| {
+                let mut known = self.known();
+                for logged in table.since(known.unseen) {
+                    known.erasures.entry(logged.index.get(), &logged.erasure);
+                    known.unseen = logged.index.next();
+                }
+            });
+        }
+    }
+
+    /// Searches the disk of each member, also of one that is down, and the store.
+    pub fn search_files(&self, cluster: &Cluster) -> Result<(), String> {
+        let objects = cluster.store.as_ref().map(|store| store.segments()).unwrap_or_default();
+        let mut known = self.known();
+        for machine in &cluster.machines {
+            if !matches!(machine.presence(), Presence::Member | Presence::Coming) {
+                continue;
+            }
+            let (disk, damaged) = (machine.disk.lock().clone(), machine.damaged.load(Relaxed));
+            for path in disk.files() {
+                // What is still on its way may have holes.
+                let is_raw =
+                    damaged || !path.parent().is_some_and(|folder| folder.ends_with("log"));
+                let name = path.strip_prefix(&machine.options().data_dir).unwrap_or(&path);
+                let judged = known.judge_file(&disk.bytes(&path).unwrap_or_default(), is_raw);
+                judged.map_err(|found| {
+                    format!("erasure: {} of {}: {found}", name.display(), machine.name)
+                })?;
+            }
+        }
+        for (number, (file, is_whole)) in objects {
+            let judged = known.judge_file(&file, !is_whole);
+            judged.map_err(|found| format!("erasure: segment {number} in the store: {found}"))?;
+        }
+        Ok(())
+    }
+
+    /// The erasure that is not done yet, unless a member that may stay away holds it up.
+    pub fn waiting_for(&self, cluster: &Cluster) -> Option<String> {
+        let nodes =
+            || cluster.machines.iter().filter(|one| one.is_healthy()).filter_map(|one| one.node());
+        let index = {
+            let erasures = &self.known().erasures;
+            *erasures.entries().range(erasures.done()..).next()?.0
+        };
+        let is_well =
+            |id| cluster.machines.iter().any(|one| one.is_healthy() && one.node_id() == Some(id));
+        let all_are_well = nodes().next()?.members().iter().all(|member| is_well(member.node_id));
+        let store_answers = cluster.store.as_ref().is_none_or(|store| store.answers());
+        (all_are_well && store_answers).then(|| format!("erasure {index} is not done"))
+    }
+
+    /// When all erasures are done, each sealed segment has the same bytes on all members.
+    pub fn compare_files(&self, cluster: &Cluster) -> Result<(), String> {
+        let known = self.known();
+        if known.erasures.entries().range(known.erasures.done()..).next().is_some() {
+            return Ok(());
+        }
+        let mut first = BTreeMap::new();
+        for machine in cluster.machines.iter().filter(|one| one.is_healthy() && one.is_member()) {
+            let disk = machine.disk.lock().clone();
+            let log = machine.options().data_dir.join("log");
+            for file in disk
+                .files()
+                .iter()
+                .filter(|path| path.starts_with(&log))
+                .filter_map(|path| disk.bytes(path))
+            {
+                let Some((number, _)) = segment::sealed(&file) else { continue };
+                let (other, bytes) =
+                    first.entry(number).or_insert_with(|| (&machine.name, file.clone()));
+                if *bytes != file {
+                    return Err(format!(
+                        "erasure: segment {number} differs on {other} and {}",
+                        machine.name
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Judges all reads, and whether the ledger has erased what was ordered: no more and no less.
+    pub fn finish(&self) -> Result<(), String> {
+        let mut known = self.known();
+        for (index, erasure) in known.erasures.entries() {
+            let wish = known.wishes.get(&erasure.reference);
+            if !wish.is_some_and(|wish| wish.allows(erasure)) {
+                return Err(format!(
+                    "erasure: entry {index} is {erasure:?}, the order was {wish:?}"
+                ));
+            }
+        }
+        for (wish, below) in &known.fulfilled {
+            let is_named = |key: &[u8], index: u64| {
+                let is_listed = |indexes: &Vec<_>| indexes.contains(&LeafIndex::new(index));
+                index < *below && wish.keys.has(key) && wish.indexes.as_ref().is_none_or(is_listed)
+            };
+            let mut named = known.places.values().filter(|(key, index)| is_named(key, *index));
+            if let Some((_, index)) =
+                named.find(|(key, index)| known.erasures.erased_by(key, *index).is_none())
+            {
+                return Err(format!(
+                    "erasure: {wish:?} has returned, and no entry covers entry {index}"
+                ));
+            }
+        }
+        let erased = known.erasures.finish().map_err(|found| format!("erasure: {found}"))?;
+        let (entries, done) = (known.erasures.entries(), known.erasures.done());
+        let (all, done) = (entries.len() as u64, entries.range(..done).count() as u64);
+        for (what, count) in [("values_erased", erased), ("erasures", all), ("erasures_done", done)]
+        {
+            known.count(what, count);
+        }
+        Ok(())
+    }
+
+    pub fn counts(&self) -> Counts {
+        self.known().counts.clone()
+    }
+
+    /// One key, some of its versions, or the keys below a prefix; often only what is older than some entry.
+    fn draw(&self, chance: &mut Chance, clients: &Clients) -> Wish {
+        let key = clients::key(chance.below(clients.options.keys));
+        let reached = clients.court.reached();
+        let below =
+            chance.percent(50).then(|| TreeSize::new(chance.between(reached / 2..=reached)));
+        let known = self.known();
+        let versions = known.places.values().filter(|(other, _)| *other == key);
+        let versions: Vec<_> = versions.map(|(_, index)| LeafIndex::new(*index)).collect();
+        match chance.below(10) {
+            0..=3 if !versions.is_empty() => Wish {
+                keys: Keys::one(&key),
+                indexes: Some(chance.some(&versions, 1, 4)),
+                below: None,
+            },
+            4..=5 => Wish { keys: Keys::prefix(&key[..=PREFIX.len()]), indexes: None, below },
+            _ => Wish { keys: Keys::one(&key), indexes: None, below },
+        }
+    }
+
+    /// Orders erasures through any node, until the faults end.
+    pub async fn run(self: Arc<Self>, clients: Arc<Clients>) {
+        let (options, court) = (&clients.options, &clients.court);
+        let mut chance = Chance::new(options.seed, "eraser");
+        self.known().count("erasing_ledgers", 1);
+        for number in 0.. {
+            sleep(chance.ms(500..=6_000)).await;
+            if clients.stopping.load(Relaxed) {
+                return;
+            }
+            let present: Vec<&Arc<Machine>> =
+                clients.machines.iter().filter(|one| one.is_present()).collect();
+            let (machine, victim) = (*chance.pick(&present), *chance.pick(&present));
+            let Some(inbox) = machine.inbox() else { continue };
+            if options.faults.contains(&Fault::PowerCutInside)
+                && !victim.is_down()
+                && chance.percent(60)
+            {
+                let disk = victim.disk.lock();
+                disk.crash_at(disk.operations() + chance.between(1..=PASS_OPERATIONS));
+            }
+            let (wish, reference) = (self.draw(&mut chance, &clients), format!("order-{number}"));
+            let tombstones = chance.percent(30);
+            for key in
+                (0..options.keys).map(clients::key).filter(|key| tombstones && wish.keys.has(key))
+            {
+                // The judge takes a write that never returns as one that may be there.
+                let delete = Asked::Write(AskedWrite::delete(key));
+                court.tell(|judge, at| Ok(judge.invoked(at, ClientId(ERASER), None, delete)));
+            }
+            let acknowledged = wish.below.map_or(court.reached(), TreeSize::get);
+            self.known().wishes.insert(reference.clone(), wish.clone());
+            let Wish { keys, indexes, below } = wish.clone();
+            let order = ErasureOrder {
+                what: Order::Erase { keys, indexes, ground: Ground::Request, below, tombstones },
+                reference,
+                dry_run: false,
+                idempotency_key: chance.percent(50).then(|| format!("order-{number}")),
+                writer: Writer::Operator(1),
+            };
+            let (sender, receiver) = oneshot::channel();
+            drop(inbox.send(Request::Erase(order, sender)));
+            let said = timeout(PATIENCE, receiver).await;
+            court.trace(format_args!("{} is told to erase {wish:?}: {said:?}", machine.name));
+            if let Ok(Ok(Ok(ordered))) = said {
+                ordered.entries.iter().for_each(|index| court.reach(index.tree_size()));
+                self.known().fulfilled.push((wish, acknowledged));
+            }
+        }
+    }
+}
