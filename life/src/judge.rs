@@ -110,6 +110,9 @@ impl Life<'_> {
             }
             self.ask_as_strangers(n, u64::MAX, true);
         }
+        if let Some(&n) = self.running().last().filter(|_| all && !self.lacks_store()) {
+            self.retry_secrets(n)?;
+        }
         for n in self.with_role(Role::Copy) {
             let size = self.observe(n)?;
             if self.nodes[n].readiness().status() == 200 && self.store.is_whole() {
@@ -141,7 +144,7 @@ impl Life<'_> {
         for (index, key) in writes {
             self.until("a node that is ready serves a value", |life| life.read(n, index, &key))?;
         }
-        Ok(())
+        self.read_secrets(n, size, all)
     }
 
     /// Reads one write. A node may say that it cannot answer now, but it must not give another value.

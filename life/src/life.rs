@@ -13,6 +13,7 @@ use rand::{Rng as _, SeedableRng as _};
 use scribe_oracle::{Breach, Chronicle, Rule};
 
 use crate::node::{Node, Role, Settings};
+use crate::secrets::Secrets;
 use crate::states::State;
 use crate::steps::events::Event;
 use crate::store::objects::files_below;
@@ -55,7 +56,7 @@ impl From<io::Error> for Stop {
 pub type Done<T = ()> = Result<T, Stop>;
 
 /// One look at a condition. The error says why it is not true yet.
-pub type Look<T = ()> = Result<T, String>;
+pub type Look<T = (), Why = String> = Result<T, Why>;
 
 /// What a command has printed.
 pub struct Ran {
@@ -90,6 +91,7 @@ pub struct Life<'a> {
     /// Each event that a stream has acknowledged.
     pub events: Vec<Event>,
     pub is_indexed: bool,
+    pub secrets: Secrets,
     /// Seeded anew for each step, so that a step does the same in a shorter life.
     pub dice: StdRng,
     count: u64,
@@ -118,6 +120,7 @@ impl<'a> Life<'a> {
             newest: None,
             events: Vec::new(),
             is_indexed: false,
+            secrets: Secrets::default(),
             dice: StdRng::seed_from_u64(0),
             count: 0,
             journal: File::create(dir.join("journal"))?,

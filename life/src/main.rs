@@ -6,10 +6,12 @@ mod life;
 mod node;
 mod plan;
 mod run;
+mod secrets;
 mod states;
 mod steps;
 mod store;
 mod table;
+mod traces;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -14,6 +14,8 @@ pub struct Birth {
     pub archive: bool,
     /// With `archive_first`.
     pub first: bool,
+    /// Its archive is encrypted.
+    pub encrypted: bool,
     /// The release makes it.
     pub old: bool,
 }
@@ -26,7 +28,9 @@ impl Birth {
             dice.random_bool(0.4),
             dice.random_bool(0.15),
         );
-        Self { s3, archive, first: archive && first, old: old && has_release }
+        let old = old && has_release;
+        let encrypted = dice.random_bool(0.35) && archive && !old;
+        Self { s3, archive, first: archive && first, encrypted, old }
     }
 }
 
@@ -39,9 +43,11 @@ pub struct Plan {
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Birth { s3, archive, first, old } = self.birth;
+        let Birth { s3, archive, first, encrypted, old } = self.birth;
         f.write_str(if s3 { "s3" } else { "folder" })?;
-        for (word, is) in [("+archive", archive), ("+first", first), ("+old", old)] {
+        for (word, is) in
+            [("+archive", archive), ("+first", first), ("+encrypted", encrypted), ("+old", old)]
+        {
             f.write_str(if is { word } else { "" })?;
         }
         self.steps.iter().try_for_each(|(step, seed)| write!(f, " {}:{seed}", step.name))
@@ -59,10 +65,11 @@ impl FromStr for Plan {
                 "s3" => plan.birth.s3 = true,
                 "archive" => plan.birth.archive = true,
                 "first" => (plan.birth.archive, plan.birth.first) = (true, true),
+                "encrypted" => (plan.birth.archive, plan.birth.encrypted) = (true, true),
                 "old" => plan.birth.old = true,
                 _ => {
                     return Err(format!(
-                        "a life begins with `folder` or `s3`, and +archive, +first or +old, found `{word}`"
+                        "a life begins with `folder` or `s3`, and +archive, +first, +encrypted or +old, found `{word}`"
                     ));
                 }
             }

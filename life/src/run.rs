@@ -156,5 +156,6 @@ fn take(life: &mut Life<'_>, step: &Step, seed: u64, states: &[State]) -> Done {
     life.dice = StdRng::seed_from_u64(seed);
     (step.run)(life)?;
     life.judge(false)?;
+    life.judge_erasures()?;
     life.look_for_index()
 }

@@ -25,6 +25,7 @@ pub enum State {
     NoArchive,
     Archived,
     ArchiveFirst,
+    Encrypted,
     Evicted,
     /// One voter has other archive settings than the others.
     OddSettings,
@@ -40,6 +41,8 @@ pub enum State {
     Rotated,
     /// The ledger has a field index.
     Indexed,
+    /// Some values are erased.
+    Erased,
     /// A voter runs the release.
     Release,
     /// Voters run two versions.
@@ -48,7 +51,7 @@ pub enum State {
 }
 
 /// Each state, and those that are true whenever it is.
-pub const STATES: [(State, &[State]); 27] = [
+pub const STATES: [(State, &[State]); 29] = [
     (One, &[]),
     (Three, &[]),
     (Lagging, &[Three]),
@@ -61,6 +64,7 @@ pub const STATES: [(State, &[State]); 27] = [
     (NoArchive, &[]),
     (Archived, &[]),
     (ArchiveFirst, &[Archived]),
+    (Encrypted, &[Archived]),
     (Evicted, &[Archived]),
     (OddSettings, &[Three, Archived]),
     (Folder, &[]),
@@ -73,13 +77,14 @@ pub const STATES: [(State, &[State]); 27] = [
     (Imported, &[]),
     (Rotated, &[]),
     (Indexed, &[]),
+    (Erased, &[]),
     (Release, &[]),
     (Mixed, &[Release, Three]),
     (Upgraded, &[]),
 ];
 
 /// A state, and those that are never true with it. The release is spared the states in which its faults are known.
-const CONFLICTS: [(State, &[State]); 8] = [
+const CONFLICTS: [(State, &[State]); 9] = [
     (One, &[Three]),
     (AllLost, &[One, Three, Evicted, Release]),
     (Lagging, &[DiskLost]),
@@ -99,8 +104,11 @@ const CONFLICTS: [(State, &[State]); 8] = [
             Imported,
             Upgraded,
             Indexed,
+            Erased,
+            Encrypted,
         ],
     ),
+    (Upgraded, &[Encrypted]),
 ];
 
 /// Whether all of `wanted` can be true while none of `barred` is.
@@ -137,6 +145,8 @@ impl Life<'_> {
             StoreAway => self.store.is_away(),
             StoreDamaged => self.store.damage.is_some(),
             Indexed => self.is_indexed,
+            Erased => self.secrets.any_erased(),
+            Encrypted => self.settings.contains_key("archive_key_file"),
             Release => voters().any(|node| node.program != self.setup.program),
             Mixed => self.is(Release) && voters().any(|node| node.program == self.setup.program),
             Upgraded => self.past.contains(&Upgraded) && !self.is(Release),

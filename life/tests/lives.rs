@@ -39,17 +39,41 @@ fn events_are_found_after_eviction_and_a_restore() {
 }
 
 #[test]
-fn command_that_lies_is_found_and_the_life_is_shrunk() {
+fn erased_values_stay_gone_after_eviction_a_join_and_a_restore() {
+    let life = "s3+archive evict erase-version grow erase-prefix lose-all restore-at";
+    let (code, said) = run(Command::new(LIFE).args(["--replay", life]));
+    assert!(code == Some(0) && said.contains("1 lives, 6 steps, 0 violations"), "{said}");
+}
+
+/// Runs a life with a `scribe` that is a shell script. The script's last line must run the real one, `$real`.
+fn with_script(script: &str, arguments: &[&str]) -> (Option<i32>, String) {
     let dir = tempfile::tempdir().unwrap();
     let (liar, scribe) = (dir.path().join("liar"), Path::new(LIFE).with_file_name("scribe"));
-    let script =
-        format!("#!/bin/sh\n[ \"$1\" = import ] && exit 0\nexec '{}' \"$@\"\n", scribe.display());
-    fs::write(&liar, script).unwrap();
+    fs::write(&liar, format!("#!/bin/sh\nreal='{}'\n{script}\n", scribe.display())).unwrap();
     fs::set_permissions(&liar, fs::Permissions::from_mode(0o755)).unwrap();
-    let mut command = Command::new(LIFE);
-    command.env("TMPDIR", dir.path()).arg("--bin").arg(liar);
-    let (code, said) =
-        run(command.args(["--shrink", "--replay", "folder write close import-damaged:3 write"]));
+    run(Command::new(LIFE).env("TMPDIR", dir.path()).arg("--bin").arg(liar).args(arguments))
+}
+
+#[test]
+fn erasure_of_too_much_and_a_copy_that_stays_are_found() {
+    let too_much = r#"[ "$1" = erase ] && shift && set -- erase --prefix "$@""#;
+    let copy = r#"[ "$1" = erase ] && head -c 65536 data/log/0*.seg >data/copy"#;
+    for (line, violation) in [
+        (too_much, "kept: a value is erased that no order names"),
+        (copy, "erased: a node has the"),
+    ] {
+        let script = format!("{line}\nexec \"$real\" \"$@\"");
+        let (code, said) = with_script(&script, &["--replay", "folder erase-key"]);
+        assert!(code == Some(1) && said.contains(&format!("VIOLATION {violation}")), "{said}");
+    }
+}
+
+#[test]
+fn command_that_lies_is_found_and_the_life_is_shrunk() {
+    let (code, said) = with_script(
+        "[ \"$1\" = import ] && exit 0\nexec \"$real\" \"$@\"",
+        &["--shrink", "--replay", "folder write close import-damaged:3 write"],
+    );
     assert!(code == Some(1) && said.contains("VIOLATION honest: `import` ends with 0"), "{said}");
     assert!(said.contains("--replay 'folder import-damaged:3'"), "{said}");
     assert!(said.contains("$ scribe import ../export.ndjson"), "{said}");

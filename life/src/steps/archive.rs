@@ -31,6 +31,9 @@ impl Life<'_> {
         if voters.is_empty() || self.settings.contains_key("archive_keep") || self.one_in(4) {
             self.tell("the lost objects are put back from a copy");
             self.store.put_back(&damage)?;
+            if self.secrets.any_erased() || !self.secrets.gone.is_empty() {
+                self.erase_in_archive()?;
+            }
         }
         self.start(&voters)?;
         // The new leader has not said yet what the archive holds.
@@ -46,6 +49,15 @@ impl Life<'_> {
             })
         })?;
         self.start(&copies)
+    }
+
+    /// What the operator owes an archive that got objects from an old copy.
+    pub fn erase_in_archive(&mut self) -> Done {
+        let (n, line) = (self.other_machine()?, format!("archive erase {}", self.store.url()));
+        self.until("`archive erase` succeeds", |life| {
+            let ran = life.run(n, &line)?;
+            Ok(if ran.ok { Ok(()) } else { Err(last_words(&ran.said)) })
+        })
     }
 
     /// The entries that a check or a restore must have if it ends with 0. An archive may lose its end without a trace.
@@ -84,9 +96,9 @@ impl Life<'_> {
     /// A machine that reaches the store, and has none of the ledger's settings.
     fn other_machine(&mut self) -> Done<usize> {
         let n = self.new_node()?;
-        self.nodes[n]
-            .settings
-            .retain(|name, _| ["archive_endpoint", "archive_interval"].contains(name));
+        self.nodes[n].settings.retain(|name, _| {
+            ["archive_endpoint", "archive_interval", "archive_key_file"].contains(name)
+        });
         Ok(n)
     }
 
@@ -167,6 +179,7 @@ pub fn drill(life: &mut Life<'_>) -> Done {
     let checked = life.check_archive(n)?;
     let restore =
         life.run(n, &format!("restore {} --data-dir data --key-dir keys", life.store.url()))?;
+    life.search_node(n);
     life.nodes[n].destroy(Role::Aside);
     for (command, ran) in [("archive check", &checked), ("restore", &restore)] {
         if whole && !ran.ok {

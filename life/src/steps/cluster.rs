@@ -175,7 +175,7 @@ pub fn odd_setting(life: &mut Life<'_>) -> Done {
     let n = life.any_running();
     let names: &[&str] = match life.is(State::ArchiveFirst) && life.one_in(2) {
         true => &["archive_first"],
-        false => &["archive", "archive_first", "archive_keep"],
+        false => &["archive", "archive_first", "archive_keep", "archive_key_file"],
     };
     life.stop(&[n])?;
     life.nodes[n].settings.retain(|name, _| !names.contains(name));

@@ -13,8 +13,8 @@ use crate::life::{Done, Life, last_words};
 use crate::node::Role;
 use crate::states::State;
 
-const STREAM: &str = "events";
-const SOCKET: &str = "--server unix:keys/operator.sock";
+pub const STREAM: &str = "events";
+pub const SOCKET: &str = "--server unix:keys/operator.sock";
 
 /// An event that the ledger has acknowledged.
 pub struct Event {
@@ -207,11 +207,10 @@ pub fn evidence(life: &mut Life<'_>) -> Done {
         }
         life.insist(n, &line)?;
     }
-    let ledger =
-        life.until("a node shows its policy", |life| Ok(life.nodes[n].get("/v1/ledger").json()))?;
+    let key = life.ledger_key(n)?;
     let home = life.nodes[n].dir.clone();
     // Not the policy: the file may rest on a state that earlier members have cosigned.
-    fs::write(home.join("vkey"), ledger["verifier_keys"][0].as_str().unwrap_or_default())?;
+    fs::write(home.join("vkey"), key)?;
     let _ = fs::remove_dir_all(home.join("results"));
     life.must(n, &format!("verify evidence {question} --vkey vkey --out-dir results"))?;
     let mut found = Vec::new();

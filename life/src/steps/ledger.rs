@@ -1,6 +1,7 @@
 //! Steps that every ledger has: its birth, writes, access, keys, restarts.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 
 use scribe_oracle::Rule;
 
@@ -14,6 +15,7 @@ use crate::states::State;
 
 pub const SMALL_SEGMENT_BYTES: u64 = 16 << 10;
 const REAL_SEGMENT_BYTES: u64 = 64 << 20;
+const ARCHIVE_KEY: &str = "Ehl0Z1Xw7v3mQ9cJkq0b8sT5nYf2uRaD6oLpV4xWi/M=\n";
 
 impl Life<'_> {
     /// Runs what creates a ledger. Only that gets the hidden setting: other nodes must take the size from the ledger.
@@ -36,6 +38,13 @@ pub fn begin(life: &mut Life<'_>, birth: Birth) -> Done {
     if birth.first {
         life.settings.insert("archive_first", "true".to_owned());
     }
+    if birth.encrypted {
+        let path = life.dir.join("archive.key");
+        fs::write(&path, ARCHIVE_KEY)?;
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o600))?;
+        life.settings.insert("archive_key_file", path.display().to_string());
+        life.store.is_encrypted = true;
+    }
     let n = life.new_node()?;
     life.nodes[n].role = Role::Voter;
     if let Some(release) = life.setup.release.clone().filter(|_| birth.old) {
@@ -44,6 +53,7 @@ pub fn begin(life: &mut Life<'_>, birth: Birth) -> Done {
     }
     life.create(n, |life| life.start(&[n]))?;
     life.put(n, 10, "published")?;
+    life.confide()?;
     life.back_up_keys(n)?;
     life.settle()
 }

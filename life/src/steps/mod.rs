@@ -2,6 +2,7 @@
 
 mod archive;
 mod cluster;
+mod erasure;
 pub mod events;
 pub mod ledger;
 mod restore;
@@ -49,6 +50,15 @@ pub static STEPS: &[Step] = &[
     step("drop-index", 1, &[Indexed], &[AllLost], events::drop_index),
     step("find", 5, &[Indexed], &[AllLost], events::find),
     step("evidence", 7, &[Indexed], &[AllLost], events::evidence),
+    step("confide", 2, &[], &[AllLost], erasure::confide),
+    step("erase-key", 4, &[], &[AllLost, Release], erasure::key),
+    step("erase-version", 4, &[], &[AllLost, Release], erasure::version),
+    step("erase-prefix", 6, &[], &[AllLost, Release], erasure::by_prefix),
+    step("erase-found", 6, &[Indexed], &[AllLost], erasure::found),
+    step("erase-too-early", 6, &[Mixed], &[], erasure::too_early),
+    step("hold", 2, &[], &[AllLost, Release], erasure::hold),
+    step("erase-again", 1, &[], &[AllLost, Release], erasure::again),
+    step("erase-old-copy", 2, &[Archived], &[AllLost, Release], erasure::old_copy),
     step("grow", 6, &[One], &[], cluster::grow),
     step("transfer", 2, &[Three], &[], cluster::transfer),
     step("stop-member", 5, &[Three], &[Lagging, DiskLost], cluster::stop_member),

@@ -20,6 +20,8 @@ const HINTS_MAX: usize = 8;
 pub struct Way {
     /// How many of the old ledger's entries it must have.
     pub promised: u64,
+    /// Erasures below this size hold, also if their entries are cut off.
+    pub erased_below: u64,
     /// What the last command has told the operator to do.
     pub advice: Option<String>,
     /// Whether the ledger had more entries.
@@ -92,7 +94,8 @@ fn fetch(life: &mut Life<'_>, n: usize, mut at: Option<u64>, trust: bool) -> Don
         let ran = life.run(n, &line)?;
         let whole = life.promised_size();
         let (least, most) = at.map_or((whole, u64::MAX), |at| (at.min(whole), at));
-        let mut way = Way { promised: least, cut: at.is_some(), ..Way::default() };
+        let erased_below = if life.store.damage.is_none() { whole } else { 0 };
+        let mut way = Way { promised: least, erased_below, cut: at.is_some(), ..Way::default() };
         if let Some((size, root)) = restored(&ran.out).filter(|_| ran.ok) {
             life.chronicle.reported("restore", size, root, least..=most)?;
             if at.is_none() {
@@ -199,6 +202,7 @@ pub fn go_on(life: &mut Life<'_>, n: usize, mut way: Way) -> Done {
     if way.cut && life.past.contains(&State::Restored) {
         life.past.insert(State::Cut);
     }
+    life.continue_secrets(n, kept, way.erased_below)?;
     life.put(n, 10, "published")?;
     life.settle()?;
     life.back_up_keys(n)?;

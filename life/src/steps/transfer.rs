@@ -9,6 +9,7 @@ use super::restore::{Way, destroy_voters, go_on};
 use crate::judge::hash;
 use crate::life::{Done, Life};
 use crate::node::Role;
+use crate::secrets::Fate;
 use crate::states::State;
 
 const IMPORT: &str = "import ../export.ndjson --data-dir data --key-dir keys";
@@ -16,6 +17,11 @@ const IMPORT: &str = "import ../export.ndjson --data-dir data --key-dir keys";
 /// Judges the last line of the export that was just made. Returns its tree size.
 pub fn judge_export(life: &mut Life<'_>) -> Done<u64> {
     let text = fs::read_to_string(life.dir.join("export.ndjson"))?;
+    let erased = life.secrets.all.iter().filter(|secret| secret.fate != Fate::Kept);
+    if let Some(marker) = erased.map(|secret| &secret.marker).find(|marker| text.contains(*marker))
+    {
+        return Err(Rule::Erased.breach("an export has an erased value", marker).into());
+    }
     let last = text.trim_end().rsplit_once('\n').unwrap_or_default().1;
     let end: Value = serde_json::from_str(last).unwrap_or_default();
     let root = hash(&end["root_hash"])
@@ -26,7 +32,7 @@ pub fn judge_export(life: &mut Life<'_>) -> Done<u64> {
 }
 
 /// Writes through one node, and exports through another at once.
-fn make_export(life: &mut Life<'_>) -> Done<u64> {
+pub fn make_export(life: &mut Life<'_>) -> Done<u64> {
     let (writer, n) = (life.any_running(), life.any_running());
     life.put(writer, 10, "appended")?;
     let line = "export --out ../export.ndjson";
@@ -48,14 +54,21 @@ pub fn export(life: &mut Life<'_>) -> Done {
 
 /// All disks are lost, and the ledger continues from an export.
 pub fn import(life: &mut Life<'_>) -> Done {
-    let size = make_export(life)?;
+    let (size, with_keys) = (make_export(life)?, life.one_in(2));
+    continue_from_export(life, size, with_keys)
+}
+
+/// Imports the last export, which has `size` entries.
+pub fn continue_from_export(life: &mut Life<'_>, size: u64, with_keys: bool) -> Done {
     destroy_voters(life);
+    // An export has no idempotency keys.
+    life.secrets.all.iter_mut().for_each(|secret| secret.request = None);
     if life.is(State::Archived) {
         life.new_archive()?;
     }
     life.settings.remove("archive_keep");
     let n = life.new_node()?;
-    match life.one_in(2) {
+    match with_keys {
         true => life.fetch_keys(n, ".key")?,
         false => life.newest = None,
     }

@@ -45,6 +45,7 @@ pub struct Store {
     proxy: Option<Proxy>,
     outage: Option<Outage>,
     pub damage: Option<Damage>,
+    pub is_encrypted: bool,
 }
 
 impl Store {
@@ -52,8 +53,16 @@ impl Store {
     pub fn open(dir: &Path, s3: bool, server: Option<SocketAddr>) -> io::Result<Self> {
         let name = dir.file_name().unwrap_or_default().display().to_string();
         let (dir, server) = (dir.to_owned(), server.filter(|_| s3));
-        let mut store =
-            Self { dir, name, places: 0, server, proxy: None, outage: None, damage: None };
+        let mut store = Self {
+            dir,
+            name,
+            places: 0,
+            server,
+            proxy: None,
+            outage: None,
+            damage: None,
+            is_encrypted: false,
+        };
         store.proxy = s3.then(|| Proxy::start(store.objects())).transpose()?;
         store.new_place()?;
         Ok(store)
@@ -154,7 +163,18 @@ impl Store {
         }
     }
 
-    /// Puts back the saved bytes that the archive lacks. A leader may have sent some of them again, in other pieces.
+    /// An encrypted piece has a head, and a tag for each chunk.
+    fn plain_length(&self, length: usize) -> usize {
+        let chunks = length.saturating_sub(60);
+        if self.is_encrypted {
+            chunks.saturating_sub(16 * (chunks / (16 * 1_024 + 16) + 1))
+        } else {
+            length
+        }
+    }
+
+    /// Puts back the saved bytes that the archive lacks. A leader may have sent some of them again, in other pieces. Then
+    /// it must send the rest of an encrypted piece, too.
     pub fn put_back(&self, damage: &Damage) -> io::Result<()> {
         let objects = self.objects();
         let split = |name: &str| {
@@ -166,13 +186,16 @@ impl Store {
                 objects.put(name, bytes)?;
                 continue;
             };
-            let (mut at, end) = (first, first + bytes.len());
+            let (mut at, end) = (first, first + self.plain_length(bytes.len()));
             let pieces = objects.list(&segment)?.into_iter();
-            let pieces =
-                pieces.filter_map(|(name, length)| Some((split(&name)?.1, length as usize)));
+            let pieces = pieces.filter_map(|(name, length)| {
+                Some((split(&name)?.1, self.plain_length(length as usize)))
+            });
             for (offset, length) in pieces.chain([(end, 0)]) {
                 let gap_end = offset.min(end);
-                if at < gap_end {
+                if (at, gap_end) == (first, end) {
+                    objects.put(name, bytes)?;
+                } else if at < gap_end && !self.is_encrypted {
                     objects
                         .put(&format!("{segment}{at:010}"), &bytes[at - first..gap_end - first])?;
                 }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{Condvar, Mutex};
 use percent_encoding::percent_decode_str;
+use scribe_proof::sha256;
 
 use super::Outage;
 use super::objects::{BUCKET, Objects, WAIT};
@@ -22,7 +23,7 @@ struct Shared {
     outage: Mutex<Option<Outage>>,
     changed: Condvar,
     requests: AtomicU64,
-    /// Makes "create if absent" one step.
+    /// Makes a put and its condition one step.
     writing: Mutex<()>,
     stopped: AtomicBool,
 }
@@ -132,14 +133,17 @@ impl Shared {
             decode(path.trim_start_matches('/').trim_start_matches(BUCKET).trim_start_matches('/'));
         let parameter =
             |name: &str| query.split('&').find_map(|pair| pair.strip_prefix(name)).map(decode);
+        let _writing = (method == "PUT").then(|| self.writing.lock());
+        let found = self.objects.get(&name);
+        let tag = format!("\"{}\"", sha256(found.as_deref().unwrap_or_default()));
         let success = |line: &str| {
             Message::new(line)
-                .with("etag", "\"1\"")
+                .with("etag", &tag)
                 .with("last-modified", "Thu, 01 Jan 2026 00:00:00 GMT")
         };
         if method == "PUT" {
-            let _writing = self.writing.lock();
-            if request.header("if-none-match").is_some() && self.objects.get(&name).is_ok() {
+            let is_other = request.header("if-match").is_some_and(|seen| seen != tag);
+            if is_other || (request.header("if-none-match").is_some() && found.is_ok()) {
                 return Ok(refusal(412, "PreconditionFailed"));
             }
             self.objects.put(&name, &request.body)?;
@@ -156,7 +160,7 @@ impl Shared {
             }
             return Ok(success("200 OK").with_body(list + "</ListBucketResult>"));
         }
-        let Ok(bytes) = self.objects.get(&name) else { return Ok(refusal(404, "NoSuchKey")) };
+        let Ok(bytes) = found else { return Ok(refusal(404, "NoSuchKey")) };
         let range =
             request.header("range").and_then(|range| range.strip_prefix("bytes=")?.split_once('-'));
         let Some((first, last)) = range else { return Ok(success("200 OK").with_body(bytes)) };
