@@ -59,6 +59,11 @@ search *arguments:
     cargo build --release
     benches/search target/release/scribe {{arguments}}
 
+# One person's 1,000 events erased among ten million, and a ledger with 100,000 erasures beside one without; see --help
+erasure *arguments:
+    cargo build --release
+    benches/erasure target/release/scribe {{arguments}}
+
 # The leader killed many times under load, rolling restarts, the pool: real processes of a release build, with figures
 failover rounds="50":
     cargo build --release
