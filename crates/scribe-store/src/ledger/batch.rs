@@ -266,8 +266,7 @@ impl Batch {
 
     /// [`leaf`](Self::leaf), borrowed.
     pub fn leaf_bytes(&self, position: usize) -> Option<&[u8]> {
-        let range = range_of(&self.public, 0, self.count, position)?;
-        self.public.get(range)
+        leaf_in(&self.public, self.count, position)
     }
 
     /// The opening at this place; `None` for a system entry, an erased entry, or beyond the last.
@@ -334,6 +333,11 @@ impl<'a> Opening<'a> {
             rest.split_at_checked(u16::from_be_bytes(*metadata_length).into())?;
         Some(Self { salt, metadata, value })
     }
+}
+
+/// The encoded leaf at a place of a public part with `count` leaves.
+pub(crate) fn leaf_in(public: &[u8], count: usize, position: usize) -> Option<&[u8]> {
+    public.get(range_of(public, 0, count, position)?)
 }
 
 fn read_u32(bytes: &[u8], at: usize) -> Option<u32> {

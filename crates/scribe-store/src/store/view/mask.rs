@@ -3,14 +3,14 @@
 //! The entries of sealed segments are in the key index, so a start reads no segment for them.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use parking_lot::RwLock;
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::{Leaf, LeafKind};
+use scribe_proof::leaf::LeafKind;
 use tokio::sync::watch;
 
+use super::mask_table::fold_into;
 use super::types::Entry;
 use super::{Store, View};
 use crate::ledger::erasures::Erasures;
@@ -19,63 +19,6 @@ use crate::ledger::level::Feature;
 use crate::store::damage::CheckError;
 use crate::store::segment::erased::filter_frame;
 use crate::store::segment::reader::PlacedFrame;
-
-/// Never take the lock of the view while `folded` is held.
-#[derive(Debug)]
-pub(crate) struct Mask {
-    folded: RwLock<Erasures>,
-    /// Unset while the key index lacks segments that may have erasures.
-    is_known: AtomicBool,
-    /// Saves the reads of a ledger without erasures the lock.
-    is_used: AtomicBool,
-    /// The erasures among so many leaves are carried out in the files of this node.
-    pub(crate) carried_out: AtomicU64,
-    changed: watch::Sender<()>,
-}
-
-impl Default for Mask {
-    fn default() -> Self {
-        Self {
-            folded: RwLock::default(),
-            is_known: AtomicBool::new(true),
-            is_used: AtomicBool::new(false),
-            carried_out: AtomicU64::new(0),
-            changed: watch::Sender::new(()),
-        }
-    }
-}
-
-impl Mask {
-    /// Adds erasure entries, and ignores those that it has.
-    pub(crate) fn fold(&self, leaves: &[(LeafIndex, Bytes)]) {
-        if !leaves.is_empty() {
-            fold_into(&mut self.folded.write(), leaves);
-            self.is_used.store(true, Ordering::Release);
-            self.changed.send_replace(());
-        }
-    }
-
-    pub(crate) fn read<T>(&self, read: impl FnOnce(&Erasures) -> T) -> io::Result<T> {
-        match self.is_known.load(Ordering::Acquire) {
-            true => Ok(read(&self.folded.read())),
-            false => Err(io::Error::new(
-                // As for an archive that is away: no damage, and a later attempt may work.
-                io::ErrorKind::HostUnreachable,
-                "the key index is being rebuilt, so this node does not know which values are erased",
-            )),
-        }
-    }
-
-    fn is_idle(&self) -> bool {
-        !self.is_used.load(Ordering::Acquire)
-    }
-}
-
-fn fold_into(erasures: &mut Erasures, leaves: &[(LeafIndex, Bytes)]) {
-    for (index, leaf) in leaves {
-        Leaf::parse(leaf).iter().for_each(|leaf| erasures.fold(*index, leaf));
-    }
-}
 
 impl View {
     /// Removes the opening of an erased entry. Each entry that leaves the store passes here.

@@ -9,6 +9,7 @@ pub mod entry;
 pub mod index;
 mod key_filter;
 mod mask;
+mod mask_table;
 mod open;
 pub mod open_segment;
 pub mod options;
@@ -39,9 +40,8 @@ use tokio::sync::{Semaphore, watch};
 
 use self::applier::Applier;
 use self::cache::Caches;
-use self::entry::slice_of;
 use self::index::KeyIndex;
-use self::mask::Mask;
+use self::mask_table::Mask;
 use self::open_segment::{OpenSegment, SealJob};
 use self::tree::TreeFiles;
 use self::types::KeyEntries;
@@ -51,6 +51,7 @@ use super::log::Log;
 use super::order::Sorter;
 use super::segment::frame::{Frame, FramePosition};
 use super::segment::transfer::Transfers;
+use crate::ledger::batch::leaf_in;
 use crate::limits;
 use crate::world::worker::{Bell, Worker};
 
@@ -341,10 +342,10 @@ fn erasures_in(frame: &Frame, effects: &Effects) -> Vec<(LeafIndex, Bytes)> {
     let Effects::Entries(leaves, _) = effects else { return Vec::new() };
     let apart = leaves.iter().enumerate().filter(|(_, leaf)| leaf.key.is_none());
     let erasure = |(slot, _)| {
-        let leaf = slice_of(&frame.public, 0, leaves.len(), slot as u16)?;
-        let is_erasure = Leaf::parse(&leaf).ok()?.system_kind() == Some(SystemKind::Erasure);
+        let leaf = leaf_in(&frame.public, leaves.len(), slot)?;
+        let is_erasure = Leaf::parse(leaf).ok()?.system_kind() == Some(SystemKind::Erasure);
         let index = LeafIndex::new(frame.first_leaf.get() + slot as u64);
-        is_erasure.then(|| (index, Bytes::copy_from_slice(&leaf)))
+        is_erasure.then(|| (index, Bytes::copy_from_slice(leaf)))
     };
     apart.filter_map(erasure).collect()
 }

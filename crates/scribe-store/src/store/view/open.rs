@@ -11,7 +11,7 @@ use tokio::sync::{Semaphore, watch};
 
 use super::applier::Applier;
 use super::cache::Caches;
-use super::mask::Mask;
+use super::mask_table::Mask;
 use super::options::{OpenReport, StoreOptions};
 use super::tree::TreeFiles;
 use super::types::{Applied, applied_at_end};

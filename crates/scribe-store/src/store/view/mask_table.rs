@@ -1,0 +1,69 @@
+//! What the mask looks up: the applied erasure entries, for many readers.
+
+use std::io;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use bytes::Bytes;
+use parking_lot::RwLock;
+use scribe_proof::index::LeafIndex;
+use scribe_proof::leaf::Leaf;
+use tokio::sync::watch;
+
+use crate::ledger::erasures::Erasures;
+
+/// Never take the lock of the view while `folded` is held.
+#[derive(Debug)]
+pub(crate) struct Mask {
+    pub(super) folded: RwLock<Erasures>,
+    /// Unset while the key index lacks segments that may have erasures.
+    pub(super) is_known: AtomicBool,
+    /// Saves the reads of a ledger without erasures the lock.
+    pub(super) is_used: AtomicBool,
+    /// The erasures among so many leaves are carried out in the files of this node.
+    pub(crate) carried_out: AtomicU64,
+    pub(super) changed: watch::Sender<()>,
+}
+
+impl Default for Mask {
+    fn default() -> Self {
+        Self {
+            pub(super) folded: RwLock::default(),
+            is_known: AtomicBool::new(true),
+            is_used: AtomicBool::new(false),
+            carried_out: AtomicU64::new(0),
+            changed: watch::Sender::new(()),
+        }
+    }
+}
+
+impl Mask {
+    /// Adds erasure entries, and ignores those that it has.
+    pub(crate) fn fold(&self, leaves: &[(LeafIndex, Bytes)]) {
+        if !leaves.is_empty() {
+            fold_into(&mut self.folded.write(), leaves);
+            self.is_used.store(true, Ordering::Release);
+            self.changed.send_replace(());
+        }
+    }
+
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&Erasures) -> T) -> io::Result<T> {
+        match self.is_known.load(Ordering::Acquire) {
+            true => Ok(read(&self.folded.read())),
+            false => Err(io::Error::new(
+                // As for an archive that is away: no damage, and a later attempt may work.
+                io::ErrorKind::HostUnreachable,
+                "the key index is being rebuilt, so this node does not know which values are erased",
+            )),
+        }
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        !self.is_used.load(Ordering::Acquire)
+    }
+}
+
+pub(super) fn fold_into(erasures: &mut Erasures, leaves: &[(LeafIndex, Bytes)]) {
+    for (index, leaf) in leaves {
+        Leaf::parse(leaf).iter().for_each(|leaf| erasures.fold(*index, leaf));
+    }
+}
