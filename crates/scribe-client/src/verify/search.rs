@@ -161,7 +161,14 @@ impl FindRequest<'_> {
             .verifying
             .prove(told.iter().map(|(key, index, _)| (&key[..], *index)).collect())
             .await?;
-        let checked = proved.into_iter().zip(told).map(|(proved, (_, index, told))| {
+        let mut left = Vec::new();
+        for (proved, told) in proved.into_iter().zip(told) {
+            // A result that was erased between the page and its receipt is none any more.
+            if self.verifying.erasure_of(&proved.0).await?.is_none() {
+                left.push((proved, told));
+            }
+        }
+        let checked = left.into_iter().map(|(proved, (_, index, told))| {
             let version = open(proved, Bytes::from(told))?;
             let fields = field::read(&version.value, &path, time.as_ref())
                 .filter(|fields| fields.text == *value);

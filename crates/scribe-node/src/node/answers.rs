@@ -236,7 +236,7 @@ impl Node {
     /// Forgets the sorted runs, because one of them is damaged.
     pub(super) fn sort_again(&self, subject: &Subject, reason: &str) -> ReadError {
         self.inner.proved_states.lock().remove(&subject.id());
-        subject.sorter(&self.inner.store).forget();
+        subject.forget(&self.inner.store);
         wrong(reason)
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use scribe_proof::answer::Version;
-use scribe_proof::evidence::{Asked, Line, without_checkpoint};
+use scribe_proof::evidence::{Asked, Line, without_checkpoint, write_erased};
 use scribe_proof::field_index::{IndexState, Place};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, KEY_LENGTH_MAX, Leaf, LeafKind};
@@ -24,6 +24,8 @@ const STATES_SHOWN_MAX: usize = 64;
 const STATES_IN_A_ROW_MAX: usize = 40;
 /// A state is made only for its time if the last one is older than this. Else readers alone would append for ever.
 const STATE_AGE_MS: u64 = 60_000;
+/// How often a part is written again because no checkpoint has the erasure of one of its values.
+const ERASURE_WAITS_MAX: usize = 8;
 /// How long a part waits for the outside witnesses to cosign a new state.
 const WITNESS_WAIT: Duration = Duration::from_secs(2);
 
@@ -123,6 +125,12 @@ struct Writer {
 impl Writer {
     /// Writes a proof, after its checkpoint if that is another one than the last.
     fn write(&mut self, under: &Published, line: &Line<'_>) -> Result<(), ReadError> {
+        self.go_under(under)?;
+        line.write(&mut self.text);
+        Ok(())
+    }
+
+    fn go_under(&mut self, under: &Published) -> Result<(), ReadError> {
         let Cursor { current, largest, .. } = &mut self.cursor;
         if under.size != *current {
             let proof = match largest.is_empty() {
@@ -134,7 +142,6 @@ impl Writer {
             Line::Checkpoint(under.note.as_str().into(), proof).write(&mut self.text);
             (*current, *largest) = (under.size, under.size.max(*largest));
         }
-        line.write(&mut self.text);
         Ok(())
     }
 
@@ -152,12 +159,35 @@ impl Writer {
         entry: &Entry,
         with_value: bool,
     ) -> Result<(), ReadError> {
+        if let Some(by) = entry.erased_by.filter(|_| with_value) {
+            return self.erased(under, entry, by);
+        }
         let (receipt, value) = (self.node.receipt(entry, under)?, entry.value());
         let text = if with_value { receipt.to_text() } else { receipt.redacted().to_text() };
         self.write(
             under,
             &Line::Entry(without_checkpoint(&text).into(), with_value.then_some(value[..].into())),
         )
+    }
+
+    /// Fails with [`ReadError::Erased`] if no checkpoint has the erase entry yet.
+    fn erased(&mut self, under: &Published, entry: &Entry, by: LeafIndex) -> Result<(), ReadError> {
+        let newer;
+        let under = if under.size.contains(by) {
+            under
+        } else {
+            newer = self.node.checkpoint_covering(by.tree_size());
+            newer.as_deref().ok_or(ReadError::Erased { index: entry.index, by })?
+        };
+        let erasure = self
+            .node
+            .entry(by)?
+            .ok_or_else(|| ReadError::Damaged(format!("entry {by} is missing")))?;
+        let put = self.node.receipt(entry, under)?.redacted().to_text();
+        let erasure = self.node.receipt(&erasure, under)?.to_text();
+        self.go_under(under)?;
+        write_erased(without_checkpoint(&put), without_checkpoint(&erasure), &mut self.text);
+        Ok(())
     }
 
     /// Writes a page of a search. `keys` is a state of the keys if only current versions are wanted.
@@ -309,8 +339,20 @@ impl Node {
             )
             .into());
         }
-        Ok(twice(|| self.evidence_part(request, subject, searching.clone(), cursor.clone()))
-            .await?)
+        let unavailable = |reason: String| SearchError::Read(ReadError::Unavailable(reason));
+        for _ in 0..ERASURE_WAITS_MAX {
+            match twice(|| self.evidence_part(request, subject, searching.clone(), cursor.clone()))
+                .await
+            {
+                Err(ReadError::Erased { by, .. }) => {
+                    self.publish(by.tree_size())
+                        .await
+                        .map_err(|error| unavailable(error.to_string()))?;
+                }
+                part => return Ok(part?),
+            }
+        }
+        Err(unavailable("values of this part are being erased".to_owned()))
     }
 
     async fn evidence_part(

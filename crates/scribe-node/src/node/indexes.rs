@@ -121,18 +121,10 @@ impl Node {
         Ok(Some(index))
     }
 
-    /// Removes from the field indexes what the erase entries from leaf `from` up to `below` cover.
-    pub(super) async fn erase_in_indexes(
-        &self,
-        _from: TreeSize,
-        _below: TreeSize,
-    ) -> std::io::Result<()> {
-        for index in self.sorting().fields().await?.into_iter().filter_map(|subject| subject.field)
-        {
-            crate::world::blocking::run(move || index.sorter.forget())
-                .await
-                .map_err(std::io::Error::other)?;
-        }
+    /// Removes from the field indexes what the erase entries below `below` cover. Each run knows where it must begin.
+    pub(super) async fn erase_in_indexes(&self, below: TreeSize) -> std::io::Result<()> {
+        self.sorting().erase(below).await?;
+        self.close_old_states();
         Ok(())
     }
 

@@ -13,7 +13,7 @@ use scribe_proof::{Search, SearchAnswer};
 use super::answers::{ProvedState, twice};
 use super::{Entry, Node, ReadError};
 use crate::limits;
-use crate::publisher::sorting::Subject;
+use crate::publisher::sorting::{BEING_BUILT, Subject};
 use crate::store::fields::FieldIndex;
 use crate::store::order::Sorted;
 use crate::world::blocking;
@@ -35,6 +35,13 @@ pub enum SearchError {
     /// The read failed.
     #[error(transparent)]
     Read(#[from] ReadError),
+}
+
+impl SearchError {
+    /// Whether this node, or too many voters, still build the index.
+    pub fn is_building(&self) -> bool {
+        matches!(self, SearchError::Read(ReadError::Unavailable(why)) if why.contains(BEING_BUILT))
+    }
 }
 
 /// Which part of a search's results is wanted.
@@ -93,6 +100,7 @@ pub struct Chart {
 
 /// The matches of one page, with their entries.
 pub(super) struct Loaded {
+    /// An entry is erased here if the erasure is newer than the runs.
     pub(super) matches: Vec<(FieldRecord, Entry)>,
     /// The places that the page covers.
     pub(super) page: Range<Place>,
@@ -223,6 +231,7 @@ impl Node {
     }
 
     async fn field_runs(&self, subject: &Subject, size: TreeSize) -> Result<Sorted, ReadError> {
+        let size = subject.after_erasures(&self.inner.store, size)?;
         let sorted =
             tokio::time::timeout(BUILD_WAIT, self.sorting().sorted_covering(subject, size)).await;
         sorted.unwrap_or_else(|_| Err(subject.progress(size))).map_err(ReadError::Unavailable)
@@ -233,6 +242,8 @@ impl Node {
         subject: &Subject,
         size: TreeSize,
     ) -> Result<Arc<ProvedState>, ReadError> {
+        // An older state would show what the field of an erased value was.
+        let size = subject.after_erasures(&self.inner.store, size)?;
         // Else a build would take the time that the caller has for the state.
         if self.sorting().expect_near(subject, size).is_err() {
             self.inner.publisher.wake_voters(subject);
@@ -266,9 +277,12 @@ impl Node {
     ) -> Result<Found, ReadError> {
         let Searching { subject, index, search, tag, places } = searching;
         let Loaded { matches, page } = self.load_matches(searching, sorted, at, paging.limit)?;
-        let mut entries = Vec::new();
+        let (mut entries, mut erased) = (Vec::new(), 0);
         for (record, entry) in matches {
-            if paging.all || self.find_version(entry.parsed()?.key, None, at)? == Some(entry.index)
+            if entry.erased_by.is_some() {
+                erased += 1;
+            } else if paging.all
+                || self.find_version(entry.parsed()?.key, None, at)? == Some(entry.index)
             {
                 entries.push((entry, record.place.time_ms));
             }
@@ -280,9 +294,9 @@ impl Node {
             entries,
             next: Some(page.end).filter(|end| *end < places.end),
             at,
-            matches: sorted.count(*tag, &search.places()).map_err(damaged)?,
+            matches: sorted.count(*tag, &search.places()).map_err(damaged)?.saturating_sub(erased),
             unreadable: sorted.count(UNREADABLE, &later).map_err(damaged)?,
-            erased: sorted.count(ERASED, &later).map_err(damaged)?,
+            erased: sorted.count(ERASED, &later).map_err(damaged)? + erased,
             chart: chart(sorted, *tag, search, paging.bars).map_err(damaged)?,
         })
     }
@@ -320,8 +334,14 @@ impl Node {
                 break;
             }
             // A run may be wrong, so no match leaves unchecked.
+            let is_erased_since = |entry: &Entry| {
+                entry.erased_by.is_some_and(|by| !sorted.state.covered.contains(by))
+            };
             match self.entry(record.place.index)? {
-                Some(entry) if searching.index.record_of(&entry)? == Some(record) => {
+                Some(entry)
+                    if is_erased_since(&entry)
+                        || searching.index.record_of(&entry)? == Some(record) =>
+                {
                     budget.spend(&entry);
                     matches.push((record, entry));
                 }

@@ -12,9 +12,12 @@ use tokio::time::Instant;
 use crate::limits;
 use crate::store::Store;
 use crate::store::fields::{Declared, FieldIndex, FieldIndexes};
-use crate::store::order::{Leaves, Sorted, Sorter};
+use crate::store::order::{Leaves, Sorted, Sorter, Superseded};
 use crate::world::background::Background;
 use crate::world::blocking;
+
+/// In each reason that says that a node builds an index. Reasons travel between nodes as text. The console reads it, too.
+pub(crate) const BEING_BUILT: &str = "is being built:";
 
 /// What a state is of: the keys, or a field index. Cheap to clone.
 #[derive(Debug, Clone, Default)]
@@ -32,6 +35,8 @@ struct Work {
     used: Mutex<Option<Instant>>,
     /// Why the last sort failed, if it did. Its caller may have given up before.
     problem: Mutex<Option<String>>,
+    /// The size and the body of the newest index state that was computed. After an erasure, that cannot be done again.
+    newest: Mutex<(TreeSize, Vec<u8>)>,
 }
 
 /// A state as this node has computed it.
@@ -77,6 +82,23 @@ impl Subject {
         self.work.problem.lock().clone()
     }
 
+    /// Whether this is the body of the newest index state that this node has computed.
+    pub(crate) fn has_computed(&self, body: &[u8]) -> bool {
+        self.work.newest.lock().1 == body
+    }
+
+    /// Forgets the runs and what came of them, because one was wrong. Waits for the disk.
+    pub(crate) fn forget(&self, store: &Store) {
+        self.sorter(store).forget();
+        *self.work.newest.lock() = Default::default();
+    }
+
+    /// At least `size`, and so much that a state of it has no record of a value that is erased now.
+    pub(crate) fn after_erasures(&self, store: &Store, size: TreeSize) -> io::Result<TreeSize> {
+        let Some(index) = &self.field else { return Ok(size) };
+        Ok(size.max(index.edition(store, store.applied_size())?))
+    }
+
     /// The time since a caller last got a state, here or on the leader. `None` if none has since this node started.
     pub(crate) fn unused_for(&self) -> Option<Duration> {
         self.work.used.lock().map(|used| used.elapsed())
@@ -97,7 +119,7 @@ impl Subject {
             (&index.rule.field, &index.rule.prefix, index.read_size().min(size));
         let failed = self.problem().map(|problem| format!("; the last attempt failed: {problem}"));
         format!(
-            "the index of {field} below {prefix} is being built: {done} of {size} entries{}",
+            "the index of {field} below {prefix} {BEING_BUILT} {done} of {size} entries{}",
             failed.unwrap_or_default()
         )
     }
@@ -173,7 +195,7 @@ impl Sorting {
             return Ok(sorted);
         }
         let sorting = Arc::clone(&subject.work.sorting).lock_owned().await;
-        self.sort(subject, covered, sorting).await.inspect(|_| subject.was_used())
+        self.sort(subject, Some(covered), sorting).await.inspect(|_| subject.was_used())
     }
 
     /// The runs of at least `size` leaves. Callers that wait together share one sort.
@@ -190,7 +212,7 @@ impl Sorting {
         let sorting = Arc::clone(&subject.work.sorting).lock_owned().await;
         match kept() {
             Some(sorted) => Ok(sorted),
-            None => self.sort(subject, self.store.applied_size(), sorting).await,
+            None => self.sort(subject, None, sorting).await,
         }
     }
 
@@ -198,9 +220,7 @@ impl Sorting {
     pub(crate) fn begin(self: &Arc<Self>, subject: &Subject) {
         if let Ok(sorting) = Arc::clone(&subject.work.sorting).try_lock_owned() {
             let (this, subject) = (Arc::clone(self), subject.clone());
-            tokio::spawn(async move {
-                this.sort(&subject, this.store.applied_size(), sorting).await.map(drop)
-            });
+            tokio::spawn(async move { this.sort(&subject, None, sorting).await.map(drop) });
         }
     }
 
@@ -219,17 +239,34 @@ impl Sorting {
         Err(subject.progress(size))
     }
 
+    /// Carries out the erase entries among the first `size` entries in all field indexes.
+    pub(crate) async fn erase(&self, size: TreeSize) -> io::Result<()> {
+        let (declarations, store) = (Arc::clone(&self.declarations), self.store.clone());
+        let erased = blocking::io(move || declarations.erase(&store, size));
+        self.background.run(erased).await.map_err(|error| io::Error::other(error.to_string()))?
+    }
+
+    /// Sorts exactly `covered` leaves, or else all that are applied.
     async fn sort(
         &self,
         subject: &Subject,
-        covered: TreeSize,
+        covered: Option<TreeSize>,
         sorting: tokio::sync::OwnedMutexGuard<()>,
     ) -> Result<Sorted, String> {
         let (store, subject) = (self.store.clone(), subject.clone());
         let sort = blocking::run(move || {
             let _sorting = sorting;
-            let sorted =
-                subject.with_source(&store, |source| subject.sorter(&store).at(covered, source));
+            let sorted = loop {
+                let size = covered.unwrap_or_else(|| store.applied_size());
+                match subject.with_source(&store, |source| subject.sorter(&store).at(size, source))
+                {
+                    Err(error) if !Superseded::is(&error) => break Err(error),
+                    Err(_) if covered.is_none() && size < store.applied_size() => {}
+                    // Nothing is wrong with the index.
+                    Err(superseded) => return Err(superseded.to_string()),
+                    sorted => break sorted,
+                }
+            };
             let sorted = sorted.map_err(|error| match &subject.field {
                 None => format!("the ledger cannot be sorted by key: {error}"),
                 Some(index) => format!(
@@ -261,6 +298,11 @@ impl Sorting {
         let computed = blocking::io(move || {
             Ok(Computed { body: index.state(&store, &sorted)?.to_body(), sorted })
         });
-        computed.await.map_err(|error| error.to_string())
+        let computed = computed.await.map_err(|error| error.to_string())?;
+        let mut newest = subject.work.newest.lock();
+        if newest.0 <= covered {
+            *newest = (covered, computed.body.clone());
+        }
+        Ok(computed)
     }
 }

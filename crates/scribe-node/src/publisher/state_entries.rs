@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::agree::{Agreement, Asks};
 use super::error::PublishError;
-use super::sorting::{Computed, Sorting, Subject};
+use super::sorting::{BEING_BUILT, Computed, Sorting, Subject};
 use super::witnesses::Outside;
 use super::{Published, Publisher, Shared, agree, shown};
 use crate::cluster::messages::{CheckpointMessage, PublishRequest, kind, parts};
@@ -84,14 +84,14 @@ impl Publisher {
                     "{answered} of {voters} voters have sorted the ledger's first {covered} entries"
                 ),
                 Some(index) => format!(
-                    "the index of {} below {} is being built: {answered} of {voters} voters have its first {covered} entries",
+                    "the index of {} below {} {BEING_BUILT} {answered} of {voters} voters have its first {covered} entries",
                     index.rule.field, index.rule.prefix
                 ),
             }),
             Agreement::Outvoted { by, .. } => {
                 let (store, subject) = (shared.store.clone(), subject.clone());
                 // It fails only while the node stops.
-                let _ = blocking::run(move || subject.sorter(&store).forget()).await;
+                let _ = blocking::run(move || subject.forget(&store)).await;
                 Err(format!("the voters {by:?} agree on another state than this node"))
             }
         }
@@ -254,6 +254,9 @@ impl Shared {
         let Some((subject, covered)) = subject_of(&leaf, index, &self.sorting.keys, &fields) else {
             return Ok(Ending::OtherState);
         };
+        if subject.has_computed(leaf.body) {
+            return Ok(Ending::OwnState);
+        }
         // The first sort of a large ledger takes long, and goes on after this. No checkpoint waits for it.
         let own = async {
             self.sorting.expect_near(subject, covered)?;

@@ -14,11 +14,11 @@ use scribe_proof::field_index::{Declaration, FieldRecord, IndexState, Indexes, R
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::INDEX_SUBTYPE;
 
-use super::order::{Leaves, Sorted, Sorter, TakeLeaf};
+use super::order::{Erasing, Leaves, Sorted, Sorter, TakeLeaf};
 use super::paths::FIELDS_DIR;
 use super::system_entries::system_entries;
 use super::view::Store;
-use super::view::types::Entry;
+use super::view::types::{Covered, Entry};
 use crate::codec::Hex;
 use crate::ledger::level::Feature;
 
@@ -40,7 +40,19 @@ pub struct FieldIndex {
     pub sorter: Sorter,
     /// Where the entries end that were read last.
     read_size: AtomicU64,
+    /// See [`Erasing::scanned_edition`].
+    scanned_edition: AtomicU64,
+    editions: Mutex<Editions>,
     is_dropped: AtomicBool,
+}
+
+/// The erase entries that may concern an index.
+#[derive(Debug, Default)]
+struct Editions {
+    /// The size behind each, ascending.
+    sizes: Vec<TreeSize>,
+    /// Erasure entries from here on were not looked at.
+    next: LeafIndex,
 }
 
 impl FieldIndex {
@@ -59,14 +71,36 @@ impl FieldIndex {
         self.is_dropped.load(Ordering::Relaxed)
     }
 
+    /// The size behind the newest erase entry among the first `size` entries that may concern it; 0 without one. A state
+    /// of fewer entries may have the old record of an erased put. Reads no file.
+    ///
+    /// # Errors
+    /// The erasures are not known now.
+    pub fn edition(&self, store: &Store, size: TreeSize) -> io::Result<TreeSize> {
+        let mut editions = self.editions.lock();
+        store.with_erasures(|erasures| {
+            for logged in erasures.since(editions.next) {
+                if logged.erasure.erases() && logged.erasure.keys.overlaps(&self.rule.keys()) {
+                    editions.sizes.push(logged.index.tree_size());
+                }
+                editions.next = logged.index.next();
+            }
+        })?;
+        let count = editions.sizes.partition_point(|edition| *edition <= size);
+        Ok(editions.sizes[..count].last().copied().unwrap_or_default())
+    }
+
     /// The record of an entry, if the index has one.
     ///
     /// # Errors
-    /// Kind `InvalidData` if the value is missing: it could have any field.
+    /// Kind `InvalidData` if the value is missing, and not erased: it could have any field.
     pub fn record_of(&self, entry: &Entry) -> io::Result<Option<FieldRecord>> {
         let leaf = entry.parsed()?;
         match &entry.private {
             _ if !self.rule.has(&leaf) => Ok(None),
+            _ if entry.erased_by.is_some() => {
+                Ok(Some(FieldRecord::erased(entry.index, leaf.timestamp_ms)))
+            }
             None => entry.clone().with_value().map(|_| None),
             Some(private) => {
                 let fields = self.rule.read(&private.value);
@@ -122,11 +156,32 @@ impl Leaves for Records<'_> {
         for entry in &entries {
             if let Some(record) = self.index.record_of(entry)? {
                 out.extend_from_slice(&record.to_bytes());
+                if let Some(by) = entry.erased_by {
+                    self.index.scanned_edition.fetch_max(by.tree_size().get(), Ordering::Relaxed);
+                }
             }
         }
         let end = entries.last().ok_or_else(|| not_applied(leaves.end))?.index.get() + 1;
         self.index.read_size.store(end, Ordering::Relaxed);
         Ok(end)
+    }
+
+    fn erasing(&self) -> Option<&dyn Erasing> {
+        Some(self)
+    }
+}
+
+impl Erasing for Records<'_> {
+    fn edition(&self, size: TreeSize) -> io::Result<TreeSize> {
+        self.index.edition(self.store, size)
+    }
+
+    fn scanned_edition(&self) -> TreeSize {
+        TreeSize::new(self.index.scanned_edition.load(Ordering::Relaxed))
+    }
+
+    fn covered(&self, editions: Range<TreeSize>) -> io::Result<Covered> {
+        self.store.covered(editions.start, editions.end)
     }
 }
 
@@ -196,6 +251,8 @@ impl FieldIndexes {
                         self.reserve_bytes,
                     ),
                     read_size: AtomicU64::new(0),
+                    scanned_edition: AtomicU64::new(0),
+                    editions: Mutex::default(),
                     is_dropped: AtomicBool::new(false),
                 })
             })
@@ -207,13 +264,31 @@ impl FieldIndexes {
         {
             // First: this ends a build, which the next line would wait for.
             old.is_dropped.store(true, Ordering::Relaxed);
-            old.sorter.forget();
+            old.sorter.close();
         }
         // Crash here: the next start removes the files.
         if let Err(error) = remove_dropped(store, &declared, size) {
             tracing::warn!(%error, "cannot remove the runs of a dropped index");
         }
         Ok(declared)
+    }
+
+    /// Carries out the erase entries among the first `size` entries, which are applied: see [`Sorter::erase`]. No file of
+    /// a dropped index is left either.
+    ///
+    /// # Errors
+    /// As [`Sorter::erase`].
+    pub fn erase(&self, store: &Store, size: TreeSize) -> io::Result<()> {
+        for index in self.read(store)?.iter() {
+            match index.sorter.erase(size, &index.records(store)) {
+                Err(_) if index.is_dropped() => {}
+                erased => erased?,
+            }
+        }
+        // While this is locked, no sort of a dropped index runs.
+        let _folded = self.folded.lock();
+        let (size, declared) = self.known.lock().clone();
+        remove_dropped(store, &declared, size)
     }
 }
 
@@ -240,5 +315,5 @@ fn remove_dropped(store: &Store, declared: &Declared, size: TreeSize) -> io::Res
             disk.remove(&folder.join(found))?;
         }
     }
-    Ok(())
+    disk.sync_dir(&folder)
 }

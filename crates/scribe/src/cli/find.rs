@@ -8,8 +8,8 @@ use serde::Serialize;
 use super::args::ClientArgs;
 use super::common::proved::{ProofArgs, ProvedEntry};
 use super::common::search::{
-    Condition, as_of, counted, open_period, parse_condition, parse_moment, search_of, statement,
-    unless_building,
+    Condition, Waiting, as_of, counted, open_period, parse_condition, parse_moment, search_of,
+    statement,
 };
 use super::output::{Failure, Output, say, show_key, show_time};
 use crate::limits::PAGE_LIMIT_MAX;
@@ -95,11 +95,12 @@ fn print(
 async fn pages(client: &Client, arguments: &Arguments, search: &Search) -> Result<(), Failure> {
     let (most, mut printed) = (arguments.limit.unwrap_or(u64::MAX), 0);
     let mut request = client.find(search).all(arguments.all).limit(most.min(PAGE_LIMIT_MAX as u64));
+    let mut waiting = Waiting::default();
     loop {
         let mut page = match request.send().await {
             Ok(page) => page,
             Err(error) => {
-                unless_building(client, search, error).await?;
+                waiting.unless_building(client, search, error).await?;
                 continue;
             }
         };
@@ -152,10 +153,11 @@ async fn proved(
 ) -> Result<(), Failure> {
     let request = verifying.find(search.clone()).all(arguments.all);
     let request = if arguments.included { request } else { request.complete() };
+    let mut waiting = Waiting::default();
     let found = loop {
         match request.send().await {
             Ok(found) => break found,
-            Err(error) => unless_building(verifying.client(), search, error).await?,
+            Err(error) => waiting.unless_building(verifying.client(), search, error).await?,
         }
     };
     for result in &found.results {

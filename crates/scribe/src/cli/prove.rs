@@ -240,10 +240,10 @@ async fn prove_evidence(
     asked: &Asked,
     path: &Path,
 ) -> Result<(), Failure> {
-    let (draft, proved) = evidence::fetch(client, asked, arguments.at.as_ref(), path).await?;
-    expect_size(client, proved.at.get(), arguments.at.as_ref()).await?;
+    let (draft, fetched) = evidence::fetch(client, asked, arguments.at.as_ref(), path).await?;
+    expect_size(client, fetched.0.at.get(), arguments.at.as_ref()).await?;
     draft.finish()?;
-    evidence::report(&proved, path, arguments.client.output())
+    evidence::report(&fetched, path, arguments.client.output())
 }
 
 /// Fails unless the answer says that it is to this question. `scribe verify` checks the rest.

@@ -23,7 +23,7 @@ use crate::test_ledger::{
 
 /// Runs a command line. Returns all that it printed.
 #[track_caller]
-fn run(place: &Path, line: &str, expected: i32) -> String {
+pub(crate) fn run(place: &Path, line: &str, expected: i32) -> String {
     loop {
         let (code, printed, said) =
             outcome(&mut command(place, &line.split(' ').collect::<Vec<_>>()));
@@ -36,13 +36,13 @@ fn run(place: &Path, line: &str, expected: i32) -> String {
 }
 
 #[track_caller]
-fn says(place: &Path, line: &str, expected: i32, words: &str) {
+pub(crate) fn says(place: &Path, line: &str, expected: i32, words: &str) {
     let said = run(place, line, expected);
     assert!(said.contains(words), "{line}: {said}");
 }
 
 /// A ledger with sealed segments, whose index comes after its events, and whose last entry is an index state.
-async fn indexed() -> (TestLedger, TestServer, String) {
+pub(crate) async fn indexed() -> (TestLedger, TestServer, String) {
     let ledger = TestLedger::start().await;
     let event = |n: usize| match (format!("log/{}", n % 400), n % 50) {
         (_, 0) => delete(&format!("log/{}", n - 397)),

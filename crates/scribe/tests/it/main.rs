@@ -88,6 +88,7 @@ mod released_data;
 mod restore;
 mod rotation;
 mod search;
+mod search_erasure;
 mod secrets;
 mod support;
 mod test_cluster;

@@ -26,17 +26,17 @@ use crate::test_witness::TestWitness;
 const MARCH: u64 = 1_772_323_200_000;
 const DAY: u64 = 86_400_000;
 
-fn event(user: u64, day: u64) -> String {
+pub(crate) fn event(user: u64, day: u64) -> String {
     // The same moment in another zone.
     let (hour, zone) = [("00", "Z"), ("02", "+02:00")][(user + day) as usize % 2];
     json!({"user": {"id": user}, "at": format!("2026-03-{:02}T{hour}:00:00{zone}", day + 1), "day": day}).to_string()
 }
 
-fn of_user(user: u64) -> Search {
+pub(crate) fn of_user(user: u64) -> Search {
     Search::new("e/", "user.id", user.to_string())
 }
 
-async fn add_index(node: &Node) {
+pub(crate) async fn add_index(node: &Node) {
     node.add_index("e/", "user.id", Some("at")).await.unwrap();
 }
 
@@ -70,7 +70,11 @@ fn scan(node: &Node, search: &Search, all: bool, at: u64) -> (Vec<u64>, u64) {
 }
 
 /// Verifies a file whose parts come from these nodes in turn. Returns the results' leaf indexes, and the number of parts.
-async fn evidence(nodes: &[&Node], asked: Asked, policy: &Policy) -> (Proved, Vec<u64>, usize) {
+pub(crate) async fn evidence(
+    nodes: &[&Node],
+    asked: Asked,
+    policy: &Policy,
+) -> (Proved, Vec<u64>, usize) {
     let (mut verifier, mut indexes) = (Verifier::new(policy), Vec::new());
     let mut request = EvidenceRequest::new(asked, Default::default());
     for (count, node) in nodes.iter().cycle().enumerate() {

@@ -110,7 +110,7 @@ impl Node {
                 }
                 self.keep_pace(began, bytes).await;
             }
-            self.erase_in_indexes(from, below).await?;
+            self.erase_in_indexes(below).await?;
             self.slowly(move |node| node.inner.store.files_erased(below)).await?;
         }
         if in_index < below {

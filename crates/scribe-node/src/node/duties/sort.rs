@@ -11,7 +11,7 @@ use scribe_proof::index::LeafIndex;
 
 use crate::node::{Inner, Node};
 use crate::publisher::sorting::Subject;
-use crate::store::order::{Leaves, Merge, Sorter, TakeLeaf};
+use crate::store::order::{Erasing, Leaves, Merge, Sorter, Superseded, TakeLeaf};
 use crate::store::{Applied, Store};
 use crate::world::blocking;
 use tokio::sync::watch;
@@ -65,6 +65,10 @@ impl Leaves for Limited<'_> {
             ));
         }
         self.source.scan_records(leaves, out)
+    }
+
+    fn erasing(&self) -> Option<&dyn Erasing> {
+        self.source.erasing()
     }
 
     fn go_on(&self) -> io::Result<()> {
@@ -152,6 +156,8 @@ async fn keep_up(inner: Weak<Inner>, store: Store, subject: Subject) -> Option<(
                     Node::of(&inner)?.close_old_states();
                     pause = FAILURE_PAUSES.0;
                 }
+                // The erase entry has made the ledger grow, so the next round follows.
+                Err(error) if Superseded::is(&error) => {}
                 Err(error) => {
                     report(&error);
                     next_try = tokio::time::Instant::now() + pause;

@@ -57,6 +57,8 @@ pub(super) fn coming(size: u64, width_min: u64) -> Vec<Coming> {
 #[derive(Debug)]
 pub(super) struct Ahead {
     pub(super) leaves: Range<u64>,
+    /// That of the runs that it is merged from.
+    pub(super) edition: u64,
     /// The name of its file until it is complete.
     pub(super) temporary: String,
     /// Records so far; `u64::MAX` once the merge has ended, also after an error.
@@ -68,9 +70,15 @@ pub(super) struct Ahead {
 
 impl Ahead {
     /// `number` is new each time: a merge that was given up may still have its file.
-    pub(super) fn new(leaves: Range<u64>, number: u64, run: Option<Arc<Run>>) -> Arc<Ahead> {
+    pub(super) fn new(
+        leaves: Range<u64>,
+        edition: u64,
+        number: u64,
+        run: Option<Arc<Run>>,
+    ) -> Arc<Ahead> {
         Arc::new(Ahead {
             leaves,
+            edition,
             temporary: format!("new-{number}"),
             merged: AtomicU64::new(if run.is_some() { u64::MAX } else { 0 }),
             is_given_up: AtomicBool::new(false),

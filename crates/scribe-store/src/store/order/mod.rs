@@ -5,8 +5,10 @@
 //! derived: a missing or damaged file is made again.
 //!
 //! From the first state on, the node keeps up with the ledger, and merges large runs before they are due (`ahead`).
+//! An erasure changes records of a field index (`erase`).
 
 mod ahead;
+mod erase;
 mod file;
 mod matches;
 mod record;
@@ -23,17 +25,18 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Leaf;
 use scribe_proof::order::{MemoryRun, Record, State, runs};
 
 pub use self::ahead::Merge;
 use self::ahead::{Ahead, Coming, coming};
+pub use self::erase::{Erasing, Superseded};
 use self::file::{FileRun, Purpose, RunWriter};
 use self::record::Encoded;
 pub use self::run::Run;
-use self::run::Scan;
+use self::run::{Scan, name, parse_name};
 use crate::limits;
 use crate::store::damage::corrupt;
 use crate::world::disk::Disk;
@@ -76,6 +79,11 @@ pub trait Leaves {
         })?;
         Ok(end)
     }
+
+    /// `None` if no erasure changes its records.
+    fn erasing(&self) -> Option<&dyn Erasing> {
+        None
+    }
 }
 
 /// The runs of a state, oldest first.
@@ -111,6 +119,10 @@ pub struct Sorter {
     sorted_size: AtomicU64,
     /// See [`Sorter::kept_from`].
     kept_from: AtomicU64,
+    /// A state of fewer leaves is [`Superseded`]: runs may reflect erase entries up to here.
+    computable_from: AtomicU64,
+    /// Shared by the merges that run while `kept` is not locked.
+    merging: RwLock<()>,
     /// Whether a caller has ever asked for a state. Until then, writers pay nothing.
     is_used: AtomicBool,
 }
@@ -146,6 +158,8 @@ struct Kept {
     earlier: Vec<Arc<Run>>,
     /// Places for coming runs so far.
     aheads: u64,
+    /// No run has an earlier edition.
+    edition: u64,
 }
 
 impl Kept {
@@ -177,10 +191,16 @@ impl Sorter {
             tracing::warn!(%error, "cannot read the sorted runs; they are made again when needed");
             Default::default()
         });
-        let ahead = others.into_iter().map(|run| Ahead::new(run.leaves.clone(), 0, Some(run)));
+        // They differ after a crash during an erasure.
+        let editions = newest.iter().map(|run| run.edition());
+        let (edition, latest) = (editions.clone().min().unwrap_or(0), editions.max().unwrap_or(0));
+        let ahead = others.into_iter().filter(|run| (run.edition(), latest) == (edition, edition));
+        let ahead = ahead.map(|run| Ahead::new(run.leaves.clone(), edition, 0, Some(run)));
         Sorter {
             is_used: AtomicBool::new(!newest.is_empty()),
             kept_from: AtomicU64::new(0),
+            computable_from: AtomicU64::new(latest),
+            merging: RwLock::default(),
             disk,
             folder,
             sorted_at_once: limits::SORTED_AT_ONCE,
@@ -189,7 +209,7 @@ impl Sorter {
             ahead_min: limits::RUN_AHEAD_MIN,
             reserve_bytes: 0,
             sorted_size: AtomicU64::new(end_of(&newest)),
-            kept: Mutex::new(Kept { newest, ..Kept::default() }),
+            kept: Mutex::new(Kept { newest, edition, ..Kept::default() }),
             ahead: Mutex::new(ahead.collect()),
             last_asked: Mutex::default(),
         }
@@ -199,7 +219,7 @@ impl Sorter {
     /// never call it from an async task.
     ///
     /// # Errors
-    /// Leaves cannot be read, or a run cannot be written.
+    /// Leaves cannot be read, a run cannot be written, or the state is [`Superseded`].
     pub fn at(&self, covered: TreeSize, source: &dyn Leaves) -> io::Result<Sorted> {
         self.is_used.store(true, Ordering::Relaxed);
         self.advance(&mut self.kept.lock(), covered, source, false)
@@ -229,9 +249,10 @@ impl Sorter {
                 || coming(size.get(), self.ahead_min).iter().any(lacks))
     }
 
-    /// The large runs of a state that covers fewer leaves are gone: a new state costs less. Does not block.
+    /// The large runs of a state that covers fewer leaves are gone, or it is [`Superseded`]. Does not block.
     pub fn kept_from(&self) -> TreeSize {
-        TreeSize::new(self.kept_from.load(Ordering::Relaxed))
+        let computable = self.computable_from.load(Ordering::Relaxed);
+        TreeSize::new(self.kept_from.load(Ordering::Relaxed).max(computable))
     }
 
     /// Whether the ledger has grown so fast that a state may have to wait for a large merge. Does not block.
@@ -255,7 +276,7 @@ impl Sorter {
         for Coming { leaves, .. } in coming(size.get(), self.ahead_min) {
             if self.ahead_of(&leaves).is_none() {
                 kept.aheads += 1;
-                let ahead = Ahead::new(leaves, kept.aheads, None);
+                let ahead = Ahead::new(leaves, kept.edition, kept.aheads, None);
                 self.ahead.lock().push(Arc::clone(&ahead));
                 merges.push(Merge { ahead, from: from.clone() });
             }
@@ -268,6 +289,7 @@ impl Sorter {
     /// # Errors
     /// A run cannot be read or written. Kind `Interrupted` if the run is not needed any more.
     pub fn merge_ahead(&self, merge: &Merge, source: &dyn Leaves) -> io::Result<()> {
+        let _merging = self.merging.read();
         self.run_of(&merge.ahead, &merge.from, source).map(drop)
     }
 
@@ -336,11 +358,13 @@ impl Sorter {
     }
 
     /// [`io::ErrorKind::InvalidData`] means that a run cannot be read.
-    fn make(&self, kept: &Kept, covered: TreeSize, source: &dyn Leaves) -> io::Result<Sorted> {
+    fn make(&self, kept: &mut Kept, covered: TreeSize, source: &dyn Leaves) -> io::Result<Sorted> {
+        self.expect_computable(covered, source)?;
+        self.renew(kept, covered, source)?;
         let go_on = |_| source.go_on();
         let mut have = kept.newest.clone();
         while end_of(&have) < covered.get() {
-            have.push(Arc::new(self.sort(end_of(&have)..covered.get(), source)?));
+            have.push(Arc::new(self.sort(end_of(&have)..covered.get(), kept.edition, source)?));
             if have.len() > limits::RUNS_MERGED_MAX {
                 // The shortest neighbours: a long part is not written again and again.
                 let count = limits::RUNS_MERGED_MAX / 2;
@@ -352,6 +376,12 @@ impl Sorter {
                 have.splice(first..first + count, [Arc::new(merged)]);
                 self.remove_all_but(&[kept.all(), have.clone()].concat());
             }
+        }
+        if let Err(superseded) = self.expect_computable(covered, source) {
+            // The next state takes the parts. Else each erasure would begin a long build again.
+            self.sorted_size.store(end_of(&have), Ordering::Relaxed);
+            kept.newest = have;
+            return Err(superseded);
         }
         let mut made: Vec<Arc<Run>> = Vec::new();
         for leaves in runs(covered) {
@@ -384,6 +414,19 @@ impl Sorter {
         self.remove_all_but(&[]);
     }
 
+    /// As [`Sorter::forget`], for a dropped index: no merge that has begun leaves a file afterwards.
+    pub(super) fn close(&self) {
+        let mut kept = self.kept.lock();
+        self.end_merges();
+        self.clear(&mut kept);
+    }
+
+    /// Gives all coming runs up, and waits until their merges write no file any more.
+    fn end_merges(&self) {
+        self.keep_ahead(&[]);
+        drop(self.merging.write());
+    }
+
     fn keep_ahead(&self, coming: &[Coming]) {
         let is_over = |ahead: &mut Arc<Ahead>| coming.iter().all(|run| run.leaves != ahead.leaves);
         self.ahead.lock().extract_if(.., is_over).for_each(|ahead| ahead.give_up());
@@ -391,21 +434,26 @@ impl Sorter {
 
     /// Removes the files of all other runs, except coming ones. Answers that still read such a file have it open.
     fn remove_all_but(&self, kept: &[Arc<Run>]) {
+        // The next call removes a file that stays.
+        let _ = self.try_remove_all_but(kept);
+    }
+
+    /// Tries each file, and returns the first error.
+    fn try_remove_all_but(&self, kept: &[Arc<Run>]) -> io::Result<()> {
         let kept = kept.iter().filter(|run| run.is_file());
-        let mut names: Vec<String> = kept.map(|run| name(&run.leaves)).collect();
+        let mut names: Vec<String> = kept.map(|run| run.name()).collect();
         for ahead in self.ahead.lock().iter() {
-            names.extend([name(&ahead.leaves), ahead.temporary.clone()]);
+            names.extend([name(&ahead.leaves, ahead.edition), ahead.temporary.clone()]);
         }
-        for found in self.folder.list(&*self.disk).unwrap_or_default() {
-            if !names.contains(&found) {
-                // The next call removes a file that stays.
-                let _ = self.disk.remove(&self.folder.path(&found));
-            }
+        let mut removed = Ok(());
+        for found in self.folder.list(&*self.disk)?.iter().filter(|found| !names.contains(found)) {
+            removed = removed.and(self.disk.remove(&self.folder.path(found)));
         }
+        removed
     }
 
     /// Sorts the first of these leaves: as many as the memory for it allows.
-    fn sort(&self, leaves: Range<u64>, source: &dyn Leaves) -> io::Result<Run> {
+    fn sort(&self, leaves: Range<u64>, edition: u64, source: &dyn Leaves) -> io::Result<Run> {
         // Address space, not memory. Growing would leave a trail of shorter buffers.
         let (mut bytes, mut end) = (Vec::with_capacity(limits::SORTED_AT_ONCE_BYTES), leaves.start);
         let end_max = leaves.end.min(leaves.start + self.sorted_at_once);
@@ -420,7 +468,7 @@ impl Sorter {
         for record in records {
             writer.push(record)?;
         }
-        self.finish(writer, NEW_NAME)
+        self.finish(writer, edition, NEW_NAME)
     }
 
     /// Merges runs, and keeps the records of these leaves. Tells `reached` how many it has, and ends if that fails.
@@ -433,6 +481,7 @@ impl Sorter {
         reached: &dyn Fn(u64) -> io::Result<()>,
     ) -> io::Result<Run> {
         let (mut scans, mut bytes) = (BinaryHeap::new(), 0);
+        let edition = from.iter().map(|run| run.edition()).min().unwrap_or(0);
         for run in from {
             let Range { start, end } = run.leaves;
             let shared = end.min(leaves.end).saturating_sub(start.max(leaves.start));
@@ -458,7 +507,7 @@ impl Sorter {
                 PeekMut::pop(least);
             }
         }
-        self.finish(writer, temporary)
+        self.finish(writer, edition, temporary)
     }
 
     /// Begins a run whose records have about so many bytes.
@@ -495,18 +544,19 @@ impl Sorter {
         Ok(())
     }
 
-    fn finish(&self, writer: Writer, temporary: &str) -> io::Result<Run> {
+    fn finish(&self, writer: Writer, edition: u64, temporary: &str) -> io::Result<Run> {
         let Writer { leaves, purpose, bytes, sink } = writer;
         let run = match sink {
-            Sink::Memory(run) => return Ok(Run::in_memory(leaves, run, bytes)),
+            Sink::Memory(run) => return Ok(Run::in_memory(leaves, run, bytes, edition)),
             Sink::File(run) => run.finish()?,
         };
         // Crash here: the file has no name of a run, and the next start removes it.
-        self.disk.rename(&self.folder.path(temporary), &self.folder.path(&name(&leaves)))?;
+        self.disk
+            .rename(&self.folder.path(temporary), &self.folder.path(&name(&leaves, edition)))?;
         if purpose == Purpose::DurableState {
             self.disk.sync_dir(&self.folder.directory)?;
         }
-        Run::in_file(leaves, run, purpose)
+        Run::in_file(leaves, run, purpose, edition)
     }
 }
 
@@ -517,15 +567,16 @@ fn find_runs(disk: &Arc<dyn Disk>, folder: &Folder) -> io::Result<(Runs, Runs)> 
         return Ok((runs, others));
     }
     let names = folder.list(&**disk)?;
-    let mut found: Vec<(Range<u64>, &String)> =
+    let mut found: Vec<((Range<u64>, u64), &String)> =
         names.iter().filter_map(|name| Some((parse_name(name)?, name))).collect();
     // Of several that begin at one leaf, the shortest: a longer one may not be due yet.
-    found.sort_by_key(|(leaves, _)| (leaves.start, leaves.end));
+    found.sort_by_key(|((leaves, edition), _)| (leaves.start, leaves.end, Reverse(*edition)));
+    found.dedup_by_key(|((leaves, _), _)| leaves.clone());
     let mut kept = Vec::new();
-    for (leaves, name) in found {
+    for ((leaves, edition), name) in found {
         if let Some(run) = FileRun::open(&**disk, &folder.path(name), &leaves)? {
             let list = if leaves.start == end_of(&runs) { &mut runs } else { &mut others };
-            list.push(Arc::new(Run::in_file(leaves, run, Purpose::DurableState)?));
+            list.push(Arc::new(Run::in_file(leaves, run, Purpose::DurableState, edition)?));
             kept.push(name);
         }
     }
@@ -537,16 +588,6 @@ fn find_runs(disk: &Arc<dyn Disk>, folder: &Folder) -> io::Result<(Runs, Runs)> 
 
 /// A run that is being written.
 const NEW_NAME: &str = "new";
-
-fn name(leaves: &Range<u64>) -> String {
-    format!("{}-{}.run", leaves.start, leaves.end)
-}
-
-fn parse_name(name: &str) -> Option<Range<u64>> {
-    let (start, end) = name.strip_suffix(".run")?.split_once('-')?;
-    let leaves = start.parse().ok()?..end.parse().ok()?;
-    (leaves.start < leaves.end).then_some(leaves)
-}
 
 struct Writer {
     leaves: Range<u64>,

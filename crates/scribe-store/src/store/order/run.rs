@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::io;
 use std::ops::Range;
+use std::sync::atomic::{self, AtomicU64};
 
 use scribe_proof::field_index::{FieldRecord, Place, Tag};
 use scribe_proof::hash::Hash;
@@ -24,6 +25,9 @@ pub struct Run {
     pub(super) root: Option<Hash>,
     /// Length of all its records.
     pub(super) bytes: u64,
+    pub(super) purpose: Purpose,
+    /// It reflects each erase entry below this leaf index. Always 0 for the runs of the keys.
+    edition: AtomicU64,
     data: Data,
 }
 
@@ -34,14 +38,41 @@ enum Data {
 }
 
 impl Run {
-    pub(super) fn in_memory(leaves: Range<u64>, run: MemoryRun, bytes: u64) -> Run {
-        Run { leaves, root: Some(run.root()), bytes, data: Data::Memory(run) }
+    pub(super) fn in_memory(leaves: Range<u64>, run: MemoryRun, bytes: u64, edition: u64) -> Run {
+        let (purpose, edition) = (Purpose::State, edition.into());
+        Run { leaves, root: Some(run.root()), bytes, purpose, edition, data: Data::Memory(run) }
     }
 
-    pub(super) fn in_file(leaves: Range<u64>, run: FileRun, purpose: Purpose) -> io::Result<Run> {
+    pub(super) fn in_file(
+        leaves: Range<u64>,
+        run: FileRun,
+        purpose: Purpose,
+        edition: u64,
+    ) -> io::Result<Run> {
         let size = TreeSize::new(run.count);
         let root = (purpose != Purpose::Part).then(|| root_at(&run.search(false), size));
-        Ok(Run { leaves, root: root.transpose()?, bytes: run.bytes()?, data: Data::File(run) })
+        Ok(Run {
+            leaves,
+            root: root.transpose()?,
+            bytes: run.bytes()?,
+            purpose,
+            edition: edition.into(),
+            data: Data::File(run),
+        })
+    }
+
+    pub(super) fn edition(&self) -> u64 {
+        self.edition.load(atomic::Ordering::Relaxed)
+    }
+
+    /// The erase entries up to this edition change none of its records.
+    pub(super) fn set_edition(&self, edition: u64) {
+        self.edition.store(edition, atomic::Ordering::Relaxed);
+    }
+
+    /// The name of its file.
+    pub(super) fn name(&self) -> String {
+        name(&self.leaves, self.edition())
     }
 
     pub(super) fn is_file(&self) -> bool {
@@ -119,6 +150,22 @@ impl Run {
             Data::File(run) => question.show(at, &run.search(memory_only), out),
         }
     }
+}
+
+/// The name of a run's file.
+pub(super) fn name(Range { start, end }: &Range<u64>, edition: u64) -> String {
+    match edition {
+        0 => format!("{start}-{end}.run"),
+        _ => format!("{start}-{end}-{edition}.run"),
+    }
+}
+
+/// The reverse of [`name`].
+pub(super) fn parse_name(found: &str) -> Option<(Range<u64>, u64)> {
+    let mut numbers = found.strip_suffix(".run")?.split('-').map(|number| number.parse().ok());
+    let (leaves, edition) =
+        (numbers.next()??..numbers.next()??, numbers.next().unwrap_or(Some(0))?);
+    (leaves.start < leaves.end && name(&leaves, edition) == found).then_some((leaves, edition))
 }
 
 /// Reads the records of a run in order. Scans are ordered by their current records.

@@ -192,7 +192,7 @@ fn runs_of_a_state_long_ago_are_not_kept() {
     order.at(TreeSize::new(6_000), &made).unwrap();
     order.catch_up(size, &made).unwrap();
     assert_eq!(order.kept_from(), size);
-    assert!(!disk.list(&order.folder.directory).unwrap().contains(&name(&(0..4_096))));
+    assert!(!disk.list(&order.folder.directory).unwrap().contains(&name(&(0..4_096), 0)));
 }
 
 /// Whatever a power cut leaves of the files, the next state is right.
@@ -242,7 +242,7 @@ fn state_is_right_beside_a_damaged_run() {
 fn long_keys_are_sorted_in_smaller_parts_and_stay_on_the_disk() {
     let (made, size) = (Made::with_keys(9_000, KEY_LENGTH_MAX), TreeSize::new(9_000));
     let order = Sorter::open(Arc::new(SimDisk::new()), Path::new("/data"));
-    assert_eq!(order.sort(0..9_000, &made).unwrap().leaves, 0..PAGE_LEAVES);
+    assert_eq!(order.sort(0..9_000, 0, &made).unwrap().leaves, 0..PAGE_LEAVES);
     let sorted = order.at(size, &made).unwrap();
     assert_eq!(sorted.state, made.state(size));
     assert!(sorted.runs.iter().all(|run| run.is_file()));

@@ -29,7 +29,7 @@ pub(super) fn read(path: &Path, policy: Option<&Policy>) -> Result<(Proved, Vec<
     })?;
     let (file, mut results) =
         (File::open(path).map_err(|error| Failure::file("read", path, &error))?, Vec::new());
-    let proved = read_evidence(path, file, policy, |hit| {
+    let proved = read_evidence(path, file, policy, |hit, _| {
         results.push(hit.version.index.get());
         Ok(())
     })?;

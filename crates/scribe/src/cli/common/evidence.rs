@@ -4,18 +4,20 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
 use scribe_convert::input::Text;
-use scribe_proof::evidence::{EvidenceError, Hit, LINE_LENGTH_MAX, Proved, Reason, Verifier};
+use scribe_proof::evidence::{
+    Erased, EvidenceError, Hit, LINE_LENGTH_MAX, Proved, Reason, Verifier,
+};
 use scribe_proof::policy::Trust;
 use scribe_proof::{AnswerError, ReceiptError};
 
 use crate::cli::output::{Failure, ProgressUnit, progress};
 
-/// Passes each result to `take`. Only the returned value proves that they are all, and answer its question.
+/// Passes each result to `take`, with its erasure if it has one. Only the returned value proves that they are all, and answer its question.
 pub(crate) fn read_evidence(
     path: &Path,
     input: impl Read,
     trust: &dyn Trust,
-    mut take: impl FnMut(&Hit) -> Result<(), Failure>,
+    mut take: impl FnMut(&Hit, Option<&Erased>) -> Result<(), Failure>,
 ) -> Result<Proved, Failure> {
     let unread = |error: std::io::Error| match error.kind() {
         std::io::ErrorKind::InvalidData
@@ -41,7 +43,11 @@ pub(crate) fn read_evidence(
         .map_err(unread)?
         > 0
     {
-        verifier.line(&line).map_err(refused)?.iter().try_for_each(&mut take)?;
+        verifier
+            .line(&line)
+            .map_err(refused)?
+            .iter()
+            .try_for_each(|hit| take(hit, verifier.erased()))?;
         line.clear();
     }
     let proved = verifier.finish().map_err(refused)?;

@@ -1,6 +1,6 @@
 //! What the commands for searches share: the flags of a period, the wait for an index, and the words for a result.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use scribe_client::wire::IndexView;
 use scribe_client::{Client, Error, ErrorCode};
@@ -12,6 +12,10 @@ use scribe_proof::field_index::TIME_END;
 use crate::cli::output::{Failure, ProgressUnit, progress, say, show_key};
 
 const BUILD_LOOK: Duration = Duration::from_millis(100);
+/// A command ends when so many builds of its node have failed.
+const BUILD_FAILURES_MAX: u32 = 3;
+/// How long it waits for other voters. They began their builds together with its node.
+const VOTERS_WAIT: Duration = Duration::from_secs(10 * 60);
 
 /// `FIELD=VALUE`
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,23 +88,59 @@ pub(crate) async fn wait_for_build(
     }
 }
 
-/// Returns the error of a search, unless the node is building the index. Then it waits, and the caller asks again.
-pub(crate) async fn unless_building(
-    client: &Client,
-    search: &Search,
-    error: Error,
-) -> Result<(), Failure> {
-    let Search { prefix, field, .. } = search;
-    // A proof also waits for other nodes than the one that is asked.
-    let reason = error.to_string();
-    let is_building =
-        reason.contains("is being built: ") && !reason.contains("the last attempt failed");
-    if error.code() != Some(ErrorCode::Unavailable) || !is_building {
-        return Err(error.into());
+/// The wait of one search for its index.
+#[derive(Debug, Default)]
+pub(crate) struct Waiting {
+    /// Builds of the node that have failed.
+    failures: u32,
+    /// Since when the node has the index, and only other voters lack it.
+    for_voters: Option<Instant>,
+}
+
+impl Waiting {
+    /// Returns the error of a search, unless the index is being built. Then it waits, and the caller asks again.
+    pub(crate) async fn unless_building(
+        &mut self,
+        client: &Client,
+        search: &Search,
+        error: Error,
+    ) -> Result<(), Failure> {
+        let Search { prefix, field, .. } = search;
+        let unavailable = error.problem().filter(|_| error.code() == Some(ErrorCode::Unavailable));
+        let Some(problem) = unavailable else { return Err(error.into()) };
+        let is_building =
+            matches!(index_of(client, prefix, field).await, Ok(Some((index, _))) if index.building);
+        // A proof also waits for other nodes than the one that is asked. Then only the refusal tells.
+        if !is_building && problem.tree_size.is_none() {
+            return Err(error.into());
+        }
+        say(format_args!("waiting: {error}"));
+        tokio::time::sleep(BUILD_LOOK).await;
+        let problem = wait_for_build(client, prefix, field).await?.and_then(|index| index.problem);
+        match self.gives_up(is_building, problem, Instant::now()) {
+            None => Ok(()),
+            Some(why) => Err(Failure::from(error).hint(why)),
+        }
     }
-    say(format_args!("waiting: {reason}"));
-    tokio::time::sleep(BUILD_LOOK).await;
-    Ok(wait_for_build(client, prefix, field).await.map(drop)?)
+
+    /// Why the wait ends after this round, if it does.
+    fn gives_up(
+        &mut self,
+        has_built: bool,
+        problem: Option<String>,
+        now: Instant,
+    ) -> Option<String> {
+        if let Some(problem) = problem {
+            self.failures += 1;
+            return (self.failures >= BUILD_FAILURES_MAX).then(|| {
+                format!("the build has failed {BUILD_FAILURES_MAX} times; mend this, and ask again: {problem}")
+            });
+        }
+        self.for_voters = self.for_voters.filter(|_| !has_built);
+        (now - *self.for_voters.get_or_insert(now) >= VOTERS_WAIT).then(|| {
+            "this node has the index, and too many others do not: `scribe index list` on each says why".to_owned()
+        })
+    }
 }
 
 /// A number with commas.
@@ -156,6 +196,15 @@ pub(crate) fn as_of(proved: &Proved) -> String {
     let time = proved.searched.as_ref().map(|searched| searched.until_ms).or(of_state);
     let time = time.map(|ms| format!(" ({})", moment(ms / 1_000 * 1_000))).unwrap_or_default();
     format!("as of the first {} entries{time}", grouped(proved.at.get()))
+}
+
+/// What a list or a history with values says of those that are erased: nothing, or another line.
+pub(crate) fn erased_results(erased: u64) -> String {
+    match erased {
+        0 => String::new(),
+        1 => "\n1 of the values is erased; the file proves that".to_owned(),
+        _ => format!("\n{} of the values are erased; the file proves that", grouped(erased)),
+    }
 }
 
 /// What evidence says, in sentences.
@@ -241,6 +290,20 @@ mod tests {
             words("2026-03-01T00:00:00+01:00", "2026-04-01T00:00:00+02:00"),
             "from 2026-02-28 23:00:00 UTC and before 2026-03-31 22:00:00 UTC"
         );
+    }
+
+    #[test]
+    fn wait_ends_if_builds_fail_or_voters_never_follow() {
+        let (mut waiting, now) = (Waiting::default(), Instant::now());
+        let ends = [(); 3].map(|()| waiting.gives_up(true, Some("no disk".to_owned()), now));
+        assert!(matches!(&ends, [None, None, Some(why)] if why.ends_with("no disk")), "{ends:?}");
+
+        let mut waiting = Waiting::default();
+        let rounds = [(false, 0), (true, 2), (false, 2), (false, 3)];
+        let ends = rounds.map(|(has_built, waits)| {
+            waiting.gives_up(has_built, None, now + VOTERS_WAIT * waits).is_some()
+        });
+        assert_eq!(ends, [false, false, false, true]);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use super::Arguments;
 use super::results::Results;
 use crate::cli::args::key_bytes;
 use crate::cli::common::evidence::read_evidence;
-use crate::cli::common::search::{as_of, open_period, statement};
+use crate::cli::common::search::{as_of, erased_results, open_period, statement};
 use crate::cli::output::{Failure, Output, say, show_key};
 
 /// Whether a file that begins so is an evidence file, however it was saved.
@@ -52,7 +52,11 @@ pub(super) fn verify(
             .hint("--csv or --out-dir writes them"));
     }
     let mut results = Results::create(arguments, path)?;
-    let proved = read_evidence(path, input, trust, |hit| results.add(hit))?;
+    let mut erased_values = 0;
+    let proved = read_evidence(path, input, trust, |hit, erased| {
+        erased_values += u64::from(erased.is_some());
+        results.add(hit, erased)
+    })?;
     if let Some(flag) = other_question(arguments, &proved)? {
         return Err(Failure::verification(format!(
             "verification failed: the evidence is valid, but does not match {flag}"
@@ -60,16 +64,18 @@ pub(super) fn verify(
         .hint(format!("it says, {}: {}", as_of(&proved), statement(&proved))));
     }
     results.finish()?;
-    let report = report(&proved);
+    let mut report = report(&proved);
+    report.question.entry("erased").or_insert(erased_values.into());
     let cosigned = if report.cosigners.is_empty() {
         String::new()
     } else {
         format!(", cosigned by {}", report.cosigners.join(", "))
     };
     let text = format!(
-        "valid {}{cosigned}\n{}\nledger {}",
+        "valid {}{cosigned}\n{}{}\nledger {}",
         as_of(&proved),
         statement(&proved),
+        erased_results(erased_values),
         show_key(report.origin.as_bytes())
     );
     match arguments.csv.as_ref().is_some_and(|csv| csv.as_os_str() == "-") {

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use scribe_client::wire::bytes::to_base64;
-use scribe_proof::evidence::Hit;
+use scribe_proof::evidence::{Erased, Hit};
 use scribe_proof::field::{self, FieldPath};
 use tempfile::TempDir;
 
@@ -51,18 +51,23 @@ impl<'a> Results<'a> {
         Ok(Results { csv, columns: &arguments.column, files: files.transpose()? })
     }
 
-    pub(super) fn add(&mut self, hit: &Hit) -> Result<(), Failure> {
+    pub(super) fn add(&mut self, hit: &Hit, erased: Option<&Erased>) -> Result<(), Failure> {
         let (index, opened) = (hit.version.index, hit.opened.as_ref());
         if let Some(csv) = &mut self.csv {
             let value = opened.map_or(&[][..], |opened| &opened.value);
+            let entry = opened.map(|opened| &opened.entry).or(erased.map(|erased| &erased.entry));
+            let event_ms =
+                opened.map(|opened| opened.event_ms).or(entry.map(|entry| entry.timestamp_ms));
+            // In this column, no value can pass for an erased one.
+            let kind = if erased.is_some() { "erased" } else { show_kind(hit.version.kind.into()) };
             let facts = [
                 index.to_string(),
                 show_key(&hit.version.key),
-                show_kind(hit.version.kind.into()).to_owned(),
-                opened.map(|opened| show_time(opened.event_ms)).unwrap_or_default(),
-                opened.map(|opened| show_time(opened.entry.timestamp_ms)).unwrap_or_default(),
-                opened
-                    .map(|opened| String::from_utf8_lossy(&opened.entry.author).into_owned())
+                kind.to_owned(),
+                event_ms.map(show_time).unwrap_or_default(),
+                entry.map(|entry| show_time(entry.timestamp_ms)).unwrap_or_default(),
+                entry
+                    .map(|entry| String::from_utf8_lossy(&entry.author).into_owned())
                     .unwrap_or_default(),
             ];
             let fields = self.columns.iter().map(|path| {
@@ -75,14 +80,21 @@ impl<'a> Results<'a> {
             )?;
         }
         let Some((directory, draft)) = &self.files else { return Ok(()) };
-        let opened = opened.ok_or_else(|| {
-            Failure::user("--out-dir needs an evidence file with values, and this one has none")
-                .hint("`scribe prove --values` writes one")
-        })?;
         let write = |name: String, bytes: &[u8]| {
             fs::write(draft.path().join(name), bytes)
                 .map_err(|error| Failure::file("write into", directory, &error))
         };
+        if let Some(Erased { receipt, erasure_receipt, .. }) = erased {
+            write(format!("{index}.tlog-proof"), receipt.to_text().as_bytes())?;
+            return write(
+                format!("{index}.erasure.tlog-proof"),
+                erasure_receipt.to_text().as_bytes(),
+            );
+        }
+        let opened = opened.ok_or_else(|| {
+            Failure::user("--out-dir needs an evidence file with values, and this one has none")
+                .hint("`scribe prove --values` writes one")
+        })?;
         write(format!("{index}.tlog-proof"), opened.receipt.to_text().as_bytes())?;
         write(format!("{index}.value"), &opened.value)
     }

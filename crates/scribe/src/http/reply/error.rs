@@ -420,6 +420,13 @@ impl ApiError {
         error
     }
 
+    /// A field index is being built. Programs know that by `tree_size`.
+    pub(crate) fn building(reason: impl Display, size: TreeSize) -> ApiError {
+        let mut error = ApiError::unavailable(reason);
+        error.0.problem.tree_size = Some(size.get());
+        error
+    }
+
     fn internal(what: impl Display) -> ApiError {
         // Only the operator sees the cause, which may name paths.
         tracing::error!(%what, "a request failed");

@@ -73,7 +73,11 @@ async fn refusal(
     search: Option<&Search>,
     error: SearchError,
 ) -> ApiError {
+    let is_building = error.is_building();
     match (error, search) {
+        (SearchError::Read(ReadError::Unavailable(reason)), _) if is_building => {
+            ApiError::building(reason, app.node.applied_size())
+        }
         // The cursor may be from a node that is further.
         (SearchError::Read(ReadError::BeyondTree { asked, size }), _) => {
             ApiError::not_applied(asked.last_index().unwrap_or_default(), size)
