@@ -14,10 +14,10 @@ use crate::database::connection::Connection;
 use crate::database::server;
 use crate::database::snapshot::Snapshot;
 use crate::error::{Error, Result};
-use crate::ledger::{self, parse};
+use crate::ledger::{self, Erased, Value, parse, unless_erased};
 use crate::name::Name;
 use crate::pairs::{Pair, Pairs, Source};
-use crate::position::{COMPARED, Compared, FINDINGS, Finding, Position, REPAIR, SCHEMA};
+use crate::position::{COMPARED, Compared, FINDINGS, Finding, POSITION, Position, REPAIR, SCHEMA};
 use crate::progress::{Progress, Say, counted};
 use crate::proved::Cut;
 use crate::schema::{Schema, Table};
@@ -140,10 +140,24 @@ async fn put(client: &Client, key: &str, value: &impl Serialize) -> Result<u64> 
 
 impl Comparison<'_> {
     async fn position(&self) -> Result<(Position, u64)> {
-        ledger::position(self.verifying.client(), self.name).await?.ok_or_else(|| {
-            Error::input(format!("the ledger has no follower `{}`", self.name))
-                .hint("`scribe postgres follow` starts one")
-        })
+        let (client, key) = (self.verifying.client(), self.name.key(POSITION));
+        let end = Instant::now() + self.options.patience;
+        loop {
+            // Asked first: a follower that runs writes an erased position again.
+            let is_taken = ledger::taken(client, &key).await?.is_some();
+            match ledger::position(client, self.name).await? {
+                Some(position) => return Ok(position),
+                None if is_taken && Instant::now() < end => sleep(POLL).await,
+                None => {
+                    let what = if is_taken { "has erased the position of" } else { "has no" };
+                    return Err(Error::input(format!(
+                        "the ledger {what} follower `{}`",
+                        self.name
+                    ))
+                    .hint("`scribe postgres follow` starts one"));
+                }
+            }
+        }
     }
 
     /// Waits as long as a follower has the slot. Returns the leaf index of a position that satisfies `is_done`.
@@ -202,8 +216,16 @@ impl Comparison<'_> {
             let waiting = Instant::now();
             let high =
                 self.wait(&format!("to reach {lsn}"), |position| position.place.lsn >= lsn).await?;
-            let cut = Cut::find(self.verifying, name, lsn, (low, high)).await?;
-            let schema: Schema = cut.read(&name.key(SCHEMA), cut.after).await?.unwrap_or_default();
+            let found = async {
+                let cut = Cut::find(self.verifying, name, lsn, (low, high)).await?;
+                let schema = cut.read::<Schema>(&name.key(SCHEMA), cut.after).await?;
+                Ok::<_, Error>((cut, schema.unwrap_or_default()))
+            };
+            let (cut, schema) = match found.await {
+                // The follower writes them again.
+                Err(error) if error.is_erased() && Instant::now() < end => continue,
+                found => found?,
+            };
             let mut merged = schema.clone();
             merged.merge(&snapshot.catalog, name);
             let mut why =
@@ -276,7 +298,7 @@ impl Comparison<'_> {
         }
         drop(snapshot);
         let key = self.name.key(COMPARED);
-        let last: Compared = cut.read(&key, cut.after).await?.unwrap_or_default();
+        let last: Compared = unless_erased(cut.read(&key, cut.after).await)?.unwrap_or_default();
         compared.new_findings = compared.findings.saturating_sub(last.findings);
         self.show_findings(&cut, compared.new_findings).await?;
         if compared.differing.max(compared.new_findings) > self.options.limit {
@@ -310,7 +332,8 @@ impl Comparison<'_> {
             format!("comparing {}", table.folder),
             snapshot.rows_estimate(table.catalog.oid),
         );
-        let source = Source::Proved(cut.rows(&table.prefix(self.name)));
+        let may_have_erasures = ledger::may_have_erasures(self.verifying.client()).await?;
+        let source = Source::Proved(cut.rows(&table.prefix(self.name), may_have_erasures));
         let mut pairs =
             Pairs::new(snapshot, (!table.is_dropped).then_some((&table.catalog, &layout)), source)
                 .await?;
@@ -320,11 +343,16 @@ impl Comparison<'_> {
             }
             let key = || String::from_utf8_lossy(&key).into_owned();
             let line = match (row, value) {
-                (Some(row), Some(value)) => match layout.differences(&row, &value) {
+                (Some(row), Value::Present(value)) => match layout.differences(&row, &value) {
                     columns if columns.is_empty() => continue,
                     columns => Line::Differs { key: key(), columns },
                 },
-                (Some(_), None) => Line::OnlyInTable { key: key() },
+                (Some(_), Value::Erased(_)) => {
+                    compared.erased += 1;
+                    continue;
+                }
+                (None, Value::Erased(Erased { is_deleted: true, .. })) => continue,
+                (Some(_), Value::Absent) => Line::OnlyInTable { key: key() },
                 (None, _) => Line::OnlyInLedger { key: key() },
             };
             compared.differing += 1;
@@ -352,7 +380,7 @@ impl Comparison<'_> {
             .await?;
         for version in history.into_inner().versions.iter().rev() {
             if let Some(finding) =
-                self.verifying.get_version_verified(&key, version.index.get()).await?
+                unless_erased(self.verifying.get_version_verified(&key, version.index.get()).await)?
             {
                 (self.show)(&Line::Finding(parse(&key, &finding.value)?));
             }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use scribe_client::ErrorCode;
 
-pub(crate) type Result<T> = std::result::Result<T, Error>;
+pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// What kind of failure it was.
 #[derive(Debug)]
@@ -68,6 +68,13 @@ impl Error {
             ErrorKind::Ledger(error) => error.code(),
             _ => None,
         }
+    }
+
+    pub(crate) fn is_erased(&self) -> bool {
+        let ErrorKind::Ledger(error) = &self.kind else { return false };
+        // The response to a HEAD has no code.
+        matches!(**error, scribe_client::Error::Erased(_))
+            || error.problem().is_some_and(|problem| problem.status == 410)
     }
 
     /// Whether a follower should start over from the ledger's position.

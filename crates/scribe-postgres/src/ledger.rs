@@ -1,6 +1,6 @@
 //! Reads from the ledger, without proofs.
 
-use scribe_client::wire::{At, EntryView, KEYS_GET_MAX, Kind};
+use scribe_client::wire::{At, EntryView, KEYS_GET_MAX, Kind, PrevView, WithErasure};
 use scribe_client::{Client, ErrorCode};
 use serde::de::DeserializeOwned;
 
@@ -17,12 +17,12 @@ pub(crate) fn parse<T: DeserializeOwned>(key: &str, value: &[u8]) -> Result<T> {
     })
 }
 
-/// One of the follower's own values, and its leaf index.
+/// One of the follower's own values, and its leaf index. `None` also if it is erased.
 pub(crate) async fn read<T: DeserializeOwned>(
     client: &Client,
     key: &str,
 ) -> Result<Option<(T, u64)>> {
-    let Some(value) = client.get(key).send().await? else { return Ok(None) };
+    let Some(value) = unless_erased(client.get(key).send().await)? else { return Ok(None) };
     Ok(Some((parse(key, &value.bytes)?, value.head.index)))
 }
 
@@ -36,21 +36,97 @@ pub(crate) async fn position(client: &Client, name: &Name) -> Result<Option<(Pos
     }
 }
 
-/// The value of a version; `None` for a tombstone.
-pub(crate) fn value_of(entry: EntryView) -> Result<Option<Vec<u8>>> {
-    match entry {
-        EntryView { kind: Kind::Delete, .. } => Ok(None),
-        EntryView { value: Some(text), .. } => Ok(Some(text.into_bytes())),
-        entry => entry
-            .value_bytes()
-            .map(Some)
-            .map_err(|error| Error::other(format!("entry {}: {error}", entry.index))),
+/// What the ledger has for a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Value<T = Vec<u8>> {
+    /// No version, or a tombstone.
+    Absent,
+    Present(T),
+    Erased(Erased),
+}
+
+/// A key's last value is erased.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Erased {
+    /// Leaf index of that put, and of the erase entry.
+    pub index: u64,
+    pub by: u64,
+    /// Whether the erasure has also deleted the key.
+    pub is_deleted: bool,
+}
+
+impl<T> From<Option<T>> for Value<T> {
+    fn from(value: Option<T>) -> Value<T> {
+        value.map_or(Value::Absent, Value::Present)
     }
 }
 
-/// A value that another writer made may be no text. It then equals no row.
-pub(crate) fn text(value: Vec<u8>) -> String {
-    String::from_utf8(value).unwrap_or_default()
+impl Value {
+    pub(crate) fn of(
+        WithErasure { version, erased_by, .. }: WithErasure<EntryView>,
+    ) -> Result<Value> {
+        match (version, erased_by) {
+            (EntryView { kind: Kind::Delete, .. }, _) => Ok(Value::Absent),
+            (EntryView { index, .. }, Some(by)) => {
+                Ok(Value::Erased(Erased { index, by, is_deleted: false }))
+            }
+            (EntryView { value: Some(text), .. }, _) => Ok(Value::Present(text.into_bytes())),
+            (entry, _) => entry
+                .value_bytes()
+                .map(Value::Present)
+                .map_err(|error| Error::other(format!("entry {}: {error}", entry.index))),
+        }
+    }
+
+    /// A value that another writer made may be no text. It then equals no row.
+    pub(crate) fn into_text(self) -> Value<String> {
+        match self {
+            Value::Absent => Value::Absent,
+            Value::Present(value) => Value::Present(String::from_utf8(value).unwrap_or_default()),
+            Value::Erased(erased) => Value::Erased(erased),
+        }
+    }
+}
+
+/// The version that a tombstone names as its previous one. An erasure's tombstones do so, and the follower's do not.
+fn deleted_version(entry: &EntryView) -> Option<u64> {
+    match (entry.kind, entry.prev) {
+        (Kind::Delete, PrevView::Version(index)) => Some(index),
+        _ => None,
+    }
+}
+
+/// The put that an erasure has taken from a key, and whether it has deleted the key. The tombstone comes first, so the
+/// put may not be erased yet.
+pub(crate) async fn taken(client: &Client, key: &str) -> Result<Option<(u64, bool)>> {
+    let latest = Values::new().entries(client, &[key], None).await?.pop().flatten();
+    Ok(latest.and_then(|latest| match latest.erased_by {
+        Some(_) => Some((latest.version.index, false)),
+        None => deleted_version(&latest.version).map(|index| (index, true)),
+    }))
+}
+
+/// False if the ledger has no erasure of keys that the token may read.
+pub(crate) async fn may_have_erasures(client: &Client) -> Result<bool> {
+    match client.erasures(0).action("erase").limit(1).send().await {
+        // An older node.
+        Err(error) if error.is_not_found() => Ok(false),
+        page => Ok(page.map(|page| !page.erasures.is_empty() || page.next.is_some())?),
+    }
+}
+
+/// The leaf's time of a key's value; `None` if it has none, or if that is erased.
+pub(crate) async fn written_ms(client: &Client, key: &str) -> Result<Option<u64>> {
+    let head = unless_erased(client.head(key).send().await)?;
+    Ok(head.map(|head| head.timestamp_ms))
+}
+
+/// Takes an erased value for none.
+pub(crate) fn unless_erased<T>(read: Result<Option<T>, impl Into<Error>>) -> Result<Option<T>> {
+    match read.map_err(Into::into) {
+        Err(error) if error.is_erased() => Ok(None),
+        read => read,
+    }
 }
 
 /// Reads many keys at once, as far as their values fit into one response.
@@ -70,7 +146,38 @@ impl Values {
         client: &Client,
         keys: &[K],
         at: Option<u64>,
-    ) -> Result<Vec<Option<Vec<u8>>>> {
+    ) -> Result<Vec<Value>> {
+        let entries = self.entries(client, keys, at).await?;
+        let deleted = |(place, entry): (usize, &Option<WithErasure<EntryView>>)| {
+            let tombstone = &entry.as_ref()?.version;
+            Some((tombstone.index, deleted_version(tombstone)?, place))
+        };
+        let mut deleted: Vec<_> = entries.iter().enumerate().filter_map(deleted).collect();
+        let values = entries.into_iter().map(|entry| entry.map_or(Ok(Value::Absent), Value::of));
+        let mut values = values.collect::<Result<Vec<_>>>()?;
+        // Before the oldest tombstone, its key has the deleted version. So have most keys of the same erasure.
+        deleted.sort_unstable();
+        while let Some(&(oldest, ..)) = deleted.first() {
+            let asked: Vec<_> = deleted.iter().map(|(.., place)| &keys[*place]).collect();
+            let mut before = self.entries(client, &asked, Some(oldest)).await?.into_iter();
+            deleted.retain(|&(tombstone, index, place)| {
+                let found = before.next().flatten().filter(|found| found.version.index == index);
+                if let Some(by) = found.as_ref().and_then(|found| found.erased_by) {
+                    values[place] = Value::Erased(Erased { index, by, is_deleted: true });
+                }
+                found.is_none() && tombstone != oldest
+            });
+        }
+        Ok(values)
+    }
+
+    /// The latest versions of the first keys.
+    async fn entries<K: AsRef<[u8]>>(
+        &mut self,
+        client: &Client,
+        keys: &[K],
+        at: Option<u64>,
+    ) -> Result<Vec<Option<WithErasure<EntryView>>>> {
         /// Bytes of values that a response should have.
         const WANTED: u64 = 2 << 20;
         while !keys.is_empty() {
@@ -79,7 +186,7 @@ impl Values {
             if let Some(size) = at {
                 request = request.at(At::Size(size));
             }
-            let entries = match request.send().await {
+            let entries = match request.send_with_erasures().await {
                 Err(error) if error.code() == Some(ErrorCode::BodyTooLarge) && keys.len() > 1 => {
                     self.count = keys.len().div_ceil(16);
                     continue;
@@ -89,11 +196,14 @@ impl Values {
             if entries.len() != keys.len() {
                 return Err(Error::other("the ledger returns other keys than it was asked for"));
             }
-            let bytes: u64 =
-                entries.iter().flat_map(|one| &one.entry).map(|entry| entry.value_length).sum();
+            let bytes: u64 = entries
+                .iter()
+                .flat_map(|one| &one.entry)
+                .map(|entry| entry.version.value_length)
+                .sum();
             let fitting = (WANTED * keys.len() as u64 / bytes.max(1)) as usize;
             self.count = fitting.clamp(1, (self.count * 2).min(KEYS_GET_MAX));
-            return entries.into_iter().map(|one| one.entry.map_or(Ok(None), value_of)).collect();
+            return Ok(entries.into_iter().map(|one| one.entry).collect());
         }
         Ok(Vec::new())
     }

@@ -7,7 +7,7 @@ use scribe_client::Client;
 use crate::database::catalog::Facts;
 use crate::database::snapshot::Snapshot;
 use crate::error::{Error, Result};
-use crate::ledger::{self, Keys, Values};
+use crate::ledger::{Keys, Value, Values};
 use crate::proved::{ProvedRows, Stored};
 use crate::row::{Cell, Layout};
 
@@ -35,10 +35,7 @@ impl Source<'_> {
                     *listed = keys.next_page(client).await?;
                 }
                 let values = values.first(client, listed, keys.at).await?;
-                Ok(listed
-                    .drain(..values.len())
-                    .zip(values.into_iter().map(Option::unwrap_or_default))
-                    .collect())
+                Ok(listed.drain(..values.len()).zip(values).collect())
             }
         }
     }
@@ -48,7 +45,7 @@ impl Source<'_> {
 pub(crate) struct Pair {
     pub key: Vec<u8>,
     pub row: Option<Vec<Cell>>,
-    pub value: Option<String>,
+    pub value: Value<String>,
 }
 
 pub(crate) struct Pairs<'a> {
@@ -97,13 +94,13 @@ impl<'a> Pairs<'a> {
                 let value = is_stored
                     .then(|| self.page.pop_front())
                     .flatten()
-                    .map(|stored| ledger::text(stored.1));
+                    .map_or(Value::Absent, |stored| stored.1.into_text());
                 Some(Pair { key: key.into_bytes(), row: Some(row), value })
             }
             None => self.page.pop_front().map(|(key, value)| Pair {
                 key,
                 row: None,
-                value: Some(ledger::text(value)),
+                value: value.into_text(),
             }),
         })
     }

@@ -107,10 +107,17 @@ pub struct Compared {
     pub rows: u64,
     /// The keys that differ.
     pub differing: u64,
+    /// The rows of the tables that the ledger has erased. They cannot be compared.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub erased: u64,
     /// All findings so far.
     pub findings: u64,
     /// The findings since the last comparison that is in the ledger.
     pub new_findings: u64,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 impl fmt::Display for Compared {
@@ -123,6 +130,10 @@ impl fmt::Display for Compared {
             grouped(self.differing),
             if self.differing == 1 { "differs" } else { "differ" },
             counted(self.new_findings, "new finding")
-        )
+        )?;
+        match self.erased {
+            0 => Ok(()),
+            erased => write!(f, "; {} erased in the ledger", counted(erased, "row")),
+        }
     }
 }

@@ -3,26 +3,28 @@
 //! One transaction of the ledger has many commits of the database. So the state at an LSN is the ledger before the first
 //! transaction that reaches it, and the entries of that transaction from earlier commits.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use scribe_client::verify::question_answered;
 use scribe_client::wire::At;
 use scribe_client::{VerificationError, VerifyingClient};
 use scribe_proof::answer::Version;
+use scribe_proof::erasure::Erasure;
 use scribe_proof::{
-    Answer, Checkpoint, Hash, LeafIndex, LeafKind, Question, SignedCheckpoint, TreeSize,
+    Answer, Checkpoint, Hash, LeafIndex, LeafKind, Prev, Question, SignedCheckpoint, TreeSize,
     consistency,
 };
 use serde::de::DeserializeOwned;
 
 use crate::error::{Error, ErrorKind, Result};
-use crate::ledger::{self, Values, parse};
+use crate::ledger::{Erased, Value, Values, parse};
 use crate::lsn::Lsn;
 use crate::name::Name;
 use crate::position::{POSITION, Position};
 
 /// A key, and its value.
-pub(crate) type Stored = (Vec<u8>, Vec<u8>);
+pub(crate) type Stored = (Vec<u8>, Value);
 
 fn wrong(what: &str) -> Error {
     Error::new(ErrorKind::Verification, format!("verification failed: {what}"))
@@ -36,8 +38,10 @@ pub(crate) struct Cut {
     /// That transaction's position, and the tree size after it.
     pub position: Position,
     pub after: u64,
-    /// Its entries from earlier commits; `None` for a tombstone.
-    earlier: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    /// Its entries from earlier commits.
+    earlier: BTreeMap<Vec<u8>, Value>,
+    /// The erase entries whose receipts are verified, by leaf index.
+    erasures: RefCell<HashMap<u64, Erasure>>,
 }
 
 impl Cut {
@@ -69,6 +73,7 @@ impl Cut {
             position,
             after: high + 1,
             earlier: BTreeMap::new(),
+            erasures: RefCell::default(),
         };
         let previous: Position = cut.read(&key, before).await?.ok_or_else(missing)?;
         let parts = &cut.position.parts;
@@ -84,10 +89,10 @@ impl Cut {
             parts.iter().take_while(|(commit, _)| *commit < lsn).map(|part| part.1).sum();
         let (mut versions, mut values) = (Vec::new(), Vec::new());
         for index in before..before + earlier {
-            let entry = client.entry(index).send().await?;
-            let key = entry.key_bytes().map_err(|error| Error::other(error.to_string()))?;
-            let value = ledger::value_of(entry)?;
-            let kind = if value.is_some() { LeafKind::Put } else { LeafKind::Delete };
+            let entry = client.entry(index).with_erasures().send().await?;
+            let key = entry.version.key_bytes().map_err(|error| Error::other(error.to_string()))?;
+            let value = Value::of(entry)?;
+            let kind = if value == Value::Absent { LeafKind::Delete } else { LeafKind::Put };
             versions.push(Version { key, index: LeafIndex::new(index), kind });
             values.push(value);
         }
@@ -106,17 +111,45 @@ impl Cut {
         latest.value.map(|value| parse(key, &value)).transpose()
     }
 
-    async fn verify(&self, versions: &[Version], values: &[Option<Vec<u8>>]) -> Result<()> {
-        for (entry, value) in self.verifying.entries_verified(versions).await?.iter().zip(values) {
+    async fn verify(&self, versions: &[Version], values: &[Value]) -> Result<()> {
+        let entries = self.verifying.entries_verified(versions).await?;
+        for ((entry, version), value) in entries.iter().zip(versions).zip(values) {
             match value {
-                Some(value) if entry.kind == LeafKind::Put => {
+                Value::Erased(erased) => {
+                    let last_put = match entry.kind {
+                        LeafKind::Put => Prev::Version(version.index),
+                        _ => entry.prev,
+                    };
+                    if last_put != Prev::Version(LeafIndex::new(erased.index))
+                        || erased.is_deleted != (entry.kind == LeafKind::Delete)
+                    {
+                        return Err(wrong(
+                            "the node names another version as erased than the last",
+                        ));
+                    }
+                    self.verify_erased(&version.key, erased).await?;
+                }
+                Value::Present(value) if entry.kind == LeafKind::Put => {
                     entry.check_value(value).map_err(VerificationError::Receipt)?;
                 }
-                None if entry.kind == LeafKind::Delete => {}
+                Value::Absent if entry.kind == LeafKind::Delete => {}
                 _ => return Err(wrong("the node mistakes a value for a tombstone")),
             }
         }
         Ok(())
+    }
+
+    async fn verify_erased(&self, key: &[u8], erased: &Erased) -> Result<()> {
+        if !self.erasures.borrow().contains_key(&erased.by) {
+            let erasure = self.verifying.erasure_verified(erased.by).await?.erasure;
+            self.erasures.borrow_mut().insert(erased.by, erasure);
+        }
+        match self.erasures.borrow()[&erased.by].covers_put(key, LeafIndex::new(erased.index)) {
+            true => Ok(()),
+            false => {
+                Err(wrong(&format!("entry {} does not erase entry {}", erased.by, erased.index)))
+            }
+        }
     }
 
     /// An answer must be of the history that the receipts are of.
@@ -139,15 +172,17 @@ impl Cut {
         })
     }
 
-    pub(crate) fn rows(&self, prefix: &str) -> ProvedRows<'_> {
+    pub(crate) fn rows(&self, prefix: &str, may_have_erasures: bool) -> ProvedRows<'_> {
         let earlier = self.earlier.iter().filter(|(key, _)| key.starts_with(prefix.as_bytes()));
         ProvedRows {
             cut: self,
+            may_have_erasures,
             question: Some(Question::prefix(prefix.as_bytes())),
             versions: Vec::new(),
             values: Values::new(),
             earlier: earlier
-                .filter_map(|(key, value)| Some((key.clone(), value.clone()?)))
+                .filter(|(_, value)| **value != Value::Absent)
+                .map(|(key, value)| (key.clone(), value.clone()))
                 .collect(),
         }
     }
@@ -156,6 +191,8 @@ impl Cut {
 /// The rows below one prefix, in the order of their keys. The client's own lists would hold all keys in memory.
 pub(crate) struct ProvedRows<'a> {
     cut: &'a Cut,
+    /// The node's word. If it is false, an erased row counts as a difference.
+    may_have_erasures: bool,
     /// The keys that are not yet listed.
     question: Option<Question>,
     /// Listed, and not yet read.
@@ -167,6 +204,17 @@ pub(crate) struct ProvedRows<'a> {
 impl ProvedRows<'_> {
     /// Empty only at the end.
     pub(crate) async fn next_page(&mut self) -> Result<Vec<Stored>> {
+        loop {
+            let page = self.read_some().await?;
+            let is_left =
+                self.question.is_some() || !self.versions.is_empty() || !self.earlier.is_empty();
+            if !page.is_empty() || !is_left {
+                return Ok(page);
+            }
+        }
+    }
+
+    async fn read_some(&mut self) -> Result<Vec<Stored>> {
         let Cut { verifying, before, earlier, .. } = self.cut;
         while self.versions.is_empty() {
             let Some(asked) = self.question.take() else {
@@ -178,8 +226,10 @@ impl ProvedRows<'_> {
             let found = answer.verify(verifying.policy(), &answered, Some(TreeSize::new(*before)));
             self.versions = found.map_err(VerificationError::Answer)?.into_inner().versions;
             self.cut.check_history(&answer).await?;
+            // A tombstone may be that of an erasure.
             self.versions.retain(|version| {
-                version.kind == LeafKind::Put && !earlier.contains_key(&version.key)
+                (version.kind == LeafKind::Put || self.may_have_erasures)
+                    && !earlier.contains_key(&version.key)
             });
             if let Some(end) = answered.end().filter(|end| Some(*end) != asked.end()) {
                 if end <= asked.key() {
@@ -190,13 +240,17 @@ impl ProvedRows<'_> {
         }
         let keys: Vec<&[u8]> = self.versions.iter().map(|version| &version.key[..]).collect();
         let values = self.values.first(verifying.client(), &keys, Some(*before)).await?;
-        let versions: Vec<Version> = self.versions.drain(..values.len()).collect();
+        // The answer has proved the other tombstones.
+        let (versions, values): (Vec<_>, Vec<_>) =
+            (self.versions.drain(..values.len()).zip(values))
+                .filter(|(version, value)| version.kind == LeafKind::Put || *value != Value::Absent)
+                .unzip();
         self.cut.verify(&versions, &values).await?;
         let mut page = Vec::new();
         for (version, value) in versions.into_iter().zip(values) {
             let first = self.earlier.partition_point(|(key, _)| *key < version.key);
             page.extend(self.earlier.drain(..first));
-            page.push((version.key, value.unwrap_or_default()));
+            page.push((version.key, value));
         }
         Ok(page)
     }

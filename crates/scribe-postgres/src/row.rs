@@ -11,6 +11,9 @@ pub(crate) const LONG_KEY: &str = "%sha256/";
 /// Longest JSON of a [`Cell::Hashed`].
 const HASHED_LENGTH: usize = 108;
 
+/// The JSON of a [`Cell::Erased`]. No text of a row has its quotes.
+pub(crate) const ERASED: &str = r#"{"erased":true}"#;
+
 /// One column of one row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Cell {
@@ -23,6 +26,8 @@ pub(crate) enum Cell {
         sha256: String,
         length: u64,
     },
+    /// An unchanged value that only an erased version had.
+    Erased,
 }
 
 impl Cell {
@@ -41,6 +46,7 @@ impl Cell {
         match value {
             Value::Null => Some(Cell::Null),
             Value::String(text) => Some(Cell::Text(text)),
+            other if other.get("erased") == Some(&Value::Bool(true)) => Some(Cell::Erased),
             other => Some(Cell::Hashed {
                 sha256: other.get("sha256")?.as_str()?.to_owned(),
                 length: other.get("length")?.as_u64()?,
@@ -52,6 +58,7 @@ impl Cell {
         match (self, other) {
             (Cell::Text(text), hashed @ Cell::Hashed { .. })
             | (hashed @ Cell::Hashed { .. }, Cell::Text(text)) => Cell::hash(text) == *hashed,
+            (Cell::Erased, _) | (_, Cell::Erased) => true,
             _ => self == other,
         }
     }
@@ -111,7 +118,7 @@ impl Layout {
                 Cell::Text(text) => key.push_str(&escaped(text)),
                 Cell::Hashed { sha256, .. } => key.push_str(sha256),
                 // Only after the primary key was dropped.
-                Cell::Null | Cell::Unchanged => key.push_str("%00"),
+                Cell::Null | Cell::Unchanged | Cell::Erased => key.push_str("%00"),
             }
         }
         match key.len() > KEY_LENGTH_MAX {
@@ -133,6 +140,7 @@ impl Layout {
             let length = match cell {
                 Cell::Text(text) => json_length(text),
                 Cell::Hashed { .. } => HASHED_LENGTH,
+                Cell::Erased => ERASED.len(),
                 _ => 4,
             };
             total += json_length(&field.name) + length + 2;
@@ -163,6 +171,7 @@ impl Layout {
                     hashed += 1;
                     json.extend(format!(r#"{{"sha256":"{sha256}","length":{length}}}"#).bytes());
                 }
+                Cell::Erased => json.extend(ERASED.bytes()),
                 Cell::Null | Cell::Unchanged => json.extend(b"null"),
             }
         }

@@ -1,9 +1,15 @@
 //! Checks the entries that an export writes and an import reads.
 
+use scribe_proof::erasure::Erasure;
+use scribe_proof::leaf::SystemKind;
 use scribe_proof::tree::Frontier;
-use scribe_proof::{Hash, Leaf, LeafIndex, TreeSize, leaf_hash};
+use scribe_proof::{Hash, Leaf, LeafIndex, Receipt, TreeSize, leaf_hash};
 
-use crate::ledger::opening::{ImportedEntry, Opened};
+use super::erasures::Later;
+use super::missing::{Lost, MissingValues};
+use crate::ledger::erasures::Erasures;
+use crate::ledger::opening::ImportedEntry;
+use crate::observers::audit::Announced;
 
 /// Checks entries in order: each leaf, each commitment, and the tree over all.
 #[derive(Debug, Default)]
@@ -11,42 +17,9 @@ pub struct Checked {
     tree: Frontier,
     /// The entries without a value so far.
     pub missing: MissingValues,
-}
-
-/// Counts the entries without a value. They are damaged, but a transfer goes on: it may be the only way to save the others.
-#[derive(Debug, Default, Clone, Copy)]
-pub struct MissingValues {
-    /// How many there are.
-    pub count: u64,
-    first: Option<LeafIndex>,
-}
-
-impl MissingValues {
-    /// Checks the opening of an entry, or counts it as missing.
-    pub fn check(
-        &mut self,
-        index: LeafIndex,
-        leaf: &Leaf<'_>,
-        entry: &ImportedEntry,
-    ) -> Result<(), String> {
-        match Opened::of(leaf, entry.private.as_ref()) {
-            Opened::Missing => {
-                self.count += 1;
-                self.first.get_or_insert(index);
-                Ok(())
-            }
-            opened => opened.expect_good(index),
-        }
-    }
-
-    /// The error counts the missing values, and names the first.
-    pub fn expect_none(self) -> Result<(), String> {
-        let Some(first) = self.first else { return Ok(()) };
-        Err(format!(
-            "each entry needs its salt and value, found {} without them; the first is entry {first}",
-            self.count
-        ))
-    }
+    /// The erasure entries so far, and the later ones.
+    pub erasures: Erasures,
+    announced: Announced,
 }
 
 impl Checked {
@@ -72,9 +45,47 @@ impl Checked {
             ));
         }
         let leaf = Leaf::parse(&entry.leaf).map_err(|error| format!("entry {index}: {error}"))?;
-        self.missing.check(LeafIndex::new(index), &leaf, entry)?;
+        let index = LeafIndex::new(index);
+        self.missing.check(index, &leaf, entry)?;
+        if leaf.system_kind() == Some(SystemKind::Erasure) {
+            Erasure::of_leaf(&leaf, index).map_err(|error| format!("entry {index}: {error}"))?;
+            self.erasures.fold(index, &leaf);
+        }
+        self.announced.take(&leaf);
         self.tree.append(leaf_hash(&entry.leaf));
         Ok(())
+    }
+
+    /// After the last entry: verifies the receipts of later erasures, by a key that the entries announce.
+    ///
+    /// # Errors
+    /// The rule that a receipt breaks.
+    pub fn add_later(&mut self, receipts: &[String]) -> Result<(), String> {
+        let mut size = self.size();
+        for text in receipts {
+            let receipt = Receipt::parse(text)
+                .map_err(|error| format!("the receipt of a later erasure: {error}"))?;
+            let (index, later) = (receipt.index, Later::of(&receipt)?);
+            if size.contains(index) {
+                return Err(format!(
+                    "later erasures follow the entries in order: found index {index}, allowed {size} or more"
+                ));
+            }
+            if !self.announced.has_signed(&later.signed) {
+                return Err(format!(
+                    "the receipt of erasure {index} has no valid signature by a key of this ledger"
+                ));
+            }
+            self.erasures
+                .fold(index, &Leaf::parse(&receipt.leaf).map_err(|error| error.to_string())?);
+            size = index.tree_size();
+        }
+        Ok(())
+    }
+
+    /// See [`MissingValues::lost`].
+    pub fn lost(&mut self, on_put: impl FnMut(LeafIndex, &[u8])) -> std::io::Result<Lost> {
+        self.missing.lost(&self.erasures, on_put)
     }
 }
 
@@ -170,6 +181,6 @@ mod tests {
         assert_eq!(line.entry().unwrap(), erased);
         let mut checked = Checked::default();
         checked.add(0, &erased).unwrap();
-        assert!(checked.missing.expect_none().unwrap_err().contains("entry 0"));
+        assert!(checked.lost(|_, _| ()).unwrap().expect_none().unwrap_err().contains("entry 0"));
     }
 }

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use scribe_proof::{Hash, Leaf, LeafKind, Prev, Tile, TreeSize, commitment};
 
-use super::tiles::{check_openings, write_opening};
+use super::tiles::{check_openings, erase_openings, write_opening};
 use crate::ledger::batch::PrivateRecord;
 use crate::ledger::opening::ImportedEntry;
 
@@ -55,9 +55,19 @@ pub fn openings(data: &[u8]) {
     let entries = entries();
     let leaves: Vec<&[u8]> = entries.iter().map(|(_, entry)| &entry.leaf[..]).collect();
     let tile = Tile::at(0, 0, TreeSize::new(leaves.len() as u64)).expect("a tile");
+    let length = data.len() as u64;
+    let mut without = Vec::new();
+    let emptied = erase_openings(data, length, &[false, true], &mut without);
+    if emptied.is_ok() {
+        let (length, mut twice) = (without.len() as u64, Vec::new());
+        assert_eq!(erase_openings(&without[..], length, &[false, true], &mut twice).ok(), Some(0));
+        assert_eq!(twice, without);
+    }
     let Ok(erased) = check_openings(data, data.len() as u64, &tile, &leaves) else {
         return;
     };
+    let after = check_openings(&without[..], without.len() as u64, &tile, &leaves);
+    assert_eq!(after.ok(), emptied.ok().map(|emptied| erased + emptied));
     // The commitment fixes salt, metadata and value, but not whether the opening is there.
     let mut rest = data;
     let mut found = 0;

@@ -47,6 +47,9 @@ pub struct Line {
     pub value: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value_base64: Option<String>,
+    /// The first entry that erases the value. For readers: an import finds the erasure itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erased_by: Option<u64>,
 }
 
 /// Last line. Without it, the file is cut off.
@@ -55,6 +58,9 @@ pub struct End {
     pub end: bool,
     pub tree_size: u64,
     pub root_hash: HexHash,
+    /// Receipts of the erase entries that were appended during the export, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub later_erasures: Vec<String>,
 }
 
 impl Line {

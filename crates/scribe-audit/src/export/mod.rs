@@ -1,8 +1,10 @@
 //! The two export formats, for their writers and all their readers. `docs/format-export.md` describes them.
 
 pub mod checked;
+pub mod erasures;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
 pub mod lines;
+pub mod missing;
 pub mod tiles;

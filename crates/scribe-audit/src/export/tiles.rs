@@ -5,7 +5,7 @@ use std::io::{self, BufReader, Read};
 use bytes::Bytes;
 use scribe_proof::{Leaf, LeafIndex, SALT_LENGTH, Tile};
 
-use super::checked::MissingValues;
+use super::missing::MissingValues;
 use crate::ledger::batch::PrivateRecord;
 use crate::ledger::opening::ImportedEntry;
 use crate::limits;
@@ -116,6 +116,30 @@ pub fn check_openings(
         check_opening(index, leaf, &entry, &mut missing)?;
     }
     openings.expect_end().map(|()| missing.count)
+}
+
+/// Copies a file of openings, and empties the record of each slot that `is_erased`. Returns how many were not empty.
+///
+/// # Errors
+/// The file is malformed, or cannot be read or written.
+pub fn erase_openings(
+    file: impl Read,
+    file_length: u64,
+    is_erased: &[bool],
+    out: &mut impl io::Write,
+) -> io::Result<u64> {
+    let (mut openings, mut is_erased) = (Openings::new(file, file_length), is_erased.iter());
+    let mut erased = 0;
+    while openings.expect_end().is_err() {
+        let mut record = openings.record().map_err(io::Error::other)?;
+        if is_erased.next() == Some(&true) {
+            erased += u64::from(!record.is_empty());
+            record.clear();
+        }
+        out.write_all(&(record.len() as u32).to_be_bytes())?;
+        out.write_all(&record)?;
+    }
+    Ok(erased)
 }
 
 /// Checks that `entry` has the tree's leaf and opens it, or counts it as missing.

@@ -6,6 +6,7 @@
 
 use scribe_client::Client;
 use scribe_client::wire::ACCESS_VERSION;
+use scribe_proof::erasure::{Erasure, ErasureError};
 use scribe_proof::field_index::{Declaration, IndexError, IndexState};
 use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, INDEX_SUBTYPE, SystemKind};
 use scribe_proof::order::{State, StateError};
@@ -130,8 +131,12 @@ pub(crate) fn unknown_body(leaf: &Leaf<'_>) -> Option<String> {
             let Versioned { version } = serde_json::from_slice(leaf.body).ok()?;
             (version > ACCESS_VERSION).then(|| format!("it changes access, in version {version}"))
         }
-        // The number is reserved. This program does not know what such an entry allows.
-        SystemKind::Erasure => Some("it orders an erasure".to_owned()),
+        SystemKind::Erasure => match Erasure::parse(leaf.key, leaf.body) {
+            Err(ErasureError::UnknownVersion(version)) => {
+                Some(format!("it is about an erasure, in version {version}"))
+            }
+            _ => None,
+        },
         _ => None,
     }
 }

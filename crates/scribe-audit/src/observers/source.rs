@@ -2,15 +2,18 @@
 //!
 //! The source may lie. Each page is consecutive and not empty; the caller compares it with a signed root.
 
-use scribe_client::verify::check_entry;
+use scribe_client::verify::{check_entry, check_erased_entry};
 use scribe_client::wire::bytes::from_base64;
-use scribe_client::wire::{EntryView, Kind};
+use scribe_client::wire::{EntryView, Kind, WithErasure};
 use scribe_client::{Client, Error, ErrorCode};
 use scribe_proof::tile::{Tile, TilePath, parse_bundle};
 use scribe_proof::tree::TILE_WIDTH;
 use scribe_proof::{Hash, SALT_LENGTH, TreeSize, leaf_hash};
 
 use crate::limits;
+
+/// An entry, and the erasure that the source names for it.
+pub type Served = WithErasure<EntryView>;
 
 /// Why a source gave no page.
 #[derive(Debug, thiserror::Error)]
@@ -66,14 +69,15 @@ pub async fn entries(
     from: TreeSize,
     size: TreeSize,
     stale: bool,
-) -> Result<Vec<EntryView>, SourceError> {
+) -> Result<Vec<Served>, SourceError> {
     let limit = (size.get() - from.get()).min(limits::PAGE_LIMIT_MAX as u64);
     let request = client.entries(from.get()).limit(limit).raw();
     let request = if stale { request.stale() } else { request };
-    let mut entries = request.send().await?.entries;
+    let mut entries = request.with_erasures().send().await?.entries;
     entries.truncate(limit as usize);
-    if let Some((index, view)) =
-        (from.get()..).zip(&entries).find(|(index, view)| view.index != *index)
+    if let Some((index, view)) = (from.get()..)
+        .zip(entries.iter().map(|entry| &entry.version))
+        .find(|(index, view)| view.index != *index)
     {
         let reason = format!(
             "entries follow each other without gaps: found index {}, expected {index}",
@@ -107,7 +111,7 @@ pub(crate) async fn leaves(
 /// Consecutive entries, at least one.
 #[derive(Debug)]
 pub(crate) enum Page {
-    Whole(Vec<EntryView>),
+    Whole(Vec<Served>),
     /// Without values.
     Leaves(Vec<Vec<u8>>),
 }
@@ -118,6 +122,10 @@ pub(crate) struct Hashed {
     pub(crate) leaf: Vec<u8>,
     pub(crate) hash: Hash,
     pub(crate) value_length: u64,
+    /// A put without its value. The caller must find an erasure that covers it.
+    pub(crate) is_missing: bool,
+    /// The word of the source.
+    pub(crate) erased_by: Option<u64>,
 }
 
 /// An entry that differs from its leaf.
@@ -158,31 +166,39 @@ impl Page {
             Page::Whole(entries) => (entries, Vec::new()),
             Page::Leaves(leaves) => (Vec::new(), leaves),
         };
-        let alone = |leaf: Vec<u8>| Ok(Hashed { hash: leaf_hash(&leaf), leaf, value_length: 0 });
+        let alone = |leaf: Vec<u8>| {
+            let hash = leaf_hash(&leaf);
+            Ok(Hashed { hash, leaf, value_length: 0, is_missing: false, erased_by: None })
+        };
         entries.into_iter().map(|view| hashed(&view)).chain(leaves.into_iter().map(alone))
     }
 }
 
-fn hashed(view: &EntryView) -> Result<Hashed, WrongEntry> {
+fn hashed(served: &Served) -> Result<Hashed, WrongEntry> {
+    let view = &served.version;
+    let is_missing = view.kind == Kind::Put && view.salt_base64.is_none();
     let wrong = |reason: String| WrongEntry {
         index: view.index,
         key: view.key_bytes().unwrap_or_default(),
         reason,
     };
-    let hash = check_entry(view).map_err(|error| wrong(error.to_string()))?;
+    let hash = if is_missing { check_erased_entry(view) } else { check_entry(view) };
+    let hash = hash.map_err(|error| wrong(error.to_string()))?;
     let leaf = from_base64("leaf", view.leaf_base64.as_deref().unwrap_or_default());
     let leaf = leaf.map_err(|error| wrong(error.to_string()))?;
-    Ok(Hashed { leaf, hash, value_length: view.value_length })
+    let erased_by = served.erased_by.filter(|_| is_missing);
+    Ok(Hashed { leaf, hash, value_length: view.value_length, is_missing, erased_by })
 }
 
 /// A salt and a value.
 type SaltAndValue = ([u8; SALT_LENGTH], Vec<u8>);
 
 /// The leaf of an entry that holds, and what opens it if it is a put.
-pub(crate) fn opened(view: &EntryView) -> Result<(Vec<u8>, Option<SaltAndValue>), WrongEntry> {
+pub(crate) fn opened(served: &Served) -> Result<(Vec<u8>, Option<SaltAndValue>), WrongEntry> {
+    let view = &served.version;
     let opening = || {
         let salt = from_base64("salt", view.salt_base64.as_deref()?).ok()?;
         Some((salt.try_into().ok()?, view.value_bytes().ok()?))
     };
-    Ok((hashed(view)?.leaf, (view.kind == Kind::Put).then(opening).flatten()))
+    Ok((hashed(served)?.leaf, (view.kind == Kind::Put).then(opening).flatten()))
 }

@@ -2,6 +2,8 @@
 //!
 //! A change takes two steps: the new row arrives at its key, and then the old row leaves its key if that is another
 //! one. A step depends only on the change and on what the ledger has, so a follower can continue between any two.
+//!
+//! The old row of an erased key is neither checked nor written: that would bring the erased value back.
 
 #[cfg(test)]
 mod tests;
@@ -12,15 +14,16 @@ use serde::{Deserialize, Serialize};
 
 use super::batch::{Entry, Metadata};
 use crate::database::pgoutput::{Change, Old};
+use crate::ledger::Value;
 use crate::lsn::Lsn;
 use crate::position::Finding;
-use crate::row::{Cell, Layout, sha256};
+use crate::row::{Cell, ERASED, Layout, sha256};
 
 /// Longest list of rows that wait for one key, in bytes.
 const ASIDE_LENGTH_MAX: usize = 1 << 20;
 
 /// The current values of some keys, with the entries that are not yet appended.
-pub(super) type Known = HashMap<Vec<u8>, Option<String>>;
+pub(super) type Known = HashMap<Vec<u8>, Value<String>>;
 
 /// With a deferrable primary key, rows may share a key until their transaction commits: `SET id = id + 1`. The key has
 /// the row that came last. The others wait in the ledger, where neither a crash nor their number can harm them.
@@ -149,6 +152,23 @@ impl<'a> RowChange<'a> {
         self.whole_old().is_some_and(|old| self.layout.differences(old, value).is_empty())
     }
 
+    /// Which of the rows that wait is the old one. An erased row equals any, so the key's own row goes first.
+    fn waiting(&self, aside: &[String], current: Option<&str>) -> Option<usize> {
+        let old = |erased| {
+            aside.iter().position(|row| row.contains(ERASED) == erased && self.is_old(row))
+        };
+        old(false).or_else(|| old(true).filter(|_| !current.is_some_and(|row| self.is_old(row))))
+    }
+
+    /// What waits in the place of an erased row: only its key.
+    fn erased_row(&self, row: &[Cell]) -> String {
+        let cell = |(at, cell): (usize, &Cell)| match self.layout.key.contains(&at) {
+            true => cell.clone(),
+            false => Cell::Erased,
+        };
+        self.layout.encode(&row.iter().enumerate().map(cell).collect::<Vec<_>>(), usize::MAX).json
+    }
+
     /// The rows that wait for `key`. Those of an earlier commit were deleted unseen.
     fn aside(&self, key: &str, known: &Known, origin: &Origin) -> (Vec<String>, bool) {
         let stored =
@@ -196,6 +216,7 @@ impl<'a> RowChange<'a> {
         let (Some(key), Some(old)) = (&self.old_key, self.whole_old()) else { return step };
         let message = match value(known, key).map(|value| self.layout.differences(old, value)) {
             Some(columns) if columns.is_empty() => return step,
+            _ if is_erased(known, key) => return step,
             _ if self.aside(key, known, origin).0.iter().any(|row| self.is_old(row)) => {
                 return step;
             }
@@ -222,9 +243,7 @@ impl<'a> RowChange<'a> {
         let (Some(key), Some(new)) = (&self.new_key, &self.change.new) else { return step };
         let (current, (mut aside, _)) = (value(known, key), self.aside(key, known, origin));
         let displaces = match self.old_key == self.new_key {
-            true => {
-                aside.iter().position(|row| self.is_old(row)).map(|at| aside.remove(at)).is_some()
-            }
+            true => self.waiting(&aside, current).map(|at| aside.remove(at)).is_some(),
             false => true,
         };
         match current {
@@ -236,6 +255,9 @@ impl<'a> RowChange<'a> {
                 key,
                 format!("deleted unseen, before {}", origin.commit),
             )),
+            None if is_erased(known, key) => {
+                aside.extend((displaces && self.layout.is_deferrable).then(|| self.erased_row(new)))
+            }
             None if !displaces => step.findings.push(Finding::new(
                 "row",
                 key,
@@ -258,8 +280,10 @@ impl<'a> RowChange<'a> {
     /// Takes the large values that an update left alone from the old row, or else from the ledger.
     fn filled(&self, new: &[Cell], known: &Known) -> Vec<Cell> {
         let (old, mut stored) = (self.change.old.cells(), None);
+        let is_erased = self.old_key.as_ref().is_some_and(|key| is_erased(known, key));
         let mut cell = |at: usize| match (&new[at], old.map(|old| &old[at])) {
             (Cell::Unchanged, Some(old @ (Cell::Text(_) | Cell::Hashed { .. }))) => old.clone(),
+            (Cell::Unchanged, _) if is_erased => Cell::Erased,
             (Cell::Unchanged, _) => {
                 let decode = || Some(self.layout.decode(value(known, self.old_key.as_ref()?)?));
                 let stored: &mut Option<Vec<_>> = stored.get_or_insert_with(decode);
@@ -277,10 +301,11 @@ impl<'a> RowChange<'a> {
             return step;
         };
         let (mut aside, _) = self.aside(key, known, origin);
-        if let Some(at) = aside.iter().position(|row| self.is_old(row)) {
+        if let Some(at) = self.waiting(&aside, value(known, key)) {
             aside.remove(at);
         } else {
             match (self.whole_old(), value(known, key)) {
+                _ if is_erased(known, key) => {}
                 (Some(old), _) => {
                     step.entries.push(origin.row(key.as_str(), self.layout, old, "delete"))
                 }
@@ -302,5 +327,12 @@ impl<'a> RowChange<'a> {
 }
 
 fn value<'a>(known: &'a Known, key: &str) -> Option<&'a str> {
-    known.get(key.as_bytes())?.as_deref()
+    match known.get(key.as_bytes())? {
+        Value::Present(value) => Some(value),
+        Value::Absent | Value::Erased(_) => None,
+    }
+}
+
+fn is_erased(known: &Known, key: &str) -> bool {
+    matches!(known.get(key.as_bytes()), Some(Value::Erased(_)))
 }

@@ -9,6 +9,8 @@
 //! 3. After any failure, all state is dropped, and read again from the ledger.
 //! 4. A table is copied from a snapshot when the stream is at exactly that snapshot's LSN (`tables.rs`). Its earlier
 //!    changes are in the copy, and its later ones in the stream.
+//!
+//! An erasure may take position and schema. If it took the position that this process wrote last, it writes both again.
 
 mod batch;
 mod changes;
@@ -51,7 +53,8 @@ pub async fn follow(
     say: Say<'_>,
 ) -> Error {
     let id = format!("{:016x}", rand::random::<u64>());
-    let follower = Follower { address, client, name, options, say, id, starts: 0.into() };
+    let memory = Default::default();
+    let follower = Follower { address, client, name, options, say, id, starts: 0.into(), memory };
     let (began, mut pause, mut said) = (Instant::now(), PAUSE_MIN, None::<(String, Instant)>);
     let (mut may_start_again, mut failure) = (options.start_again, None);
     loop {

@@ -19,9 +19,9 @@ use crate::database::server::pulse;
 use crate::database::snapshot::Snapshot;
 use crate::database::stream::{Held, Stream};
 use crate::error::{Error, ErrorKind, Result};
-use crate::ledger::{self, Keys, Values};
+use crate::ledger::{self, Keys, Value, Values};
 use crate::lsn::Lsn;
-use crate::position::{COMPARED, Commit, Compared, Place, REPAIR};
+use crate::position::{COMPARED, Commit, Compared, POSITION, Place, REPAIR, SCHEMA};
 
 /// Commits that arrive within this time share one transaction of the ledger.
 const ROUND: Duration = Duration::from_millis(25);
@@ -30,6 +30,8 @@ const PULSE_BUSY: Duration = Duration::from_millis(200);
 const PULSE_QUIET: Duration = Duration::from_secs(1);
 /// How often it reads the catalog, and writes the position for quiet tables.
 const MINUTE: Duration = Duration::from_secs(60);
+/// At this age it writes the schema again, and the position with it, so that retention takes only older versions.
+const RENEWAL_MS: u64 = 24 * 3_600 * 1_000;
 /// A rewritten column makes a finding of each row that changes. The ledger gets all, the log only so many a minute.
 const FINDINGS_SAID_MAX: u32 = 10;
 
@@ -184,6 +186,15 @@ impl<'a> Session<'a> {
         if is_minute {
             (self.minute_due, self.findings_said) = (now + MINUTE, 0);
         }
+        // The next start writes an erased one again, from memory.
+        let erased = |key| Error::passing(format!("`{}` was erased", name.key(key)));
+        ledger::written_ms(client, &name.key(POSITION)).await?.ok_or_else(|| erased(POSITION))?;
+        let schema_ms = ledger::written_ms(client, &name.key(SCHEMA)).await?;
+        let due_ms = schema_ms.ok_or_else(|| erased(SCHEMA))?.saturating_add(RENEWAL_MS);
+        if is_minute && u64::try_from(time_us / 1_000).is_ok_and(|now_ms| now_ms > due_ms) {
+            let entry = Entry::json(name.key(SCHEMA), &self.tables.schema);
+            self.writer.add(vec![entry], &[], self.place()).await?;
+        }
         if is_minute || pulse.awaited.is_some() {
             self.tables.refresh(&mut self.writer).await?;
         }
@@ -335,7 +346,7 @@ impl<'a> Session<'a> {
     async fn add(&mut self, step: Step, ends: bool) -> Result<()> {
         for entry in &step.entries {
             if let Some(known) = self.known.get_mut(&entry.key) {
-                known.clone_from(&entry.value);
+                *known = entry.value.clone().into();
             }
         }
         for finding in &step.findings {
@@ -402,12 +413,12 @@ impl<'a> Session<'a> {
         while self.known.len() < needed {
             let rest = &keys[self.known.len()..];
             let values = self.values.first(self.follower.client, rest, None).await?;
-            let values = values.into_iter().map(|value| value.map(ledger::text));
+            let values = values.into_iter().map(Value::into_text);
             self.known.extend(rest.iter().map(|key| key.clone().into_bytes()).zip(values));
         }
         for entry in self.writer.batch.entries() {
             if let Some(known) = self.known.get_mut(&entry.key) {
-                known.clone_from(&entry.value);
+                *known = entry.value.clone().into();
             }
         }
         Ok(())

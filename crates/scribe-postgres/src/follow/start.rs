@@ -2,7 +2,7 @@
 
 use super::batch::Entry;
 use super::options::Follower;
-use super::writer::Writer;
+use super::writer::{Memory, Writer};
 use crate::database::catalog::{self, Catalog};
 use crate::database::connection::Connection;
 use crate::database::server::{self, Slot, identify};
@@ -10,7 +10,9 @@ use crate::database::stream::Stream;
 use crate::error::{Error, Result};
 use crate::ledger;
 use crate::lsn::Lsn;
-use crate::position::{Commit, FORMAT, Finding, Identity, Place, Position, SCHEMA};
+use crate::position::{
+    COMPARED, Commit, Compared, FORMAT, Finding, Identity, POSITION, Place, Position, SCHEMA,
+};
 use crate::schema::Schema;
 
 pub(super) struct Started {
@@ -29,6 +31,60 @@ pub(super) const BROKEN: &str = "broken";
 pub(super) fn broken(why: impl Into<String>) -> Error {
     let error = Error { state: BROKEN.to_owned(), ..Error::input(why) };
     error.hint("if this is the right database and ledger, --start-again records the gap, takes a new slot and repairs the rows")
+}
+
+/// The follower's own values at a start.
+struct Own {
+    position: Option<Position>,
+    /// The version that the next position follows; `None` if the key has none.
+    index: Option<u64>,
+    schema: Option<Schema>,
+    is_schema_stored: bool,
+    /// What is erased, and not in memory either.
+    erased: Option<String>,
+}
+
+impl Own {
+    /// Reads them from the ledger. An erased one comes from memory, if the position is still this follower's last.
+    async fn read(follower: &Follower<'_>) -> Result<Own> {
+        let Follower { client, name, .. } = *follower;
+        let (mut position, mut index) = ledger::position(client, name).await?.unzip();
+        let taken = match position {
+            None => ledger::taken(client, &name.key(POSITION)).await?,
+            Some(_) => None,
+        };
+        let last = index.or(taken.map(|(index, _)| index));
+        let is_last = |memory: &Memory| memory.position.as_ref().map(|known| known.1) == last;
+        let memory = Some(follower.memory.borrow().clone()).filter(is_last).unwrap_or_default();
+        let mut erased = None;
+        if let Some((taken, is_deleted)) = taken {
+            index = (!is_deleted).then_some(taken);
+            position = memory.position.map(|known| known.0);
+            if position.is_none() {
+                erased = Some(format!("`{}` is erased", name.key(POSITION)));
+                // Else `compare` would take the next findings for old ones.
+                let compared = ledger::read::<Compared>(client, &name.key(COMPARED)).await;
+                let findings = compared.ok().flatten().map_or(0, |found| found.0.findings);
+                let (place, writer) = (Place { findings, ..Place::default() }, follower.id.clone());
+                position = Some(Position { place, writer, ..Position::default() });
+            }
+        }
+        let key = name.key(SCHEMA);
+        let mut schema = ledger::read::<Schema>(client, &key).await?.map(|found| found.0);
+        let is_schema_stored = schema.is_some();
+        if schema.is_none() && position.is_some() {
+            schema = memory.schema.map(|json| ledger::parse(&key, json.as_bytes())).transpose()?;
+            if schema.is_none() {
+                erased = Some(format!(
+                    "`{key}` is erased, so each --exclude-column must be named again"
+                ));
+            }
+        }
+        let json = schema.as_ref().and_then(|schema| Entry::json(key, schema).value);
+        let position_in_memory = position.clone().zip(last).filter(|_| erased.is_none());
+        follower.memory.replace(Memory { position: position_in_memory, schema: json });
+        Ok(Own { position, index, schema, is_schema_stored, erased })
+    }
 }
 
 /// `failure` is why the last stream could not continue, if that showed only while it ran.
@@ -50,7 +106,7 @@ pub(super) async fn start(
         return Err(Error { state: "55006".to_owned(), ..error }
             .hint("one follower is enough; `scribe postgres status` shows it"));
     }
-    let (position, index) = ledger::position(client, name).await?.unzip();
+    let Own { position, index, schema, is_schema_stored, erased } = Own::read(follower).await?;
     if follower.starts.get() > 0
         && position.as_ref().is_some_and(|position| position.writer != follower.id)
     {
@@ -58,9 +114,9 @@ pub(super) async fn start(
             "another follower has moved the position of `{name}`, or the ledger was restored"
         )));
     }
-    let mut schema: Schema =
-        ledger::read(client, &name.key(SCHEMA)).await?.map(|found| found.0).unwrap_or_default();
-    let recorded = schema.clone();
+    let mut schema = schema.unwrap_or_default();
+    let recorded = is_schema_stored.then(|| schema.clone());
+    let failure = erased.or(failure);
     let failure = failure.or_else(|| why_broken(position.as_ref(), slot.as_ref(), &database, end));
     if let Some(why) = &failure {
         if !may_start_again {
@@ -78,7 +134,7 @@ pub(super) async fn start(
         position.place = Place { findings: position.place.findings, ..Place::default() };
         position.database = database;
     }
-    let mut writer = Writer::new(client, name, &options.metrics, position, index);
+    let mut writer = Writer::new(client, name, &options.metrics, &follower.memory, position, index);
     if is_new {
         if failure.is_some() && slot.take().is_some() {
             // Crash here: the slot is missing, which needs --start-again once more.
@@ -110,7 +166,7 @@ pub(super) async fn start(
                 .await?;
             slot = server::slot(&mut sql, name).await?;
         }
-    } else if schema != recorded {
+    } else if Some(&schema) != recorded.as_ref() {
         writer.add(vec![Entry::json(name.key(SCHEMA), &schema)], &[], writer.batch.place).await?;
     }
     let moved = || Error::passing(format!("another program uses the slot {}", name.slot()));

@@ -3,7 +3,10 @@
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use super::batch::{Entry, Metadata};
+use scribe_client::Client;
+use scribe_client::wire::KEYS_GET_MAX;
+
+use super::batch::{BYTES_MAX, Entry, Metadata};
 use super::changes::Origin;
 use super::options::Follower;
 use super::writer::Writer;
@@ -12,6 +15,7 @@ use crate::database::connection::Connection;
 use crate::database::pgoutput::Relation;
 use crate::database::snapshot::Snapshot;
 use crate::error::Result;
+use crate::ledger::{self, Value, Values};
 use crate::pairs::{Pair, Pairs, Source};
 use crate::position::{Finding, SCHEMA};
 use crate::progress::{Progress, counted};
@@ -248,29 +252,43 @@ impl<'a> Tables<'a> {
         };
         let (mut progress, mut written) =
             (Progress::new(say, format!("{doing} {}", table.folder), estimate), 0);
+        let mut unlisted = ledger::may_have_erasures(client).await?.then(Unlisted::default);
         while let Some(Pair { key, row, value }) = pairs.next().await? {
             let step = match row {
                 Some(row) => {
                     progress.count();
                     options.metrics.counts().copied += 1;
-                    if value.is_some_and(|value| layout.differences(&row, &value).is_empty()) {
-                        continue;
+                    let entry = || origin.row(key, &layout, &row, operation);
+                    match (value, &mut unlisted) {
+                        (Value::Present(value), _)
+                            if layout.differences(&row, &value).is_empty() =>
+                        {
+                            continue;
+                        }
+                        (Value::Erased(_), _) => continue,
+                        (Value::Absent, Some(unlisted)) => {
+                            if unlisted.push(entry()) {
+                                written += unlisted.write(client, writer).await?;
+                            }
+                            continue;
+                        }
+                        _ => vec![entry()],
                     }
-                    vec![origin.row(key, &layout, &row, operation)]
                 }
                 // A tombstone has no metadata, so a last version says that a repair made it.
-                None => {
-                    let last = origin.again(
-                        key.clone(),
-                        &layout,
-                        &value.unwrap_or_default(),
-                        "repair-delete",
-                    );
-                    vec![last, Entry::tombstone(key)]
-                }
+                None => match value {
+                    Value::Present(value) => {
+                        let last = origin.again(key.clone(), &layout, &value, "repair-delete");
+                        vec![last, Entry::tombstone(key)]
+                    }
+                    Value::Absent | Value::Erased(_) => vec![Entry::tombstone(key)],
+                },
             };
             writer.copy(step).await?;
             written += 1;
+        }
+        if let Some(unlisted) = &mut unlisted {
+            written += unlisted.write(client, writer).await?;
         }
         writer.send_copies(0).await?;
         say(&format!(
@@ -280,5 +298,38 @@ impl<'a> Tables<'a> {
             counted(written, "key")
         ));
         Ok(())
+    }
+}
+
+/// Rows whose keys are not in the ledger's list. An erasure may have deleted them, and then they must stay out.
+#[derive(Default)]
+struct Unlisted {
+    entries: Vec<Entry>,
+    bytes: usize,
+}
+
+impl Unlisted {
+    /// Returns whether it is full.
+    fn push(&mut self, entry: Entry) -> bool {
+        self.bytes += entry.value.as_ref().map_or(0, String::len);
+        self.entries.push(entry);
+        self.entries.len() >= KEYS_GET_MAX || self.bytes > BYTES_MAX
+    }
+
+    /// Copies those that are not erased, and returns their number.
+    async fn write(&mut self, client: &Client, writer: &mut Writer) -> Result<u64> {
+        let (mut values, mut written) = (Values::new(), 0);
+        while !self.entries.is_empty() {
+            let keys: Vec<&[u8]> = self.entries.iter().map(|entry| &entry.key[..]).collect();
+            let found = values.first(client, &keys, None).await?;
+            for (entry, value) in self.entries.drain(..found.len()).zip(found) {
+                if !matches!(value, Value::Erased(_)) {
+                    writer.copy(vec![entry]).await?;
+                    written += 1;
+                }
+            }
+        }
+        self.bytes = 0;
+        Ok(written)
     }
 }

@@ -29,6 +29,9 @@ use crate::observers::audit::{self, AuditError, AuditOptions, AuditReport, Findi
 /// ledger's state entries, which answers (`scribe prove --latest`) rest on. A large ledger is sorted in temporary files
 /// in TMPDIR, or else in /var/tmp. An audit does not prove that there is no entry it was not shown.
 ///
+/// A value may be missing only if an erasure covers it. Each erasure must have obeyed the rights, holds, guard and rules
+/// of retention of its time.
+///
 /// If searches were proved, it reads the ledger again and computes each index state from the values. Without the
 /// values it only counts the records, and says so.
 #[derive(Debug, clap::Args)]
@@ -95,8 +98,10 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     if let Some(path) = &arguments.evidence {
         let (proved, results) = evidence::read(path, options.policy.as_ref())?;
         let (bar, asked) = (progress(Some(0), ProgressUnit::Entries), proved.clone());
-        let tell = teller(&bar);
-        let outcome = blocking(move || evidence::scan(&audited, &asked, results, &tell)).await;
+        let (tell, policy) = (teller(&bar), options.policy);
+        let outcome =
+            blocking(move || evidence::scan(&audited, policy.as_ref(), &asked, results, &tell))
+                .await;
         bar.finish_and_clear();
         return show(&arguments, outcome, |compared| evidence::text(&proved, compared)).map(drop);
     }
@@ -261,6 +266,11 @@ fn text(report: &AuditReport) -> String {
             report.tree_size, report.values, report.system_entries
         ),
     );
+    if report.erasures > 0 {
+        let (values, erasures) =
+            (counted(report.erased, "value"), counted(report.erasures, "erasure"));
+        line("erased", format!("{values} gone, each covered; {erasures} obeyed the rules"));
+    }
     line("root hash", report.root_hash.clone());
     match report.files {
         0 => line("read", format!("{} bytes", report.bytes)),

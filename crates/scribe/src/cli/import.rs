@@ -3,6 +3,7 @@
 mod ahead;
 mod converted;
 mod earlier;
+mod erased;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(super) mod fuzzing;
 mod known;
@@ -52,6 +53,8 @@ const REPORTED_MAX: u64 = 10;
 /// salts, and so the same root hash, which is checked at the end. The directory must be new, or hold the first
 /// entries of the same ledger, as an interrupted import leaves it.
 ///
+/// No value that the export itself erases is imported. With --server, erased entries are left out.
+///
 /// Formats (docs/format-export.md): `export` is the output of `scribe export`; `bulk` is the input of POST
 /// /v1/entries, one JSON object per line; `lines` is a key and a value per line, with --delimiter between them.
 #[derive(Debug, clap::Args)]
@@ -83,6 +86,10 @@ pub struct Arguments {
     /// Append the entries of an export that is cut off or filtered
     #[arg(long, conflicts_with = "data_dir")]
     partial: bool,
+    /// With --data-dir: take an export that lacks values which no erasure covers. The ledger records each as lost, for
+    /// all to see
+    #[arg(long, requires = "data_dir")]
+    accept_missing: bool,
     /// Append all converted records, even if the ledger has them, or later ones for their keys
     #[arg(long, conflicts_with = "data_dir")]
     older: bool,
@@ -180,6 +187,10 @@ async fn dry_run(arguments: &Arguments) -> Result<(), Failure> {
     }
     if arguments.client.output().is_json() {
         arguments.client.output().print("", &preview)?;
+    }
+    let erased = reader.erased.take_skipped();
+    if erased > 0 {
+        say(format_args!("{erased} entries are erased, and would be left out"));
     }
     preview.report_refused()?;
     say(format_args!("{} lines are good; nothing was written", preview.entries));
@@ -306,7 +317,7 @@ impl Source {
         if is_file {
             whole::check(self.input, &self.reader, &mut io::sink())?;
             self.bar.finish_and_clear();
-            return Source::open(arguments);
+            return Ok(Source { reader: self.reader, ..Source::open(arguments)? });
         }
         let mut copy = BufWriter::new(tempfile::tempfile().map_err(copy_failed)?);
         whole::check(self.input, &self.reader, &mut copy)?;

@@ -57,7 +57,8 @@ pub struct Arguments {
     /// Continue after a fork
     #[arg(long, conflicts_with = "once")]
     keep_going: bool,
-    /// Check every new entry, too: its value, the root hash over all entries, and states
+    /// Check every new entry, too: its value, the root hash over all entries, and states. Warn of each erasure, request,
+    /// hold and guard
     #[arg(long)]
     entries: bool,
     /// Warn when entries wait longer than this for a checkpoint
@@ -113,7 +114,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         let mut now = BTreeSet::new();
         for event in &events {
             let about = (event.kind, event.node.clone());
-            let is_new = event.severity == Severity::Info || !known.contains(&about);
+            let is_news = event.severity == Severity::Info || event.kind == Kind::Erasure;
+            let is_new = is_news || !known.contains(&about);
             now.insert(about);
             if is_new {
                 tell(event, output, arguments.exec.as_deref()).await?;

@@ -60,6 +60,13 @@ impl Announced {
         }
     }
 
+    /// Whether one of the ledger's own keys has signed a checkpoint.
+    pub(crate) fn has_signed(&self, signed: &SignedCheckpoint) -> bool {
+        let origin = &signed.checkpoint().origin;
+        let keys = self.ledger.iter().map(|key| VerifierKey::new(origin, KeyType::Ed25519, key));
+        keys.flatten().any(|key| signed.verify(&key).is_ok())
+    }
+
     fn keys(&self, origin: &str) -> Vec<VerifierKey> {
         let ledger = self.ledger.iter().map(|key| VerifierKey::new(origin, KeyType::Ed25519, key));
         let nodes = self.nodes.iter().flat_map(|(node_id, keys)| {

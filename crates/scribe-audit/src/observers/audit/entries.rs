@@ -1,6 +1,6 @@
 //! The rules that entries must keep in order, whatever their source. Pure.
 
-use scribe_proof::leaf::Leaf;
+use scribe_proof::leaf::{Leaf, LeafKind};
 
 use super::authors::Authors;
 use super::checkpoint::Announced;
@@ -15,6 +15,8 @@ pub(crate) struct EntryRules {
     /// Operation that the next leaf must be, and how many its transaction has. `None` between transactions.
     transaction: Option<(u16, u16)>,
     pub(crate) values: u64,
+    /// Puts without an opening. [`super::lineage::Lineage`] checks that they are erased.
+    pub(crate) missing: u64,
     pub(crate) system_entries: u64,
     pub(crate) announced: Announced,
     pub(crate) authors: Authors,
@@ -77,6 +79,7 @@ impl EntryRules {
             Opened::Unexpected => {
                 return Err(broken("a system entry has no value, found one".into()));
             }
+            Opened::Missing if leaf.kind == LeafKind::Put => self.missing += 1,
             Opened::Missing => return Err(broken("salt, metadata and value are missing".into())),
             Opened::Wrong { found, committed } => {
                 return Err(broken(format!(
@@ -147,10 +150,13 @@ mod tests {
             let broken = EntryRules::default().entry(&bytes, &changed);
             assert!(broken.is_err(), "byte {at}");
         }
-        for cut in 0..record.len() {
+        for cut in 1..record.len() {
             let broken = EntryRules::default().entry(&bytes, &record[..cut]);
             assert!(broken.is_err(), "cut at {cut}");
         }
+        let mut rules = EntryRules::default();
+        rules.entry(&bytes, &[]).unwrap();
+        assert_eq!((rules.values, rules.missing), (0, 1));
     }
 
     #[test]

@@ -34,6 +34,7 @@ pub struct Compared {
 /// The first difference; a search, if the source has no values.
 pub fn compare(
     source: Source<'_>,
+    policy: Option<&scribe_proof::Policy>,
     proved: &Proved,
     mut results: Vec<u64>,
     progress: Progress<'_>,
@@ -49,9 +50,9 @@ pub fn compare(
         }
     }
     let read = |values: &mut Values<'_>| match source {
-        Source::Live(client, runtime) => live::values(client, runtime, values),
+        Source::Live(client, runtime) => live::values(client, runtime, policy, values),
         Source::Directory(path) => directory::values(path, values),
-        Source::Tiles(path) => tiles::values(path, values),
+        Source::Tiles(path) => tiles::values(path, policy, values),
     };
     results.sort_unstable();
     let mut scan = Scan {

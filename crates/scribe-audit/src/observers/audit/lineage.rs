@@ -3,19 +3,24 @@
 //! Both follow from the entries sorted by key. A state is compared when it comes. Previous versions are compared at the
 //! end, in one pass over all sorted entries, where the versions of a key are neighbours. The entries of field indexes
 //! are only noted here: their states need the values.
+//!
+//! An erasure comes after the puts that it covers. So the same last pass compares each put with the erasures.
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
-use scribe_proof::LeafIndex;
 use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, INDEX_SUBTYPE, Leaf, LeafKind, Prev, SystemKind};
 use scribe_proof::order::{Record, State};
+use scribe_proof::{LeafIndex, TreeSize};
 
+use super::erasures::{Obeyed, wrong_put};
 use super::indexes::Declared;
 use super::roots::Roots;
 use super::scratch::Scratch;
 use super::sorter::{Item, Sizes, Sorter};
 use super::{AuditError, Finding};
+use crate::ledger::erasures::Erasures;
 
 /// What [`Lineage`] needs of consecutive entries. Any thread can gather it.
 #[derive(Debug, Default)]
@@ -23,21 +28,39 @@ pub(crate) struct Gathered {
     items: Vec<u8>,
     /// Leaf index, offset and body of each state entry, declaration and index state.
     states: Vec<(LeafIndex, Option<u64>, Vec<u8>)>,
+    /// The same with the whole leaf, of each access entry and erasure entry.
+    rules: Vec<(LeafIndex, Option<u64>, Vec<u8>)>,
+    times: Vec<u64>,
 }
 
 impl Gathered {
-    /// Takes the next entry. `offset` is where its leaf is, if it is in a file.
-    pub(crate) fn push(&mut self, index: LeafIndex, leaf: &Leaf<'_>, offset: Option<u64>) {
+    /// Takes the next entry. `offset` is where its leaf is, if it is in a file. A put `is_missing` if the source
+    /// should have its value, and has none.
+    pub(crate) fn push(
+        &mut self,
+        index: LeafIndex,
+        leaf: &Leaf<'_>,
+        offset: Option<u64>,
+        is_missing: bool,
+    ) {
         // An entry with a claim has it attached: 0 for no previous version or its leaf index + 1, then the offset.
+        // A missing value adds one byte.
         let claim = match leaf.prev {
             _ if leaf.kind == LeafKind::System => None,
             Prev::NotAsserted => None,
             Prev::None => Some(0),
             Prev::Version(version) => Some(version.get().saturating_add(1)),
         };
-        let words = [claim, offset].map(|word| word.unwrap_or(0).to_be_bytes());
+        let words = [claim, offset, None].map(|word| word.unwrap_or(0).to_be_bytes());
         let used = claim.map_or(0, |_| 1 + usize::from(offset.is_some()));
-        Item::encode(&Record::of_leaf(leaf, index), words[..used].as_flattened(), &mut self.items);
+        let attached = 8 * used + usize::from(is_missing && leaf.kind == LeafKind::Put);
+        let attachment = &words.as_flattened()[..attached];
+        Item::encode(&Record::of_leaf(leaf, index), attachment, &mut self.items);
+        self.times.push(leaf.timestamp_ms);
+        if Obeyed::needs(leaf) {
+            // The leaf was parsed, so it can be encoded.
+            self.rules.push((index, offset, leaf.encode().unwrap_or_default()));
+        }
         if [SystemKind::State as u16, INDEX_SUBTYPE, INDEX_STATE_SUBTYPE].contains(&leaf.subtype) {
             self.states.push((index, offset, leaf.body.to_vec()));
         }
@@ -46,6 +69,8 @@ impl Gathered {
     pub(crate) fn clear(&mut self) {
         self.items.clear();
         self.states.clear();
+        self.rules.clear();
+        self.times.clear();
     }
 }
 
@@ -67,7 +92,10 @@ pub(crate) struct Lineage {
     sorter: Sorter,
     roots: Roots,
     declared: Declared,
-    /// Tree size after the last entry with a claim about its previous version.
+    obeyed: Obeyed,
+    /// See [`Lineage::storing_values`].
+    carried_out: Option<TreeSize>,
+    /// Tree size after the last entry with a claim about its previous version, or with a missing value.
     claims_end: u64,
     /// A buffer, used again.
     one: Gathered,
@@ -81,28 +109,53 @@ impl Lineage {
         Lineage::with(sizes, scratch)
     }
 
+    /// `Some` says that the source is files with values. They must not have a value whose erasure is done, or is among
+    /// the entries that the files themselves call `carried_out`.
+    pub(crate) fn storing_values(self, carried_out: Option<TreeSize>) -> Lineage {
+        Lineage { carried_out, ..self }
+    }
+
+    /// The erasure entries so far.
+    pub(crate) fn erasures(&self) -> Arc<Erasures> {
+        Arc::clone(&self.obeyed.erasures)
+    }
+
     fn with(sizes: Sizes, scratch: Scratch) -> Lineage {
+        let obeyed = Obeyed::new(sizes, scratch.clone());
         let (declared, sorter) =
             (Declared::new(sizes, scratch.clone()), Sorter::new(sizes, scratch));
         Lineage {
             sorter,
             declared,
+            obeyed,
+            carried_out: None,
             roots: Roots::default(),
             claims_end: 0,
             one: Gathered::default(),
         }
     }
 
-    /// Takes the next entry, as [`Lineage::follow_all`] does.
+    #[cfg(test)]
     pub(crate) fn follow(
         &mut self,
         leaf: &Leaf<'_>,
         place: &str,
         offset: Option<u64>,
     ) -> Result<(), AuditError> {
+        self.follow_one(leaf, place, offset, false)
+    }
+
+    /// Takes the next entry, as [`Gathered::push`] and [`Lineage::follow_all`] do.
+    pub(crate) fn follow_one(
+        &mut self,
+        leaf: &Leaf<'_>,
+        place: &str,
+        offset: Option<u64>,
+        is_missing: bool,
+    ) -> Result<(), AuditError> {
         let mut one = std::mem::take(&mut self.one);
         one.clear();
-        one.push(LeafIndex::new(self.sorter.length()), leaf, offset);
+        one.push(LeafIndex::new(self.sorter.length()), leaf, offset, is_missing);
         let followed = self.follow_all(&one, place);
         self.one = one;
         followed
@@ -111,10 +164,12 @@ impl Lineage {
     /// Takes the next entries, which are in the file or at the route `place`.
     ///
     /// # Errors
-    /// A false state, or a temporary file that failed.
+    /// A false state, an erasure entry that breaks a rule, or a temporary file that failed.
     pub(crate) fn follow_all(&mut self, entries: &Gathered, place: &str) -> Result<(), AuditError> {
         let mut states = entries.states.iter().peekable();
-        for item in Item::all(&entries.items) {
+        let mut rules = entries.rules.iter().peekable();
+        for (item, time_ms) in Item::all(&entries.items).zip(&entries.times) {
+            self.obeyed.push_time(*time_ms).map_err(|error| self.failed(&error))?;
             let is_here = |(index, ..): &&(LeafIndex, _, _)| index.get() == item.index();
             if let Some((index, offset, body)) = states.next_if(is_here) {
                 let difference = if item.subtype() == SystemKind::State as u16 {
@@ -126,6 +181,15 @@ impl Lineage {
                     Ok(self.declared.follow(*index, item.subtype(), body).err())
                 };
                 if let Some(reason) = difference.map_err(|error| self.failed(&error))? {
+                    return Err(finding(place, reason, item, *offset).into());
+                }
+            }
+            if let Some((index, offset, bytes)) = rules.next_if(is_here) {
+                let broken = match Leaf::parse(bytes) {
+                    Ok(leaf) => self.obeyed.follow(*index, &leaf),
+                    Err(error) => Ok(Some(error.to_string())),
+                };
+                if let Some(reason) = broken.map_err(|error| self.failed(&error))? {
                     return Err(finding(place, reason, item, *offset).into());
                 }
             }
@@ -148,7 +212,7 @@ impl Lineage {
         if !matches!(outcome, Ok(_) | Err(AuditError::Finding(_))) {
             return outcome.map(|read| (read, self.declared));
         }
-        let outcome = match self.first_false_claim() {
+        let outcome = match self.first_false_claim(outcome.is_ok()) {
             Ok(None) => outcome,
             Ok(Some((index, found))) => Err(Finding { place: place(index), ..found }.into()),
             // A finding holds without the temporary files.
@@ -157,25 +221,39 @@ impl Lineage {
         outcome.map(|read| (read, self.declared))
     }
 
-    /// The false claim with the lowest leaf index.
-    fn first_false_claim(&self) -> io::Result<Option<(u64, Finding)>> {
+    /// The false claim with the lowest leaf index. If the reading `is_whole`, all erasures are known, and a put with a
+    /// value too few or too many counts as one.
+    fn first_false_claim(&self, is_whole: bool) -> io::Result<Option<(u64, Finding)>> {
+        let erasures = &*self.obeyed.erasures;
+        let gone = self.carried_out.map_or(TreeSize::EMPTY, |own| own.max(erasures.done()));
         let mut first: Option<(u64, Finding)> = None;
         let (mut last_key, mut last) = (Vec::new(), None);
-        self.sorter.visit(&(0..self.claims_end), |item| {
-            // A system entry is no version of a key.
-            if item.subtype() != 0 {
-                return;
-            }
-            let before = last.replace(LeafIndex::new(item.index()));
-            let before = before.filter(|_| last_key == item.key());
-            item.key().clone_into(&mut last_key);
-            let (prev, offset) = claim_of(item);
-            if first.as_ref().is_none_or(|(index, _)| item.index() < *index)
-                && let Some(reason) = disagreement(prev, before)
-            {
-                first = Some((item.index(), finding("", reason, item, offset)));
-            }
-        })?;
+        self.sorter.visit(
+            &(0..self.claims_end.max(gone.get().min(self.sorter.length()))),
+            |item| {
+                // A system entry is no version of a key.
+                if item.subtype() != 0 {
+                    return;
+                }
+                let before = last.replace(LeafIndex::new(item.index()));
+                let before = before.filter(|_| last_key == item.key());
+                item.key().clone_into(&mut last_key);
+                let (prev, offset) = claim_of(item);
+                if first.as_ref().is_some_and(|(index, _)| *index <= item.index()) {
+                    return;
+                }
+                let put = (item.key(), LeafIndex::new(item.index()));
+                let is_missing = item.attachment().len() % 8 == 1;
+                if let Some(reason) = disagreement(prev, before) {
+                    first = Some((item.index(), finding("", reason, item, offset)));
+                } else if is_whole
+                    && item.is_put()
+                    && let Some((reason, hint)) = wrong_put(erasures, put, is_missing, gone)
+                {
+                    first = Some((item.index(), finding("", reason, item, offset).hint(hint)));
+                }
+            },
+        )?;
         Ok(first)
     }
 

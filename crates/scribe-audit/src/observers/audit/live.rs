@@ -2,12 +2,17 @@
 //!
 //! It computes leaf hashes, tree and commitments from raw entries, and compares them only with what is signed. A token
 //! that may audit but not read gets leaves without values: then commitments are not checked, and the report says so.
+//!
+//! A value may be erased while the audit runs. The audit then reads on to a checkpoint that has the erasure.
 
+use std::collections::hash_map::{Entry, HashMap};
 use std::sync::Arc;
 
 use scribe_client::Client;
+use scribe_proof::erasure::Erasure;
+use scribe_proof::policy::Policy;
 use scribe_proof::tree::Frontier;
-use scribe_proof::{Hash, SignedCheckpoint, TreeSize, consistency};
+use scribe_proof::{Hash, Leaf, LeafIndex, SignedCheckpoint, TreeSize, consistency};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -17,6 +22,8 @@ use super::indexes::Declared;
 use super::lineage::Lineage;
 use super::values::{Beside, Values};
 use super::{AuditError, AuditOptions, AuditReport, Expected, Finding, Progress};
+use crate::export::erasures::Later;
+use crate::ledger::erasures::Erasures;
 use crate::observers::later;
 use crate::observers::source::{Hashed, Page, SourceError, WrongEntry, opened, shows_no_values};
 
@@ -67,10 +74,11 @@ pub async fn audit(
         }
     }
     let ledger = Ledger { expected, ..Ledger::empty() };
-    let (outcome, mut ledger) = match read(client, size, ledger, progress).await {
-        Ok(ledger) => (Ok(()), ledger),
-        Err((error, ledger)) => (Err(error), ledger),
-    };
+    let mut newest = signed.clone();
+    let (outcome, mut ledger) = read_on(client, policy, &mut newest, size, ledger, progress).await;
+    report.checkpoint_size = Some(newest.checkpoint().size.get());
+    let (signed, erasures) = (newest, ledger.lineage.erasures());
+    let checkpoint = signed.checkpoint();
     let lineage = std::mem::replace(&mut ledger.lineage, Lineage::new(None));
     let conclude = move || lineage.conclude(outcome, |_| ENTRIES.to_owned());
     let outcome = tokio::task::spawn_blocking(conclude).await;
@@ -95,6 +103,8 @@ pub async fn audit(
     report.tree_size = ledger.tree.size().get();
     report.root_hash = ledger.tree.root().to_hex();
     report.values = ledger.rules.values;
+    report.erased = ledger.rules.missing;
+    super::erasures::report(&erasures, &mut report);
     report.system_entries = ledger.rules.system_entries;
     report.bytes = ledger.bytes;
     if ledger.without_values {
@@ -108,9 +118,66 @@ pub async fn audit(
         signatures(pinned, policy, &ledger.rules.announced, "the checkpoint given")?;
     }
     match declared.has_states() {
-        true => compare_index_states(client, declared, &ledger, report, progress).await,
+        true => {
+            let known = (policy.cloned(), erasures);
+            compare_index_states(client, declared, &ledger, known, report, progress).await
+        }
         false => Ok(report),
     }
+}
+
+/// Reads up to `size`, and on to each erasure that the node names for a missing value. Moves `signed` along.
+async fn read_on(
+    client: &Client,
+    policy: Option<&Policy>,
+    signed: &mut SignedCheckpoint,
+    mut size: TreeSize,
+    mut ledger: Ledger,
+    progress: Progress<'_>,
+) -> (Result<(), AuditError>, Ledger) {
+    loop {
+        ledger = match read(client, size, ledger, progress).await {
+            Ok(ledger) => ledger,
+            Err((error, ledger)) => return (Err(error), ledger),
+        };
+        let Some(by) = ledger.erased_by_max.filter(|by| *by >= size.get()) else {
+            return (Ok(()), ledger);
+        };
+        *signed = match later_erasure(client, policy, by).await {
+            Ok(later) => later.signed,
+            Err(error) => return (Err(error), ledger),
+        };
+        size = signed.checkpoint().size;
+        ledger.expected.add(size, signed.checkpoint().root, "the node's checkpoint");
+    }
+}
+
+/// The erasure that a node names for a missing value, from its receipt.
+async fn later_erasure(
+    client: &Client,
+    policy: Option<&Policy>,
+    by: u64,
+) -> Result<Later, AuditError> {
+    let wrong = |found: String| {
+        Finding::new(
+            ENTRIES,
+            format!("a value is missing, and said to be erased by entry {by}: {found}"),
+        )
+    };
+    let receipt = match client.erasure_receipt(by).await {
+        Err(error)
+            if error.problem().is_some_and(|problem| [400, 404].contains(&problem.status)) =>
+        {
+            return Err(wrong(error.to_string()).into());
+        }
+        receipt => receipt?,
+    };
+    if receipt.index.get() != by {
+        return Err(wrong(format!("found the receipt of entry {}", receipt.index)).into());
+    }
+    let later = Later::of(&receipt).map_err(wrong)?;
+    evaluate(&later.signed, policy, "the receipt of an erasure")?;
+    Ok(later)
 }
 
 /// The second reading, on a thread that may wait for temporary files.
@@ -118,6 +185,7 @@ async fn compare_index_states(
     client: &Client,
     declared: Declared,
     ledger: &Ledger,
+    (policy, erasures): (Option<Policy>, Arc<Erasures>),
     mut report: AuditReport,
     progress: Progress<'_>,
 ) -> Result<AuditReport, AuditError> {
@@ -125,7 +193,10 @@ async fn compare_index_states(
     let (client, runtime, (tell, mut told)) =
         (client.clone(), Handle::current(), watch::channel(0));
     let compared = tokio::task::spawn_blocking(move || {
-        let read = |entries: &mut Values<'_>| values(&client, &runtime, entries);
+        let read = |entries: &mut Values<'_>| {
+            entries.know(erasures.clone());
+            values(&client, &runtime, policy.as_ref(), entries)
+        };
         let progress = |done, _| tell.send_modify(|told| *told = done);
         declared.compare(tree, has_values, &mut report, &progress, read).map(|()| report)
     });
@@ -139,9 +210,11 @@ async fn compare_index_states(
 pub(super) fn values(
     client: &Client,
     runtime: &Handle,
+    policy: Option<&Policy>,
     values: &mut Values<'_>,
 ) -> Result<(), AuditError> {
     let (_entered, end) = (runtime.enter(), values.end());
+    let mut proved: HashMap<u64, Erasure> = HashMap::new();
     let mut coming = values.wants_more().then(|| fetch(client, 0, end));
     while let Some(page) = coming.take() {
         let page =
@@ -155,9 +228,23 @@ pub(super) fn values(
             Page::Whole(views) => {
                 for view in &views {
                     let (leaf, opening) = opened(view).map_err(wrong_entry)?;
-                    let beside = opening
-                        .as_ref()
-                        .map_or(Beside::Stored(None), |(salt, value)| Beside::Checked(salt, value));
+                    let index = values.size().next_index();
+                    let beside = match (&opening, view.erased_by.zip(Leaf::parse(&leaf).ok())) {
+                        (Some((salt, value)), _) => Beside::Checked(salt, value),
+                        (None, Some((by, put))) if !values.knows_erased(put.key, index) => {
+                            let erasure = match proved.entry(by) {
+                                Entry::Occupied(known) => known.into_mut(),
+                                Entry::Vacant(new) => new.insert(
+                                    runtime.block_on(later_erasure(client, policy, by))?.erasure,
+                                ),
+                            };
+                            match erasure.covers(&put, index) {
+                                true => Beside::Erased(LeafIndex::new(by)),
+                                false => Beside::Stored(None),
+                            }
+                        }
+                        (None, _) => Beside::Stored(None),
+                    };
                     values.take(&leaf, beside, ENTRIES)?;
                 }
             }
@@ -178,6 +265,8 @@ struct Ledger {
     bytes: u64,
     marks: Marks,
     without_values: bool,
+    /// The newest erasure that the node has named for a missing value.
+    erased_by_max: Option<u64>,
 }
 
 /// Size and root after some pages, evenly spread: they tell later where a wrong root began.
@@ -212,7 +301,8 @@ async fn read(
     if let Err(finding) = ledger.compare() {
         return Err((finding.into(), ledger));
     }
-    let mut coming = (!size.is_empty()).then(|| fetch(client, 0, size));
+    let from = ledger.tree.size();
+    let mut coming = (from < size).then(|| fetch(client, from.get(), size));
     while let Some(page) = coming.take() {
         let page = match page.await {
             Ok(Ok(page)) => page,
@@ -273,29 +363,33 @@ impl Ledger {
             bytes: 0,
             marks: Marks::default(),
             without_values: false,
+            erased_by_max: None,
         }
     }
 
     fn page(&mut self, page: Page) -> Result<(), AuditError> {
         self.without_values |= matches!(page, Page::Leaves(_));
         for entry in page.hashed() {
-            let Hashed { leaf, hash, value_length } = entry.map_err(wrong_entry)?;
+            let Hashed { leaf, hash, value_length, is_missing, erased_by } =
+                entry.map_err(wrong_entry)?;
             self.bytes += value_length;
-            self.leaf(&leaf, hash)?;
+            self.erased_by_max = self.erased_by_max.max(erased_by);
+            self.leaf(&leaf, hash, is_missing)?;
         }
         self.marks.after_page(&self.tree);
         Ok(())
     }
 
     /// Takes the next leaf, whose hash was computed.
-    fn leaf(&mut self, bytes: &[u8], hash: Hash) -> Result<(), AuditError> {
+    fn leaf(&mut self, bytes: &[u8], hash: Hash, is_missing: bool) -> Result<(), AuditError> {
         let index = self.tree.size().next_index();
         let wrong = |reason: String| Finding::new(ENTRIES, reason).entry(index.get());
         let leaf = self.rules.leaf(bytes);
         let leaf = leaf.map_err(|broken| wrong(broken.reason).key(&broken.key))?;
-        self.lineage.follow(&leaf, ENTRIES, None)?;
+        self.lineage.follow_one(&leaf, ENTRIES, None, is_missing)?;
         match leaf.kind {
             scribe_proof::LeafKind::System => self.rules.system_entries += 1,
+            _ if is_missing => self.rules.missing += 1,
             _ => self.rules.values += 1,
         }
         self.bytes += bytes.len() as u64;

@@ -13,12 +13,15 @@
 //! If the ledger has index states, a second reading computes them again. [`evidence::compare`] checks one evidence file
 //! in one reading, and nothing else.
 //!
+//! Each erasure entry must have obeyed the rules, and a put may lack its value only if an erasure covers it.
+//!
 //! Not proved: that a node hides no entry.
 
 mod authors;
 mod checkpoint;
 pub mod directory;
 mod entries;
+mod erasures;
 pub mod evidence;
 mod indexes;
 mod lineage;
@@ -40,6 +43,7 @@ use scribe_proof::policy::Policy;
 use scribe_proof::{Hash, SignedCheckpoint, TreeSize};
 use serde::Serialize;
 
+pub(crate) use self::checkpoint::Announced;
 pub use self::checkpoint::Signatures;
 use super::later::NeedsNewerVersion;
 use crate::world::disk::{PAGE_LENGTH, is_unreadable};
@@ -73,6 +77,12 @@ pub struct AuditReport {
     pub root_hash: String,
     /// Values whose hash with salt and metadata is the commitment in the leaf. Tombstones count.
     pub values: u64,
+    /// Puts without a value. An erasure covers each.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub erased: u64,
+    /// Erase entries. These and all other erasure entries have obeyed rights, holds, guard and retention.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub erasures: u64,
     /// System entries, which have no value.
     pub system_entries: u64,
     /// Index states that the values give again.

@@ -97,6 +97,10 @@ impl<'a> Item<'a> {
         index.map_or(0, |index| u64::from_be_bytes(*index))
     }
 
+    pub(crate) fn is_put(self) -> bool {
+        self.record().last() == Some(&(scribe_proof::LeafKind::Put as u8))
+    }
+
     /// The order of a run.
     pub(crate) fn compare(self, other: Item<'_>) -> Ordering {
         let by_key = (self.subtype(), self.key()).cmp(&(other.subtype(), other.key()));

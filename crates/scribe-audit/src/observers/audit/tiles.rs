@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use scribe_proof::hash::{Hash, leaf_hash};
 use scribe_proof::leaf::Leaf;
+use scribe_proof::policy::Policy;
 use scribe_proof::tile::{Tile, TilePath, parse_bundle};
 use scribe_proof::tree::{Frontier, LEVEL_MAX, TILE_WIDTH, TreeBuilder, tile_root};
 use scribe_proof::{LeafKind, SignedCheckpoint, TreeSize};
@@ -56,15 +57,21 @@ pub fn audit(
     if let Some(pinned) = &options.pinned {
         evaluate(pinned, policy, "the checkpoint given")?;
     }
-    let mut lineage = Lineage::new(Some(directory));
+    let mut lineage = Lineage::new(Some(directory))
+        .storing_values(has_openings(directory).then_some(TreeSize::EMPTY));
     let checked = check(directory, &signed, options, &mut lineage, progress);
     let bundle_of = |index| {
         let tile = Tile::at(0, index / WIDTH, signed.checkpoint().size);
         tile.and_then(|tile| tile.entries_path()).unwrap_or_default()
     };
+    let erasures = lineage.erasures();
     let compared = lineage.conclude(checked, bundle_of).and_then(|(mut report, declared)| {
         let (checkpoint, progress) = (signed.checkpoint(), in_bytes(progress, report.bytes));
-        let read = |values: &mut Values<'_>| read_values(directory, checkpoint.size, values);
+        super::erasures::report(&erasures, &mut report);
+        let read = |values: &mut Values<'_>| {
+            values.know(erasures.clone());
+            read_values(directory, checkpoint.size, has_openings(directory), values)
+        };
         declared.compare(
             (checkpoint.size, checkpoint.root),
             has_openings(directory),
@@ -89,17 +96,31 @@ fn has_openings(directory: &Path) -> bool {
 }
 
 /// Passes the entries of a tile directory to `values`.
-pub(super) fn values(directory: &Path, values: &mut Values<'_>) -> Result<(), AuditError> {
-    read_values(directory, read_checkpoint(directory)?.checkpoint().size, values)
+pub(super) fn values(
+    directory: &Path,
+    policy: Option<&Policy>,
+    values: &mut Values<'_>,
+) -> Result<(), AuditError> {
+    let signed = read_checkpoint(directory)?;
+    let (size, root) = (signed.checkpoint().size, signed.checkpoint().root);
+    let tree = values.find_erasures(|all| read_values(directory, size, false, all))?;
+    // An erasure after the wanted entries rests on the directory's own checkpoint.
+    if values.knows_later_erasure() {
+        evaluate(&signed, policy, CHECKPOINT)?;
+        if tree.root() != root {
+            return Err(Finding::new(CHECKPOINT, "the entries do not give its root hash").into());
+        }
+    }
+    read_values(directory, size, has_openings(directory), values)
 }
 
 /// The `size` of the directory gives the names of its files.
 fn read_values(
     directory: &Path,
     size: TreeSize,
+    has_openings: bool,
     values: &mut Values<'_>,
 ) -> Result<(), AuditError> {
-    let has_openings = has_openings(directory);
     for tile in (0..values.end().get().div_ceil(WIDTH)).map_while(|index| Tile::at(0, index, size))
     {
         let (name, beside) =
@@ -232,7 +253,7 @@ fn check(
                 let leaf = rules.leaf(bytes).map_err(|broken| {
                     reader.broken(index, slot, &bundle.leaves, &bundle.name, broken)
                 })?;
-                lineage.follow(&leaf, &bundle.name, Some(offset))?;
+                lineage.follow_one(&leaf, &bundle.name, Some(offset), bundle.is_empty[slot])?;
                 offset += bytes.len() as u64 + 2;
                 if leaf.kind == LeafKind::System {
                     rules.system_entries += 1;
@@ -250,6 +271,7 @@ fn check(
                 return Err(differs.hash.into());
             }
             rules.values += bundle.values;
+            rules.missing += bundle.missing;
             // The bundle has compared level 0 already.
             above[0].clear();
             for level in 1..=LEVEL_MAX {
@@ -276,6 +298,7 @@ fn check(
     report.tree_size = builder.size().get();
     report.root_hash = builder.root().to_hex();
     report.values = rules.values;
+    report.erased = rules.missing;
     report.system_entries = rules.system_entries;
     report.bytes = walk.bytes;
     report.files = walk.files;
@@ -392,6 +415,9 @@ struct Bundle {
     leaves: Vec<Bytes>,
     hashes: Vec<Hash>,
     values: u64,
+    missing: u64,
+    /// For each leaf: whether its record in `openings/` is empty.
+    is_empty: [bool; TILE_WIDTH],
     differs: Option<Differs>,
 }
 
@@ -427,7 +453,8 @@ impl Reader<'_> {
             ends.push(end);
         }
         self.stale(&name, |width| (ends[width - 1], bytes.to_vec()))?;
-        let mut bundle = Bundle { name, hashes, values: 0, differs, leaves };
+        let is_empty = [false; TILE_WIDTH];
+        let mut bundle = Bundle { name, hashes, values: 0, missing: 0, is_empty, differs, leaves };
         if self.openings {
             let opened = self.openings(&tile, &mut bundle);
             match (opened, bundle.differs.take()) {
@@ -529,6 +556,7 @@ impl Reader<'_> {
             rules
                 .record(&leaf, &record)
                 .map_err(|broken| wrong(at + 4, broken.reason).key(&broken.key))?;
+            bundle.is_empty[slot] = record.is_empty();
             ends.push(openings.offset());
             (self.read)(openings.offset() - at);
         }
@@ -538,7 +566,7 @@ impl Reader<'_> {
         for (width, stale) in self.stale_forms(&name)? {
             self.same_beginning(&stale, &name, ends[width - 1])?;
         }
-        bundle.values = rules.values;
+        (bundle.values, bundle.missing) = (rules.values, rules.missing);
         Ok(())
     }
 

@@ -3,14 +3,16 @@
 //! It checks nothing else of the source. Its functions wait for a disk or a node.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use scribe_client::Client;
 use scribe_proof::tree::Frontier;
-use scribe_proof::{Hash, Leaf, LeafIndex, SALT_LENGTH, TreeSize, leaf_hash};
+use scribe_proof::{Hash, Leaf, LeafIndex, LeafKind, SALT_LENGTH, TreeSize, leaf_hash};
 use tokio::runtime::Handle;
 
 use super::{AuditError, Finding, Progress};
 use crate::ledger::batch::Opening;
+use crate::ledger::erasures::Erasures;
 use crate::ledger::opening::Opened;
 use crate::observers::later::{self, NeedsNewerVersion};
 
@@ -35,6 +37,8 @@ pub(super) enum Beside<'a> {
     Stored(Option<Opening<'a>>),
     /// A salt and a value that open the commitment.
     Checked(&'a [u8; SALT_LENGTH], &'a [u8]),
+    /// No value, and the verified receipt of this entry covers the put.
+    Erased(LeafIndex),
 }
 
 /// An entry, and the file or route that has it.
@@ -44,6 +48,8 @@ pub(super) struct Entry<'a> {
     pub(super) leaf: Leaf<'a>,
     pub(super) beside: Beside<'a>,
     pub(super) place: &'a str,
+    /// The first erase entry that covers it. It may be after the entries that are read. Files may still have the value.
+    pub(super) erased_by: Option<LeafIndex>,
 }
 
 impl<'a> Entry<'a> {
@@ -61,6 +67,7 @@ impl<'a> Entry<'a> {
                 let opening = opening.ok_or_else(|| self.finding("a system entry has no value"))?;
                 Ok((opening.salt, opening.value))
             }
+            Beside::Erased(by) => Err(self.finding(format!("entry {by} has erased its value")).into()),
             Beside::Nothing => Err(AuditError::User {
                 message: format!("the value of entry {} is needed, but the source shows only its leaf", self.index),
                 hint: "use a token with --read-all, a data directory, or `scribe export --tiles DIR --values`".to_owned(),
@@ -77,6 +84,7 @@ pub(super) struct Values<'a> {
     end: TreeSize,
     visit: &'a mut Visit<'a>,
     progress: Progress<'a>,
+    erasures: Arc<Erasures>,
     /// Both wait until the root hash shows that these are the ledger's leaves.
     finding: Option<Box<Finding>>,
     later: Option<NeedsNewerVersion>,
@@ -96,6 +104,7 @@ impl Values<'_> {
             end,
             visit: &mut visit,
             progress,
+            erasures: Arc::default(),
             finding: None,
             later: None,
         };
@@ -117,6 +126,45 @@ impl Values<'_> {
             (Some(later), _) => Err(later.into()),
             (None, finding) => finding.map_or(Ok(()), |finding| Err(AuditError::Finding(finding))),
         }
+    }
+
+    /// Gives it the erasure entries of the source, before the first entry.
+    pub(super) fn know(&mut self, erasures: Arc<Erasures>) {
+        self.erasures = erasures;
+    }
+
+    /// Whether these cover a put.
+    pub(super) fn knows_erased(&self, key: &[u8], index: LeafIndex) -> bool {
+        self.erasures.erased_by(key, index).is_some()
+    }
+
+    /// Whether one of these erases, and is after the wanted entries.
+    pub(super) fn knows_later_erasure(&self) -> bool {
+        self.erasures.newest_erase().is_some_and(|newest| !self.end.contains(newest))
+    }
+
+    /// Finds the erasure entries among all that `read` gives, also after the wanted ones. Returns the tree of all.
+    pub(super) fn find_erasures(
+        &mut self,
+        read: impl FnOnce(&mut Values<'_>) -> Result<(), AuditError>,
+    ) -> Result<Frontier, AuditError> {
+        let mut erasures = Erasures::default();
+        let mut all = Values {
+            tree: Frontier::new(),
+            end: TreeSize::new(u64::MAX),
+            visit: &mut |entry| {
+                erasures.fold(entry.index, &entry.leaf);
+                Ok(())
+            },
+            progress: &|_, _| (),
+            erasures: Arc::default(),
+            finding: None,
+            later: None,
+        };
+        read(&mut all)?;
+        let tree = all.tree;
+        self.know(Arc::new(erasures));
+        Ok(tree)
     }
 
     /// The number of entries so far.
@@ -153,7 +201,14 @@ impl Values<'_> {
             return Ok(());
         }
         let visited = match Leaf::parse(bytes) {
-            Ok(leaf) => (self.visit)(&Entry { index, leaf, beside, place }),
+            Ok(leaf) => {
+                let erased_by = match beside {
+                    Beside::Erased(by) => Some(by),
+                    _ if leaf.kind == LeafKind::Put => self.erasures.erased_by(leaf.key, index),
+                    _ => None,
+                };
+                (self.visit)(&Entry { index, leaf, beside, place, erased_by })
+            }
             Err(error) => Err(Finding::new(place, format!("the leaf is malformed: {error}"))
                 .entry(index.get())
                 .into()),

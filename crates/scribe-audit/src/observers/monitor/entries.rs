@@ -2,12 +2,15 @@
 
 use scribe_client::Client;
 use scribe_client::wire::Kind as EntryKind;
+use scribe_proof::erasure::Erasure;
 use scribe_proof::leaf::SystemKind;
 use scribe_proof::tree::Frontier;
 use scribe_proof::{Leaf, Receipt, SignedCheckpoint, TreeSize, inclusion, leaf_hash};
 
 use super::event::Kind;
 use super::proof::TileReader;
+use crate::export::missing::MissingValues;
+use crate::ledger::erasures::Erasures;
 use crate::limits;
 use crate::observers::later;
 use crate::observers::source::{Hashed, Page, SourceError, has_no_api, leaves, shows_no_values};
@@ -24,6 +27,8 @@ pub(crate) struct Followed {
     edge: Option<Frontier>,
     /// The sorted entries, from the first state entry on.
     states: Option<States>,
+    /// What the erasure entries of the last reading do, until it is reported.
+    pub(crate) erasures: Vec<String>,
 }
 
 /// Why a checkpoint is not accepted.
@@ -85,17 +90,28 @@ async fn read_after(
 ) -> Result<(), Refused> {
     let (old_size, new) = (frontier.size(), signed.checkpoint());
     let mut false_state = None;
+    // An erasure comes after its puts, so no earlier one matters.
+    let (mut erasures, mut missing) = (Erasures::default(), MissingValues::default());
+    let mut erased_by_max = None;
     while frontier.size() < new.size {
         let takes_leaves = |error: &_| has_no_api(error) || shows_no_values(error);
         let page = Page::read(client, frontier.size(), new.size, takes_leaves).await;
         for entry in page.map_err(unread)?.hashed() {
-            let Hashed { leaf: bytes, hash, .. } =
+            let Hashed { leaf: bytes, hash, is_missing, erased_by, .. } =
                 entry.map_err(|wrong| (Kind::Entries, wrong.reason))?;
             let index = frontier.size().next_index();
             let leaf = Leaf::parse(&bytes)
                 .map_err(|error| (Kind::Entries, format!("entry {index} is malformed: {error}")))?;
             if let Some(reason) = later::unknown_body(&leaf) {
                 return Err((Kind::Entries, format!("entry {index}: {reason}")).into());
+            }
+            if is_missing {
+                missing.note(index, &leaf);
+                erased_by_max = erased_by_max.max(erased_by);
+            } else if leaf.system_kind() == Some(SystemKind::Erasure) {
+                Erasure::of_leaf(&leaf, index)
+                    .map_err(|error| (Kind::Entries, format!("entry {index}: {error}")))?;
+                erasures.fold(index, &leaf);
             }
             if followed.states.is_none() && leaf.system_kind() == Some(SystemKind::State) {
                 followed.states = Some(sort_earlier(client, &frontier, new.size).await?);
@@ -127,6 +143,17 @@ async fn read_after(
         let message = format!("state entry {index} is false: {reason}");
         return Err(Refused { kind: Kind::State, message, state: Some(Box::new(receipt)) });
     }
+    if let Some(by) = erased_by_max.filter(|by| *by >= new.size.get()) {
+        // The next round reads these entries again. A node that lies gets no more than one that does not answer.
+        let message =
+            format!("a value is said to be erased by entry {by}, which no checkpoint has yet");
+        return Err((Kind::Unproved, message).into());
+    }
+    let lost = missing.lost(&erasures, |_, _| ());
+    let lost =
+        lost.map_err(|error| (Kind::Unproved, format!("cannot use a temporary file: {error}")))?;
+    lost.expect_none().map_err(|rule| (Kind::Entries, rule))?;
+    followed.erasures = super::erasures::messages(erasures.since(old_size.next_index()));
     followed.edge = Some(frontier);
     Ok(())
 }

@@ -38,6 +38,8 @@ pub enum Kind {
     Unreachable,
     /// The entries are of a later format. Checkpoints are still compared, entries are not checked.
     NewerVersion,
+    /// A new entry requests or orders an erasure, or changes the rules for erasures.
+    Erasure,
 }
 
 impl Kind {
@@ -49,6 +51,7 @@ impl Kind {
             | Kind::Unproved
             | Kind::WrongProof
             | Kind::Unreachable
+            | Kind::Erasure
             | Kind::NewerVersion => Severity::Warning,
             _ => Severity::Alert,
         }
@@ -61,7 +64,7 @@ impl Kind {
 pub enum Severity {
     /// Nothing is wrong.
     Info,
-    /// May pass by itself.
+    /// May pass by itself, or be intended.
     Warning,
     /// Must never happen.
     Alert,

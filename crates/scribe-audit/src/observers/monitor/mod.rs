@@ -10,6 +10,7 @@
 //! others is for witnesses to find.
 
 mod entries;
+mod erasures;
 mod event;
 mod evidence;
 pub mod proof;
@@ -286,6 +287,8 @@ impl Monitor {
             (Some(_), None) => format!("tree size {size}, grown consistently"),
         };
         events.push(Event::new(Kind::Accepted, &node, message).of(&signed));
+        let erasures = self.followed.erasures.drain(..);
+        events.extend(erasures.map(|told| Event::new(Kind::Erasure, &node, told).of(&signed)));
         self.accepted = Some(signed);
         Ok(())
     }

@@ -21,13 +21,14 @@ fn apply(layout: &Layout, known: &mut Known, old: Old, new: Option<Vec<Cell>>) -
                 .all(|entry| change.keys().iter().any(|key| key.as_bytes() == entry.key))
         );
         findings += step.findings.len();
-        known.extend(step.entries.into_iter().map(|entry| (entry.key, entry.value)));
+        known.extend(step.entries.into_iter().map(|entry| (entry.key, entry.value.into())));
     }
     findings
 }
 
 fn values(known: &Known) -> Vec<&str> {
-    let mut values: Vec<&str> = known.values().flatten().map(String::as_str).collect();
+    let mut values: Vec<&str> =
+        known.keys().filter_map(|key| value(known, str::from_utf8(key).unwrap())).collect();
     values.sort_unstable();
     values
 }
@@ -95,4 +96,29 @@ fn an_unchanged_value_comes_from_the_ledger_if_the_old_row_is_only_a_key() {
         0
     );
     assert_eq!(values(&known), [r#"{"id":"2","large":"kept"}"#]);
+}
+
+fn erased(key: &str) -> Known {
+    let erased = crate::ledger::Erased { index: 1, by: 2, is_deleted: true };
+    Known::from([(key.into(), Value::Erased(erased))])
+}
+
+#[test]
+fn an_unchanged_value_of_an_erased_row_stays_unknown() {
+    let (layout, mut known) = (layout(&["id", "v", "large"], 1), erased("n/s.t/1"));
+    for v in ["a", "b"] {
+        let new = [cells(&["1", v]), vec![Cell::Unchanged]].concat();
+        assert_eq!(apply(&layout, &mut known, Old::SameKey, Some(new)), 0);
+    }
+    assert_eq!(values(&known), [r#"{"id":"1","v":"b","large":{"erased":true}}"#]);
+    assert_eq!(layout.differences(&cells(&["1", "c", "any"]), values(&known)[0]), ["v"]);
+}
+
+#[test]
+fn an_erased_row_may_share_its_key_inside_a_transaction() {
+    let layout = Layout { is_deferrable: true, ..layout(&["id", "v"], 1) };
+    let mut known = erased("n/s.t/1");
+    assert_eq!(apply(&layout, &mut known, Old::Absent, Some(cells(&["1", "new"]))), 0);
+    assert_eq!(apply(&layout, &mut known, Old::Whole(cells(&["1", "secret"])), None), 0);
+    assert_eq!(values(&known), [r#"{"id":"1","v":"new"}"#]);
 }

@@ -39,6 +39,7 @@ pub(super) fn read(path: &Path, policy: Option<&Policy>) -> Result<(Proved, Vec<
 /// Waits for a disk or a node.
 pub(super) fn scan(
     audited: &Audited,
+    policy: Option<&Policy>,
     proved: &Proved,
     results: Vec<u64>,
     progress: Progress<'_>,
@@ -49,7 +50,7 @@ pub(super) fn scan(
         Audited::Directory(path) => Source::Directory(path),
         Audited::Tiles(path) => Source::Tiles(path),
     };
-    compare(source, proved, results, progress)
+    compare(source, policy, proved, results, progress)
 }
 
 pub(super) fn text(proved: &Proved, compared: &Compared) -> String {

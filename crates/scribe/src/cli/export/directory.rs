@@ -160,7 +160,7 @@ impl Directory {
 
     /// Syncs and renames the batch. Crash before a rename: a `.partial` file is left, which the next export
     /// overwrites. Crash after it: a complete file that no checkpoint covers yet.
-    fn name_batch(&mut self) -> Result<(), Failure> {
+    pub(super) fn name_batch(&mut self) -> Result<(), Failure> {
         for written in &self.batch {
             written
                 .file

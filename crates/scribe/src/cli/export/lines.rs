@@ -4,17 +4,19 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use scribe_audit::export::checked::{Checked, MissingValues};
+use scribe_audit::export::checked::Checked;
 use scribe_audit::export::lines::{End, Header, Line};
+use scribe_audit::export::missing::Lost;
 use scribe_client::wire::{HexHash, WithFormat};
 use scribe_proof::{Checkpoint, LeafIndex, SignedCheckpoint, TreeSize};
 use serde::Serialize;
 
 use super::super::output::{Failure, ProgressUnit, progress, say};
-use super::source::{known_level, or_newer, served_entries, served_level, stored_entries};
-use super::{Arguments, expect_values, offline};
-use crate::ledger::level::FormatLevel;
-use crate::ledger::opening::ImportedEntry;
+use super::source::{
+    Read, known_level, later_erasures, or_newer, served_entries, served_level, stored_entries,
+};
+use super::{Arguments, expect_values, offline, temporary_failed};
+use crate::ledger::level::{Feature, FormatLevel};
 
 #[derive(Serialize)]
 struct Exported {
@@ -22,8 +24,11 @@ struct Exported {
     tree_size: u64,
     root_hash: String,
     checkpoint_size: Option<u64>,
+    /// Entries without a value that an erasure covers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    erased: Option<u64>,
     #[serde(skip)]
-    missing: MissingValues,
+    missing: Lost,
 }
 
 /// # Errors
@@ -73,6 +78,9 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
         "{} entries of {}\nroot hash {}\n{shown}",
         exported.tree_size, exported.origin, exported.root_hash
     ));
+    if let Some(erased) = exported.erased {
+        say(format_args!("{erased} of them are erased, and have no value"));
+    }
     if arguments.client.output().is_json() && path.as_os_str() != "-" {
         arguments.client.output().print("", &exported)?;
     }
@@ -107,7 +115,20 @@ async fn from_server(arguments: &Arguments, writer: &mut Writer) -> Result<Expor
             Err(_) => failure,
         });
     }
-    writer.end(ledger.origin)
+    let may_have_later = match arguments.stale {
+        // A node without a majority has nothing newer, and no receipts.
+        true => {
+            let now = client.stale_ledger().await?;
+            now.response.tree_size > size.get() && has_erasures(FormatLevel::new(now.format.level))
+        }
+        false => has_erasures(served_level(&client).await?),
+    };
+    let later = if may_have_later { later_erasures(&client, size).await? } else { Vec::new() };
+    writer.end(ledger.origin, later)
+}
+
+fn has_erasures(level: FormatLevel) -> bool {
+    level >= Feature::ERASURE.level
 }
 
 async fn from_directory(arguments: &Arguments, writer: &mut Writer) -> Result<Exported, Failure> {
@@ -123,7 +144,7 @@ async fn from_directory(arguments: &Arguments, writer: &mut Writer) -> Result<Ex
             checkpoint.as_ref().map(|published| published.note.as_str()),
         )?;
         writer.copy(size, |from| stored_entries(&node, from, size.get())).await?;
-        writer.end(origin)
+        writer.end(origin, Vec::new())
     }
     .await;
     node.shutdown().await;
@@ -179,7 +200,7 @@ impl Writer {
     /// Writes entries up to `size`. `page` reads those from an index on.
     async fn copy<F>(&mut self, size: TreeSize, page: impl Fn(u64) -> F) -> Result<(), Failure>
     where
-        F: Future<Output = Result<Vec<ImportedEntry>, Failure>>,
+        F: Future<Output = Result<Vec<Read>, Failure>>,
     {
         while self.checked.size() < size {
             page(self.checked.size().get())
@@ -190,11 +211,11 @@ impl Writer {
         Ok(())
     }
 
-    fn entry(&mut self, entry: &ImportedEntry) -> Result<(), Failure> {
+    fn entry(&mut self, (entry, erased_by): &Read) -> Result<(), Failure> {
         let index = self.checked.size().get();
         self.checked.add(index, entry).map_err(Failure::verification)?;
         let line = Line::of(LeafIndex::new(index), entry).map_err(Failure::verification)?;
-        self.line(&line)?;
+        self.line(&Line { erased_by: *erased_by, ..line })?;
         if index % 256 == 255 {
             self.bar.set_position(index + 1);
         }
@@ -218,15 +239,22 @@ impl Writer {
         Ok(())
     }
 
-    fn end(&mut self, origin: String) -> Result<Exported, Failure> {
+    fn end(&mut self, origin: String, later_erasures: Vec<String>) -> Result<Exported, Failure> {
         let (size, root) = (self.checked.size(), self.checked.root());
-        self.line(&End { end: true, tree_size: size.get(), root_hash: HexHash(root.0) })?;
+        self.checked.add_later(&later_erasures).map_err(|rule| {
+            Failure::verification(rule)
+                .hint("if the ledger key was replaced meanwhile, export again")
+        })?;
+        let lost = self.checked.lost(|_, _| ()).map_err(temporary_failed)?;
+        let root_hash = HexHash(root.0);
+        self.line(&End { end: true, tree_size: size.get(), root_hash, later_erasures })?;
         Ok(Exported {
             origin,
             tree_size: size.get(),
             root_hash: root.to_hex(),
             checkpoint_size: self.reached.map(TreeSize::get),
-            missing: self.checked.missing,
+            erased: Some(self.checked.missing.count - lost.count).filter(|erased| *erased > 0),
+            missing: lost,
         })
     }
 

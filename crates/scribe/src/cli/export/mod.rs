@@ -1,13 +1,14 @@
 //! `scribe export`: writes the ledger as one file of lines, or as static files for a web server.
 
 mod directory;
+mod erased;
 mod lines;
 mod source;
 mod tiles;
 
 use std::path::PathBuf;
 
-use scribe_audit::export::checked::MissingValues;
+use scribe_audit::export::missing::Lost;
 
 use super::args::{ClientArgs, DirectoryArgs, expect_no_member};
 use super::common::node::{node_options, start_node};
@@ -26,6 +27,8 @@ use crate::node::options::NodeOptions;
 /// serve as a node does (c2sp.org/tlog-tiles). Each file is checked before it is written; the checkpoint is written
 /// last. Run the command again to add new entries. A directory whose checkpoint the new one does not extend is
 /// refused (exit 3). `scribe audit DIR` checks the directory.
+///
+/// An erased entry is exported without its value. Each run with --tiles also takes erased values out of the directory.
 ///
 /// With --data-dir, the command reads the directory of a stopped node instead of --server, and signs the checkpoint
 /// with the keys in --key-dir. With --stale, it saves what one node has when the majority of its cluster is lost for
@@ -73,10 +76,15 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
 }
 
-/// Ends an export with exit 3 if a value is missing.
-fn expect_values(missing: MissingValues) -> Result<(), Failure> {
+/// Ends an export with exit 3 if a value is missing, and not erased.
+fn expect_values(missing: Lost) -> Result<(), Failure> {
     let hint = "the export has all other entries; the ledger was imported from a file that lacked these values";
     missing.expect_none().map_err(|rule| Failure::verification(rule).hint(hint))
+}
+
+fn temporary_failed(error: std::io::Error) -> Failure {
+    Failure::unexpected(format!("cannot use a temporary file: {error}"))
+        .hint("TMPDIR names a directory with room for the keys of all erased values")
 }
 
 /// Starts the stopped node of these directories, to read from it.

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use scribe_audit::export::lines::entry_of_view;
 use scribe_client::Client;
-use scribe_client::wire::EntryView;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::tile::TilePath;
 use scribe_proof::tree::Frontier;
@@ -15,7 +14,10 @@ use crate::ledger::opening::ImportedEntry;
 use crate::limits;
 use crate::node::{FormatLevel, Node, Published};
 use crate::observers::later;
-use crate::observers::source::{self, SourceError, has_no_api};
+use crate::observers::source::{self, Served, SourceError, has_no_api};
+
+/// An entry, and the erasure that the source names for it.
+pub(super) type Read = (ImportedEntry, Option<u64>);
 
 #[derive(Debug, Clone)]
 pub(super) enum Source {
@@ -68,7 +70,7 @@ impl Source {
     }
 
     /// Consecutive entries from index `from` on, below `end`; at least one.
-    pub(super) async fn entries(&self, from: u64, end: u64) -> Result<Vec<ImportedEntry>, Failure> {
+    pub(super) async fn entries(&self, from: u64, end: u64) -> Result<Vec<Read>, Failure> {
         match self {
             // Published entries are applied: the node need not ask the leader.
             Source::Server(client) => served_entries(client, from, end, true).await,
@@ -89,26 +91,24 @@ pub(super) async fn served_entries(
     from: u64,
     end: u64,
     stale: bool,
-) -> Result<Vec<ImportedEntry>, Failure> {
+) -> Result<Vec<Read>, Failure> {
     let views = source::entries(client, TreeSize::new(from), TreeSize::new(end), stale).await;
     let views = views.map_err(|error| match error {
         SourceError::Unanswered(error) => (*error).into(),
         SourceError::Wrong { reason, .. } => Failure::verification(reason),
         other => Failure::unexpected(other.to_string()),
     })?;
-    let entry = |view: &EntryView| {
+    let entry = |served: &Served| {
+        let view = &served.version;
         entry_of_view(view)
+            .map(|entry| (entry, served.erased_by))
             .map_err(|error| Failure::verification(format!("entry {}: {error}", view.index)))
     };
     views.iter().map(entry).collect()
 }
 
 /// As [`Source::entries`], from a stopped node.
-pub(super) async fn stored_entries(
-    node: &Node,
-    from: u64,
-    end: u64,
-) -> Result<Vec<ImportedEntry>, Failure> {
+pub(super) async fn stored_entries(node: &Node, from: u64, end: u64) -> Result<Vec<Read>, Failure> {
     let (node, limit) = (node.clone(), (end - from).min(limits::PAGE_LIMIT_MAX as u64) as usize);
     let read = move || node.entries(LeafIndex::new(from), limit, limits::PAGE_BYTES_MAX);
     let entries = tokio::task::spawn_blocking(read)
@@ -118,8 +118,38 @@ pub(super) async fn stored_entries(
     if entries.is_empty() {
         return Err(Failure::unexpected(format!("the ledger has no entries from index {from} on")));
     }
-    let entries = entries.into_iter();
-    Ok(entries.map(|entry| ImportedEntry { leaf: entry.leaf, private: entry.private }).collect())
+    let entries = entries.into_iter().map(|entry| {
+        let erased_by = entry.erased_by.map(LeafIndex::get);
+        (ImportedEntry { leaf: entry.leaf, private: entry.private }, erased_by)
+    });
+    Ok(entries.collect())
+}
+
+/// The receipts of the erase entries after the first `size` entries.
+pub(super) async fn later_erasures(
+    client: &Client,
+    size: TreeSize,
+) -> Result<Vec<String>, Failure> {
+    let (mut receipts, mut next, mut length) = (Vec::new(), Some(size.get()), 0);
+    while let Some(from) = next {
+        let page = client.erasures(from).action("erase").send().await?;
+        next = page.next.filter(|next| *next > from);
+        for view in page.erasures.iter().filter(|view| ["in_force", "done"].contains(&&*view.state))
+        {
+            let text = client.erasure_receipt(view.index).await?.to_text();
+            length += text.len();
+            receipts.push(text);
+            // They must fit into one line.
+            if length > limits::BULK_LINE_LENGTH_MAX / 2 {
+                return Err(Failure::unexpected(format!(
+                    "more than {} erasures came during the export",
+                    receipts.len()
+                ))
+                .hint("export again when they have ended"));
+            }
+        }
+    }
+    Ok(receipts)
 }
 
 /// The format level that a server names. Refuses one that this program could not export faithfully.

@@ -9,26 +9,23 @@ use std::path::Path;
 
 use bytes::Bytes;
 use futures::StreamExt as _;
-use scribe_audit::export::checked::MissingValues;
+use scribe_audit::export::missing::{Lost, MissingValues};
 use scribe_audit::export::tiles::{
     LEVEL_FILE, check_opening, check_openings, openings_path, write_opening,
 };
 use scribe_proof::tile::{Tile, TilePath, parse_bundle};
 use scribe_proof::tree::{HashReader, LEVEL_MAX, TILE_WIDTH, level_length, root_at, tile_root};
-use scribe_proof::{
-    Checkpoint, Hash, LEAF_LENGTH_MAX, SignedCheckpoint, TreeSize, Trust, leaf_hash,
-};
+use scribe_proof::{Checkpoint, Hash, SignedCheckpoint, TreeSize, Trust, leaf_hash};
 use serde::Serialize;
 
 use super::super::common::trust::trust;
 use super::super::output::{Failure, ProgressUnit, progress, say};
 use super::directory::Directory;
+use super::erased::{self, BUNDLE_LENGTH_MAX};
 use super::source::{Source, or_newer};
-use super::{Arguments, expect_values, offline};
+use super::{Arguments, expect_values, offline, temporary_failed};
 
 const BUNDLES_AHEAD: usize = 8;
-/// Longest entry bundle in bytes: 256 of the longest leaves, each after its length.
-const BUNDLE_LENGTH_MAX: u64 = (TILE_WIDTH * (2 + LEAF_LENGTH_MAX)) as u64;
 
 #[derive(Serialize)]
 struct Exported {
@@ -41,7 +38,7 @@ struct Exported {
     /// Entries written now whose value is missing.
     erased: u64,
     #[serde(skip)]
-    missing: MissingValues,
+    missing: Lost,
     values: bool,
     verified: bool,
 }
@@ -81,8 +78,54 @@ async fn update_directory(
     trusted: Option<&dyn Trust>,
     values: bool,
 ) -> Result<Exported, Failure> {
-    let note = source.checkpoint().await?;
-    let signed = SignedCheckpoint::parse(&note).map_err(|error| {
+    let mut note = source.checkpoint().await?;
+    let (mut export, old) = write_all(source, directory, &note, trusted, values).await?;
+    // A value was erased after the checkpoint. The directory must have that erasure, or the value would look lost.
+    while let (Some(by), Source::Server(client)) = (export.later_erasure, source) {
+        note = client.erasure_receipt(by).await?.checkpoint_note;
+        let (written, size) = (export.written, export.checkpoint.size);
+        export = write_all(source, export.directory, &note, trusted, values).await?.0;
+        if export.checkpoint.size <= size {
+            return Err(Failure::verification(format!(
+                "a value is said to be erased by entry {by}, which the checkpoint of its receipt does not have"
+            )));
+        }
+        export.written += written;
+    }
+    let mut lost = Lost::default();
+    if export.directory.has_openings() {
+        let size = export.checkpoint.size;
+        let from = export.missing.first.map_or(old.get(), |first| first.get().min(old.get()));
+        let erasures = erased::find(&export.directory, from, size)?;
+        export.written += erased::rewrite(&mut export.directory, &erasures, (old, size))?;
+        lost = export.missing.lost(&erasures, |_, _| ()).map_err(temporary_failed)?;
+        if !values {
+            say("warning: openings/ was not updated; --values does");
+        }
+    }
+    export.directory.finish(&note)?;
+    Ok(Exported {
+        origin: export.checkpoint.origin,
+        tree_size: export.checkpoint.size.get(),
+        root_hash: export.checkpoint.root.to_hex(),
+        old_tree_size: old.get(),
+        files_written: export.written,
+        erased: export.missing.count,
+        missing: lost,
+        values,
+        verified: trusted.is_some(),
+    })
+}
+
+/// Writes all that a checkpoint covers, but not the checkpoint. Also returns the tree size of the directory's.
+async fn write_all<'a>(
+    source: &'a Source,
+    directory: Directory,
+    note: &str,
+    trusted: Option<&dyn Trust>,
+    values: bool,
+) -> Result<(Export<'a>, TreeSize), Failure> {
+    let signed = SignedCheckpoint::parse(note).map_err(|error| {
         Failure::verification(format!("the newest checkpoint does not hold: {error}"))
     })?;
     if let Some(trusted) = trusted {
@@ -105,21 +148,8 @@ async fn update_directory(
         (written, _) => written?,
     }
     export.bar.finish_and_clear();
-    if !values && export.directory.has_openings() {
-        say("warning: openings/ was not updated; --values does");
-    }
-    export.directory.finish(&note)?;
-    Ok(Exported {
-        origin: export.checkpoint.origin,
-        tree_size: export.checkpoint.size.get(),
-        root_hash: export.checkpoint.root.to_hex(),
-        old_tree_size: old.get(),
-        files_written: export.written,
-        erased: export.missing.count,
-        missing: export.missing,
-        values,
-        verified: trusted.is_some(),
-    })
+    export.directory.name_batch()?;
+    Ok((export, old))
 }
 
 struct Export<'a> {
@@ -132,6 +162,8 @@ struct Export<'a> {
     full: [Option<(u64, Vec<Hash>)>; LEVEL_MAX as usize + 1],
     written: u64,
     missing: MissingValues,
+    /// The newest erasure after the checkpoint that the source has named for a missing value.
+    later_erasure: Option<u64>,
     bar: indicatif::ProgressBar,
 }
 
@@ -184,6 +216,7 @@ impl<'a> Export<'a> {
             full: Default::default(),
             written: 0,
             missing: MissingValues::default(),
+            later_erasure: None,
             bar: progress(Some(size.get()), ProgressUnit::Entries),
         })
     }
@@ -418,7 +451,9 @@ impl<'a> Export<'a> {
         let mut next = tile.start();
         while next < end {
             let wanted = leaves.iter().skip((next - tile.start()) as usize);
-            for (leaf, entry) in wanted.zip(self.source.entries(next, end).await?) {
+            for (leaf, (entry, erased_by)) in wanted.zip(self.source.entries(next, end).await?) {
+                let later = erased_by.filter(|by| *by >= self.checkpoint.size.get());
+                self.later_erasure = self.later_erasure.max(later);
                 check_opening(next, leaf, &entry, &mut self.missing)
                     .map_err(Failure::verification)?;
                 write_opening(&mut out, entry.private.as_ref()).map_err(failed)?;

@@ -18,12 +18,18 @@ pub(crate) fn import_line(data: &[u8]) {
         key_first: how & 0x40 == 0,
         bytes: how & 0x80 != 0,
         partial: false,
+        erased: Default::default(),
     };
     if let Ok(Some(read)) = reader.read(line) {
         // The node reads back the same line.
         let sent = serde_json::to_vec(&read).expect("JSON");
         let again = serde_json::from_slice(&sent).expect("what was written can be read");
         assert_eq!(read, again);
+    }
+    if let Ok(ExportLine::End(end)) = parse_export(line) {
+        // No entry announces a key, so no receipt is valid.
+        let added = Checked::default().add_later(&end.later_erasures);
+        assert_eq!(added.is_ok(), end.later_erasures.is_empty());
     }
     if let Ok(ExportLine::Entry(line)) = parse_export(line)
         && let Ok(entry) = line.entry()

@@ -1,11 +1,14 @@
 //! Turns one line of a file into one line of a bulk upload.
 
+use std::sync::Arc;
+
 use scribe_audit::export::lines::{End, Header, Line};
 use scribe_client::wire::bulk::Pairs;
 use scribe_client::wire::{BulkLine, Text, json};
 use scribe_convert::input::{ENCODING_HINT, without_mark};
 use scribe_proof::Metadata;
 
+use super::erased::Erased;
 use super::{Arguments, LineFormat, Reading};
 use crate::ledger::level::FormatLevel;
 
@@ -18,6 +21,7 @@ pub(super) struct LineReader {
     pub(super) bytes: bool,
     /// Whether an export may lack lines.
     pub(super) partial: bool,
+    pub(super) erased: Arc<Erased>,
 }
 
 /// Why a line is no plain text.
@@ -37,6 +41,14 @@ impl LineReader {
             key_first: arguments.key_field == 1,
             bytes: arguments.encoding == Some(Reading::Bytes),
             partial: arguments.partial,
+            erased: Arc::default(),
+        }
+    }
+
+    /// Takes the next line of a first reading.
+    pub(super) fn find_erasures(&self, line: &[u8]) {
+        if self.format == LineFormat::Export {
+            self.erased.find_in(line);
         }
     }
 
@@ -89,7 +101,7 @@ impl LineReader {
             return Ok(None);
         }
         Ok(match self.format {
-            LineFormat::Export => from_export(line)?,
+            LineFormat::Export => from_export(line, &self.erased)?,
             LineFormat::Bulk => {
                 let line = BulkLine::read(line).map_err(|error| error.to_string())?;
                 Some(line.into_owned())
@@ -171,7 +183,7 @@ pub(super) fn parse_export(line: &[u8]) -> Result<ExportLine, String> {
 }
 
 /// The upload for a user's entry; `None` for others, because the new ledger has its own system entries.
-fn from_export(line: &[u8]) -> Result<Option<BulkLine<'static>>, String> {
+fn from_export(line: &[u8], erased: &Erased) -> Result<Option<BulkLine<'static>>, String> {
     let ExportLine::Entry(line) = parse_export(line)? else {
         return Ok(None);
     };
@@ -180,8 +192,14 @@ fn from_export(line: &[u8]) -> Result<Option<BulkLine<'static>>, String> {
     match (leaf.kind, &entry.private) {
         (scribe_proof::LeafKind::System, _) => Ok(None),
         (scribe_proof::LeafKind::Delete, _) => Ok(Some(BulkLine::delete(leaf.key).into_owned())),
+        _ if line.erased_by.is_some() && entry.private.is_none()
+            || erased.covers(&leaf, line.index) =>
+        {
+            erased.count_skipped();
+            Ok(None)
+        }
         (scribe_proof::LeafKind::Put, None) => {
-            Err("the value was erased, there is nothing to append".to_owned())
+            Err("the value is missing, there is nothing to append".to_owned())
         }
         (scribe_proof::LeafKind::Put, Some(private)) => {
             let metadata = Metadata::parse(&private.metadata).map_err(|error| error.to_string())?;
@@ -200,7 +218,8 @@ mod tests {
     use super::*;
 
     fn reader(format: LineFormat, delimiter: &str, key_first: bool) -> LineReader {
-        LineReader { format, delimiter: delimiter.into(), key_first, bytes: false, partial: false }
+        let (delimiter, erased) = (delimiter.into(), Arc::default());
+        LineReader { format, delimiter, key_first, bytes: false, partial: false, erased }
     }
 
     fn put(key: &str, value: &str) -> Option<BulkLine<'static>> {

@@ -1,16 +1,21 @@
 //! Import into the directory of a stopped node: leaves, salts, metadata and values byte for byte.
 
+use std::collections::HashSet;
 use std::path::Path;
 
-use scribe_audit::export::checked::{Checked, MissingValues};
+use scribe_audit::export::checked::Checked;
 use scribe_audit::export::lines::End;
+use scribe_audit::export::missing::Lost;
+use scribe_proof::erasure::Erasure;
+use scribe_proof::leaf::SystemKind;
 use scribe_proof::{Hash, Leaf, LeafIndex, TreeSize};
 use serde::Serialize;
 use tokio::sync::mpsc;
 
+use super::erased::{self, Erased};
 use super::lines::{ExportLine, parse_export};
 use super::reading::read_line;
-use super::{Arguments, Input, LineFormat, open};
+use super::{Arguments, Input, LineFormat, copy_failed, is_file, open};
 use crate::cli::args::expect_no_member;
 use crate::cli::common::node::{node_options, start_failure, start_node};
 use crate::cli::logging::start_logging;
@@ -47,7 +52,13 @@ struct Summary {
     root: Hash,
     announced: Option<u64>,
     end: Option<End>,
-    missing: MissingValues,
+    /// Entries without a value that an erasure covers.
+    erased: u64,
+    lost: Lost,
+    /// What repeats the file's later erasures.
+    again: Vec<Erasure>,
+    /// With --accept-missing: what declares the lost values so.
+    accepted: Vec<Erasure>,
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
@@ -62,13 +73,14 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         "import into directories of no cluster, then make them the first member: `scribe cluster init`",
     )?;
     start_logging(&config)?;
+    let (erased, accepts) = (find_erasures(&arguments.file)?, arguments.accept_missing);
     let (input, bar) = open(&arguments.file)?;
     // The file has the ledger's first entry: the node must not make one.
     let options = NodeOptions { importing: true, ..node_options(&config)? };
     let marker = options.data_dir.join(IMPORTING_FILE);
     let node = start_node(options).await?;
     let (sender, batches) = mpsc::channel(BATCHES_AHEAD);
-    let reading = tokio::task::spawn_blocking(move || read_all(input, &sender));
+    let reading = tokio::task::spawn_blocking(move || read_all(input, &erased, accepts, &sender));
     let appended = append_all(&node, batches, &marker).await;
     let read =
         reading.await.map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?;
@@ -83,6 +95,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         Ok((_, summary)) if summary.end.is_some() && marker.exists() => Some(node.finish_import()),
         _ => None,
     };
+    // Crash here: the marker keeps a node from serving what is not erased yet.
+    let outcome = match outcome {
+        Ok(read) if read.1.end.is_some() => erase(&node, &read.1, &marker).await.map(|()| read),
+        outcome => outcome,
+    };
     let public_key = node.key_after_import().to_text();
     node.shutdown().await;
     let (skipped, summary) = outcome?;
@@ -94,6 +111,15 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         imported.tree_size - imported.skipped,
         imported.root_hash
     ));
+    if summary.erased > 0 {
+        say(format_args!("{} of them are erased, and have no value", summary.erased));
+    }
+    if !summary.again.is_empty() {
+        say(format_args!(
+            "{} erasures came during the export, and are appended again",
+            summary.again.len()
+        ));
+    }
     let output = arguments.client.output();
     if output.is_json() {
         output.print("", &imported)?;
@@ -107,10 +133,15 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         .hint("what it has is in and checked; import the complete file to go on"));
     }
     let hint = format!(
-        "import a complete export into a new directory; to serve the other entries from this one, remove `{}`",
+        "import a complete export into a new directory; --accept-missing records lost values of puts as such; to serve \
+         the other entries without that, remove `{}`",
         marker.display()
     );
-    summary.missing.expect_none().map_err(|rule| Failure::verification(rule).hint(hint))?;
+    if !summary.is_whole() {
+        summary.lost.expect_none().map_err(|rule| Failure::verification(rule).hint(hint))?;
+    } else if summary.lost.count > 0 {
+        say(format_args!("{} values are missing, and are recorded as lost", summary.lost.count));
+    }
     match std::fs::remove_file(&marker) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             return Err(Failure::file("remove", &marker, &error));
@@ -130,8 +161,59 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
 }
 
-/// Reads and checks the file until its end, or until the node fails.
-fn read_all(mut input: Input, sender: &mpsc::Sender<Batch>) -> Result<Summary, Failure> {
+impl Summary {
+    /// Whether each missing value is erased, or is to be recorded as lost.
+    fn is_whole(&self) -> bool {
+        self.lost.count == self.accepted.len() as u64
+    }
+}
+
+/// A pipe cannot be read twice. The node then stores such a value, never serves it, and removes it after its start.
+fn find_erasures(path: &Path) -> Result<Erased, Failure> {
+    let erased = Erased::default();
+    if is_file(path) {
+        let ((mut input, bar), mut line, mut number) = (open(path)?, Vec::new(), 1);
+        bar.set_message("looking for erasures");
+        // The second reading reports what is wrong with the file.
+        while read_line(&mut input, &mut line, number).unwrap_or(false) {
+            erased.find_in(&line);
+            number += 1;
+        }
+        bar.finish_and_clear();
+    }
+    Ok(erased)
+}
+
+/// Appends the erasures that the file's entries lack, unless an earlier run has done that.
+async fn erase(node: &Node, summary: &Summary, marker: &Path) -> Result<(), Failure> {
+    let accepted = summary.accepted.iter().filter(|_| summary.is_whole());
+    let wanted = node.with_erasures(|erasures| {
+        let there = erasures.since(summary.size.next_index()).iter();
+        let bytes = |erasure: &Erasure| (erasure.keys.start.clone(), erasure.to_body());
+        let there: HashSet<_> = there.map(|one| bytes(&one.erasure)).collect();
+        let all = summary.again.iter().chain(accepted);
+        all.filter(|erasure| !there.contains(&bytes(erasure))).cloned().collect::<Vec<_>>()
+    });
+    let wanted = wanted.map_err(|error| Failure::unexpected(error.to_string()))?;
+    if wanted.is_empty() {
+        return Ok(());
+    }
+    if !marker.exists() {
+        keys::put_private(marker, b"")?;
+    }
+    let appended = node.append_as_ledger(wanted).await;
+    appended
+        .map(drop)
+        .map_err(|error| Failure::unexpected(format!("cannot append the erasures: {error}")))
+}
+
+/// Reads and checks the file until its end, or until the node fails. With `accepts`, a missing value counts as lost.
+fn read_all(
+    mut input: Input,
+    erased: &Erased,
+    accepts: bool,
+    sender: &mpsc::Sender<Batch>,
+) -> Result<Summary, Failure> {
     let (mut line, mut number) = (Vec::new(), 0);
     let mut checked = Checked::default();
     let mut batch = Batch::at(LeafIndex::FIRST, FormatLevel::BASE);
@@ -149,8 +231,16 @@ fn read_all(mut input: Input, sender: &mpsc::Sender<Batch>) -> Result<Summary, F
             }
             ExportLine::End(found) => end = Some(found),
             ExportLine::Entry(found) => {
-                let entry = found.entry().map_err(wrong)?;
-                let place = transaction(&entry).map_err(wrong)?;
+                let mut entry = found.entry().map_err(wrong)?;
+                let leaf = Leaf::parse(&entry.leaf).map_err(|error| wrong(error.to_string()))?;
+                let place = (leaf.transaction_position, leaf.transaction_length);
+                if leaf.system_kind() == Some(SystemKind::Erasure) {
+                    batch.level = batch.level.max(Feature::ERASURE.level);
+                }
+                // Before the checks: they then demand a verified erasure for it.
+                if erased.covers(&leaf, found.index) {
+                    entry.private = None;
+                }
                 let does_not_hold =
                     |error| Failure::verification(format!("line {number}: {error}"));
                 checked.add(found.index, &entry).map_err(does_not_hold)?;
@@ -179,13 +269,16 @@ fn read_all(mut input: Input, sender: &mpsc::Sender<Batch>) -> Result<Summary, F
             end.tree_size, end.root_hash
         )));
     }
-    Ok(Summary { size, root, announced, end, missing: checked.missing })
-}
-
-/// An entry's position in its transaction, and the transaction's length.
-fn transaction(entry: &ImportedEntry) -> Result<(u16, u16), String> {
-    let leaf = Leaf::parse(&entry.leaf).map_err(|error| error.to_string())?;
-    Ok((leaf.transaction_position, leaf.transaction_length))
+    if let Some(end) = &end {
+        checked.add_later(&end.later_erasures).map_err(Failure::verification)?;
+    }
+    let mut accepted = Vec::new();
+    let lost =
+        checked.lost(|index, key| accepted.extend(accepts.then(|| erased::lost(index, key))));
+    let lost = lost.map_err(copy_failed)?;
+    let (erased, again) =
+        (checked.missing.count - lost.count, erased::again(&checked.erasures, size));
+    Ok(Summary { size, root, announced, end, erased, lost, again, accepted })
 }
 
 impl Batch {
@@ -241,7 +334,7 @@ async fn append_all(
 fn expect_same(node: &Node, index: LeafIndex, entry: &ImportedEntry) -> Result<(), Failure> {
     let found = node.entry(index).map_err(|error| Failure::unexpected(error.to_string()))?;
     if let Some(found) = found.filter(|found| found.leaf == entry.leaf) {
-        if found.private.is_some() || entry.private.is_none() {
+        if found.private.is_some() || found.erased_by.is_some() || entry.private.is_none() {
             return Ok(());
         }
         return Err(Failure::verification(format!(

@@ -27,6 +27,9 @@ pub(super) struct Imported {
     /// Lines that an earlier import had appended.
     pub(super) replayed: u64,
     pub(super) last_index: Option<u64>,
+    /// Erased entries of an export, which were left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) erased: Option<u64>,
 }
 
 impl Imported {
@@ -37,6 +40,9 @@ impl Imported {
             replayed => {
                 say(format_args!("{appended} entries appended, {replayed} were in already"))
             }
+        }
+        if let Some(erased) = self.erased {
+            say(format_args!("{erased} entries are erased, and were left out"));
         }
         if output.is_json() {
             output.print("", self)?;
@@ -58,7 +64,9 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     let (sender, lines) = mpsc::channel(LINES_AHEAD);
     let sent = Sent::default();
-    let is_named = name.is_some();
+    let (is_named, erased) = (name.is_some(), Arc::clone(&reader.erased));
+    // A first reading may have counted some.
+    erased.take_skipped();
     let (done, reading) = oneshot::channel();
     let read = {
         let (client, sent) = (client.client.clone(), Arc::clone(&sent));
@@ -80,6 +88,7 @@ pub(super) async fn run(
     let read =
         reading.await.map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?;
     append_again(client, overtaken.into_lines(), &mut imported).await?;
+    imported.erased = Some(erased.take_skipped()).filter(|erased| *erased > 0);
     imported.report(output)?;
     read?;
     match imported.failed {

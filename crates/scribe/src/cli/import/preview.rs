@@ -84,6 +84,7 @@ impl Preview {
                     Failure::user(format!("line {number}: {}", fault.message)).hint(fault.hint)
                 })?;
             }
+            reader.find_erasures(&line);
             let from_source = checker.as_mut().map_or(Ok(true), |checker| checker.add(&line))?;
             if let Some(export) = &mut export
                 && let Ok(parsed) = parse_export(&line)

@@ -7,7 +7,7 @@ use scribe_audit::export::checked::Checked;
 use super::super::output::Failure;
 use super::lines::{ExportLine, LineReader, parse_export};
 use super::reading::read_line;
-use super::{Input, LineFormat, copy_line};
+use super::{Input, LineFormat, copy_failed, copy_line};
 
 /// Fails for text in another encoding, and for a file that is cut off. Writes each line to `copy`.
 pub(super) fn check(
@@ -23,6 +23,7 @@ pub(super) fn check(
             .check_text(&line)
             .map_err(|fault| refused(number, fault.message).hint(fault.hint))?;
         copy_line(&line, copy)?;
+        reader.find_erasures(&line);
         if let Some(export) = export.as_mut().filter(|_| !reader.is_blank(&line)) {
             let parsed =
                 parse_export(&line).map_err(|error| refused(number, error).hint(FORMAT_HINT))?;
@@ -75,6 +76,11 @@ impl Export {
                 {
                     return Err(wrong("a root hash that its entries do not have".to_owned()));
                 }
+                self.checked.add_later(&end.later_erasures).map_err(Failure::verification)?;
+                let lost = self.checked.lost(|_, _| ()).map_err(copy_failed)?;
+                lost.expect_none().map_err(|rule| {
+                    Failure::verification(rule).hint("nothing was written; export again")
+                })?;
                 self.ended = true;
             }
         }

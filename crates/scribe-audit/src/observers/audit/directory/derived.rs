@@ -9,10 +9,11 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use scribe_proof::TreeSize;
 use scribe_proof::hash::Hash;
 use scribe_proof::tree::{HashReader, LEVEL_MAX, level_length};
+use scribe_proof::{Leaf, LeafIndex, TreeSize};
 
+use crate::ledger::erasures::Erasures;
 use crate::observers::audit::scratch::{Scratch, is_full};
 use crate::observers::audit::{AuditError, Finding};
 use crate::store::Remembered;
@@ -162,6 +163,8 @@ impl HashReader for TreeReader {
 pub(crate) struct IndexCopy {
     index: Option<FjallIndex>,
     directory: PathBuf,
+    /// Whether the index says that it has carried out all its erasures.
+    pub(crate) is_erased: bool,
 }
 
 impl IndexCopy {
@@ -172,7 +175,7 @@ impl IndexCopy {
         }
         let mut scratch = Scratch::of_system(Some(directory));
         let made = scratch.make(temporary_directory).map_err(|error| scratch.failed(&error))?;
-        let mut copy = IndexCopy { index: None, directory: made };
+        let mut copy = IndexCopy { index: None, directory: made, is_erased: false };
         let failed = |error: io::Error| match is_full(&error) {
             true => scratch.failed(&error),
             false => AuditError::io("index", &error),
@@ -185,6 +188,8 @@ impl IndexCopy {
             Err(error) if is_full(&error) => return Err(scratch.failed(&error)),
             Err(error) => return Err(Self::finding(error.to_string()).into()),
         }
+        let (stored, erased) = copy.ask(|index| Ok((index.erasures()?, index.erased())))?;
+        copy.is_erased = fold(&stored).newest_erase().is_some_and(|newest| erased.contains(newest));
         Ok(copy)
     }
 
@@ -225,6 +230,24 @@ impl IndexCopy {
         Ok(())
     }
 
+    /// The index must have the erasure entries among the first `size` entries: a node takes its mask from them.
+    pub(crate) fn check_erasures(
+        &self,
+        erasures: &Erasures,
+        size: TreeSize,
+    ) -> Result<(), AuditError> {
+        let mut stored = self.ask(|index| index.erasures())?;
+        stored.retain(|(index, _)| size.contains(*index));
+        let (found, wanted) = (fold(&stored), erasures.since(LeafIndex::FIRST));
+        if found.since(LeafIndex::FIRST) == wanted && stored.len() == wanted.len() {
+            return Ok(());
+        }
+        let (found, wanted) = (stored.len(), wanted.len());
+        let reason =
+            format!("its {found} erasure entries are not the {wanted} of the sealed segments");
+        Err(Self::finding(reason).into())
+    }
+
     /// Number of versions below `size` in the index, and the sum of their fingerprints.
     pub(crate) fn sum(
         &self,
@@ -243,6 +266,14 @@ impl IndexCopy {
             Ok((versions, sum))
         })
     }
+}
+
+fn fold(leaves: &[(LeafIndex, bytes::Bytes)]) -> Erasures {
+    let mut erasures = Erasures::default();
+    for (index, leaf) in leaves {
+        Leaf::parse(leaf).iter().for_each(|leaf| erasures.fold(*index, leaf));
+    }
+    erasures
 }
 
 impl Drop for IndexCopy {

@@ -4,6 +4,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::{fs, io};
 
+use scribe_proof::TreeSize;
+
 use crate::observers::audit::{AuditError, Finding};
 use crate::observers::later::NeedsNewerVersion;
 use crate::store::Damage;
@@ -12,9 +14,10 @@ use crate::store::log::files::manifest::{self, ManifestRecord};
 use crate::store::log::files::vote;
 use crate::store::log::files::watermarks::{self, Watermarks};
 use crate::store::paths::{
-    DAMAGED_DIR, EVICTED_ENDING, FIELDS_DIR, MANIFEST_NAME, NEXT_NAME, RESTORING_NAME, VOTE_NAME,
-    WATERMARKS_NAME, parse_file_name,
+    DAMAGED_DIR, ERASED_NAME, ERASING_NAME, EVICTED_ENDING, FIELDS_DIR, MANIFEST_NAME, NEXT_NAME,
+    RESTORING_NAME, VOTE_NAME, WATERMARKS_NAME, parse_file_name,
 };
+use crate::store::progress;
 use crate::store::segment::format::SealedSegment;
 use crate::store::segment::frame::LogIndex;
 use crate::world::disk::Disk as _;
@@ -43,6 +46,8 @@ pub(crate) struct Inventory {
     pub(crate) sealed: Vec<SealedSegment>,
     /// First log indexes of the segment files after them.
     pub(crate) open: Vec<LogIndex>,
+    /// The node has noted that the erasures among so many entries are carried out in its files.
+    pub(crate) erased: TreeSize,
     /// Files compared, without the tree files.
     pub(crate) files: u64,
     pub(crate) notes: Vec<String>,
@@ -67,6 +72,7 @@ impl Inventory {
             watermarks,
             sealed: sealed(records)?,
             open: Vec::new(),
+            erased: progress::read(&RealDisk, &directory.join(ERASED_NAME)),
             files: 3,
             notes: Vec::new(),
             _lock: lock,
@@ -138,6 +144,13 @@ impl Inventory {
                         ));
                     }
                 }
+                ERASED_NAME if self.erased.is_empty() => self.notes.push(format!(
+                    "`{ERASED_NAME}` is damaged, so the node will carry out all erasures again"
+                )),
+                ERASED_NAME => self.files += 1,
+                ERASING_NAME => self.notes.push(format!(
+                    "`{ERASING_NAME}` is a segment that an erasure has not finished, and was not read"
+                )),
                 RESTORING_NAME => self.notes.push(format!(
                     "`{RESTORING_NAME}`: the end of the log was damaged, and the node has not resynced yet"
                 )),

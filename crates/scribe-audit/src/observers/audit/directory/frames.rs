@@ -109,7 +109,9 @@ pub(crate) fn locate(
         }
         let Some(parsed) = &parsed else { continue };
         let private = batch.opening(slot);
-        if !matches!(Opened::of_borrowed(parsed, private), Opened::Value | Opened::System) {
+        let is_good =
+            matches!(Opened::of_borrowed(parsed, private), Opened::Value | Opened::System);
+        if !is_good && !is_mark_or_empty(&batch, slot) {
             let at =
                 private.map_or(found.offset + public_end as u64, |private| within(private.salt));
             let reason = format!("salt, metadata or value is not what was appended: {error}");
@@ -117,4 +119,9 @@ pub(crate) fn locate(
         }
     }
     whole.entry(tree_size.get())
+}
+
+/// An import leaves an empty record where the filter leaves a mark.
+pub(crate) fn is_mark_or_empty(batch: &Batch, slot: usize) -> bool {
+    batch.is_marked(slot) || batch.record_range(slot).is_some_and(|record| record.is_empty())
 }

@@ -1,5 +1,7 @@
 //! Puts the facts of all segments together, in order, and compares them with each other.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use scribe_proof::TreeSize;
 use scribe_proof::hash::{Hash, empty_root};
@@ -8,6 +10,7 @@ use scribe_proof::tree::{LEVEL_MAX, TreeBuilder, level_length, root_at};
 use super::derived::TreeReader;
 use super::segment::{Head, Job, Shared};
 use crate::ledger::archive::ArchiveFacts;
+use crate::ledger::erasures::Erasures;
 use crate::ledger::level::FormatLevel;
 use crate::observers::audit::authors::Authors;
 use crate::observers::audit::checkpoint::Announced;
@@ -31,6 +34,9 @@ pub(crate) struct Ledger {
     archive: Option<ArchiveFacts>,
     published: (TreeSize, Hash),
     pub(crate) values: u64,
+    pub(crate) missing: u64,
+    /// The first void frame or refusal that no erasure has rewritten, and the tree size before its sealed segment.
+    stray: Option<(TreeSize, Finding)>,
     pub(crate) system_entries: u64,
     pub(crate) heads: u64,
     pub(crate) index_sum: u64,
@@ -55,6 +61,8 @@ impl Ledger {
             archive: None,
             published: (TreeSize::EMPTY, empty_root()),
             values: 0,
+            missing: 0,
+            stray: None,
             system_entries: 0,
             heads: 0,
             index_sum: 0,
@@ -73,6 +81,22 @@ impl Ledger {
     ) -> Result<(), AuditError> {
         self.files.push((start, name.to_owned()));
         self.lineage.follow_all(gathered, name)
+    }
+
+    pub(crate) fn erasures(&self) -> Arc<Erasures> {
+        self.lineage.erasures()
+    }
+
+    /// An erasure also clears void frames and refusals, up to the end of its segment.
+    pub(crate) fn check_strays(&mut self) -> Result<(), Finding> {
+        let (Some((start, finding)), erasures) = (self.stray.take(), self.erasures()) else {
+            return Ok(());
+        };
+        let mut later = erasures.since(start.next_index()).iter();
+        match later.any(|one| one.erasure.erases() && erasures.done().contains(one.index)) {
+            true => Err(finding),
+            false => Ok(()),
+        }
     }
 
     /// See [`Lineage::conclude`].
@@ -172,6 +196,12 @@ impl Ledger {
             self.archive = archive;
         }
         self.values += facts.entries.values;
+        self.missing += facts.entries.missing;
+        if let (None, Some(offset)) = (&self.stray, facts.stray) {
+            let reason = "a later erasure is reported done, but this frame without leaves still has a value or a fingerprint";
+            let hint = "let the node run until it has rewritten its files";
+            self.stray = Some((start_size, Finding::new(name, reason).at(offset).hint(hint)));
+        }
         self.system_entries += facts.entries.system_entries;
         self.announced.append(facts.entries.announced);
         let followed = self.authors.append(facts.entries.authors);
@@ -187,7 +217,8 @@ impl Ledger {
             last_log_id,
             last_chain,
             frame_count: facts.frames,
-            body_sha256: facts.body_sha256,
+            // The footer keeps the hash of the bytes that were sealed. All else was checked by its content.
+            body_sha256: if facts.is_filtered { sealed.body_sha256 } else { facts.body_sha256 },
             footer: FooterState {
                 start_size,
                 start_root,

@@ -57,19 +57,27 @@ pub fn audit(
     };
     let mut expected = Expected::default();
     expect_heads(options, &mut expected, &mut report)?;
-    let mut ledger = Ledger::new(expected, Lineage::new(Some(directory)));
+    let lineage = Lineage::new(Some(directory)).storing_values(Some(inventory.erased));
+    let mut ledger = Ledger::new(expected, lineage);
     let checked = check(directory, &inventory, options, &mut ledger, &mut report, progress);
     let tree = (ledger.builder.size(), ledger.builder.root());
+    let erasures = ledger.erasures();
     let ((), declared) = ledger.conclude(checked)?;
+    super::erasures::report(&erasures, &mut report);
     let progress = in_bytes(progress, report.bytes);
-    let read = |values: &mut Values<'_>| values::read(directory, &inventory, values);
+    let read = |values: &mut Values<'_>| {
+        values.know(erasures.clone());
+        values::read(directory, &inventory, values)
+    };
     declared.compare(tree, true, &mut report, &progress, read)?;
     Ok(report)
 }
 
 /// Passes the entries of a data directory to `values`.
 pub(super) fn values(directory: &Path, values: &mut Values<'_>) -> Result<(), AuditError> {
-    values::read(directory, &Inventory::take(directory)?, values)
+    let inventory = Inventory::take(directory)?;
+    values.find_erasures(|all| values::read(directory, &inventory, all))?;
+    values::read(directory, &inventory, values)
 }
 
 fn check(
@@ -122,6 +130,7 @@ fn check(
                 .into());
             }
             index.check_segments(sealed)?;
+            index.check_erasures(&ledger.erasures(), sealed_size)?;
         }
         None => report.notes.push("the key index was left out".to_owned()),
     }
@@ -131,11 +140,13 @@ fn check(
     let mut tree = tree;
     tail::audit(directory, inventory, first_open, &mut tree, ledger, &read)?;
 
+    ledger.check_strays()?;
     let size = ledger.builder.size();
     ledger.expected.finish(size, "log")?;
     report.tree_size = size.get();
     report.root_hash = ledger.builder.root().to_hex();
     report.values = ledger.values;
+    report.erased = ledger.missing;
     report.system_entries = ledger.system_entries;
     report.agreed_heads = ledger.heads;
     report.bytes = total;

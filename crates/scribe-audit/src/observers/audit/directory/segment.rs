@@ -10,22 +10,23 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use scribe_proof::hash::Hash;
-use scribe_proof::{LeafIndex, TreeSize};
+use scribe_proof::{LeafIndex, LeafKind, TreeSize};
 use sha2::{Digest as _, Sha256};
 
 use super::derived::{IndexCopy, TreeReader, record_fingerprint};
-use super::frames::{Found, locate};
+use super::frames::{Found, is_mark_or_empty, locate};
 use crate::ledger::archive::ArchiveFacts;
-use crate::ledger::batch::Batch;
+use crate::ledger::batch::{Batch, ZEROS, parse_refusals};
 use crate::ledger::level::FormatLevel;
 use crate::ledger::rules::indexed_key;
-use crate::observers::audit::entries::EntryRules;
+use crate::observers::audit::entries::{Broken, EntryRules};
 use crate::observers::audit::lineage::Gathered;
 use crate::observers::audit::{AuditError, Finding};
+use crate::store::segment::erased::is_filtered;
 use crate::store::segment::format::{
     SEGMENT_HEADER_LENGTH, SealedSegment, SegmentHeader, SparseBuilder, SparseEntry,
 };
-use crate::store::segment::frame::{FrameKind, FramePosition, LogId, ParsedFrame};
+use crate::store::segment::frame::{Frame, FrameKind, FramePosition, LogId, ParsedFrame};
 use crate::store::segment::reader::{self, Scanner};
 use crate::store::view::index::{encode_version, version_key_into};
 use crate::store::{Remembered, Version};
@@ -134,13 +135,23 @@ impl<'a> FrameRules<'a> {
     }
 
     fn batch(&mut self, offset: u64, raw: &Bytes, batch: &Batch) -> Result<(), Finding> {
+        let (first, mut marked) = (self.tree_size.get(), Vec::new());
         for slot in 0..batch.count() {
             let index = self.tree_size.get();
             let bytes = batch.leaf_bytes(slot).unwrap_or_default();
             let within = bytes.as_ptr() as usize - raw.as_ptr() as usize;
             let checked = self.entries.leaf(bytes).and_then(|leaf| {
-                self.entries.opening(&leaf, batch.opening(slot))?;
-                self.gathered.push(LeafIndex::new(index), &leaf, Some(offset + within as u64));
+                let (opening, at) = (batch.opening(slot), Some(offset + within as u64));
+                self.entries.opening(&leaf, opening)?;
+                let is_missing = opening.is_none() && leaf.kind == LeafKind::Put;
+                if is_missing && !is_mark_or_empty(batch, slot) {
+                    let reason = "its record is neither an opening nor a mark".to_owned();
+                    return Err(Broken { key: leaf.key.to_vec(), reason });
+                }
+                if is_missing {
+                    marked.push(slot);
+                }
+                self.gathered.push(LeafIndex::new(index), &leaf, at, is_missing);
                 if let (Some((segment, hasher)), Some(key)) = (self.in_index, indexed_key(&leaf)) {
                     let version = Version {
                         index: LeafIndex::new(index),
@@ -169,6 +180,19 @@ impl<'a> FrameRules<'a> {
             self.hashes.push(hash);
             self.tree_size = self.tree_size.grown_by(1);
         }
+        for digest in batch.digests() {
+            let start = usize::from(digest.first);
+            let next = marked.get(marked.partition_point(|slot| *slot < start));
+            let is_erased = next.is_some_and(|slot| *slot < start + usize::from(digest.count));
+            let reason = match (is_erased, digest.fingerprint == ZEROS) {
+                (true, false) => "its write has a mark, but still has its fingerprint",
+                (false, true) => {
+                    "the fingerprint of its write is zero, but no value of it is erased"
+                }
+                _ => continue,
+            };
+            return Err(Finding::new(self.name, reason).at(offset).entry(first + start as u64));
+        }
         match self.entries.open_transaction() {
             Some(reason) => {
                 Err(Finding::new(self.name, reason).at(offset).entry(self.tree_size.get()))
@@ -189,6 +213,20 @@ fn remembered(
     for digest in batch.digests() {
         let leaf = batch.leaf(usize::from(digest.first)).unwrap_or_default();
         let timestamp_ms = scribe_proof::Leaf::parse(&leaf).map_or(0, |leaf| leaf.timestamp_ms);
+        if digest.fingerprint == ZEROS {
+            // The index may have forgotten the key with the fingerprint.
+            let at = first.grown_by(digest.first.into()).next_index();
+            let found = index.remembered(&digest.key_hash)?;
+            let is_kept = |found: Remembered| {
+                found.first == at && found.count > 0 && found.fingerprint != ZEROS
+            };
+            if index.is_erased && found.is_some_and(is_kept) {
+                return Err(IndexCopy::finding("it has the fingerprint of an erased write")
+                    .entry(at.get())
+                    .into());
+            }
+            continue;
+        }
         if timestamp_ms < oldest_ms {
             continue;
         }
@@ -211,6 +249,19 @@ fn remembered(
     Ok(())
 }
 
+/// Whether a frame of entries that takes no leaves still has what an erasure clears.
+fn has_stray_bytes(frame: &Frame) -> bool {
+    if frame.count == 0 {
+        let refusals = parse_refusals(&frame.private).unwrap_or_default();
+        return refusals.iter().any(|digest| digest.fingerprint != ZEROS);
+    }
+    let batch = Batch::parse(frame.count as usize, frame.public.clone(), frame.private.clone());
+    batch.is_ok_and(|batch| {
+        let has_value = |slot| batch.opening(slot).is_some_and(|found| !found.value.is_empty());
+        (0..batch.count()).any(has_value) || batch.digests().any(|one| one.fingerprint != ZEROS)
+    })
+}
+
 pub(crate) struct Job {
     pub(crate) path: PathBuf,
     /// Path of the file, relative to the data directory.
@@ -231,6 +282,10 @@ pub(crate) struct Facts {
     pub(crate) frames: u32,
     pub(crate) end_size: TreeSize,
     pub(crate) body_sha256: Hash,
+    /// Whether an erasure has rewritten a frame.
+    pub(crate) is_filtered: bool,
+    /// Where the first frame with [`has_stray_bytes`] is.
+    pub(crate) stray: Option<u64>,
     pub(crate) sparse: Arc<[SparseEntry]>,
     /// The bytes after the body.
     pub(crate) footer: Vec<u8>,
@@ -310,7 +365,7 @@ impl Job {
         let mut sparse = SparseBuilder::new(sealed.footer.start_size);
         let start = SEGMENT_HEADER_LENGTH as u64;
         let mut scanner = Scanner::new(&open_as_disk_file(&self.path, name)?, sealed.body_length);
-        let mut offset = start;
+        let (mut offset, mut filtered, mut stray) = (start, false, None);
         while offset < sealed.body_length {
             let found = Found::at(&mut scanner, &file, name, offset)?;
             offset += found.raw.len() as u64;
@@ -323,10 +378,13 @@ impl Job {
             sha256.update(&found.raw);
             let first = rules.tree_size;
             sparse.push(&parsed.frame, found.offset as u32);
-            if let Some(batch) = rules.frame(found.offset, &found.raw, parsed)?
-                && let Some(index) = shared.index
-            {
-                remembered(&batch, first, index, shared.oldest_ms)?;
+            filtered = filtered || is_filtered(&parsed.frame);
+            match (rules.frame(found.offset, &found.raw, parsed)?, shared.index) {
+                (Some(batch), Some(index)) => remembered(&batch, first, index, shared.oldest_ms)?,
+                (None, _) if parsed.frame.kind == FrameKind::Entries && stray.is_none() => {
+                    stray = has_stray_bytes(&parsed.frame).then_some(found.offset);
+                }
+                _ => {}
             }
             (shared.read)(found.raw.len() as u64);
         }
@@ -346,6 +404,8 @@ impl Job {
             frames: rules.frames,
             end_size: rules.tree_size,
             body_sha256: Hash(sha256.finalize().into()),
+            is_filtered: filtered,
+            stray,
             sparse: sparse.finish().1,
             footer,
             sum: rules.sum,

@@ -200,6 +200,7 @@ pub(crate) fn audit(
         ledger.previous = facts.last;
         ledger.last_timestamp_ms = facts.entries.last_timestamp_ms;
         ledger.values += facts.entries.values;
+        ledger.missing += facts.entries.missing;
         ledger.system_entries += facts.entries.system_entries;
         ledger.announced.append(facts.entries.announced);
         let followed = ledger.authors.append(facts.entries.authors);

@@ -3,7 +3,7 @@
 //! An index may be declared after its entries. So the first reading only notes which indexes have a state, and a second
 //! reading sorts their records. A ledger without an index state is read once.
 
-mod times;
+pub(super) mod times;
 
 use std::collections::BTreeMap;
 use std::io;

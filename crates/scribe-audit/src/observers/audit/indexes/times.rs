@@ -8,7 +8,7 @@ use crate::observers::audit::scratch::Scratch;
 use crate::observers::audit::sorter::Sizes;
 
 /// The newest are in memory, all others in a temporary file.
-pub(super) struct Times {
+pub(crate) struct Times {
     newest: Vec<[u8; 8]>,
     newest_max: usize,
     file: Option<File>,
@@ -17,7 +17,7 @@ pub(super) struct Times {
 }
 
 impl Times {
-    pub(super) fn new(sizes: Sizes, scratch: Scratch) -> Times {
+    pub(crate) fn new(sizes: Sizes, scratch: Scratch) -> Times {
         // Without a disk, as many entries fit here as into a sorter.
         Times {
             newest: Vec::new(),
@@ -28,7 +28,7 @@ impl Times {
         }
     }
 
-    pub(super) fn push(&mut self, timestamp_ms: u64) -> io::Result<()> {
+    pub(crate) fn push(&mut self, timestamp_ms: u64) -> io::Result<()> {
         // Inverted, so that zeros which a disk invents are no possible time.
         self.newest.push((!timestamp_ms).to_be_bytes());
         if self.newest.len() > self.newest_max {
@@ -44,7 +44,7 @@ impl Times {
     }
 
     /// The time of an entry that was pushed.
-    pub(super) fn of(&self, index: u64) -> io::Result<u64> {
+    pub(crate) fn of(&self, index: u64) -> io::Result<u64> {
         let mut bytes = [0; 8];
         match &self.file {
             Some(file) if index < self.in_file => {

@@ -1,0 +1,76 @@
+//! The erasures of an export. They come after their puts, so a first reading finds them, and a second one leaves the values out.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{PoisonError, RwLock};
+
+use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
+use scribe_proof::{Leaf, LeafIndex, LeafKind, Receipt, TreeSize};
+
+use super::lines::{ExportLine, parse_export};
+use crate::ledger::erasures::Erasures;
+
+/// What the first reading has found. It is the file's word: the checks of the whole file come on top.
+#[derive(Debug, Default)]
+pub(super) struct Erased {
+    erasures: RwLock<Erasures>,
+    /// Puts that were left out.
+    skipped: AtomicU64,
+}
+
+impl Erased {
+    /// Takes the next line of the first reading.
+    pub(super) fn find_in(&self, line: &[u8]) {
+        // Most lines have a value, and need not be parsed.
+        if str::from_utf8(line).is_ok_and(|line| line.contains(r#""salt_base64":""#)) {
+            return;
+        }
+        let mut erasures = self.erasures.write().unwrap_or_else(PoisonError::into_inner);
+        let mut fold = |index: LeafIndex, leaf: &[u8]| {
+            if let Ok(leaf) = Leaf::parse(leaf) {
+                erasures.fold(index, &leaf);
+            }
+        };
+        match parse_export(line) {
+            Ok(ExportLine::Entry(line)) => {
+                line.entry().iter().for_each(|entry| fold(LeafIndex::new(line.index), &entry.leaf));
+            }
+            Ok(ExportLine::End(end)) => {
+                let receipts = end.later_erasures.iter().flat_map(|text| Receipt::parse(text));
+                receipts.for_each(|receipt| fold(receipt.index, &receipt.leaf));
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn covers(&self, leaf: &Leaf<'_>, index: u64) -> bool {
+        let erasures = self.erasures.read().unwrap_or_else(PoisonError::into_inner);
+        leaf.kind == LeafKind::Put && erasures.erased_by(leaf.key, LeafIndex::new(index)).is_some()
+    }
+
+    pub(super) fn count_skipped(&self) {
+        self.skipped.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// The puts that were left out since the last call.
+    pub(super) fn take_skipped(&self) -> u64 {
+        self.skipped.swap(0, Ordering::Relaxed)
+    }
+}
+
+/// The entries that repeat, in a ledger of `size` entries, the erasures after these.
+pub(super) fn again(erasures: &Erasures, size: TreeSize) -> Vec<Erasure> {
+    let repeated = erasures.since(size.next_index()).iter().filter_map(|later| {
+        let Action::Erase { below, only_last, .. } = later.erasure.action else { return None };
+        let action = Action::Erase { ground: Ground::Again, below: below.min(size), only_last };
+        let mut erasure = Erasure::new(action, later.erasure.keys.clone());
+        erasure.reference.clone_from(&later.erasure.reference);
+        (!only_last || below <= size).then_some(erasure)
+    });
+    repeated.filter(|erasure| erasure.check().is_ok()).collect()
+}
+
+/// The entry that declares one value lost.
+pub(super) fn lost(index: LeafIndex, key: &[u8]) -> Erasure {
+    let action = Action::Erase { ground: Ground::Lost, below: index.tree_size(), only_last: true };
+    Erasure::new(action, Keys::one(key))
+}
