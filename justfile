@@ -113,6 +113,11 @@ bad-days *arguments="target/bad-days":
     cargo build --release
     benches/archive/bad-days target/release/scribe {{arguments}}
 
+# Upload and restore with an encrypted archive against a plain one, in turns (two minutes, 3 GiB)
+archive-encryption *arguments="target/archive-encryption":
+    cargo build --release
+    benches/archive/encryption target/release/scribe {{arguments}}
+
 # Ledgers through whole lives: grown, archived, evicted, lost, restored (life/README.md)
 [positional-arguments]
 life *arguments="--lives=100":

@@ -41,6 +41,9 @@ targets! {
     manifest => crate::store::fuzzing::manifest,
     /// Keys and values of the key index.
     index_record => crate::store::fuzzing::index_record,
+    encrypted_object => crate::archive::fuzzing::encrypted_object,
+    /// The file of `archive_key_file`.
+    archive_keys => crate::archive::fuzzing::archive_keys,
     batch => crate::ledger::fuzzing::batch,
     erasure_entries => crate::ledger::fuzzing::erasure_entries,
     /// The body of an access entry.

@@ -153,6 +153,7 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
         level_max: 0,
         archive_place: None,
         archive_first: false,
+        archive_keys: Vec::new(),
         state: "leader".to_owned(),
         term: 4,
         last_log_index: Some(9),

@@ -188,6 +188,9 @@ pub struct StatusAnswer {
     /// As `erase_problem`, for the archive.
     #[prost(string, optional, tag = "23")]
     pub archive_erase_problem: Option<String>,
+    /// The ids of the keys in its `archive_key_file`.
+    #[prost(fixed32, repeated, tag = "24")]
+    pub archive_keys: Vec<u32>,
 }
 
 impl StatusAnswer {

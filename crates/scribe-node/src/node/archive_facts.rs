@@ -225,7 +225,7 @@ impl Node {
                 }),
             }
         };
-        members.iter().filter_map(warning).collect()
+        members.iter().filter_map(warning).chain(self.archive_key_warnings(members)).collect()
     }
 }
 

@@ -8,6 +8,7 @@ mod admission;
 mod answers;
 mod archive;
 mod archive_facts;
+mod archive_keys;
 mod archive_settings;
 mod beginning;
 pub mod duties;

@@ -5,9 +5,11 @@
 //! first start appends that frame to it, see `take_over_archive`. If another node has written there since, the start is
 //! refused. So a forgotten node of the old cluster and the restored one cannot both go on.
 
+mod erasures;
 mod error;
 mod fetch;
 mod first_start;
+mod later;
 mod room;
 
 use std::io;
@@ -38,6 +40,7 @@ use crate::store::segment::frame::{LogId, Vote};
 use crate::world::blocking;
 use crate::world::disk::real::RealDisk;
 
+pub use self::erasures::{Carried, LATER_FILE};
 pub use self::error::RestoreError;
 pub use self::fetch::Until;
 pub use self::first_start::RESTORED_FILE;
@@ -90,8 +93,20 @@ pub async fn restore_at_least(
     new_archive: Option<&Bucket>,
     until: Until,
     signed: TreeSize,
-    mut progress: impl FnMut(u64, u64),
+    progress: impl FnMut(u64, u64),
 ) -> Result<Restored, RestoreError> {
+    Ok(restore_with_erasures(options, bucket, new_archive, until, signed, progress).await?.0)
+}
+
+/// As [`restore_at_least`], and says which erasures and holds the first start will append.
+pub async fn restore_with_erasures(
+    options: &NodeOptions,
+    bucket: &Bucket,
+    new_archive: Option<&Bucket>,
+    until: Until,
+    signed: TreeSize,
+    mut progress: impl FnMut(u64, u64),
+) -> Result<(Restored, Carried), RestoreError> {
     // The last file is written after the store has given up its lock.
     let _visit = crate::world::owners::Visit::begin(&options.data_dir);
     let data_dir = &options.data_dir;
@@ -109,16 +124,28 @@ pub async fn restore_at_least(
             None if until != Until::END => Room::on_disk(&store)?,
             None => Room::in_archive(options, bucket),
         };
-        let Fetched { cut, .. } = fetch(&store, bucket, until, &room, &mut progress).await?;
+        let Fetched { cut, cursor } =
+            fetch(&store, bucket, until, &room, false, &mut progress).await?;
+        let end = on_disk(&store, move |store| finish(store, address)).await?;
+        // Also without a cut: a ledger that is alive may have erased more since its pieces were listed.
+        let later = match cut || !on_disk(&store, erasures::uncovered_marks).await?.is_empty() {
+            true => later::find(bucket, &cursor, &mut progress).await?,
+            false => later::Later::default(),
+        };
+        let carried = on_disk(&store, |store| erasures::keep(store, later)).await?;
         // The old archive would not keep the old nodes from going on.
         let cut = cut || new_archive.is_some();
-        let end = on_disk(&store, move |store| finish(store, address)).await?;
         let rules = CurrentRules::new(store.clone()).get().await;
-        Ok::<_, RestoreError>((cut, end, rules.context("read the access rules in", data_dir)?))
+        Ok::<_, RestoreError>((
+            cut,
+            end,
+            carried,
+            rules.context("read the access rules in", data_dir)?,
+        ))
     };
     let filled = filled.await;
     close(&store).await?;
-    let (cut, End { size, root, newest_ms, node_id, term }, rules) = filled?;
+    let (cut, End { size, root, newest_ms, node_id, term }, carried, rules) = filled?;
     let restriction = if cut || size < signed { Restriction::Cut } else { Restriction::Untrusted };
     restriction.store(data_dir, None)?;
     // Crash here: the directory is of no node. The next restore fetches the end again.
@@ -126,7 +153,10 @@ pub async fn restore_at_least(
     mark(data_dir, &format!("{}{node_id}\n", if cut { CUT } else { BEGINS }))?;
     let principals =
         rules.to_wire().principals.into_iter().map(|known| known.principal.name).collect();
-    Ok(Restored { origin: owner.origin, size, cut, root, newest_ms, node_id, principals })
+    Ok((
+        Restored { origin: owner.origin, size, cut, root, newest_ms, node_id, principals },
+        carried,
+    ))
 }
 
 /// Fills the data directory of a node that follows an archive. Returns the place behind what it has.
@@ -141,7 +171,7 @@ pub async fn follow(
     let owner = bucket.owner().await?.ok_or_else(|| no_archive(bucket))?;
     let store = open(options, bucket, &owner, Until::END, FOLLOWS).await?;
     let room = Room::in_archive(options, bucket);
-    let fetched = fetch(&store, bucket, Until::END, &room, &mut progress).await;
+    let fetched = fetch(&store, bucket, Until::END, &room, true, &mut progress).await;
     close(&store).await?;
     // Keys of its own: it shows what the ledger's keys signed, and signs nothing that leaves it.
     KeyDir::open_or_create(&options.key_dir, Some(&owner.origin), FOLLOWER)

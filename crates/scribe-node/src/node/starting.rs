@@ -248,6 +248,10 @@ impl Node {
                 rotating: tokio::sync::Mutex::default(),
             }),
         };
+        if let Err(error) = node.repeat_erasures().await {
+            node.inner.tasks.lock().iter().for_each(JoinHandle::abort);
+            return Err(error);
+        }
         if let Some(port) = port {
             let service = Arc::new(Service::new(&node));
             let server = Server::start(port.listener, port.options, service)
@@ -274,6 +278,7 @@ impl Node {
         }
         node.spawn(admission::catch_up(Arc::downgrade(&node.inner)));
         node.spawn(archive_facts::run(Arc::downgrade(&node.inner)));
+        node.spawn(super::archive_keys::run(Arc::downgrade(&node.inner)));
         node.spawn(clock::run(Arc::downgrade(&node.inner)));
         node.spawn(background::watch_writes(Arc::downgrade(&node.inner)));
         node.spawn(duties::sort::run(Arc::downgrade(&node.inner)));

@@ -39,6 +39,7 @@ pub(crate) async fn status(node: &Node) -> StatusAnswer {
         level_max: FormatLevel::KNOWN.get(),
         archive_place: Some(node.archive_settings().place),
         archive_first: node.archive_settings().first,
+        archive_keys: node.archive_key_ids().into_iter().map(|id| id.0).collect(),
         // Last, because the answer is sent right after.
         clock_ms: Some(node.inner.options.world.now_ms()),
         ..StatusAnswer::default()

@@ -1,5 +1,8 @@
-//! The object store that holds an archive. Only this file and `service` name the library.
+//! The object store that holds an archive. Only this module and `service` name the library.
 
+mod encrypted;
+
+use std::collections::BTreeSet;
 use std::error::Error as _;
 use std::future::Future;
 use std::io::Read as _;
@@ -21,12 +24,15 @@ use object_store::{
     Attribute, BackoffConfig, Error, GetOptions, GetRange, GetResultPayload, ObjectMeta,
     ObjectStore, PutMode, PutOptions, PutPayload, PutResult, RetryConfig, UpdateVersion,
 };
+use parking_lot::Mutex;
 use scribe_proof::SignedCheckpoint;
 
+use super::cipher::MessageKey;
 use super::cursor::{LOG_PREFIX, Place};
+use super::keyring::{KeyId, Keyring};
 use super::service::{Connector, time_to_send};
 use crate::codec::{hex, parse_hex};
-use crate::ledger::level::{FormatLevel, NEWER_HINT};
+use crate::ledger::level::{Feature, FormatLevel, NEWER_HINT};
 use crate::limits;
 use crate::world::{World, blocking};
 
@@ -38,6 +44,14 @@ pub const OWNER_NAME: &str = "ledger";
 const PROBE_NAME: &str = "probe";
 /// Begins the first line of that object. The version follows.
 const OWNER_FORMAT: &str = "scribe-archive/v";
+/// Its fourth line, in an encrypted archive.
+const ENCRYPTION: &str = "encryption cobblestone-256";
+/// Encrypted objects whose keys stay in memory, about 1 KiB each. Another one costs a read of its head.
+const HEADS_KEPT: usize = 4_096;
+
+const KEY_HINT: &str = "nothing is lost: `archive_key_file` must name a file with each key that `scribe archive check` \
+                        lists (docs/archive.md)";
+const DAMAGED_HINT: &str = "a node that has the segment can put the object again: docs/archive.md";
 
 /// A place in an object store: a bucket and a folder in it. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -48,6 +62,45 @@ pub struct Bucket {
     folder: Option<PathBuf>,
     url: Arc<str>,
     stats: Arc<BucketStats>,
+    /// For an encrypted archive.
+    keys: Option<Keyring>,
+    known: Arc<Known>,
+}
+
+/// How the objects below `log/` are stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Form {
+    Plain,
+    /// For the ledger with this id.
+    Encrypted([u8; 16]),
+}
+
+/// What the clones of a bucket have learned.
+struct Known {
+    form: Mutex<Option<Form>>,
+    /// The keys of objects of which a range was read, by name.
+    heads: quick_cache::sync::Cache<String, Arc<MessageKey>>,
+    keys_used: Mutex<BTreeSet<KeyId>>,
+    /// The object that was encrypted last. The next one takes its memory.
+    last_sent: Mutex<Bytes>,
+}
+
+impl Default for Known {
+    fn default() -> Self {
+        let heads = quick_cache::sync::Cache::new(HEADS_KEPT);
+        Self {
+            form: Mutex::default(),
+            heads,
+            keys_used: Mutex::default(),
+            last_sent: Mutex::default(),
+        }
+    }
+}
+
+impl std::fmt::Debug for Known {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Known").field("form", &self.form).finish_non_exhaustive()
+    }
 }
 
 /// An object, and what the store needs to replace exactly this one.
@@ -58,6 +111,8 @@ pub struct Rewritable {
     /// Whether the store may keep older versions of it.
     pub may_keep_versions: bool,
     version: UpdateVersion,
+    /// The new object keeps it: each reader of the old one has that key.
+    key_id: Option<KeyId>,
 }
 
 /// Why the object store did not do what was asked.
@@ -68,6 +123,18 @@ pub struct BucketError {
     pub message: String,
     /// The next step for the operator.
     pub hint: Option<&'static str>,
+}
+
+impl BucketError {
+    /// Whether an encrypted object is damaged. The store itself works then.
+    pub fn is_damage(&self) -> bool {
+        self.hint == Some(DAMAGED_HINT)
+    }
+
+    /// Whether a key of an encrypted archive is missing.
+    pub fn lacks_key(&self) -> bool {
+        self.hint == Some(KEY_HINT)
+    }
 }
 
 /// Name of the checkpoint in the archive's public half.
@@ -92,9 +159,10 @@ pub struct Owner {
 }
 
 impl Owner {
-    fn to_text(&self, level: FormatLevel) -> String {
+    fn to_text(&self, level: FormatLevel, encrypted: bool) -> String {
         let (version, cluster) = (level.version(), hex(&self.cluster_id));
-        format!("{OWNER_FORMAT}{version}\norigin {}\ncluster {cluster}\n", self.origin)
+        let fourth = if encrypted { format!("{ENCRYPTION}\n") } else { String::new() };
+        format!("{OWNER_FORMAT}{version}\norigin {}\ncluster {cluster}\n{fourth}", self.origin)
     }
 
     fn version(text: &[u8]) -> Option<u32> {
@@ -102,12 +170,14 @@ impl Owner {
         std::str::from_utf8(first).ok()?.trim_end().strip_prefix(OWNER_FORMAT)?.parse().ok()
     }
 
-    fn parse(text: &[u8]) -> Option<Self> {
+    fn parse(text: &[u8]) -> Option<(Self, Form)> {
         Self::version(text)?;
         let mut lines = std::str::from_utf8(text).ok()?.lines().skip(1);
         let origin = lines.next()?.strip_prefix("origin ")?.to_owned();
         let cluster_id = parse_hex(lines.next()?.strip_prefix("cluster ")?)?;
-        Some(Self { origin, cluster_id })
+        let encrypted = lines.next() == Some(ENCRYPTION);
+        let form = if encrypted { Form::Encrypted(cluster_id) } else { Form::Plain };
+        Some((Self { origin, cluster_id }, form))
     }
 }
 
@@ -194,13 +264,15 @@ impl Bucket {
             _ => return Err(wrong("its scheme is not known")),
         };
         let folder = (scheme == "file").then(|| format!("/{folder}").into());
-        Ok(Self { store, prefix, folder, url: url.trim_end_matches('/').into(), stats })
+        let url = url.trim_end_matches('/').into();
+        Ok(Self { prefix, folder, url, stats, ..Self::in_store(store) })
     }
 
     /// The place in any store of the library, for tests and simulations.
     pub fn in_store(store: Arc<dyn ObjectStore>) -> Self {
         let url = "memory:".into();
-        Self { store, prefix: Path::default(), folder: None, url, stats: Arc::default() }
+        let (stats, known) = (Arc::default(), Arc::default());
+        Self { store, prefix: Path::default(), folder: None, url, stats, keys: None, known }
     }
 
     /// Fails if the folder of a `file://` archive is missing. Each request asks this first: the library would take a
@@ -236,6 +308,7 @@ impl Bucket {
     /// The store refused, or did not answer: the object may exist.
     pub async fn create(&self, name: &str, bytes: Bytes) -> Result<bool, BucketError> {
         self.expect_folder().await?;
+        let bytes = self.encrypted(name, bytes, None).await?;
         match self.put(name, bytes, PutMode::Create.into()).await {
             Err(Error::AlreadyExists { .. }) => Ok(false),
             Err(error) => Err(self.failed("create", name, &error)),
@@ -248,15 +321,11 @@ impl Bucket {
     /// # Errors
     /// As [`Bucket::read`].
     pub async fn read_to_rewrite(&self, name: &str) -> Result<Option<Rewritable>, BucketError> {
-        let found = self.get_with_meta(name, None).await?;
-        Ok(found.map(|(bytes, meta)| {
-            let version = UpdateVersion { e_tag: meta.e_tag, version: meta.version };
-            Rewritable {
-                bytes,
-                may_keep_versions: self.may_keep(version.version.as_deref()),
-                version,
-            }
-        }))
+        let Some((stored, meta)) = self.get_with_meta(name, None).await? else { return Ok(None) };
+        let (bytes, key_id) = self.decrypted(name, stored).await?;
+        let may_keep_versions = self.may_keep(meta.version.as_deref());
+        let version = UpdateVersion { e_tag: meta.e_tag, version: meta.version };
+        Ok(Some(Rewritable { bytes, may_keep_versions, version, key_id }))
     }
 
     /// Replaces an object of the log after an erasure, if it is still the one that was read. A folder cannot check that.
@@ -275,8 +344,12 @@ impl Bucket {
             Some(_) => PutMode::Overwrite,
             None => PutMode::Update(old.version.clone()),
         };
+        let bytes = self.encrypted(name, bytes, old.key_id).await?;
         let put = self.put(name, bytes, mode.into()).await.map_err(|error| {
-            let hint = "an erasure needs the right to overwrite `log/`; or run `scribe archive erase URL` with other credentials";
+            let hint = match error {
+                Error::Precondition { .. } => "the object was replaced meanwhile: the next attempt reads it again",
+                _ => "an erasure needs the right to overwrite `log/`; or run `scribe archive erase URL` with other credentials",
+            };
             BucketError { hint: Some(hint), ..self.failed("replace", name, &error) }
         })?;
         Ok(self.may_keep(put.version.as_deref()))
@@ -295,6 +368,7 @@ impl Bucket {
     /// The store refused, or did not answer: the object may be the old or the new one.
     pub async fn replace(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
         self.expect_folder().await?;
+        let bytes = self.encrypted(name, bytes, None).await?;
         let put = self.put(name, bytes, PutMode::Overwrite.into()).await;
         put.map(drop).map_err(|error| self.failed("replace", name, &error))
     }
@@ -347,7 +421,8 @@ impl Bucket {
     /// # Errors
     /// The store refused or did not answer, or the object is longer than any of an archive.
     pub async fn read(&self, name: &str) -> Result<Option<Bytes>, BucketError> {
-        self.get(name, None).await
+        let Some(stored) = self.get_stored(name, None).await? else { return Ok(None) };
+        Ok(Some(self.decrypted(name, stored).await?.0))
     }
 
     /// A range of an object's bytes; `None` if there is none of this name.
@@ -359,10 +434,14 @@ impl Bucket {
         name: &str,
         range: Range<u64>,
     ) -> Result<Option<Bytes>, BucketError> {
-        self.get(name, Some(range)).await
+        match self.keys_for(name).await? {
+            Some(_) => self.decrypt_range(name, range).await,
+            None => self.get_stored(name, Some(range)).await,
+        }
     }
 
-    async fn get(
+    /// Bytes as the store has them.
+    async fn get_stored(
         &self,
         name: &str,
         range: Option<Range<u64>>,
@@ -406,6 +485,9 @@ impl Bucket {
     /// The store refused or did not answer.
     pub async fn holds(&self, name: &str, mut bytes: Bytes) -> Result<bool, BucketError> {
         self.expect_folder().await?;
+        if self.keys_for(name).await?.is_some() {
+            return self.holds_encrypted(name, bytes).await;
+        }
         self.stats.gets.fetch_add(1, Relaxed);
         let (path, length) = (self.path(name), bytes.len() as u64);
         let compared = async {
@@ -503,6 +585,32 @@ impl Bucket {
         folder: &str,
         after: Option<Place>,
     ) -> Result<Vec<(Place, u64)>, BucketError> {
+        let mut pieces = self.list_stored(folder, after).await?;
+        if !pieces.is_empty() {
+            self.form().await?;
+        }
+        pieces.iter_mut().for_each(|(_, length)| *length = self.plain_length(*length));
+        Ok(pieces)
+    }
+
+    async fn list_stored(
+        &self,
+        folder: &str,
+        after: Option<Place>,
+    ) -> Result<Vec<(Place, u64)>, BucketError> {
+        let piece = |name: String, length| Some((Place::parse(&name)?, length));
+        let mut pieces = self.objects(folder, after, piece).await?;
+        pieces.sort_unstable();
+        Ok(pieces)
+    }
+
+    /// What `keep` makes of the name and the stored length of each object in a folder.
+    pub(super) async fn objects<T>(
+        &self,
+        folder: &str,
+        after: Option<Place>,
+        keep: impl Fn(String, u64) -> Option<T>,
+    ) -> Result<Vec<T>, BucketError> {
         self.expect_folder().await?;
         self.stats.lists.fetch_add(1, Relaxed);
         let path = self.path(folder);
@@ -514,13 +622,14 @@ impl Bucket {
             let name = found.location.prefix_match(&self.prefix).map(|parts| {
                 parts.map(|part| part.as_ref().to_owned()).collect::<Vec<_>>().join("/")
             });
-            name.and_then(|name| Place::parse(&name)).map(|place| (place, found.size))
+            keep(name?, found.size)
         });
-        let pieces = listed.try_collect::<Vec<_>>().await;
-        let pieces = pieces.map_err(|error| self.failed("list", folder, &error))?;
-        let mut pieces: Vec<_> = pieces.into_iter().flatten().collect();
-        pieces.sort_unstable();
-        Ok(pieces)
+        let kept = listed.try_collect::<Vec<_>>().await;
+        Ok(kept
+            .map_err(|error| self.failed("list", folder, &error))?
+            .into_iter()
+            .flatten()
+            .collect())
     }
 
     /// Whose archive this is; `None` if there is none.
@@ -538,14 +647,22 @@ impl Bucket {
     pub async fn raise(&self, level: FormatLevel) -> Result<(), BucketError> {
         match self.owner_and_level().await? {
             Some((owner, found)) if found < level => {
-                self.replace(OWNER_NAME, owner.to_text(level).into()).await
+                self.replace(OWNER_NAME, owner.to_text(level, self.keys.is_some()).into()).await
             }
             _ => Ok(()),
         }
     }
 
-    async fn owner_and_level(&self) -> Result<Option<(Owner, FormatLevel)>, BucketError> {
-        let Some(text) = self.read(OWNER_NAME).await? else {
+    pub(super) async fn owner_and_level(
+        &self,
+    ) -> Result<Option<(Owner, FormatLevel)>, BucketError> {
+        let Some((owner, level, form)) = self.read_owner().await? else { return Ok(None) };
+        self.accept(form)?;
+        Ok(Some((owner, level)))
+    }
+
+    async fn read_owner(&self) -> Result<Option<(Owner, FormatLevel, Form)>, BucketError> {
+        let Some(text) = self.get_stored(OWNER_NAME, None).await? else {
             return Ok(None);
         };
         let level = FormatLevel::of_version(Owner::version(&text).unwrap_or(1));
@@ -553,11 +670,11 @@ impl Bucket {
             message: format!("the archive {} {newer}", self.url),
             hint: Some(NEWER_HINT),
         })?;
-        let owner = Owner::parse(&text).ok_or_else(|| BucketError {
+        let (owner, form) = Owner::parse(&text).ok_or_else(|| BucketError {
             message: format!("`{OWNER_NAME}` in {} is not the archive of a ledger", self.url),
             hint: Some("choose a folder of its own"),
         })?;
-        Ok(Some((owner, level)))
+        Ok(Some((owner, level, form)))
     }
 
     /// Claims the place for a ledger, and checks that the store can hold an archive: creating an object again must fail.
@@ -565,7 +682,9 @@ impl Bucket {
     /// # Errors
     /// The place is another ledger's, the store ignores the condition, refuses, or does not answer.
     pub async fn claim(&self, owner: &Owner) -> Result<(), BucketError> {
-        let text = Bytes::from(owner.to_text(FormatLevel::BASE));
+        let encrypted = self.keys.is_some();
+        let level = if encrypted { Feature::ARCHIVE_ENCRYPTION.level } else { FormatLevel::BASE };
+        let text = Bytes::from(owner.to_text(level, encrypted));
         let found = self.owner_and_level().await?;
         let described = match &found {
             Some((found, _)) if found.cluster_id != owner.cluster_id => {
@@ -578,8 +697,9 @@ impl Bucket {
                 });
             }
             // The same bytes again: they change nothing if the store ignores the condition.
-            Some((found, level)) => found.to_text(*level).into(),
+            Some((found, level)) => found.to_text(*level, encrypted).into(),
             None => {
+                self.form_of_pieces().await?.map(|form| self.accept(form)).transpose()?;
                 self.create(OWNER_NAME, text.clone()).await?;
                 text
             }

@@ -1,20 +1,15 @@
 //! Checks a whole archive: every byte, without a node and without a data directory.
 
-use std::collections::BTreeMap;
-use std::io;
+use std::sync::Arc;
 
 use scribe_proof::Checkpoint;
-use scribe_proof::hash::{Hash, leaf_hash};
+use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
-use scribe_proof::tree::TreeBuilder;
-use sha2::{Digest as _, Sha256};
 
 use super::bucket::{Bucket, CHECKPOINT, Owner};
-use super::cursor::{Cursor, Unit};
 use super::fetch::{FetchError, Pieces};
-use crate::ledger::batch::Batch;
-use crate::store::segment::frame::ParsedFrame;
-use crate::world::blocking;
+pub use super::walk::{ErasedValues, LeftValue};
+use super::walk::{Seen, Walk};
 
 /// What a good archive holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,8 +22,15 @@ pub struct CheckedArchive {
     pub bytes: u64,
 }
 
+impl CheckedArchive {
+    pub(super) fn of(seen: &Seen) -> Self {
+        Self { size: seen.cursor.tree_size, root: seen.tree.root(), bytes: seen.bytes }
+    }
+}
+
 /// Reads all pieces, and compares checksums, the chain of frames, each segment's hash, and the root hash behind each
-/// segment and of the archive's checkpoint. `progress` gets the bytes done and the bytes in all.
+/// segment and of the archive's checkpoint. After an erasure it reads them again: each value must open its commitment, or
+/// be erased. `progress` gets the bytes done and the bytes in all.
 ///
 /// # Errors
 /// The first object that is missing or damaged; the store does not answer.
@@ -44,9 +46,43 @@ pub async fn check(
 pub async fn check_against(
     bucket: &Bucket,
     owner: &Owner,
-    mut heads: Vec<(String, Checkpoint)>,
-    mut progress: impl FnMut(u64, u64) + Send + 'static,
+    heads: Vec<(String, Checkpoint)>,
+    progress: impl FnMut(u64, u64) + Send + 'static,
 ) -> Result<CheckedArchive, FetchError> {
+    Ok(check_with_erasures(bucket, owner, heads, progress).await?.0)
+}
+
+/// As [`check_against`], and says which erased values are gone.
+pub async fn check_with_erasures(
+    bucket: &Bucket,
+    owner: &Owner,
+    heads: Vec<(String, Checkpoint)>,
+    mut progress: impl FnMut(u64, u64),
+) -> Result<(CheckedArchive, ErasedValues), FetchError> {
+    let (mut pieces, mut first) = survey(bucket, owner, heads, &mut progress).await?;
+    if !first.has_marks && first.orders.erasures.newest_erase().is_none() {
+        return Ok((CheckedArchive::of(&first), ErasedValues::default()));
+    }
+    loop {
+        let second = Seen::new(owner.cluster_id, Some(Arc::new(first.orders.clone())));
+        let total = first.bytes;
+        match Walk::new(bucket, &pieces, second)
+            .finish(|done| progress(total + done, 2 * total))
+            .await
+        {
+            Ok(second) => return Ok((expect_same(&first, &second)?, second.values)),
+            Err(error) => (pieces, first) = read_on(bucket, first, error).await?,
+        }
+    }
+}
+
+/// The first walk. It leaves the values of filtered segments unchecked.
+pub(super) async fn survey(
+    bucket: &Bucket,
+    owner: &Owner,
+    mut heads: Vec<(String, Checkpoint)>,
+    mut progress: impl FnMut(u64, u64),
+) -> Result<(Pieces, Box<Seen>), FetchError> {
     if let Some(shown) = bucket.checkpoint().await? {
         let name = CHECKPOINT.to_owned();
         let shown = shown.map_err(|reason| FetchError::Incomplete {
@@ -56,84 +92,48 @@ pub async fn check_against(
         heads.push((name, shown.checkpoint().clone()));
     }
     let pieces = Pieces::list(bucket).await?;
-    let total = pieces.bytes_from(0);
-    let mut read = pieces.read(bucket, 0);
-    let mut cursor = Cursor::behind(None, owner.cluster_id);
-    let checked = blocking::run(move || {
-        let (mut tree, mut body, mut done) = (TreeBuilder::new(), Sha256::new(), 0);
-        let mut roots = BTreeMap::from([(TreeSize::EMPTY, tree.root())]);
-        let mut note_root = |tree: &TreeBuilder| {
-            if heads.iter().any(|(_, head)| head.size == tree.size()) {
-                roots.insert(tree.size(), tree.root());
-            }
+    let (total, mut seen) = (pieces.bytes_from(0), Seen::new(owner.cluster_id, None));
+    seen.roots.extend(heads.iter().map(|(_, head)| (head.size, None)));
+    seen.roots.insert(TreeSize::EMPTY, Some(seen.tree.root()));
+    let seen = Walk::new(bucket, &pieces, seen).finish(|done| progress(done, total)).await?;
+    for (name, head) in heads {
+        let reason = match seen.roots.get(&head.size).copied().flatten() {
+            Some(root) if root == head.root => continue,
+            Some(root) => format!(
+                "has root hash {} at tree size {}, the archive's entries have {root}",
+                head.root, head.size
+            ),
+            None => format!(
+                "covers {} entries, the archive holds {}: `{}` is missing",
+                head.size,
+                seen.cursor.tree_size,
+                seen.cursor.place.name()
+            ),
         };
-        while let Some(piece) = read.blocking_recv() {
-            let (place, bytes) = piece?;
-            if cursor.place != place {
-                return Err(FetchError::missing(cursor.place));
-            }
-            cursor.advance(&bytes, false, |before, raw, unit| {
-                match unit {
-                    Unit::Frame(found) => {
-                        append(&mut tree, before.tree_size, found, &mut note_root)?
-                    }
-                    Unit::Footer(footer) => {
-                        let found = (Hash(body.finalize_reset().into()), tree.root());
-                        let wanted = (footer.body_sha256, footer.footer.end_root);
-                        return match found == wanted {
-                            true => Ok(()),
-                            false => Err("the segment's hash or root is not the one in its footer"
-                                .to_owned()),
-                        };
-                    }
-                    Unit::Header(_) => {}
-                }
-                body.update(raw);
-                Ok(())
-            })?;
-            done += bytes.len() as u64;
-            progress(done, total);
-        }
-        for (name, head) in heads {
-            let reason = match roots.get(&head.size) {
-                Some(root) if *root == head.root => continue,
-                Some(root) => format!(
-                    "has root hash {} at tree size {}, the archive's entries have {root}",
-                    head.root, head.size
-                ),
-                None => format!(
-                    "covers {} entries, the archive holds {}: `{}` is missing",
-                    head.size,
-                    cursor.tree_size,
-                    cursor.place.name()
-                ),
-            };
-            return Err(FetchError::Incomplete { name, reason });
-        }
-        Ok(CheckedArchive { size: cursor.tree_size, root: tree.root(), bytes: done })
-    });
-    checked.await.map_err(io::Error::other).unwrap_or_else(|error| {
-        Err(super::BucketError { message: format!("the check stopped: {error}"), hint: None }
-            .into())
-    })
+        return Err(FetchError::Incomplete { name, reason });
+    }
+    Ok((pieces, seen))
 }
 
-/// Adds the leaves that a tree of this size takes from a frame. `grown` gets the tree after each one.
-fn append(
-    tree: &mut TreeBuilder,
-    size: TreeSize,
-    found: &ParsedFrame,
-    mut grown: impl FnMut(&TreeBuilder),
-) -> Result<(), String> {
-    let frame = &found.frame;
-    if frame.count == 0 || !frame.takes_leaves(size) {
-        return Ok(());
+/// After a second walk has failed: a running ledger may have erased more since the first. Continues the first walk, and
+/// returns `error` unless it finds another erasure.
+pub(super) async fn read_on(
+    bucket: &Bucket,
+    first: Box<Seen>,
+    error: FetchError,
+) -> Result<(Pieces, Box<Seen>), FetchError> {
+    let FetchError::Damaged(_) = error else { return Err(error) };
+    let (known, pieces) = (first.orders.erasures.newest_erase(), Pieces::list(bucket).await?);
+    let first = Walk::new(bucket, &pieces, first).finish(|_| {}).await?;
+    if first.orders.erasures.newest_erase() == known { Err(error) } else { Ok((pieces, first)) }
+}
+
+/// Refuses a store that gave the second walk other entries than the first.
+pub(super) fn expect_same(first: &Seen, second: &Seen) -> Result<CheckedArchive, FetchError> {
+    let checked = CheckedArchive::of(first);
+    if checked == CheckedArchive::of(second) {
+        return Ok(checked);
     }
-    let batch = Batch::parse(frame.count as usize, frame.public.clone(), frame.private.clone());
-    let batch = batch.map_err(|error| error.to_string())?;
-    for slot in 0..batch.count() {
-        tree.append(leaf_hash(batch.leaf_bytes(slot).unwrap_or_default()), |_, _| {});
-        grown(tree);
-    }
-    Ok(())
+    let reason = "had other entries at the second reading".to_owned();
+    Err(FetchError::Incomplete { name: "log/".to_owned(), reason })
 }

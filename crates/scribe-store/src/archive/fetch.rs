@@ -16,7 +16,10 @@ use crate::limits;
 pub enum FetchError {
     /// The store refused or did not answer.
     #[error(transparent)]
-    Bucket(#[from] BucketError),
+    Bucket(BucketError),
+    /// An encrypted object is not what its key has encrypted.
+    #[error(transparent)]
+    NotAuthentic(BucketError),
     /// An object is missing, or does not have the length that the store's list says.
     #[error("the archive is incomplete: `{name}` {reason}")]
     Incomplete {
@@ -28,6 +31,12 @@ pub enum FetchError {
     /// Bytes that no log can have there.
     #[error("the archive is damaged: {0}")]
     Damaged(#[from] Misfit),
+}
+
+impl From<BucketError> for FetchError {
+    fn from(error: BucketError) -> Self {
+        if error.is_damage() { Self::NotAuthentic(error) } else { Self::Bucket(error) }
+    }
 }
 
 impl FetchError {
@@ -73,6 +82,22 @@ impl Pieces {
             next = Place { segment: place.segment, offset: place.offset + length };
         }
         Ok((Self(Arc::new(pieces)), gap))
+    }
+
+    /// Lists the pieces from a segment on, also those after a missing one.
+    pub async fn list_with_gaps(bucket: &Bucket, segment: u32) -> Result<Self, BucketError> {
+        Ok(Self(Arc::new(bucket.pieces_from(segment).await?)))
+    }
+
+    /// Those that begin at this place or later.
+    #[must_use]
+    pub fn starting_at(&self, start: Place) -> Self {
+        Self(Arc::new(self.0[self.0.partition_point(|(place, _)| *place < start)..].to_vec()))
+    }
+
+    /// The length of the piece that begins at a place.
+    pub fn length_at(&self, place: Place) -> Option<u64> {
+        Some(self.0[self.0.binary_search_by_key(&place, |(place, _)| *place).ok()?].1)
     }
 
     /// Bytes from a segment on.

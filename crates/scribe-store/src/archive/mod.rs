@@ -14,19 +14,27 @@
 //! |---|---|
 //! | [`cursor`] | what must follow at a place of the series. Pure |
 //! | [`bucket`] | the object store, and whose archive it holds |
+//! | [`keyring`], `cipher` | the keys and the cipher of an encrypted archive |
 //! | [`source`] | the log that is archived |
 //! | [`upload`] | finds the end of the archive and goes on there |
 //! | [`fetch`] | reads the pieces back |
 //! | [`erase`] | replaces pieces that have erased values |
-//! | [`check`] | checks all of them |
+//! | [`check`], `walk` | checks all of them |
+//! | [`copy`] | copies them, or erases in them, without a node |
 //! | [`progress`] | how far the archive is |
 //! | [`remote`] | files whose reads go to the archive: evicted segments |
 
 pub mod bucket;
 pub mod check;
+mod cipher;
+pub mod copy;
 pub mod cursor;
 pub mod erase;
 pub mod fetch;
+#[cfg(feature = "fuzzing")]
+#[doc(hidden)]
+pub mod fuzzing;
+pub mod keyring;
 pub mod progress;
 pub mod remote;
 mod service;
@@ -35,5 +43,6 @@ pub mod source;
 #[cfg(test)]
 mod tests;
 pub mod upload;
+mod walk;
 
 pub use self::bucket::{Bucket, BucketError};

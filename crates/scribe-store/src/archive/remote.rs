@@ -111,7 +111,10 @@ impl Remote {
     ) -> io::Result<T> {
         let answer = blocking::wait(&self.requests, request);
         let answer = answer.ok_or_else(|| unreachable_archive(&"the node is stopping"))?;
-        answer.map_err(|error| unreachable_archive(&error))
+        answer.map_err(|error| match error.is_damage() {
+            true => corrupt(error),
+            false => unreachable_archive(&error),
+        })
     }
 
     fn pieces_of(&self, segment: u32) -> io::Result<Places> {

@@ -120,10 +120,13 @@ pub(super) fn read_text(file: File, path: &Path, length_max: u64) -> Result<Stri
 
 /// Writes a key file; `false` if there is one already. The file appears under its name complete and durable.
 pub(super) fn write_key(path: &Path, key: &SigningKey) -> Result<bool, KeyError> {
+    create_private(path, (key.to_text() + "\n").as_bytes())
+}
+
+/// As [`write_key`], for any secret.
+pub(super) fn create_private(path: &Path, bytes: &[u8]) -> Result<bool, KeyError> {
     let temporary = temporary_name(path);
-    let mut text = key.to_text();
-    text.push('\n');
-    write_durably(&temporary, text.as_bytes())?;
+    write_durably(&temporary, bytes)?;
     // A link fails if the name is taken, so no key is ever overwritten. Crash here: a private temporary file is left,
     // which the next start removes.
     let linked = match fs::hard_link(&temporary, path) {

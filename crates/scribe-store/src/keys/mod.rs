@@ -20,6 +20,7 @@
 //! - `last-signed` is written before the ledger key, with size 0. A key without it was restored, and signs nothing
 //!   until an operator passes the largest checkpoint that any client has.
 
+pub mod archive;
 mod error;
 mod files;
 #[cfg(feature = "fuzzing")]
@@ -199,6 +200,14 @@ pub fn cosigner_key(path: &Path, name: Option<&str>) -> Result<SigningKey, KeyEr
 /// An invalid name, or a system without random bytes.
 pub fn new_key(name: &str, key_type: KeyType) -> Result<SigningKey, KeyError> {
     key_from_seed(name, key_type, &random_seed()?)
+}
+
+/// A new key for an encrypted archive.
+///
+/// # Errors
+/// A system without random bytes.
+pub fn new_archive_key() -> Result<crate::archive::keyring::ArchiveKey, KeyError> {
+    Ok(crate::archive::keyring::ArchiveKey::new(random_seed()?))
 }
 
 /// A new ledger key; its name is `origin`, or `scribe.invalid/<16 hex of SHA-256 of the public key>`.

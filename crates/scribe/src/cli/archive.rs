@@ -1,5 +1,7 @@
 //! `scribe archive`: how far the archive is, and whether it is good.
 
+mod change;
+
 use std::path::{Path, PathBuf};
 
 use scribe_client::wire::ArchiveRecord;
@@ -12,11 +14,13 @@ use super::common::files::{SMALL_FILE_LENGTH_MAX, read_text};
 use super::output::{Failure, Output, ProgressUnit, progress, say};
 use crate::archive::Bucket;
 use crate::archive::bucket::{CHECKPOINT, OWNER_NAME};
-use crate::archive::check::check_against;
+use crate::archive::check::{ErasedValues, check_with_erasures};
 use crate::archive::fetch::{FetchError, Pieces};
+use crate::archive::keyring::show_ids;
+use crate::cli::settings::Config;
 use crate::world::World;
 
-/// Look at the ledger's archive in an object store
+/// Look at, copy or encrypt the ledger's archive in an object store
 ///
 /// With the setting `archive`, a node keeps its whole log in an object store, too. `scribe restore` makes the ledger again
 /// from there when all disks are lost.
@@ -50,6 +54,9 @@ enum Verb {
     /// Read a whole archive and check every byte; without one, check that the store can hold one
     ///
     /// Needs no node. Compares the entries with the archive's own checkpoint. Names the first object that is missing or damaged (exit 3).
+    ///
+    /// Names the keys that an encrypted archive needs, and erased values that are still there (exit 3 if the ledger has
+    /// reported their erasure done). After an erasure, it reads the archive twice.
     #[command(after_help = "Example: the first thing to run with a new bucket
   $ scribe archive check s3://my-bucket/ledger")]
     Check {
@@ -69,6 +76,64 @@ enum Verb {
         #[command(flatten)]
         output: OutputArgs,
     },
+    /// Make a key for an encrypted archive
+    ///
+    /// The setting `archive_key_file` names the file. Its first key encrypts new objects, and all its keys decrypt.
+    /// Without the file there is no restore: back it up, apart from the archive.
+    #[command(after_help = "Example: a new ledger with an encrypted archive
+  $ scribe archive keygen archive.keys
+  $ scribe serve --archive s3://my-bucket/ledger --archive-key-file archive.keys
+
+Example: a new key; then give the file to each node, and send each SIGHUP
+  $ scribe archive keygen --rotate archive.keys")]
+    Keygen {
+        /// The file to create; only you can read it
+        file: PathBuf,
+        /// Put the new key before those that the file has
+        #[arg(long)]
+        rotate: bool,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Copy an archive to an empty place: to move it, to encrypt it, or to retire a key
+    ///
+    /// Needs no node, and only reads FROM. Checks every byte, leaves erased values out, and reads each new object back.
+    /// With `archive_key_file`, the copy is encrypted under the file's first key. If the command is interrupted, or FROM
+    /// has grown, repeat it: it writes only what is missing.
+    #[command(
+        after_help = "Example: encrypt an archive, then give the nodes the new place and the key
+  $ scribe archive keygen archive.keys
+  $ scribe archive copy s3://my-bucket/ledger s3://my-bucket/ledger-2 --archive-key-file archive.keys"
+    )]
+    Copy {
+        /// The archive, such as s3://BUCKET/FOLDER
+        from: String,
+        /// The new place
+        to: String,
+        /// Do not encrypt the copy: use `archive_key_file` only to read FROM
+        #[arg(long)]
+        plain: bool,
+        #[command(flatten)]
+        settings: Box<SettingArgs>,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Carry out the ledger's erasures in its archive, if the nodes may not overwrite objects
+    ///
+    /// Needs no node, but credentials that may overwrite. Removes only what erase entries in the archive cover, as the
+    /// leader would; `scribe archive check` names those values. The leader then reports the erasures done.
+    #[command(
+        after_help = "Example: after `scribe erase`, with the credentials of an administrator
+  $ scribe archive erase s3://my-bucket/ledger"
+    )]
+    Erase {
+        /// The archive, such as s3://BUCKET/FOLDER [default: the setting `archive`]
+        url: Option<String>,
+        #[command(flatten)]
+        settings: Box<SettingArgs>,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
 }
 
 /// What a check demands, beyond good bytes.
@@ -79,7 +144,7 @@ struct Demands {
     checkpoints: Vec<(String, Checkpoint)>,
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Checked {
     url: String,
     origin: Option<String>,
@@ -87,6 +152,11 @@ struct Checked {
     root_hash: Option<String>,
     bytes: u64,
     locked_until: Option<String>,
+    key_ids: Vec<String>,
+    /// Values that erasures cover: those that are gone, those that are still there, and the first of these.
+    erased: u64,
+    not_erased_yet: u64,
+    not_erased_entries: Vec<u64>,
 }
 
 fn read_checkpoint(path: &Path) -> Result<(String, Checkpoint), Failure> {
@@ -109,9 +179,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Check { url, locks, checkpoint, expect_entries, settings, output } => {
             let config = settings.load()?;
-            let url = url.or(config.archive.clone()).ok_or_else(|| {
-                Failure::user("no archive is named: neither URL nor the setting `archive`")
-            })?;
+            let url = named(url, &config)?;
             let checkpoints = checkpoint.as_deref().map(read_checkpoint).transpose()?;
             let entries = expect_entries || checkpoints.is_some();
             let demands =
@@ -119,7 +187,56 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             let bucket = open_existing(&url, &config).await?;
             check_whole(&bucket, demands, Output::new(output.output)).await
         }
+        Verb::Keygen { file, rotate, output } => {
+            change::keygen(&file, rotate, Output::new(output.output))
+        }
+        Verb::Copy { from, to, plain, settings, output } => {
+            change::copy([&from, &to], plain, &settings.load()?, Output::new(output.output)).await
+        }
+        Verb::Erase { url, settings, output } => {
+            let config = settings.load()?;
+            let bucket = open_existing(&named(url, &config)?, &config).await?;
+            change::erase(&bucket, Output::new(output.output)).await
+        }
     }
+}
+
+fn named(url: Option<String>, config: &Config) -> Result<String, Failure> {
+    url.or(config.archive.clone())
+        .ok_or_else(|| Failure::user("no archive is named: neither URL nor the setting `archive`"))
+}
+
+/// The failure of a check. If a key is missing, it names all that the archive needs.
+async fn failure(bucket: &Bucket, error: FetchError) -> Failure {
+    let needed = match &error {
+        FetchError::Bucket(error) if error.lacks_key() => {
+            bucket.keys_needed().await.unwrap_or_default()
+        }
+        _ => Default::default(),
+    };
+    let hint =
+        (!needed.is_empty()).then(|| format!("the archive needs these keys: {}", show_ids(needed)));
+    Failure::from(error).maybe_hint(hint)
+}
+
+fn describe_erased(values: &ErasedValues) -> String {
+    let mut text = String::new();
+    if values.gone + values.left > 0 {
+        text +=
+            &format!("\n{} erased values are gone, {} are still there", values.gone, values.left);
+    }
+    for left in &values.named {
+        text += &format!(
+            "\n  entry {} in `{}`, erased by entry {}",
+            left.index,
+            left.piece.name(),
+            left.erased_by
+        );
+    }
+    if values.left > values.named.len() as u64 {
+        text += "\n  …";
+    }
+    text
 }
 
 fn describe(recorded: &ArchiveRecord) -> Option<String> {
@@ -156,7 +273,11 @@ async fn check_whole(bucket: &Bucket, demands: Demands, output: Output) -> Resul
         Failure::verification(format!("{url} holds no entries"))
             .hint("check the URL; in a bucket with versions, look for delete markers (docs/archive.md, Locks)")
     };
-    let Some(owner) = bucket.owner().await? else {
+    let owner = match bucket.owner().await {
+        Ok(owner) => owner,
+        Err(error) => return Err(failure(bucket, error.into()).await),
+    };
+    let Some(owner) = owner else {
         if bucket.has(CHECKPOINT).await? || !bucket.pieces_from(0).await?.is_empty() {
             let (name, reason) = (OWNER_NAME.to_owned(), "is missing".to_owned());
             return Err(FetchError::Incomplete { name, reason }.into());
@@ -166,20 +287,23 @@ async fn check_whole(bucket: &Bucket, demands: Demands, output: Output) -> Resul
         }
         bucket.probe().await?;
         let text = format!("{url} is empty, and can hold an archive");
-        return output.print(
-            text,
-            &Checked { url, origin: None, size: 0, root_hash: None, bytes: 0, locked_until: None },
-        );
+        return output.print(text, &Checked { url, ..Checked::default() });
     };
     let bar = progress(Some(0), ProgressUnit::Bytes);
     let shown = bar.clone();
-    let checked = check_against(bucket, &owner, demands.checkpoints, move |done, total| {
+    let checked = check_with_erasures(bucket, &owner, demands.checkpoints, move |done, total| {
         shown.set_length(total);
         shown.set_position(done);
     });
     let checked = checked.await;
     bar.finish_and_clear();
-    let checked = checked?;
+    let (checked, values) = match checked {
+        Ok(checked) => checked,
+        Err(error) => return Err(failure(bucket, error).await),
+    };
+    let keys =
+        bucket.keys().map_or(String::new(), |_| format!("\n{}", change::describe_keys(bucket)));
+    let erased = describe_erased(&values);
     if checked.size.get() == 0 && (demands.entries || demands.locks) {
         return Err(empty());
     }
@@ -192,7 +316,7 @@ async fn check_whole(bucket: &Bucket, demands: Demands, output: Output) -> Resul
         .map_or(String::new(), |until| format!("\nits log cannot be deleted before {until}"));
     output.print(
         format!(
-            "{url} is good: {} entries of {}, {} bytes; root hash {}{locked}",
+            "{url} is good: {} entries of {}, {} bytes; root hash {}{keys}{locked}{erased}",
             checked.size, owner.origin, checked.bytes, checked.root
         ),
         &Checked {
@@ -202,8 +326,17 @@ async fn check_whole(bucket: &Bucket, demands: Demands, output: Output) -> Resul
             root_hash: Some(checked.root.to_hex()),
             bytes: checked.bytes,
             locked_until,
+            key_ids: change::key_ids(bucket),
+            erased: values.gone,
+            not_erased_yet: values.left,
+            not_erased_entries: values.named.iter().map(|left| left.index.get()).collect(),
         },
-    )
+    )?;
+    match values.left_after_done {
+        0 => Ok(()),
+        left => Err(Failure::verification(format!("{url} still has {left} values whose erasure the ledger has reported done"))
+            .hint("objects were put back, or copied before the erasure: `scribe archive erase` removes the values")),
+    }
 }
 
 /// When the first object that a restore needs can be deleted. Fails if that is possible now.

@@ -18,7 +18,9 @@ use super::output::{Failure, Output, ProgressUnit, progress, say, shell_word, sh
 use super::settings::Config;
 use crate::archive::Bucket;
 use crate::node::repair::{TrustError, Trusted, trust_checkpoint};
-use crate::node::restore::{RestoreError, Restored, Until, restore_at_least};
+use crate::node::restore::{
+    Carried, LATER_FILE, RestoreError, Restored, Until, restore_with_erasures,
+};
 use crate::store::lock::DirLock;
 use crate::world::World;
 use crate::world::disk::real::RealDisk;
@@ -27,6 +29,9 @@ use crate::world::disk::real::RealDisk;
 ///
 /// The command fills an empty data directory, checks every byte on the way, and makes a new node that runs alone; other
 /// nodes then join it. An interrupted restore goes on when the command is repeated. The archive is only read.
+///
+/// No erased value comes back: with --at, the command also reads the rest of the archive, and the first start repeats the
+/// erasures and holds that it finds there.
 ///
 /// The key directory comes from its own backup. Its node signs nothing before --trust-checkpoint has named the largest
 /// checkpoint that any client has: entries that are in no archive would contradict it. Without that flag, the command
@@ -45,6 +50,9 @@ pub struct Arguments {
     url: String,
     #[command(flatten)]
     directory: DirectoryArgs,
+    /// The keys of an encrypted archive [default: the setting `archive_key_file`]
+    #[arg(long, value_name = "FILE")]
+    archive_key_file: Option<PathBuf>,
     /// Restore only up to this tree size or time, such as 70000 or 2026-06-01T00:00:00Z. What comes behind it is another
     /// history: the ledger needs new keys and another archive then. To only read the past, `scribe get --at` is enough
     #[arg(long, value_name = "SIZE|TIME", value_parser = parse_at)]
@@ -72,6 +80,13 @@ struct Shown {
     signs: bool,
     /// Whether the ledger had more entries: only new keys can sign then.
     needs_new_keys: bool,
+    /// What the first start appends again.
+    later_erasures: usize,
+    later_holds: usize,
+    /// Entries whose value is gone without an erasure.
+    lost: Vec<u64>,
+    /// Later objects that could not be searched for erasures.
+    unread_objects: Vec<String>,
 }
 
 impl From<RestoreError> for Failure {
@@ -90,6 +105,9 @@ impl From<RestoreError> for Failure {
         }
     }
 }
+
+/// Entries or objects that a warning names. The JSON output has all.
+const NAMED_MAX: usize = 20;
 
 const NEW_KEYS: &str = "clients may have checkpoints of entries that were not restored: the ledger can go on under new keys, \
                         as another one for those who verify: scribe repair --new-keys, with an empty --key-dir";
@@ -151,15 +169,17 @@ fn until(at: Option<&At>) -> Result<Until, Failure> {
 /// # Errors
 /// No archive, a damaged one (exit 3), a directory in use, or a store that does not answer.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let config = match &arguments.new_archive {
+    let mut config = match &arguments.new_archive {
         Some(url) => arguments.directory.load_with_archive(url)?,
         None => arguments.directory.load()?,
     };
+    config.archive_key_file = arguments.archive_key_file.clone().or(config.archive_key_file);
     start_logging(&config)?;
     let bucket = open_existing(&arguments.url, &config).await?;
-    let new_archive = match &arguments.new_archive {
-        Some(url) => Some(open_existing(url, &config).await?),
-        None => None,
+    let (bucket, new_archive) = match &arguments.new_archive {
+        // The keys may be only for the new archive.
+        Some(url) => (bucket.as_found().await?, Some(open_existing(url, &config).await?)),
+        None => (bucket, None),
     };
     if new_archive.as_ref().is_some_and(|new| new.url() == bucket.url()) {
         return Err(Failure::user("--new-archive is the archive that is restored")
@@ -177,14 +197,21 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (signed, by) = known_outside(&config, &bucket, note.as_deref()).await?;
     let pieces_before = bucket.pieces_from(0).await?.len();
     let bar = progress(Some(0), ProgressUnit::Bytes);
-    let restored =
-        restore_at_least(&options, &bucket, new_archive.as_ref(), until, signed, |done, total| {
+    let restored = restore_with_erasures(
+        &options,
+        &bucket,
+        new_archive.as_ref(),
+        until,
+        signed,
+        |done, total| {
             bar.set_length(total);
             bar.set_position(done);
-        });
+        },
+    );
     let restored = restored.await;
     bar.finish_and_clear();
-    let restored = restored?;
+    let (restored, carried) = restored?;
+    warn_of_losses(&carried);
 
     let needs_new_keys = restored.cut || signed > restored.size;
     if needs_new_keys && !restored.cut {
@@ -214,6 +241,10 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let [data, keys] = [&config.data_dir, &config.key_dir].map(|path| shell_word(path.display()));
     let url = shell_word(arguments.new_archive.as_ref().unwrap_or(&arguments.url));
+    let url = match &arguments.archive_key_file {
+        Some(file) => format!("{url} --archive-key-file {}", shell_word(file.display())),
+        None => url,
+    };
     let other_archive = match new_archive {
         Some(_) => format!("--archive {url}"),
         None => "an empty archive".to_owned(),
@@ -237,7 +268,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
              new ones: {new_keys}"
         ),
     };
-    let text = format!("{}\nnext: {next}", describe(&restored));
+    let text = format!("{}\nnext: {next}", describe(&restored, &carried));
     let shown = Shown {
         origin: restored.origin,
         size: restored.size.get(),
@@ -247,11 +278,37 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         principals: restored.principals,
         signs,
         needs_new_keys,
+        later_erasures: carried.erasures,
+        later_holds: carried.holds,
+        lost: carried.lost.iter().map(|index| index.get()).collect(),
+        unread_objects: carried.unread,
     };
     Output::new(arguments.output.output).print(text, &shown)
 }
 
-fn describe(restored: &Restored) -> String {
+fn warn_of_losses(Carried { lost, unread, .. }: &Carried) {
+    fn first(all: &[impl ToString]) -> String {
+        let more = if all.len() > NAMED_MAX { ", …" } else { "" };
+        all.iter().take(NAMED_MAX).map(ToString::to_string).collect::<Vec<_>>().join(", ") + more
+    }
+    if !lost.is_empty() {
+        say(format_args!(
+            "warning: {} values are gone, and no erasure in the archive covers them: entries {}. The first start records \
+             them as lost",
+            lost.len(),
+            first(lost)
+        ));
+    }
+    if !unread.is_empty() {
+        say(format_args!(
+            "warning: erasures in missing or damaged objects are not repeated: {}. If you have kept a list, run \
+             `scribe erase --again FILE`",
+            first(unread)
+        ));
+    }
+}
+
+fn describe(restored: &Restored, carried: &Carried) -> String {
     let newest = match restored.newest_ms {
         0 => "none".to_owned(),
         time => show_time(time),
@@ -262,6 +319,12 @@ fn describe(restored: &Restored) -> String {
          (`scribe policy show`)",
         restored.size, restored.origin, newest, restored.root, restored.node_id
     );
+    if carried.erasures + carried.holds > 0 {
+        text += &format!(
+            "\nthe archive has {} later erasures and {} later holds: the first start appends them again, from `{LATER_FILE}`",
+            carried.erasures, carried.holds
+        );
+    }
     if !restored.principals.is_empty() {
         text += &format!(
             "\naccess rules are those of the last entry: revoke again what was revoked since: {}",

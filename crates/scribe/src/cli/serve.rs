@@ -32,7 +32,7 @@ use crate::world::descriptors::Descriptors;
 /// kill -9: every acknowledged write is on disk.
 ///
 /// A node runs alone unless its key directory belongs to a member of a cluster. With --join, a node with new
-/// directories joins a cluster first. At SIGHUP, the node reloads its certificates.
+/// directories joins a cluster first. At SIGHUP, the node reloads its certificates and the archive's keys.
 #[derive(Debug, Default, clap::Args)]
 #[command(after_help = "Example: a ledger with a name and directories of your choice
   $ scribe serve --origin example.com/ledger --data-dir /srv/ledger --key-dir /etc/scribe-keys
@@ -80,7 +80,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     // First, so that a signal during a long recovery is not lost.
     let stop = stop_signal()?;
     let parent_gone = parent_gone(arguments.stop_with_stdin)?;
-    let hangup = hangup_signal()?;
+    let (hangup, key_hangup) = (hangup_signal()?, hangup_signal()?);
 
     let mut http_options = http_options(&config)?;
     let scheme = scheme(&config);
@@ -104,6 +104,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         expect_member(&options.key_dir)?;
     }
     let options_of_node = options.clone();
+    let archive_keys = options.archive.as_ref().and_then(|archive| archive.bucket.keys().cloned());
     let node = start_node(options).await?;
     if config.http_tls_auto {
         // Only now: a node joins with an empty key directory.
@@ -150,6 +151,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
                 () = stop => {}
                 () = parent_gone => {}
                 () = certificates.keep(&node, hangup) => {}
+                () = super::common::archive::keep_keys(&config, archive_keys, key_hangup) => {}
             }
         } => {
             tracing::info!("stopping: requests in flight are finished first; a second signal ends at once");
@@ -171,7 +173,9 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
 
 /// Fetches what an archive has, and sets the options of a node that follows it.
 async fn follow(url: &str, config: &Config, options: &mut NodeOptions) -> Result<(), Failure> {
-    let bucket = super::common::archive::open(url, config)?;
+    // The same keyring, which SIGHUP reloads.
+    let keys = options.archive.as_ref().and_then(|archive| archive.bucket.keys().cloned());
+    let bucket = super::common::archive::open(url, config)?.with_keys(keys);
     options.key_dir = options.data_dir.join("follower");
     let bar = progress(Some(0), ProgressUnit::Bytes);
     let fetched = restore::follow(options, &bucket, |done, total| {

@@ -9,6 +9,8 @@ mod append;
 mod archive;
 mod archive_bounds;
 mod archive_commands;
+mod archive_encryption;
+mod archive_erasure;
 mod archive_facts;
 mod archive_losses;
 mod archive_signing;

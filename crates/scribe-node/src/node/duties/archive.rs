@@ -83,6 +83,10 @@ async fn keep(archive: &Arc<Archive>, store: &Store, consensus: &ConsensusNode, 
             archive.options.bucket.claim(owner).await?;
             match now {
                 Leadership::Leading { .. } => {
+                    if let Some(keys) = archive.options.bucket.keys() {
+                        // `archive_keys` chooses one that all members have.
+                        keys.wait_for_choice().await;
+                    }
                     let lead = lead(Arc::clone(archive), store.clone());
                     archive.background.run(lead).await.map_err(std::io::Error::other)?
                 }

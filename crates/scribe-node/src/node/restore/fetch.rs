@@ -6,6 +6,7 @@ use bytes::Bytes;
 use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::{Leaf, LeafKind};
 
+use super::erasures::Marks;
 use super::error::RestoreError;
 use super::room::Room;
 use crate::archive::Bucket;
@@ -117,7 +118,10 @@ pub(super) async fn expect_same_job(
         }
         None => None,
     };
-    match footer.is_some_and(|footer| footer.is_same(last)) {
+    // A copy for reading seals filtered frames with another SHA-256 than the archive's.
+    match footer.is_some_and(|footer| {
+        last.is_same(&SealedSegment { body_sha256: last.body_sha256, ..footer })
+    }) {
         true => Ok(()),
         false => Err(other(format!("{} does not have its segment {}", bucket.url(), last.number))),
     }
@@ -129,6 +133,7 @@ pub(super) async fn fetch(
     bucket: &Bucket,
     until: Until,
     room: &Room,
+    follows: bool,
     progress: &mut impl FnMut(u64, u64),
 ) -> Result<Fetched, RestoreError> {
     // Frames behind the sealed segments may be those of an earlier restore, which the archive does not have.
@@ -155,8 +160,16 @@ pub(super) async fn fetch(
             Some(Ok(piece)) => piece,
         };
         done += bytes.len() as u64;
-        let (after, good, stop) =
-            on_disk(store, move |_| Ok(good_part(cursor, &bytes, until))).await?;
+        let (after, good, stop) = on_disk(store, move |store| {
+            let mut marks = Marks::default();
+            let part = good_part(cursor, &bytes, until, &mut marks);
+            // A copy for reading gets the erasures with the later pieces.
+            if !follows {
+                marks.store(store.directory())?;
+            }
+            Ok(part)
+        })
+        .await?;
         cursor = after;
         let footer = find_footer(&good, place.offset);
         segment.push((place, good));
@@ -200,10 +213,16 @@ pub(super) async fn on_disk<T: Send + 'static>(
 }
 
 /// The units at the start of a piece that are good and wanted, the cursor after them, and why the rest is not.
-fn good_part(mut cursor: Cursor, bytes: &Bytes, until: Until) -> (Cursor, Bytes, Option<Stop>) {
+fn good_part(
+    mut cursor: Cursor,
+    bytes: &Bytes,
+    until: Until,
+    marks: &mut Marks,
+) -> (Cursor, Bytes, Option<Stop>) {
     let mut reached = None;
     let read = cursor.advance(bytes, false, |before, _, unit| {
         if let Unit::Frame(found) = unit {
+            marks.note(&found.frame, before.tree_size);
             reached = until.ends_in(&found.frame, before.tree_size)?;
         }
         // An error leaves the cursor before this frame.

@@ -6,15 +6,18 @@ use std::io;
 use bytes::Bytes;
 use scribe_proof::hash::sha256;
 
+use super::erasures::Marks;
 use super::error::RestoreError;
 use crate::archive::Bucket;
 use crate::archive::bucket::Owner;
-use crate::archive::cursor::Place;
+use crate::archive::cursor::{Cursor, Place, Unit};
 use crate::archive::fetch::FetchError;
 use crate::node::evicted_to;
 use crate::node::options::{NodeOptions, StartError};
 use crate::store::Store;
+use crate::store::segment::erased::{check_records, is_filtered};
 use crate::store::segment::format::SealedSegment;
+use crate::world::blocking;
 
 /// Where the older segments of a restore stay. The default keeps all on the disk.
 #[derive(Debug, Clone, Default)]
@@ -66,7 +69,7 @@ impl Room {
         let room = Self { new_archive: Some(new.clone()), ..Self::in_archive(options, new) };
         for segment in sealed.iter() {
             if copied.get(&segment.number) != Some(&segment.file_length) {
-                room.copy(&read_again(old, segment).await?).await?;
+                room.copy(&read_again(old, store, segment, &sealed).await?).await?;
             }
         }
         Ok(room)
@@ -133,7 +136,9 @@ fn not_empty(new: &Bucket) -> RestoreError {
 /// The pieces of a segment that the directory has already, compared with its record.
 async fn read_again(
     bucket: &Bucket,
+    store: &Store,
     segment: &SealedSegment,
+    sealed: &[SealedSegment],
 ) -> Result<Vec<(Place, Bytes)>, FetchError> {
     let (name, mut pieces, mut file) = (Place::folder(segment.number), Vec::new(), Vec::new());
     for (place, _) in bucket.pieces(&name).await? {
@@ -141,15 +146,34 @@ async fn read_again(
         file.extend_from_slice(&bytes);
         pieces.push((place, bytes));
     }
-    match file.split_at_checked(segment.body_length as usize) {
-        Some((body, footer))
-            if sha256(body) == segment.body_sha256 && footer == segment.encode_footer() =>
-        {
-            Ok(pieces)
-        }
+    let (file, segment) = (Bytes::from(file), segment.clone());
+    let start = Cursor::behind(segment.before(sealed), segment.cluster_id);
+    let store = store.clone();
+    let is_same =
+        blocking::run(move || match file.split_at_checked(segment.body_length as usize) {
+            Some((body, footer)) if footer == segment.encode_footer() => {
+                sha256(body) == segment.body_sha256 || has_content(&store, start, &file)
+            }
+            _ => false,
+        });
+    match is_same.await {
+        Ok(true) => Ok(pieces),
         _ => Err(FetchError::Incomplete {
             name,
             reason: "has changed since it was restored".to_owned(),
         }),
     }
+}
+
+/// The content check, for a segment file after an erasure. Blocks.
+fn has_content(store: &Store, mut cursor: Cursor, file: &Bytes) -> bool {
+    let (mut marks, mut was_filtered) = (Marks::default(), false);
+    let read = cursor.advance(file, false, |before, _, unit| {
+        let Unit::Frame(found) = unit else { return Ok(()) };
+        was_filtered |= is_filtered(&found.frame);
+        marks.note(&found.frame, before.tree_size);
+        check_records(&found.frame, before.tree_size, |_, _| Ok(()))
+    });
+    // These objects take the place of evicted segments, and may have more marks than those had.
+    read.is_ok() && was_filtered && marks.store(store.directory()).is_ok()
 }

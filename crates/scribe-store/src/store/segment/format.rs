@@ -371,7 +371,7 @@ impl SealedSegment {
 }
 
 /// Whether a footer begins here. No frame begins so: its version is at the same place.
-pub(crate) fn is_footer(bytes: &[u8]) -> bool {
+pub fn is_footer(bytes: &[u8]) -> bool {
     bytes.starts_with(&FOOTER_MAGIC[..7])
 }
 

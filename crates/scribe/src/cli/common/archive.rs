@@ -1,11 +1,15 @@
 //! Opens the object store that the settings name.
 
+use tokio::signal::unix::Signal;
+
 use crate::archive::fetch::FetchError;
+use crate::archive::keyring::{Keyring, show_ids};
 use crate::archive::progress::ArchiveOptions;
 use crate::archive::{Bucket, BucketError};
 use crate::cli::output::{Exit, Failure};
 use crate::cli::settings::Config;
-use crate::world::World;
+use crate::keys;
+use crate::world::{World, blocking};
 
 /// The archive that the settings name, if any. Asks the store nothing.
 pub(crate) fn archive_options(config: &Config) -> Result<Option<ArchiveOptions>, Failure> {
@@ -25,7 +29,32 @@ pub(crate) fn archive_options(config: &Config) -> Result<Option<ArchiveOptions>,
 /// A place in an object store.
 pub(crate) fn open(url: &str, config: &Config) -> Result<Bucket, Failure> {
     let bucket = Bucket::open(url, config.archive_endpoint.as_deref(), &World::real());
-    bucket.map_err(|error| Failure { exit: Exit::User, ..error.into() })
+    let bucket = bucket.map_err(|error| Failure { exit: Exit::User, ..error.into() })?;
+    let keys =
+        config.archive_key_file.as_deref().map(|path| keys::archive::read(path, &World::real()));
+    let keys = keys.transpose().map_err(|error| {
+        Failure { exit: Exit::User, ..error.into() }
+            .hint("`archive_key_file` has one key a line; for a new archive, `scribe archive keygen FILE` makes it")
+    })?;
+    Ok(bucket.with_keys(keys))
+}
+
+/// Reads the archive's keys again at each SIGHUP. Never resolves.
+pub(crate) async fn keep_keys(config: &Config, keyring: Option<Keyring>, mut hangup: Signal) {
+    if let Some((path, keyring)) = config.archive_key_file.clone().zip(keyring) {
+        while hangup.recv().await.is_some() {
+            let (path, moved) = (path.clone(), keyring.clone());
+            let read = move || keys::archive::reload(&path, &moved).map_err(std::io::Error::other);
+            match blocking::io(read).await {
+                Ok(()) => tracing::info!(
+                    keys = show_ids(keyring.ids()),
+                    "SIGHUP: the archive's keys were read again"
+                ),
+                Err(error) => tracing::error!(%error, "SIGHUP: the archive's old keys stay in use"),
+            }
+        }
+    }
+    std::future::pending().await
 }
 
 /// As [`open`], for a command that needs the place now: a folder must exist.
@@ -38,7 +67,11 @@ pub(crate) async fn open_existing(url: &str, config: &Config) -> Result<Bucket, 
 
 impl From<BucketError> for Failure {
     fn from(error: BucketError) -> Self {
-        let failure = Failure::unexpected(error.message);
+        let failure = match &error {
+            error if error.is_damage() => Failure::verification(&error.message),
+            error if error.lacks_key() => Failure::user(&error.message),
+            error => Failure::unexpected(&error.message),
+        };
         match error.hint {
             Some(hint) => failure.hint(hint),
             None => failure,

@@ -160,6 +160,9 @@ settings! {
     "archive_endpoint", Kind::Text, "",
         "URL of a store that speaks S3 and is not Amazon's, such as https://s3.example.com",
         archive_endpoint: Option<String> = optional_text;
+    "archive_key_file", Kind::File, "",
+        "encrypt the archive under the keys in this file, which `scribe archive keygen` makes; the same on every node",
+        archive_key_file: Option<PathBuf> = optional_path;
     "archive_interval", Kind::Duration(1_000, 24 * HOUR_MS), "1m",
         "longest time until a new entry is sent to the archive",
         archive_interval_ms: u64 = number;

@@ -131,6 +131,10 @@ impl Values {
         }
     }
 
+    pub(super) fn optional_path(&self, name: &'static str) -> Result<Option<PathBuf>, ConfigError> {
+        Ok(self.optional_text(name)?.map(PathBuf::from))
+    }
+
     /// The paths of a certificate and of its key `other`, which must be set together.
     pub(super) fn certificate_and_key(
         &self,

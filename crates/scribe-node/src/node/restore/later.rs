@@ -1,0 +1,107 @@
+//! Finds the erasure entries that an archive has after the end of a restore.
+
+use bytes::Bytes;
+use scribe_proof::erasure::Erasure;
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::Leaf;
+
+use crate::archive::cursor::{Cursor, Place};
+use crate::archive::fetch::{FetchError, Pieces};
+use crate::archive::{Bucket, BucketError};
+use crate::ledger::batch::Batch;
+use crate::store::segment::format::{SEGMENT_HEADER_LENGTH, is_footer};
+use crate::store::segment::frame::{self, Frame};
+use crate::world::blocking;
+
+/// What was found.
+#[derive(Debug, Default)]
+pub(super) struct Later {
+    /// The leaves of the erasure entries, ascending.
+    pub(super) leaves: Vec<(LeafIndex, Bytes)>,
+    /// The objects that are missing or damaged. They may have had more.
+    pub(super) unread: Vec<String>,
+    /// Where the next piece must begin.
+    next: Option<Place>,
+    /// Leaves before the next frame; `None` after bytes that cannot be read.
+    size: Option<TreeSize>,
+}
+
+/// Reads from the segment of `end` to the archive's end. Goes on after a lost object, which is a usual reason for `--at`.
+/// `progress` gets the bytes done and the bytes in all.
+pub(super) async fn find(
+    bucket: &Bucket,
+    end: &Cursor,
+    mut progress: impl FnMut(u64, u64),
+) -> Result<Later, BucketError> {
+    let start = Place { offset: 0, ..end.place };
+    let pieces = Pieces::list_with_gaps(bucket, start.segment).await?;
+    let (mut later, mut done, total) =
+        (Later { next: Some(start), ..Later::default() }, 0, pieces.bytes_from(0));
+    let mut read = pieces.read(bucket, 0);
+    for place in pieces.places().collect::<Vec<_>>() {
+        if let Some(missing) = later.next.filter(|next| *next != place) {
+            later.skip(missing);
+        }
+        match read.recv().await {
+            Some(Ok((_, bytes))) => {
+                done += bytes.len() as u64;
+                let scanned = blocking::run(move || later.piece(place, &bytes)).await;
+                later = scanned
+                    .map_err(|error| BucketError { message: error.to_string(), hint: None })?;
+                progress(done, total);
+            }
+            Some(Err(FetchError::Bucket(error))) => return Err(error),
+            _ => {
+                later.skip(place);
+                read =
+                    pieces.starting_at(Place { offset: place.offset + 1, ..place }).read(bucket, 0);
+            }
+        }
+    }
+    Ok(later)
+}
+
+impl Later {
+    fn skip(&mut self, place: Place) {
+        self.unread.push(place.name());
+        (self.next, self.size) = (None, None);
+    }
+
+    fn piece(mut self, place: Place, bytes: &Bytes) -> Self {
+        let mut at = if place.offset == 0 { SEGMENT_HEADER_LENGTH } else { 0 };
+        self.next = Some(Place { offset: place.offset + bytes.len() as u64, ..place });
+        while at < bytes.len() {
+            if is_footer(&bytes[at..]) {
+                self.next = Some(Place { segment: place.segment + 1, offset: 0 });
+                break;
+            }
+            let Ok(found) = frame::parse(&bytes.slice(at..)) else {
+                self.skip(place);
+                break;
+            };
+            self.frame(&found.frame);
+            at += found.length;
+        }
+        self
+    }
+
+    fn frame(&mut self, frame: &Frame) {
+        // After a gap, only the frame itself can tell where its leaves stand.
+        let size = self.size.unwrap_or(TreeSize::new(frame.first_leaf.get()));
+        if frame.count == 0 || !frame.takes_leaves(size) {
+            return;
+        }
+        self.size = Some(size.grown_by(frame.count.into()));
+        let batch = Batch::parse(frame.count as usize, frame.public.clone(), frame.private.clone());
+        let Ok(batch) = batch else { return };
+        for slot in 0..batch.count() {
+            let (index, bytes) = (
+                size.grown_by(slot as u64).next_index(),
+                batch.leaf_bytes(slot).unwrap_or_default(),
+            );
+            if Leaf::parse(bytes).is_ok_and(|leaf| Erasure::of_leaf(&leaf, index).is_ok()) {
+                self.leaves.push((index, Bytes::copy_from_slice(bytes)));
+            }
+        }
+    }
+}

@@ -1,0 +1,260 @@
+//! An encrypted archive: what its store sees, new keys, wrong keys, and the way from a plain one.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use object_store::{ObjectStore, ObjectStoreExt as _};
+use scribe::archive::Bucket;
+use scribe::archive::keyring::{ArchiveKey, KeyId, Keyring};
+use scribe::archive::progress::ArchiveOptions;
+use scribe::node::restore::{RestoreError, Until, restore};
+use scribe::node::{Feature, Node};
+use scribe::world::World;
+
+use crate::archive::{archive, fill, store};
+use crate::archive_erasure::{NEIGHBOUR, SECRET, archive_all, checked, erase, has, holds, pieces};
+use crate::files::{contents, files};
+use crate::processes::{NodeProcess, command, get, outcome, ready, signal};
+use crate::test_cluster::{TestCluster, eventually};
+use crate::test_ledger::{TestLedger, options, put};
+
+const KEY_NAME: &str = "customers/marker-of-a-name";
+
+fn id(key: u8) -> KeyId {
+    ArchiveKey::new([key; 32]).id()
+}
+
+fn key_file(keys: &[u8]) -> String {
+    keys.iter().map(|key| ArchiveKey::new([*key; 32]).to_line()).collect()
+}
+
+fn bucket(store: &Arc<dyn ObjectStore>, keys: &[u8]) -> Bucket {
+    Bucket::in_store(Arc::clone(store))
+        .with_keys(Keyring::parse(&key_file(keys), &World::real()).ok())
+}
+
+fn encrypted(store: &Arc<dyn ObjectStore>, keys: &[u8]) -> Option<ArchiveOptions> {
+    archive(store).map(|archive| ArchiveOptions { bucket: bucket(store, keys), ..archive })
+}
+
+async fn stored(store: &Arc<dyn ObjectStore>, name: &str) -> bytes::Bytes {
+    store.get(&name.into()).await.unwrap().bytes().await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn store_sees_no_value_and_no_name_and_a_restore_needs_every_key_and_each_object_in_its_place()
+ {
+    let store = store();
+    let ledger = TestLedger::start_with(|options| {
+        options.archive =
+            encrypted(&store, &[1]).map(|archive| ArchiveOptions { first: true, ..archive });
+    })
+    .await;
+    let keyring = ledger.options.archive.as_ref().unwrap().bucket.keys().unwrap();
+    ledger.put(KEY_NAME, NEIGHBOUR).await;
+    for keys in [&[1][..], &[2, 1], &[3, 2, 1]] {
+        keyring.reload(&key_file(keys)).unwrap();
+        eventually("the new key is in use", async || keyring.chosen() == Some(id(keys[0]))).await;
+        fill(&ledger, 0..70).await;
+        archive_all(&ledger.node).await;
+    }
+    assert_eq!(ledger.node.format_level(), Feature::ARCHIVE_ENCRYPTION.level);
+    let size = ledger.node.applied_size();
+    let root = ledger.node.root_at(size).unwrap();
+    ledger.node.shutdown().await;
+
+    let all = bucket(&store, &[3, 2, 1]);
+    assert!(holds(&all, KEY_NAME).await && holds(&all, NEIGHBOUR).await);
+    let names: Vec<_> = pieces(&all).await.keys().map(|place| place.name()).collect();
+    for name in &names {
+        let bytes = stored(&store, name).await;
+        assert!(
+            ![KEY_NAME, NEIGHBOUR, "key/1", "vvvvvvvv"].iter().any(|text| has(&bytes, text)),
+            "{name}"
+        );
+    }
+    assert_eq!(all.keys_used(), BTreeSet::from([1, 2, 3].map(id)));
+
+    let home = tempfile::tempdir().unwrap();
+    let new = options(home.path());
+    for keys in [&[][..], &[9], &[3, 1]] {
+        let error = restore(&new, &bucket(&store, keys), Until::END, |_, _| {}).await.unwrap_err();
+        assert!(matches!(error, RestoreError::Fetch(_)), "no loss: {error}");
+        assert!(error.to_string().contains("`archive_key_file`"), "{error}");
+    }
+    let found = restore(&new, &all, Until::END, |_, _| {}).await.unwrap();
+    assert_eq!((found.size, found.root), (size, root));
+
+    let [one, other] = [&names[names.len() - 2], &names[names.len() - 1]];
+    let (ones, others) = (stored(&store, one).await, stored(&store, other).await);
+    store.put(&one.as_str().into(), others.into()).await.unwrap();
+    store.put(&other.as_str().into(), ones.into()).await.unwrap();
+    checked(&all).await.unwrap_err();
+    assert!(all.read(one).await.unwrap_err().is_damage());
+    let home = tempfile::tempdir().unwrap();
+    let error = restore(&options(home.path()), &all, Until::END, |_, _| {}).await.unwrap_err();
+    assert!(matches!(&error, RestoreError::Partly { size: part, .. } if *part < size), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn evicted_values_are_erased_and_a_missing_key_loses_nothing() {
+    let store = store();
+    let with = |keys| {
+        encrypted(&store, keys).map(|archive| ArchiveOptions { keep_bytes: Some(1), ..archive })
+    };
+    let mut ledger = TestLedger::start_with(|options| options.archive = with(&[1])).await;
+    ledger.put("person", SECRET).await;
+    let neighbour = ledger.put("neighbour", NEIGHBOUR).await.tree_size.last_index().unwrap();
+    fill(&ledger, 0..300).await;
+    archive_all(&ledger.node).await;
+    eventually("it is evicted", async || ledger.node.evicted().unwrap().0 >= 2).await;
+    let read =
+        async |node: &Node, index| node.read_entry(index).await.map(|entry| entry.unwrap().value());
+    ledger.options.entry_cache_bytes = 0;
+    ledger.restart().await;
+    // The node now knows the head of the object, which the erasure replaces.
+    assert_eq!(read(&ledger.node, neighbour).await.unwrap(), NEIGHBOUR);
+    erase(&ledger.node, "person").await;
+    let own = bucket(&store, &[1]);
+    assert!(!holds(&own, SECRET).await);
+    assert_eq!(checked(&own).await.unwrap().gone, 1);
+    assert_eq!(read(&ledger.node, neighbour).await.unwrap(), NEIGHBOUR);
+
+    let before = pieces(&own).await;
+    for keys in [&[][..], &[2]] {
+        ledger.options.archive = with(keys);
+        ledger.restart().await;
+        ledger.put("while", "the key is away").await;
+        let error = read(&ledger.node, neighbour).await.unwrap_err().to_string();
+        assert!(error.contains("`archive_key_file`") && !error.contains("damage"), "{error}");
+        let status = || ledger.node.archive_status().unwrap();
+        eventually("it says why", async || {
+            status().problem.is_some_and(|problem| problem.contains("`archive_key_file`"))
+        })
+        .await;
+        assert!(!status().taken && !status().incomplete);
+    }
+    assert!(pieces(&own).await == before);
+    ledger.options.archive = with(&[1]);
+    ledger.restart().await;
+    archive_all(&ledger.node).await;
+    assert_eq!(read(&ledger.node, neighbour).await.unwrap(), NEIGHBOUR);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_uses_a_new_key_only_when_every_member_has_it() {
+    let store = store();
+    let cluster = TestCluster::with(3, |options| options.archive = encrypted(&store, &[1])).await;
+    let keyring = |node| cluster.options(node).archive.as_ref().unwrap().bucket.keys().unwrap();
+    let newest_key = async |leader| {
+        cluster.node(leader).append(put("key", "value")).await.unwrap();
+        let size = cluster.node(leader).applied_size();
+        eventually("it is archived", async || {
+            cluster.node(leader).wait_archived(size).await.is_ok()
+        })
+        .await;
+        bucket(&store, &[1]).newest_key().await.unwrap().unwrap()
+    };
+    let first = cluster.leader().await;
+    assert_eq!(newest_key(first).await, id(1));
+    let [next, late] = cluster.all_but(first)[..] else { panic!("three nodes") };
+    for node in [first, next] {
+        keyring(node).reload(&key_file(&[2, 1])).unwrap();
+    }
+    // A new leader chooses before its first upload.
+    cluster.make_leader(next).await;
+    assert_eq!(newest_key(next).await, id(1));
+    let warnings = cluster.node(next).archive_warnings(&cluster.node(next).cluster_status().await);
+    assert!(
+        warnings.concat().contains(&format!("node {late} lacks the archive's key {}", id(2))),
+        "{warnings:?}"
+    );
+    keyring(late).reload(&key_file(&[2, 1])).unwrap();
+    eventually("the new key is in use", async || newest_key(cluster.leader().await).await == id(2))
+        .await;
+}
+
+fn run(home: &Path, line: &str) -> (i32, String) {
+    let (code, out, said) = outcome(&mut command(home, &line.split(' ').collect::<Vec<_>>()));
+    (code, out + &said)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn plain_archive_is_copied_under_a_key_and_the_node_follows_with_its_evicted_segments() {
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    let [plain, copy] = ["plain", "copy"].map(|name| {
+        std::fs::create_dir(home.join(name)).unwrap();
+        format!("file://{}", home.join(name).display())
+    });
+    let ok = |line: &str| {
+        let (code, said) = run(home, line);
+        assert_eq!(code, 0, "{line}: {said}");
+        said
+    };
+    let fails = |line: &str, wanted: i32, text: &str| {
+        let (code, said) = run(home, line);
+        assert!(code == wanted && said.contains(text), "{line}: {code} {said}");
+    };
+    let bucket = Bucket::open(&plain, None, &World::real()).unwrap();
+    let ledger = TestLedger::start_with(|options| {
+        (options.data_dir, options.key_dir) = (home.join("data"), home.join("keys"));
+        options.test_segments = scribe::store::log::test_segments::TestSegments::new(64 * 1_024);
+        options.archive = archive(&store()).map(|archive| ArchiveOptions {
+            bucket,
+            keep_bytes: Some(1),
+            ..archive
+        });
+    })
+    .await;
+    ledger.put("neighbour", NEIGHBOUR).await;
+    fill(&ledger, 0..280).await;
+    archive_all(&ledger.node).await;
+    ledger
+        .node
+        .mirror(&ledger.node.publish(ledger.node.applied_size()).await.unwrap())
+        .await
+        .unwrap();
+    eventually("it is evicted", async || ledger.node.evicted().unwrap().0 >= 2).await;
+    ledger.node.shutdown().await;
+
+    let key_id = |said: String| said["key ".len()..][..8].to_owned();
+    let first = key_id(ok("archive keygen archive.keys"));
+    fails("archive keygen archive.keys", 1, "never overwritten");
+    let (key, before) = ("--archive-key-file archive.keys", contents(&home.join("plain")));
+    fails(&format!("archive check {plain} {key}"), 2, "is not encrypted");
+    fails(&format!("archive copy {plain} {copy} --archive-key-file none"), 1, "no such file");
+    assert!(ok(&format!("archive copy {plain} {copy} {key}")).contains("0 were there"));
+    std::fs::remove_file(home.join("copy/log/0000000001/0000000000")).unwrap();
+    assert!(ok(&format!("archive copy {plain} {copy} {key}")).contains("\n1 objects written"));
+    assert_eq!(
+        (contents(&home.join("plain")), files(&home.join("copy"))),
+        (before, files(&home.join("plain")))
+    );
+    fails(&format!("archive check {copy}"), 1, &format!("needs these keys: {first}"));
+
+    let mut node = NodeProcess::new(home.to_owned());
+    node.start(&[
+        "--archive",
+        &copy,
+        "--archive-key-file",
+        "archive.keys",
+        "--archive-keep",
+        "256KiB",
+    ]);
+    ready(&node.url()).await;
+    assert_eq!(get(&node.http_addr, "/v1/keys/neighbour"), (200, NEIGHBOUR.into()));
+    let write = format!("put after switch --wait archived --server {}", node.url());
+    ok(&write);
+    let second = key_id(ok("archive keygen --rotate archive.keys"));
+    signal(node.pid(), "HUP");
+    let uses_it = |line: &str| line.contains("encrypted under this key") && line.contains(&second);
+    eventually("the new key is in use", async || node.said().lines().any(uses_it)).await;
+    ok(&write.replace("switch", "rotation"));
+    node.terminate().await;
+    let said = ok(&format!("archive check {copy} {key}"));
+    assert!(said.contains(&first) && said.contains(&second), "{said}");
+    fails(&format!("archive copy {plain} {copy} {key}"), 1, "no unfinished copy");
+    assert!(ok(&format!("restore {copy} --data-dir restored {key}")).contains("restored "));
+}
