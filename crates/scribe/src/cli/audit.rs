@@ -279,6 +279,7 @@ fn text(report: &AuditReport) -> String {
     for (count, how) in [
         (report.index_states_computed, "computed again from the values"),
         (report.index_states_counted, "counted; tags were not checked"),
+        (report.index_states_erased, "computed only in part: values were erased since"),
     ] {
         if count > 0 {
             line("searches", format!("{} {how}", counted(count, "index state")));

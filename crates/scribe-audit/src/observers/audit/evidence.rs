@@ -23,6 +23,8 @@ pub struct Compared {
     pub tree_size: u64,
     /// Values that a search was compared with.
     pub values: u64,
+    /// Values that a search could not be compared with, because they are erased.
+    pub erased: u64,
     /// Results, of the scan and of the file.
     pub results: u64,
 }
@@ -62,6 +64,7 @@ pub fn compare(
         found: 0,
         values: 0,
         unreadable: 0,
+        erased: Erased::default(),
     };
     Values::visit((checkpoint.size, checkpoint.root, FILE), progress, read, |entry| {
         scan.take(entry)
@@ -76,15 +79,16 @@ pub fn compare(
         proved.searched.as_ref().map_or((0, 0), |searched| (searched.unreadable, searched.erased));
     let reason = if found != results.len() as u64 {
         format!("it has {} results, found only {found} of them", results.len())
-    } else if said != (scan.unreadable, 0) {
+    } else if !scan.allows(said) {
         format!(
-            "it counts {} unreadable and {} erased versions, found {} and 0",
-            said.0, said.1, scan.unreadable
+            "it counts {} unreadable and {} erased versions, found {} and {}",
+            said.0, said.1, scan.unreadable, scan.erased.before
         )
     } else {
         return Ok(Compared {
             tree_size: checkpoint.size.get(),
             values: scan.values,
+            erased: scan.erased.searched,
             results: found,
         });
     };
@@ -108,9 +112,29 @@ struct Scan<'a> {
     found: u64,
     values: u64,
     unreadable: u64,
+    erased: Erased,
+}
+
+/// Erased puts that a search's index covers.
+#[derive(Default)]
+struct Erased {
+    /// All that were read.
+    all: u64,
+    /// Those among the entries that the file speaks of.
+    searched: u64,
+    /// Of these, those from the period's beginning on: erased before the file's state, and since.
+    before: u64,
+    since: u64,
 }
 
 impl Scan<'_> {
+    /// Whether a file may count so many unreadable and erased versions.
+    fn allows(&self, (unreadable, erased): (u64, u64)) -> bool {
+        // What was erased since may have been unreadable, and both a page and a line may count it.
+        (self.unreadable..=self.unreadable + self.erased.since).contains(&unreadable)
+            && (self.erased.before..=2 * self.erased.all).contains(&erased)
+    }
+
     fn take(&mut self, entry: &Entry<'_>) -> Result<(), AuditError> {
         let (Entry { leaf, index, .. }, Proved { at, state, searched, .. }) = (entry, self.proved);
         // Otherwise the search has the time of its state entry, which the file proves.
@@ -124,6 +148,9 @@ impl Scan<'_> {
             );
             return Err(Finding::new(FILE, reason).entry(index.get()).hint(HINT).into());
         }
+        let is_indexed = searched.as_ref().is_some_and(|searched| searched.rule.has(leaf));
+        let erased_by = entry.erased_by.filter(|_| is_indexed);
+        self.erased.all += u64::from(erased_by.is_some());
         if !at.contains(*index) || leaf.kind == LeafKind::System {
             return Ok(());
         }
@@ -132,7 +159,16 @@ impl Scan<'_> {
                 (leaf.kind == LeafKind::Put && leaf.key.starts_with(prefix), false)
             }
             (Asked::History { key, .. }, _) => (leaf.key == key, true),
-            (Asked::Find { search, all }, Some(searched)) if searched.rule.has(leaf) => {
+            (Asked::Find { search, all }, _) if erased_by.is_some() => {
+                let is_before = erased_by.is_some_and(|by| at.contains(by));
+                let counted =
+                    if is_before { &mut self.erased.before } else { &mut self.erased.since };
+                *counted += u64::from(leaf.timestamp_ms >= search.from_ms);
+                self.erased.searched += 1;
+                // If it is a result, the file has proved that with the value.
+                (self.results.binary_search(&index.get()).is_ok(), *all)
+            }
+            (Asked::Find { search, all }, Some(searched)) if is_indexed => {
                 let (salt, value) = entry.opened()?;
                 let fields = searched.rule.read(value);
                 let time_ms = searched

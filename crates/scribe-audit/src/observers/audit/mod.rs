@@ -91,6 +91,9 @@ pub struct AuditReport {
     /// Index states that have one record for each put. The source has no values, so their tags were not checked.
     #[serde(skip_serializing_if = "is_zero")]
     pub index_states_counted: u64,
+    /// Index states with values that were erased later. Their runs with such a value were only counted.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub index_states_erased: u64,
     /// Bytes read.
     pub bytes: u64,
     /// Files compared; 0 for a live node.

@@ -2,6 +2,9 @@
 //!
 //! An index may be declared after its entries. So the first reading only notes which indexes have a state, and a second
 //! reading sorts their records. A ledger without an index state is read once.
+//!
+//! The sorter has the erased record of each put that is erased now. So it gives a run of a state only if no erase entry
+//! after that state covers one of the run's puts. Of any other run, only the number of records can be checked.
 
 pub(super) mod times;
 
@@ -9,7 +12,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 
-use scribe_proof::field_index::{Declaration, IndexState, Indexes, Rule};
+use scribe_proof::field_index::{Declaration, FieldRecord, IndexState, Indexes, Rule};
 use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, INDEX_SUBTYPE};
 use scribe_proof::order::Record;
 use scribe_proof::readable::show_key;
@@ -24,6 +27,8 @@ use super::{AuditError, AuditReport, Progress};
 
 /// Indexes that one reading sorts. Each takes memory and open files.
 const SORTED_AT_ONCE: usize = 8;
+/// Each run begins at a multiple of this.
+const RUN_GRAIN: u64 = 4_096;
 
 /// What the first reading finds out about field indexes.
 #[derive(Debug)]
@@ -89,6 +94,7 @@ impl Declared {
         read: impl Fn(&mut Values<'_>) -> Result<(), AuditError>,
     ) -> Result<(), AuditError> {
         let stated: Vec<_> = self.rules.values().filter(|(_, stated)| stated.count > 0).collect();
+        let mut superseded = 0;
         for group in stated.chunks(SORTED_AT_ONCE) {
             let sorted = |(rule, stated): &&(Rule, Stated)| Sorted {
                 rule: rule.clone(),
@@ -96,6 +102,8 @@ impl Declared {
                 has_values,
                 sorter: Sorter::new(self.sizes, self.scratch.clone()),
                 roots: Roots::default(),
+                erased: Vec::new(),
+                superseded: 0,
                 item: Vec::new(),
             };
             let mut group: Vec<Sorted> = group.iter().map(sorted).collect();
@@ -123,10 +131,18 @@ impl Declared {
                     }
                 }
             })?;
+            superseded += group.iter().map(|sorted| sorted.superseded).sum::<u64>();
         }
-        let count = stated.iter().map(|(_, stated)| stated.count).sum();
+        let count: u64 = stated.iter().map(|(_, stated)| stated.count).sum();
         if has_values {
-            report.index_states_computed = count;
+            (report.index_states_computed, report.index_states_erased) =
+                (count - superseded, superseded);
+            if superseded > 0 {
+                report.notes.push(format!(
+                    "values were erased after {superseded} of {count} index states. In their runs with such a value, only \
+                     the number of records was checked. `--evidence` still compares a search with all values that are left"
+                ));
+            }
         } else if count > 0 {
             report.index_states_counted = count;
             report.notes.push(
@@ -152,6 +168,11 @@ struct Sorted {
     has_values: bool,
     sorter: Sorter,
     roots: Roots,
+    /// Erased puts with their erase entries, ascending. One is left out if an earlier put of its [`RUN_GRAIN`] has the
+    /// same or a later erase entry: each run with it has that put, too.
+    erased: Vec<(u64, LeafIndex)>,
+    /// States that could not be computed whole.
+    superseded: u64,
     /// A buffer, used again.
     item: Vec<u8>,
 }
@@ -162,13 +183,11 @@ impl Sorted {
             return Ok(());
         }
         let pushed = if self.rule.has(&entry.leaf) {
-            let bytes =
-                self.has_values.then(|| entry.opened()).transpose()?.map(|(salt, value)| {
-                    let fields = self.rule.read(value);
-                    self.rule
-                        .record(entry.index, entry.leaf.timestamp_ms, salt, fields.as_ref())
-                        .to_bytes()
-                });
+            let bytes = self
+                .has_values
+                .then(|| self.record(entry))
+                .transpose()?
+                .map(|record| record.to_bytes());
             // A record without its value can only be counted.
             let bare = Record { key: b"", ..Record::of_leaf(&entry.leaf, entry.index) };
             let record = bytes.as_ref().and_then(|bytes| Record::parse(bytes).ok()).unwrap_or(bare);
@@ -181,6 +200,26 @@ impl Sorted {
         pushed.map_err(|error| self.sorter.scratch.failed(&error))
     }
 
+    fn record(&mut self, entry: &Entry<'_>) -> Result<FieldRecord, AuditError> {
+        let (index, leaf_ms) = (entry.index, entry.leaf.timestamp_ms);
+        let Some(by) = entry.erased_by else {
+            let (salt, value) = entry.opened()?;
+            return Ok(self.rule.record(index, leaf_ms, salt, self.rule.read(value).as_ref()));
+        };
+        let grain = index.get() / RUN_GRAIN;
+        if self.erased.last().is_none_or(|(put, later)| put / RUN_GRAIN < grain || *later < by) {
+            self.erased.push((index.get(), by));
+        }
+        Ok(FieldRecord::erased(index, leaf_ms))
+    }
+
+    /// Whether a value among the leaves of a run was erased after its state.
+    fn is_superseded(&self, run: &Range<u64>, covered: TreeSize) -> bool {
+        let [first, end] =
+            [run.start, run.end].map(|cut| self.erased.partition_point(|(put, _)| *put < cut));
+        self.erased[first..end].iter().any(|(_, by)| !covered.contains(*by))
+    }
+
     /// How a state differs from the entries; `None` if it does not.
     fn compare(&mut self, state: &IndexState, times: &Times) -> io::Result<Option<String>> {
         let last = state.covered.get() - 1;
@@ -191,13 +230,17 @@ impl Sorted {
                 state.last_ms
             )));
         }
-        let mut runs = self.roots.of(state.covered, &self.sorter)?.iter().zip(&state.runs);
-        Ok(runs.find_map(|(run, (length, root))| {
+        let superseded: Vec<bool> =
+            state.runs().map(|(run, ..)| self.is_superseded(&run, state.covered)).collect();
+        self.superseded += u64::from(superseded.contains(&true));
+        let mut runs =
+            self.roots.of(state.covered, &self.sorter)?.iter().zip(&state.runs).zip(superseded);
+        Ok(runs.find_map(|((run, (length, root)), is_superseded)| {
             let Range { start, end } = run.leaves;
             if run.length != *length {
                 return Some(format!("has {length} records for entries {start} to {end}, found {} puts", run.length));
             }
-            (self.has_values && run.root != *root).then(|| {
+            (self.has_values && !is_superseded && run.root != *root).then(|| {
                 format!("says that the records of entries {start} to {end} have root hash {root}, their values give {}", run.root)
             })
         }))

@@ -21,9 +21,9 @@ fn salt(index: u64) -> [u8; 16] {
     u128::from(index).to_be_bytes()
 }
 
-/// Leaves and values. The time of a leaf is its leaf index.
+/// Leaves and values, and each erased put with its erase entry. The time of a leaf is its leaf index.
 #[derive(Clone, Default)]
-struct Ledger(Vec<(Vec<u8>, Vec<u8>)>);
+struct Ledger(Vec<(Vec<u8>, Vec<u8>)>, BTreeMap<u64, u64>);
 
 impl Ledger {
     fn size(&self) -> u64 {
@@ -58,6 +58,12 @@ impl Ledger {
         self.0.push((leaf.encode().unwrap(), Vec::new()));
     }
 
+    /// Any entry stands for the erase entry: the source has checked that it covers the put.
+    fn erase(&mut self, index: u64) {
+        self.1.insert(index, self.size());
+        self.grow(self.size() + 1, &["other"]);
+    }
+
     fn declare(&mut self, declaration: Declaration) {
         self.system(INDEX_SUBTYPE, &declaration.to_body());
     }
@@ -66,8 +72,14 @@ impl Ledger {
     fn state(&self, rule: &Rule, covered: u64, change: fn(&mut Vec<FieldRecord>)) -> IndexState {
         let record = |index: u64| {
             let (leaf, value) = &self.0[index as usize];
-            let record = || {
-                rule.record(LeafIndex::new(index), index, &salt(index), rule.read(value).as_ref())
+            let record = || match self.1.get(&index) {
+                Some(by) if *by < covered => FieldRecord::erased(LeafIndex::new(index), index),
+                _ => rule.record(
+                    LeafIndex::new(index),
+                    index,
+                    &salt(index),
+                    rule.read(value).as_ref(),
+                ),
             };
             rule.has(&Leaf::parse(leaf).unwrap()).then(record)
         };
@@ -110,11 +122,12 @@ impl Ledger {
             readings.set(readings.get() + 1);
             (0..).zip(&again.0).try_for_each(|(index, (leaf, value))| {
                 let opening = Opening { salt: &salt(index), metadata: &[0, 0], value };
-                values.take(
-                    leaf,
-                    if has_values { Beside::Stored(Some(opening)) } else { Beside::Nothing },
-                    "file",
-                )
+                let beside = match again.1.get(&index) {
+                    _ if !has_values => Beside::Nothing,
+                    Some(by) => Beside::Erased(LeafIndex::new(*by)),
+                    None => Beside::Stored(Some(opening)),
+                };
+                values.take(leaf, beside, "file")
             })
         };
         let compared =
@@ -185,6 +198,53 @@ fn each_lie_of_a_state_is_found_as_far_as_the_source_shows_it() {
             "{found}"
         );
         assert_eq!(ledger.audit(&ledger, false).err(), (!needs_values).then_some(found));
+    }
+}
+
+#[test]
+fn states_before_an_erasure_are_computed_as_far_as_their_values_are_left() {
+    let mut ledger = honest();
+    // No index has the first. The second is in all states but that of 1 entry.
+    ledger.erase(4);
+    assert_eq!(ledger.audit(&ledger, true).unwrap().0.index_states_computed, 7);
+    ledger.erase(3);
+    ledger.add_state(&rule(2), 5_304);
+    ledger.add_state(&rule(2), 5_303);
+    let (report, _) = ledger.audit(&ledger, true).unwrap();
+    assert_eq!((report.index_states_computed, report.index_states_erased), (2, 7));
+    assert!(report.notes[0].contains("after 7 of 9 index states"), "{report:?}");
+    assert_eq!(ledger.audit(&ledger, false).unwrap().0.index_states_counted, 9);
+}
+
+#[test]
+fn erasure_excuses_only_the_root_hash_of_its_own_run_in_earlier_states() {
+    let mut start = honest();
+    start.erase(3);
+    type Change = fn(&mut Vec<FieldRecord>);
+    let wrong_tag: Change = |records| records[9].tag = rule(2).tag("another");
+    let hidden: Change = |records| {
+        let index = records[9].place.index;
+        records[9] = FieldRecord::erased(index, index.get());
+    };
+    let kept: Change =
+        |records| records.iter_mut().for_each(|record| record.tag = record.tag.min([0xfe; 16]));
+    let short: Change = |records| records.truncate(9);
+    // The lie is in the first run, and 5,210 in the second.
+    for (change, erased_later, is_found) in [
+        (wrong_tag, 5_210, true),
+        (hidden, 5_210, true),
+        (kept, 5_210, true),
+        (short, 5, true),
+        (wrong_tag, 5, false),
+    ] {
+        let mut ledger = start.clone();
+        ledger.system(INDEX_STATE_SUBTYPE, &ledger.state(&rule(2), 5_303, change).to_body());
+        ledger.erase(erased_later);
+        let found = ledger.audit(&ledger, true).err();
+        assert_eq!(
+            found.is_some_and(|found| found.starts_with("file, entry 5303: the index state")),
+            is_found
+        );
     }
 }
 
