@@ -27,7 +27,7 @@ pub(crate) struct Mask {
 impl Default for Mask {
     fn default() -> Self {
         Self {
-            pub(super) folded: RwLock::default(),
+            folded: RwLock::default(),
             is_known: AtomicBool::new(true),
             is_used: AtomicBool::new(false),
             carried_out: AtomicU64::new(0),
