@@ -217,7 +217,7 @@ export class Key extends Page {
     if (!mayWrite(key)) return nothing;
     return html`<section><h2>Change it</h2>${problem(writing.error)}
       ${deleting ? html`<p>A deletion is an entry, too. Earlier versions stay readable, until they are erased:</p>
-          ${command(`scribe erase -- ${shown(key) === key ? quoted(key) : "KEY"}`)}
+          ${command(`scribe erase -- ${quoted(shown(key))}`)}
           <p class="row">${button("Cancel", () => this.set({ deleting: false }))} ${button(`Delete ${shown(key)}`, this.remove, "danger", writing.busy)}</p>`
         : html`<p class="row"><a class="button" href=${appendLink(key, { after: newest.index })}>Append a version</a>
           ${newest.kind === "put" ? button("Delete", () => this.set({ deleting: true }), "") : nothing}</p>`}</section>`;
