@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use scribe_client::verify::Watched;
 use scribe_client::wire::{At, BulkLine, Operation};
 use scribe_client::{
     Client, Error, FilePin, Included, IncludedValue, MemoryPin, RetryPolicy, Search, VerifierKey,
@@ -87,6 +88,12 @@ fn shown(entry: &Included<Entry>, value: Option<&[u8]>) -> Value {
 
 fn with_value(found: &IncludedValue) -> Value {
     shown(found, Some(&found.value))
+}
+
+fn erased(found: &scribe_client::ErasedVersion) -> Value {
+    let mut shown = shown(found, None);
+    shown["erased_by"] = found.erased_by().into();
+    shown
 }
 
 fn written(found: &Written) -> Value {
@@ -180,14 +187,19 @@ async fn run(
         "history" => {
             let mut versions = ledger.history_verified(key);
             while let Some(entry) = versions.try_next().await? {
-                entries.push(shown(&entry, None));
+                let erasure = ledger.erasure_of(&entry).await?;
+                entries.push(erasure.map_or_else(|| shown(&entry, None), |found| erased(&found)));
             }
         }
         "watch" => {
             let watch = ledger.watch_verified().prefix(&call.prefix).from(call.from);
-            let mut watched = watch.until_now().open().await?;
-            while let Some(entry) = watched.try_next().await? {
-                entries.push(with_value(&entry));
+            let mut watched = watch.until_now().open_with_erasures().await?;
+            while let Some(found) = watched.try_next().await? {
+                match found {
+                    Watched::Version(version) => entries.push(with_value(&version)),
+                    Watched::Erased(version) => entries.push(erased(&version)),
+                    _ => (),
+                }
             }
         }
         "append" => {
@@ -241,6 +253,7 @@ fn failed(error: &Error) -> Value {
         Error::Verification(_) => "VerificationFailed",
         Error::OutcomeUnknown { .. } => "OutcomeUnknown",
         Error::UnexpectedAnswer(_) => "UnexpectedAnswer",
+        Error::Erased(_) => "Erased",
         _ => "InvalidArgument",
     };
     let code = error.problem().map(|problem| &problem.code);

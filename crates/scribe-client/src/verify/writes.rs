@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 
 use bytes::Bytes;
-use scribe_proof::{LeafKind, Prev, ReceiptError};
+use scribe_proof::{Entry, LeafKind, Prev, ReceiptError};
 
 use super::reads::{Proved, open};
 use super::{IncludedValue, VerifyingClient};
@@ -39,6 +39,7 @@ impl VerifyingClient {
     ///
     /// # Errors
     /// [`Error::Verification`], or why a call failed. [`Error::OutcomeUnknown`] also if the proof did not come.
+    /// [`Error::Erased`] if the write is in the ledger, and was erased before its receipt was made.
     pub async fn put_verified(&self, put: Put<'_>) -> Result<IncludedValue, Error> {
         Ok(self.put_or_replay_verified(put).await?.version)
     }
@@ -166,22 +167,27 @@ impl VerifyingClient {
         // For each key, the size up to its newest write so far.
         let mut after = BTreeMap::<&[u8], u64>::new();
         let mut written = Vec::with_capacity(writes.len());
+        let mut first_erased = None;
         for ((sent, told), proved) in writes.iter().zip(proved) {
-            // An erasure may have come between the write and its receipt.
-            self.expect_opening(&proved.0).await.map_err(|error| match error {
-                Error::Erased(_) => error,
-                error => unproved(error, idempotency_key.clone()),
-            })?;
-            let version = sent.compare(proved, told.leaf_hash)?;
+            // An erasure may have come between the write and its receipt. Then only the leaf can be compared.
+            let erased = self.erasure_of(&proved.0).await;
+            let version = match erased.map_err(|error| unproved(error, idempotency_key.clone()))? {
+                None => Some(sent.compare(proved, told.leaf_hash)?),
+                Some(erased) => {
+                    sent.compare_leaf(&erased, told.leaf_hash)?;
+                    first_erased.get_or_insert(erased);
+                    None
+                }
+            };
             let least = after.entry(&sent.key).or_insert(known);
             if told.is_new && told.index < *least {
                 return Err(VerificationError::NotNew { index: told.index, known: *least }.into());
             }
             *least = (*least).max(told.index + 1);
             let replayed = !told.is_new && (told.replayed || told.index < known);
-            written.push(Written { version, replayed });
+            written.extend(version.map(|version| Written { version, replayed }));
         }
-        Ok(written)
+        first_erased.map_or(Ok(written), |erased| Err(Error::Erased(Box::new(erased))))
     }
 }
 
@@ -256,6 +262,16 @@ impl Sent {
         let content_type = found.metadata.content_type.as_str();
         // A node may fill in HTTP's default type.
         let is_default = self.content_type.is_empty() && content_type == "application/octet-stream";
+        let pairs = found.metadata.pairs.iter().map(|(name, text)| (name, text));
+        self.compare_leaf(&found, leaf_hash)?;
+        expect_sent([
+            ("content type", content_type == self.content_type || is_default),
+            ("metadata", pairs.eq(&self.pairs)),
+        ])?;
+        Ok(found)
+    }
+
+    fn compare_leaf(&self, found: &Entry, told: Option<HexHash>) -> Result<(), VerificationError> {
         let prev_holds = match (self.condition, found.prev) {
             (Condition::None, _) => true,
             // `Version` must be a tombstone; that it is one is not proved.
@@ -264,17 +280,17 @@ impl Sent {
                 matches!(prev, Prev::Version(found) if found.get() == index)
             }
         };
-        let pairs = found.metadata.pairs.iter().map(|(name, text)| (name, text));
-        let parts = [
+        expect_sent([
             ("kind", (found.kind == LeafKind::Put) == self.value.is_some()),
-            ("leaf hash", leaf_hash.is_none_or(|told| found.leaf_hash.0 == told.0)),
-            ("content type", content_type == self.content_type || is_default),
-            ("metadata", pairs.eq(&self.pairs)),
+            ("leaf hash", told.is_none_or(|told| found.leaf_hash.0 == told.0)),
             ("previous version", prev_holds),
-        ];
-        match parts.into_iter().find(|(_, holds)| !holds) {
-            Some((what, _)) => Err(VerificationError::NotAsSent { what }),
-            None => Ok(found),
-        }
+        ])
+    }
+}
+
+fn expect_sent<const N: usize>(parts: [(&'static str, bool); N]) -> Result<(), VerificationError> {
+    match parts.into_iter().find(|(_, holds)| !holds) {
+        Some((what, _)) => Err(VerificationError::NotAsSent { what }),
+        None => Ok(()),
     }
 }

@@ -1,12 +1,13 @@
 //! Erasures over HTTP: what each route shows afterwards, who may erase and see, and bad requests.
 
 use scribe_client::wire::{AccessChange, Principal, Public};
-use scribe_proof::Receipt;
+use scribe_proof::{LeafIndex, Receipt};
 use serde_json::{Value, json};
 
 use crate::access::{admit, below_orders, change, named, send};
+use crate::erasure_support::wait_done;
 use crate::support::{TestServer, request};
-use crate::test_ledger::{TestLedger, policy};
+use crate::test_ledger::policy;
 
 const ERASURES: &str = "/v1/erasures";
 
@@ -85,6 +86,7 @@ async fn no_route_shows_an_erased_value_or_passes_it_off_as_empty() {
     let found = scribe_proof::Answer::parse(&answer).unwrap().verify(&policy, &question, None);
     assert!(found.unwrap().entry.as_ref().unwrap().is_redacted());
 
+    wait_done(&server.node, LeafIndex::new(by)).await;
     assert!(put().await.problem(410, "erased")["erased_by"].is_null());
     assert_eq!(
         server.get("/v1/keys/a/history").await.json()["versions"].as_array().unwrap().len(),
@@ -111,25 +113,6 @@ async fn watch_names_erased_puts_and_erasures_and_older_clients_learn_how_far_th
     let all = events(&server, "from=0", &format!("id: {by}-")).await;
     let name_of = |index: u64| &all.iter().find(|(_, data)| data["index"] == index).unwrap().0;
     assert_eq!([name_of(index), name_of(by)], ["erased", "entry"]);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn repeated_batch_of_a_stream_appends_its_rest_and_no_erased_event() {
-    // The node knows an erased part only until its bytes are gone.
-    let ledger = TestLedger::start_with(|options| options.erase_bytes_per_second = 1_000).await;
-    let server = TestServer::over(&ledger.node).await;
-    let ship = async |count: u32| {
-        let body: String = (0..count).map(|number| format!("{{\"n\":{number}}}\n")).collect();
-        let headers = [("idempotency-key", "batch")];
-        server.send("POST", "/v1/streams/s", &headers, Some(body.as_bytes())).await
-    };
-    // As after an attempt that ended with its first part.
-    let first = ship(1_024).await.json()["first_index"].as_u64().unwrap();
-    order(&server, json!({ "action": "erase", "key": "s", "index": first })).await;
-    ship(1_100).await.problem(410, "erased");
-    assert_eq!(server.get("/v1/keys/s").await.text(), "{\"n\":1099}");
-    let all = ledger.node.history(b"s", ledger.node.applied_size(), 5_000).unwrap();
-    assert_eq!(all.len(), 1_100);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use axum::Router;
-use axum::http::{StatusCode, Uri};
+use axum::http::{Method, StatusCode, Uri};
 use futures::TryStreamExt as _;
 use scribe_client::verify::Watched;
 use scribe_client::wire::{ErasureRequest, WatchEvent};
@@ -19,11 +19,11 @@ fn verifying(server: &TestServer, addr: SocketAddr) -> VerifyingClient {
     VerifyingClient::new(client, policy(&server.node), MemoryPin::default()).unwrap()
 }
 
-/// A proxy that answers each request whose target begins with `path` by itself.
+/// A proxy that answers requests for `path` by itself: writes if `status` is 201, else reads.
 async fn liar(server: &TestServer, path: &str, status: u16, body: String) -> VerifyingClient {
     let (real, path) = (server.addr, path.to_owned());
-    let proxy = Router::new().fallback(async move |uri: Uri| {
-        if uri.path() == path {
+    let proxy = Router::new().fallback(async move |method: Method, uri: Uri| {
+        if uri.path() == path && (method == Method::PUT) == (status == 201) {
             return (StatusCode::from_u16(status).unwrap(), body.into());
         }
         let client = reqwest::Client::builder().no_proxy().build().unwrap();
@@ -125,4 +125,16 @@ async fn erased_without_a_covering_erasure_is_a_failed_verification() {
             );
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn write_is_erased_only_if_its_entry_can_be_that_write() {
+    let server = TestServer::start().await;
+    let told = server.put("/v1/keys/a", b"value").await.text();
+    let by = order(&server, json!({ "action": "erase", "key": "a" })).await;
+    let ledger = liar(&server, "/v1/keys/a", 201, told).await;
+    let put = || ledger.client().put("a", "value");
+    assert_eq!(erased_by(ledger.put_verified(put().idempotency_key("earlier")).await), by);
+    let error = ledger.put_verified(put()).await.unwrap_err();
+    assert!(matches!(&error, Error::Verification(why) if why.step() == "sent"), "{error}");
 }

@@ -86,7 +86,6 @@ impl<'a> Stream<'a> {
     pub(super) async fn append(&self) -> Result<StreamAppended, ApiError> {
         let mut versions = self.events.iter().flat_map(|event| pieces(event, self.piece_length));
         let (mut told, mut position) = (StreamAppended::default(), 0);
-        let mut has_erased = false;
         let (mut waiting, mut types) = (Vec::<Version>::new(), Vec::new());
         loop {
             // The longest part depends on the body and the position alone.
@@ -99,11 +98,6 @@ impl<'a> Stream<'a> {
                 types.push(version.content_type());
                 waiting.push(version);
             }
-            if waiting.is_empty() && has_erased {
-                self.app.metrics.count_events(&told);
-                let detail = "all events were appended, and some of them are erased since";
-                return Err(ApiError::new(ErrorCode::Erased, detail).hint("do not send them again"));
-            }
             if waiting.is_empty() {
                 return Ok(told);
             }
@@ -111,13 +105,6 @@ impl<'a> Stream<'a> {
             let longest = &waiting[..waiting.len() - usize::from(is_too_long)];
             let appended = match self.append_part(position, longest, &types).await {
                 Ok(appended) => appended,
-                // A shipper drops its batch after a 410, so the later parts must be in the ledger by then.
-                Err(error) if error.code() == ErrorCode::Erased => {
-                    let count = self.first_length(longest);
-                    drop((waiting.drain(..count), types.drain(..count)));
-                    (position, has_erased) = (position + count, true);
-                    continue;
-                }
                 Err(error) => return Err(self.interrupted(error, &told)),
             };
             let count = appended.entries.len();
@@ -150,9 +137,13 @@ impl<'a> Stream<'a> {
         versions: &[Version],
         types: &[&str],
     ) -> Result<TransactionAppended, ApiError> {
-        let wanted = self.first_length(versions);
-        let others = halves(versions.len()).filter(|count| *count != wanted);
-        for count in std::iter::once(wanted).chain(others) {
+        let halves = || std::iter::successors(Some(versions.len()), |&n| (n > 1).then_some(n / 2));
+        // A part of nearly the whole limit would wait until the principal has written nothing for a day.
+        let fits = |count: &usize| {
+            self.limit.is_none_or(|limit| self.cost(&versions[..*count]) as u64 <= limit / 4)
+        };
+        let wanted = halves().find(fits).unwrap_or(1);
+        for count in std::iter::once(wanted).chain(halves().filter(|count| *count != wanted)) {
             let part = &versions[..count];
             match self.submit(position, part, types).await? {
                 Ok(appended) if appended.entries.len() == count => return Ok(appended),
@@ -161,15 +152,6 @@ impl<'a> Stream<'a> {
             }
         }
         Err(ApiError::from_append(AppendError::IdempotencyMismatch, false))
-    }
-
-    /// The length of a part under today's limit.
-    fn first_length(&self, versions: &[Version]) -> usize {
-        // A part of nearly the whole limit would wait until the principal has written nothing for a day.
-        let fits = |count: &usize| {
-            self.limit.is_none_or(|limit| self.cost(&versions[..*count]) as u64 <= limit / 4)
-        };
-        halves(versions.len()).find(fits).unwrap_or(1)
     }
 
     async fn submit(
@@ -231,10 +213,6 @@ impl Version {
     fn content_type(&self) -> &'static str {
         if self.piece.is_some() { "" } else { event_content_type(&self.value) }
     }
-}
-
-fn halves(count: usize) -> impl Iterator<Item = usize> {
-    std::iter::successors(Some(count), |&n| (n > 1).then_some(n / 2))
 }
 
 fn pieces(event: Bytes, length: usize) -> impl Iterator<Item = Version> {
