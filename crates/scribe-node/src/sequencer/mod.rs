@@ -646,7 +646,13 @@ impl Task {
         let before = self.judge_idempotency_key(unit, &before, overlay)?;
         // Another request under the key of another client says nothing.
         let mismatch = |verdict: &Verdict| {
-            matches!(verdict, Verdict::Refuse { error: AppendError::IdempotencyMismatch, .. })
+            matches!(
+                verdict,
+                Verdict::Refuse {
+                    error: AppendError::IdempotencyMismatch | AppendError::Erased,
+                    ..
+                }
+            )
         };
         Ok(before.filter(|verdict| !mismatch(verdict)))
     }

@@ -74,8 +74,10 @@ pub const KEY_STATES: [u64; 6] = [41, 63, 101, 5_301, 41_001, 41_011];
 
 /// The erasure entry that covers each put below `log/` among the first 110 entries. No index state follows it.
 pub const ERASURE: u64 = 41_020;
-/// The erasure entries from [`ERASURE`] on: name, range, action with detail and `requested`, `from`, and `below`.
-pub const ERASURES: [(&str, [&str; 2], [u8; 3], u64, u64); 6] = [
+/// Name, range, action with detail and `requested`, `from`, and `below`.
+type ErasureRow = (&'static str, [&'static str; 2], [u8; 3], u64, u64);
+/// The erasure entries from [`ERASURE`] on.
+pub const ERASURES: [ErasureRow; 6] = [
     ("a prefix", ["log/", "log0"], [1, 1, 0], 0, 110),
     ("an erasure of other keys", ["log0", "log1"], [1, 1, 0], 0, 110),
     ("an erasure of earlier versions", ["log/", "log0"], [1, 1, 0], 0, 6),

@@ -59,7 +59,7 @@ pub struct Bucket {
     pub(super) store: Arc<dyn ObjectStore>,
     prefix: Path,
     /// With `file://`: the folder, which must exist.
-    folder: Option<PathBuf>,
+    pub(super) folder: Option<PathBuf>,
     url: Arc<str>,
     stats: Arc<BucketStats>,
     /// For an encrypted archive.

@@ -1,6 +1,7 @@
 //! Carries erasures out in the archive: replaces pieces by their filtered bytes. Names and lengths stay.
 
 use std::io;
+use std::path::Path;
 
 use bytes::Bytes;
 use scribe_proof::erasure::InArchive;
@@ -10,6 +11,8 @@ use super::cursor::{Cursor, Place};
 use super::fetch::FetchError;
 use crate::store::segment::format::SealedSegment;
 use crate::world::blocking;
+use crate::world::disk::Disk as _;
+use crate::world::disk::real::RealDisk;
 
 /// Who replaces pieces.
 pub trait Eraser: Clone + Send + Sync + 'static {
@@ -70,7 +73,19 @@ pub async fn erase_segment(
         eraser.passed(length, replaced).await;
         cursor = behind;
     }
+    if let Some(folder) = bucket.folder.as_ref().map(|root| root.join(Place::folder(segment))) {
+        let removed = blocking::io(move || remove_leftovers(&folder)).await;
+        removed.map_err(|error| stopped(Place { segment, offset: 0 }, &error))?;
+    }
     Ok(outcome)
+}
+
+/// In a folder, an object is first written as `NAME#1`. A writer that is killed leaves that file, and no list shows it.
+fn remove_leftovers(folder: &Path) -> io::Result<()> {
+    for name in RealDisk.list(folder)?.iter().filter(|name| name.contains('#')) {
+        RealDisk.remove(&folder.join(name))?;
+    }
+    RealDisk.sync_dir(folder)
 }
 
 fn stopped(place: Place, reason: &dyn std::fmt::Display) -> FetchError {

@@ -299,6 +299,7 @@ impl Remote {
             name: name.clone(),
             reason: error.to_string(),
         };
+        let (part, before) = (repair.clone(), repair.have());
         let filled = self.fetch(&segment, repair, |repair, offset, bytes| {
             if offset == 0 {
                 repair.clear();
@@ -306,7 +307,12 @@ impl Remote {
             // Behind the frames there is the footer, which the repair makes itself.
             if offset < repair.wanted() { repair.append(offset, bytes) } else { Ok(()) }
         });
-        let repair = filled.await?;
+        let filled = filled.await;
+        if filled.is_err() && part.have() != before {
+            // The next attempt begins anew, and these pieces may be older than an erasure.
+            let _ = blocking::run(move || part.clear()).await;
+        }
+        let repair = filled?;
         let finished = blocking::io(move || repair.finish()).await;
         self.reads.lock().remove(&segment.number);
         match finished.map_err(|error| failed(&error))? {

@@ -90,6 +90,7 @@ impl Store {
     pub fn files_erased(&self, below: TreeSize) -> io::Result<()> {
         let inner = &*self.0;
         inner.remove_copy()?;
+        self.remove_old_parts()?;
         let _held = inner.working()?;
         let disk = inner.log.disk();
         for folder in [INCOMING_DIR, DAMAGED_DIR] {

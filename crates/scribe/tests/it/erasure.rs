@@ -94,6 +94,9 @@ async fn bytes_go_from_members_archive_and_copy_and_nothing_else_does() {
     assert!(!files_with(bucket.path(), &secrets).is_empty());
     drop(node);
 
+    // What a leader leaves that is killed during an upload.
+    std::fs::write(bucket.path().join("log/0000000001/0000000000#1"), MARKER).unwrap();
+
     // One member evicts, and one is down.
     cluster.stop_and_release(2).await;
     cluster.change(2, |options| {
@@ -229,6 +232,7 @@ async fn mark_without_an_erasure_is_damage_and_is_repaired() {
     std::fs::write(&paths[2], &good).unwrap();
     cluster.start(3).await;
     eventually("it is repaired", async || std::fs::read(&paths[0]).unwrap() == good).await;
+    eventually("it is served", async || cluster.node(1).get("carol").await.is_ok()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

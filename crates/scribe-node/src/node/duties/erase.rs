@@ -23,6 +23,7 @@ use crate::archive::fetch::FetchError;
 use crate::archive::progress::Archive;
 use crate::archive::source::Source as _;
 use crate::consensus::{Leadership, Proposal};
+use crate::node::erasing::progress::Pass;
 use crate::node::{Inner, Node};
 use crate::store::segment::format::SealedSegment;
 use crate::world::blocking;
@@ -33,6 +34,8 @@ const IDLE_PAUSE: Duration = Duration::from_millis(250);
 /// After a failure; each further pause is twice as long, up to the longest.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(15);
+/// So many segments may fail before an attempt ends: then the disk or the store is the cause.
+const FAILURES_MAX: usize = 8;
 /// Each roll costs a segment, and a ledger has at most 200,000. So only an operator's erasure has one at once.
 const ROLL_INTERVAL_MS: u64 = 60 * 60 * 1_000;
 
@@ -98,26 +101,53 @@ impl Node {
         let store = &self.inner.store;
         let (below, (from, in_index)) = (store.sealed_erasures()?, store.carried_out());
         if from < below {
-            for number in
-                self.slowly(move |node| node.inner.store.segments_to_erase(from, below)).await?
-            {
-                let began = Instant::now();
-                let (bytes, is_new) = self
-                    .slowly(move |node| node.inner.store.erase_in_segment(number, below))
-                    .await?;
-                if is_new {
-                    self.inner.erasing.stats.rewritten_bytes.fetch_add(bytes, Ordering::Relaxed);
-                }
-                self.keep_pace(began, bytes).await;
-            }
+            let pass = &self.inner.erasing.in_files;
+            let erase = |number| self.erase_on_disk(number, below);
+            self.each_segment(pass, (from, below), erase).await.map_err(io::Error::other)?;
             self.erase_in_indexes(below).await?;
             self.slowly(move |node| node.inner.store.files_erased(below)).await?;
+            *pass.lock() = Pass::default();
         }
         if in_index < below {
             self.slowly(move |node| node.inner.store.erase_in_key_index(below)).await?;
             tracing::info!(%below, "erasures are carried out on this node");
         }
         Ok(())
+    }
+
+    async fn erase_on_disk(&self, number: u32, below: TreeSize) -> Result<InArchive, String> {
+        let began = Instant::now();
+        let erased = self.slowly(move |node| node.inner.store.erase_in_segment(number, below));
+        let (bytes, is_new) = erased.await.map_err(text)?;
+        if is_new {
+            self.inner.erasing.stats.rewritten_bytes.fetch_add(bytes, Ordering::Relaxed);
+        }
+        self.keep_pace(began, bytes).await;
+        Ok(InArchive::NoArchive)
+    }
+
+    /// Erases in each segment that the pass has not finished. One that is damaged does not keep the values of the others.
+    async fn each_segment<F: Future<Output = Result<InArchive, String>>>(
+        &self,
+        pass: &Mutex<Pass>,
+        (from, below): (TreeSize, TreeSize),
+        erase: impl Fn(u32) -> F,
+    ) -> Result<InArchive, String> {
+        if pass.lock().erasures != (from, below) {
+            *pass.lock() = Pass { erasures: (from, below), ..Pass::default() };
+        }
+        let listed = self.slowly(move |node| node.inner.store.segments_to_erase(from, below));
+        let mut problems = Vec::new();
+        for number in listed.await.map_err(text)? {
+            if problems.len() < FAILURES_MAX && !pass.lock().finished.contains_key(&number) {
+                match erase(number).await {
+                    Ok(outcome) => drop(pass.lock().finished.insert(number, outcome)),
+                    Err(problem) => problems.push(problem),
+                }
+            }
+        }
+        let outcome = pass.lock().finished.values().copied().max();
+        problems.into_iter().next().map_or(Ok(outcome.unwrap_or(InArchive::NoArchive)), Err)
     }
 
     /// Runs work that waits for the disk, with less priority than requests.
@@ -167,11 +197,11 @@ impl Node {
         if (archive.whole_segments.load(Ordering::Acquire) as usize) < needed {
             return archive.problem().map_or(Ok(()), Err);
         }
-        let listed = self.slowly(move |node| node.inner.store.segments_to_erase(from, below));
-        for number in listed.await.map_err(text)? {
-            let previous = sealed[number as usize].before(&sealed).cloned();
-            outcome = outcome.max(self.erase_archived(archive, previous, term).await?);
-        }
+        let erase = |number: u32| {
+            self.erase_archived(archive, sealed[number as usize].before(&sealed).cloned(), term)
+        };
+        let pass = &self.inner.erasing.in_archive;
+        outcome = outcome.max(self.each_segment(pass, (from, below), erase).await?);
         *state.lock() = Some((below, outcome));
         tracing::info!(%below, "erasures are carried out in the archive");
         Ok(())

@@ -1,5 +1,6 @@
 //! How far erasures are carried out: here, on the other members, and in the archive.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
@@ -19,8 +20,18 @@ pub(in crate::node) struct Erasing {
     pub(in crate::node) problem: Mutex<Option<String>>,
     /// While this node leads: how far it has erased in the archive, and what the store does with old objects.
     pub(in crate::node) archive: Mutex<Option<(TreeSize, InArchive)>>,
+    pub(in crate::node) in_files: Mutex<Pass>,
+    pub(in crate::node) in_archive: Mutex<Pass>,
     pub(in crate::node) archive_problem: Mutex<Option<String>>,
     pub(in crate::node) retention_problem: Mutex<Option<String>>,
+}
+
+/// The segments that a pass has finished, so that its next attempt does not read them again.
+#[derive(Debug, Default)]
+pub(in crate::node) struct Pass {
+    /// The tree sizes between which its erasures are.
+    pub(in crate::node) erasures: (TreeSize, TreeSize),
+    pub(in crate::node) finished: BTreeMap<u32, InArchive>,
 }
 
 /// Counters since the start.

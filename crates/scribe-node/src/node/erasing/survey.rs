@@ -15,6 +15,9 @@ use crate::sequencer::error::AppendError;
 use crate::store::Store;
 use crate::world::blocking;
 
+/// Puts, each with its key.
+type Versions = Vec<(Vec<u8>, LeafIndex)>;
+
 /// The values of some keys that are not erased yet.
 #[derive(Debug, Default)]
 pub(in crate::node) struct Survey {
@@ -57,13 +60,10 @@ impl Survey {
     }
 
     /// The versions must be sorted by key. Returns those that are not erased yet.
-    fn of_versions(
-        store: &Store,
-        mut versions: Vec<(Vec<u8>, LeafIndex)>,
-    ) -> io::Result<(Survey, Vec<(Vec<u8>, LeafIndex)>)> {
+    fn of_versions(store: &Store, versions: Versions) -> io::Result<(Survey, Versions)> {
         let (mut survey, size) = (Survey::default(), store.applied_size());
         let mut left = Vec::new();
-        for (key, index) in versions.drain(..) {
+        for (key, index) in versions {
             let is_current = store.latest(&key, size)?.is_some_and(|newest| newest.index == index);
             survey.below = survey.below.max(index.tree_size());
             if survey.count(store, &key, index, is_current)? {

@@ -3,7 +3,7 @@
 use scribe_proof::erasure::{Action, Erasure, Ground};
 use scribe_proof::index::LeafIndex;
 
-use super::{Erasures, State};
+use super::{Erasures, Logged, State};
 
 /// What the rules need to know beside the entry.
 #[derive(Debug, Clone, Copy)]
@@ -140,9 +140,21 @@ impl Erasures {
             && match erasure.action {
                 Action::Erase { ground, .. } => ground != Ground::Retention,
                 Action::Retain { .. } | Action::Guard { .. } => true,
-                Action::End { of } => self.holds().any(|(hold, _)| hold.index == of),
+                Action::End { of } => self.keeps_values(of),
                 _ => false,
             }
+    }
+
+    /// Whether the entry is a hold, or a rule of retention that keeps a wider rule from its keys.
+    fn keeps_values(&self, index: LeafIndex) -> bool {
+        let rules = || self.retentions().map(|(rule, _)| rule);
+        let is_within = |inner: &Logged| {
+            rules().any(|outer| {
+                outer.index != index && outer.erasure.keys.contains(&inner.erasure.keys)
+            })
+        };
+        self.holds().any(|(hold, _)| hold.index == index)
+            || rules().any(|rule| rule.index == index && is_within(rule))
     }
 
     fn judge_holds(&self, erasure: &Erasure, facts: &Facts<'_>) -> Result<(), Broken> {

@@ -184,6 +184,17 @@ fn principal_erases_only_within_a_right_and_sets_no_rule() {
 }
 
 #[test]
+fn guard_also_protects_a_rule_that_keeps_a_wider_one_away() {
+    let mut ledger = Ledger::default();
+    let outer = ledger.set(Action::Retain { age_ms: HOUR }, "logs/");
+    let inner = ledger.set(Action::Retain { age_ms: 9 * HOUR }, "logs/legal/");
+    ledger.set(Action::Guard { delay_ms: HOUR, second_author: false }, "");
+    ledger.refuses("n1", &entry(Action::End { of: inner }, ""), "needs a request");
+    ledger.set(Action::End { of: outer }, "");
+    ledger.set(Action::End { of: inner }, "");
+}
+
+#[test]
 fn hold_stops_each_erasure_that_overlaps_it() {
     let mut ledger = Ledger::default();
     let hold = ledger.set(Action::Hold { age_ms: 0 }, "people/1/");

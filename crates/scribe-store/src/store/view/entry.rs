@@ -7,7 +7,7 @@ use std::io;
 use bytes::Bytes;
 use scribe_proof::hash::{Hash, leaf_hash};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::Leaf;
+use scribe_proof::leaf::{Leaf, LeafKind};
 
 use super::cache::ENTRY_BYTES_MAX;
 use super::types::Entry;
@@ -88,9 +88,10 @@ impl View {
         Ok(self.cache_entry(self.load_uncached(index, position, slot)?))
     }
 
-    /// Caches an entry, unless it is long.
+    /// Caches an entry, unless it is long or has lost its opening: a repair may bring that back.
     pub(crate) fn cache_entry(&self, entry: Entry) -> Entry {
-        if entry.byte_length() > ENTRY_BYTES_MAX {
+        let is_system = || entry.parsed().is_ok_and(|leaf| leaf.kind == LeafKind::System);
+        if entry.byte_length() > ENTRY_BYTES_MAX || (entry.private.is_none() && !is_system()) {
             return entry;
         }
         // A copy: a slice would keep the whole frame in memory while the entry is cached.

@@ -7,7 +7,7 @@ use scribe_client::{Client, Keys};
 
 use super::Arguments;
 use crate::access::reach::keys_of;
-use crate::cli::common::search::{Condition, counted, search_of, unless_building};
+use crate::cli::common::search::{Condition, Waiting, counted, search_of};
 use crate::cli::output::{Failure, say};
 use crate::limits::PAGE_LIMIT_MAX;
 
@@ -21,12 +21,12 @@ pub(super) async fn requests(
         .map_err(|_| Failure::user("the prefix of an index is UTF-8, found other bytes"))?;
     let search = search_of(prefix, condition, None, None)?;
     let mut find = client.find(&search).all(true).limit(PAGE_LIMIT_MAX as u64);
-    let mut indexes = BTreeSet::new();
+    let (mut indexes, mut waiting) = (BTreeSet::new(), Waiting::default());
     let unreadable = loop {
         let page = match find.send().await {
             Ok(page) => page,
             Err(error) => {
-                unless_building(client, &search, error).await?;
+                waiting.unless_building(client, &search, error).await?;
                 continue;
             }
         };
