@@ -163,9 +163,9 @@ impl Store {
         }
     }
 
-    /// An encrypted piece has a head, and a tag for each chunk.
+    /// An encrypted piece has a head of 84 bytes, and a tag for each chunk.
     fn plain_length(&self, length: usize) -> usize {
-        let chunks = length.saturating_sub(60);
+        let chunks = length.saturating_sub(84);
         if self.is_encrypted {
             chunks.saturating_sub(16 * (chunks / (16 * 1_024 + 16) + 1))
         } else {
