@@ -121,6 +121,7 @@ async fn evicted_values_are_erased_and_a_missing_key_loses_nothing() {
     assert_eq!(checked(&own).await.unwrap().gone, 1);
     assert_eq!(read(&ledger.node, neighbour).await.unwrap(), NEIGHBOUR);
 
+    ledger.node.shutdown().await;
     let before = pieces(&own).await;
     for keys in [&[][..], &[2]] {
         ledger.options.archive = with(keys);
