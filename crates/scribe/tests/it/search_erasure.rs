@@ -124,10 +124,10 @@ async fn old_root_hash_confirms_a_guess_only_with_the_salt() {
     add_index(node).await;
     let mut indexes = Vec::new();
     for user in [3, 197, 5, 8] {
-        indexes.push(ledger.put("e/stream", &event(user, 1)).await.first.get());
+        indexes.push(ledger.put("e/stream", &event(user, 1)).await.index.get());
     }
     let (_, old) = node.search_answer(&of_user(3), None, None, node.applied_size()).await.unwrap();
-    let (rule, [(_, old_root)]) = (old.state.rule, old.state.runs[..]) else { panic!() };
+    let (rule, old_root) = (old.state.rule, old.state.runs[0].1);
     let secret = node.entry(LeafIndex::new(indexes.remove(1))).unwrap().unwrap();
     let (salt, leaf_ms) =
         (secret.private.as_ref().unwrap().salt, secret.parsed().unwrap().timestamp_ms);
@@ -168,7 +168,7 @@ async fn erasure_between_two_pages_is_counted() {
     let node = &ledger.node;
     add_index(node).await;
     append_all(node, (0..1_000).map(|_| put("e/stream", &event(1, 1)))).await;
-    let late = ledger.put("e/stream", &event(1, 2)).await.first.get();
+    let late = ledger.put("e/stream", &event(1, 2)).await.index.get();
     let (size, mut paging) =
         (ledger.put("e/stream", &event(1, 3)).await.tree_size, Paging::default());
     paging.all = true;
@@ -201,7 +201,7 @@ async fn match_that_is_erased_after_its_state_has_the_receipt_of_its_erasure() {
         let (request, search) = (EvidenceRequest::new(all_of(1), written.tree_size), of_user(1));
         let erasing = async {
             node.search_answer(&search, None, None, written.tree_size).await.unwrap();
-            erase(node, "e/", &[written.first.get()]).await
+            erase(node, "e/", &[written.index.get()]).await
         };
         let (part, erasure) = tokio::join!(node.evidence(&request), erasing);
         let (mut verifier, mut shown) = (Verifier::new(policy(node)), None);
