@@ -42,7 +42,7 @@ fn system(subtype: u16, body: &[u8]) -> Vec<u8> {
     Leaf { kind: LeafKind::System, subtype, body, timestamp_ms: 5, ..Leaf::PUT }.encode().unwrap()
 }
 
-/// Leaves of a later version, kind and subtype; a later state, a later change of access, an erasure, later entries of indexes.
+/// Leaves of a later version, kind and subtype; a later state, a later change of access, a later erasure, later entries of indexes.
 fn later_leaves() -> Vec<Vec<u8>> {
     let changed = |mut leaf: Vec<u8>, at: usize, byte: u8| {
         leaf[at] = byte;
@@ -55,7 +55,7 @@ fn later_leaves() -> Vec<Vec<u8>> {
         changed(system(1, b""), 3, 200),
         system(4, &[2; 41]),
         system(7, br#"{"version":2}"#),
-        system(5, b""),
+        system(5, &[2; 41]),
         system(8, &[2; 41]),
         system(9, &[2; 41]),
     ]
