@@ -107,12 +107,25 @@ def measure_person(node: Node, home: str, options: argparse.Namespace) -> None:
         values = json.loads(process.communicate()[0].splitlines()[0])["values"]
     assert (process.returncode, values) == (0, batches // GROUPS), (process.returncode, values)
     assert not get(node, f"/v1/find?prefix={STREAM}&field={FIELD}&all=true&value={PERSON}")["entries"]
-    on_disk, archived = (metric(node, f"scribe_erasure_{name}_bytes_total") / MIB for name in ("rewritten", "archive_rewritten"))
-    print(f"{values:,} events erased: done after {times[0]:.1f} s; rewritten: {on_disk:,.0f} MiB on disk, {archived:,.0f} MiB in the archive")
-    print(f"disk: {disks[0]:,.0f} MiB before, peak {max(disks):,.0f} MiB; heap: {heaps[0]:.0f} MiB before, peak {max(heaps):.0f} MiB")
+    on_disk, archived = (
+        metric(node, f"scribe_erasure_{name}_bytes_total") / MIB for name in ("rewritten", "archive_rewritten")
+    )
+    print(
+        f"{values:,} events erased: done after {times[0]:.1f} s; "
+        f"rewritten: {on_disk:,.0f} MiB on disk, {archived:,.0f} MiB in the archive"
+    )
+    print(
+        f"disk: {disks[0]:,.0f} MiB before, peak {max(disks):,.0f} MiB; "
+        f"heap: {heaps[0]:.0f} MiB before, peak {max(heaps):.0f} MiB"
+    )
     usual, during = statistics.median(before), statistics.median(meanwhile)
-    print(f"p99 of {options.rate:,} writes/s, median of turns of 2 s: {usual:.2f} ms before, {during:.2f} ms meanwhile, {during / usual:.2f} times")
-    print(f"the worst turn: {max(before):.2f} ms of {len(before)} before, {max(meanwhile):.2f} ms of {len(meanwhile)} meanwhile")
+    print(
+        f"p99 of {options.rate:,} writes/s, median of turns of 2 s: "
+        f"{usual:.2f} ms before, {during:.2f} ms meanwhile, {during / usual:.2f} times"
+    )
+    print(
+        f"the worst turn: {max(before):.2f} ms of {len(before)} before, {max(meanwhile):.2f} ms of {len(meanwhile)} meanwhile"
+    )
 
 
 def write_and_erase(node: Node, count: int, erases: bool) -> None:
@@ -120,7 +133,9 @@ def write_and_erase(node: Node, count: int, erases: bool) -> None:
     for first in range(0, count, INDEXES_MAX):
         lines = "".join(f'{{"key":"people/{2 * first + line}","value":"x"}}\n' for line in range(2 * INDEXES_MAX))
         headers = {"Content-Type": "application/x-ndjson"}
-        with urllib.request.urlopen(urllib.request.Request(f"http://{node.address}/v1/entries", lines.encode(), headers)) as told:
+        with urllib.request.urlopen(
+            urllib.request.Request(f"http://{node.address}/v1/entries", lines.encode(), headers)
+        ) as told:
             indexes = [json.loads(line)["index"] for line in told.readlines()[:-1:2]]
         if erases:
             order = json.dumps({"action": "erase", "prefix": "people/", "indexes": indexes, "tombstones": False}).encode()
@@ -147,7 +162,10 @@ def measure_table(binary: str, home: str, count: int, rounds: int) -> None:
     with started(binary, homes[0]) as plain, started(binary, homes[1]) as erased:
         for node in (plain, erased):
             write_and_erase(node, count, node is erased)
-    print(f"a start, up to the first value: {measure_start(binary, homes[1])} with {count:,} erasures, {measure_start(binary, homes[0])} without")
+    print(
+        f"a start, up to the first value: {measure_start(binary, homes[1])} with {count:,} erasures, "
+        f"{measure_start(binary, homes[0])} without"
+    )
     with started(binary, homes[0]) as plain, started(binary, homes[1]) as erased:
         for operation in ("get", "put"):
             ratios = []
@@ -163,7 +181,9 @@ def measure_table(binary: str, home: str, count: int, rounds: int) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("scribe", type=os.path.abspath, help="a release build")
-    parser.add_argument("--events", type=int, default=10_000_000, help="each takes about 900 bytes of disk; 0 leaves this part out")
+    parser.add_argument(
+        "--events", type=int, default=10_000_000, help="each takes about 900 bytes of disk; 0 leaves this part out"
+    )
     parser.add_argument("--keep", default="1GiB", help="the node's `archive_keep`")
     parser.add_argument("--rate", type=int, default=2_000, help="writes per second beside the erasure")
     parser.add_argument("--erasures", type=int, default=100_000, help="a multiple of 1,000; 0 leaves this part out")
