@@ -5,11 +5,11 @@ use scribe_proof::leaf::SystemKind;
 use scribe_proof::tree::Frontier;
 use scribe_proof::{Hash, Leaf, LeafIndex, Receipt, TreeSize, leaf_hash};
 
+use super::announced::Announced;
 use super::erasures::Later;
 use super::missing::{Lost, MissingValues};
 use crate::ledger::erasures::Erasures;
 use crate::ledger::opening::ImportedEntry;
-use crate::observers::audit::Announced;
 
 /// Checks entries in order: each leaf, each commitment, and the tree over all.
 #[derive(Debug, Default)]

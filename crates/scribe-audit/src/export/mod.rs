@@ -1,5 +1,6 @@
 //! The two export formats, for their writers and all their readers. `docs/format-export.md` describes them.
 
+pub(crate) mod announced;
 pub mod checked;
 pub mod erasures;
 #[cfg(feature = "fuzzing")]

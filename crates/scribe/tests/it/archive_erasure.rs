@@ -219,7 +219,7 @@ async fn restore_to_a_point_brings_no_erased_value_back() {
         let old_keys = NodeOptions { key_dir: home.path().join("old"), ..new.clone() };
         copy_dir(&erased.ledger.options.key_dir, &old_keys.key_dir);
         let refused = Node::start(old_keys).await.unwrap_err().to_string();
-        assert!(refused.contains("serves no value"), "{refused}");
+        assert!(refused.contains("was signed with these keys"), "{refused}");
 
         new_keys(&new).unwrap();
         assert_eq!(erased.expect_gone(&new).await, Ground::Again);

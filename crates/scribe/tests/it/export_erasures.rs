@@ -160,7 +160,11 @@ async fn old_export_loses_the_values_by_erase_again() {
     run(home, 0, &["erasure", "list", "--out", "erasures", "--server", &url]);
 
     let copy = home_with(&lines(&home.join("export")));
-    import(copy.path(), 0, &[]);
+    let mut importing =
+        crate::processes::command(copy.path(), &[&["import", "export"], &INTO[..]].concat());
+    importing.env("SCRIBE_ORIGIN", node.ledger().origin);
+    let (code, _, said) = tokio::task::block_in_place(|| crate::processes::outcome(&mut importing));
+    assert_eq!(code, 0, "{said}");
     assert!(!with_secret(&copy.path().join("data")).is_empty());
     let old = start_again(&options(copy.path())).await;
     let server = TestServer::over(&old).await;

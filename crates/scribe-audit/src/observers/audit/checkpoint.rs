@@ -3,16 +3,13 @@
 //! A signature by a key of the user's policy, or by a key that the ledger announces in its entries, must be valid.
 //! A signature by an unknown key is reported and proves nothing.
 
-use std::collections::BTreeMap;
-
 use scribe_proof::key::{KeyType, VerifierKey};
-use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
 use scribe_proof::policy::Policy;
 use scribe_proof::{SignedCheckpoint, cosignature};
 use serde::Serialize;
 
 use super::Finding;
-use crate::ledger::system::parse_node_key;
+use crate::export::announced::Announced;
 
 /// Who signed a checkpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -25,56 +22,6 @@ pub struct Signatures {
     pub by_announced: Vec<String>,
     /// Unknown keys: their signatures were not checked.
     pub by_unknown: Vec<String>,
-}
-
-/// Keys that the ledger announces in its entries; those of nodes by node id.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Announced {
-    ledger: Vec<[u8; 32]>,
-    nodes: BTreeMap<u64, Vec<[u8; 32]>>,
-}
-
-impl Announced {
-    /// Keeps the key of a system entry, if the entry announces one.
-    pub(crate) fn take(&mut self, leaf: &Leaf<'_>) {
-        if leaf.kind != LeafKind::System {
-            return;
-        }
-        if leaf.subtype == SystemKind::NodeKey as u16 {
-            if let Some((node_id, key)) = parse_node_key(leaf.body) {
-                self.nodes.entry(node_id).or_default().push(key);
-            }
-        } else if leaf.subtype == SystemKind::LedgerKey as u16
-            && let [key_type, key @ ..] = leaf.body
-            && *key_type == KeyType::Ed25519 as u8
-            && let Ok(key) = key.try_into()
-        {
-            self.ledger.push(key);
-        }
-    }
-
-    pub(crate) fn append(&mut self, later: Announced) {
-        self.ledger.extend(later.ledger);
-        for (node_id, keys) in later.nodes {
-            self.nodes.entry(node_id).or_default().extend(keys);
-        }
-    }
-
-    /// Whether one of the ledger's own keys has signed a checkpoint.
-    pub(crate) fn has_signed(&self, signed: &SignedCheckpoint) -> bool {
-        let origin = &signed.checkpoint().origin;
-        let keys = self.ledger.iter().map(|key| VerifierKey::new(origin, KeyType::Ed25519, key));
-        keys.flatten().any(|key| signed.verify(&key).is_ok())
-    }
-
-    fn keys(&self, origin: &str) -> Vec<VerifierKey> {
-        let ledger = self.ledger.iter().map(|key| VerifierKey::new(origin, KeyType::Ed25519, key));
-        let nodes = self.nodes.iter().flat_map(|(node_id, keys)| {
-            let name = format!("{origin}/node/{node_id}");
-            keys.iter().map(move |key| VerifierKey::new(&name, KeyType::Cosignature, key))
-        });
-        ledger.chain(nodes).filter_map(Result::ok).collect()
-    }
 }
 
 /// Fails if the checkpoint does not satisfy the user's policy, or a key of the policy has an invalid signature.

@@ -3,7 +3,7 @@
 use scribe_proof::leaf::{Leaf, LeafKind};
 
 use super::authors::Authors;
-use super::checkpoint::Announced;
+use crate::export::announced::Announced;
 use crate::ledger::batch::Opening;
 use crate::ledger::opening::Opened;
 use crate::observers::later::unknown_body;

@@ -43,7 +43,6 @@ use scribe_proof::policy::Policy;
 use scribe_proof::{Hash, SignedCheckpoint, TreeSize};
 use serde::Serialize;
 
-pub(crate) use self::checkpoint::Announced;
 pub use self::checkpoint::Signatures;
 use super::later::NeedsNewerVersion;
 use crate::world::disk::{PAGE_LENGTH, is_unreadable};

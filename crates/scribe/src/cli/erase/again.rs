@@ -75,7 +75,7 @@ fn read(line: &Line, origin: &str) -> Result<Listed, String> {
             let found = signed.map_err(|error| error.to_string())?.checkpoint().origin.clone();
             if found != origin {
                 return Err(format!(
-                    "the erasure is of the ledger {found:?}, and this is {origin:?}"
+                    "the erasure is of the ledger {found:?}, and this is {origin:?}; import a copy with SCRIBE_ORIGIN set to the first name"
                 ));
             }
             (receipt.leaf, receipt.index)

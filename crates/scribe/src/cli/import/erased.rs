@@ -4,9 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{PoisonError, RwLock};
 
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
-use scribe_proof::{Leaf, LeafIndex, LeafKind, Receipt, TreeSize};
+use scribe_proof::{Leaf, LeafIndex, LeafKind, TreeSize};
 
-use super::lines::{ExportLine, parse_export};
 use crate::ledger::erasures::Erasures;
 
 /// What the first reading has found. It is the file's word: the checks of the whole file come on top.
@@ -18,27 +17,10 @@ pub(super) struct Erased {
 }
 
 impl Erased {
-    /// Takes the next line of the first reading.
-    pub(super) fn find_in(&self, line: &[u8]) {
-        // Most lines have a value, and need not be parsed.
-        if str::from_utf8(line).is_ok_and(|line| line.contains(r#""salt_base64":""#)) {
-            return;
-        }
-        let mut erasures = self.erasures.write().unwrap_or_else(PoisonError::into_inner);
-        let mut fold = |index: LeafIndex, leaf: &[u8]| {
-            if let Ok(leaf) = Leaf::parse(leaf) {
-                erasures.fold(index, &leaf);
-            }
-        };
-        match parse_export(line) {
-            Ok(ExportLine::Entry(line)) => {
-                line.entry().iter().for_each(|entry| fold(LeafIndex::new(line.index), &entry.leaf));
-            }
-            Ok(ExportLine::End(end)) => {
-                let receipts = end.later_erasures.iter().flat_map(|text| Receipt::parse(text));
-                receipts.for_each(|receipt| fold(receipt.index, &receipt.leaf));
-            }
-            _ => {}
+    /// Takes the next leaf of the first reading.
+    pub(super) fn fold(&self, index: LeafIndex, leaf: &[u8]) {
+        if let Ok(leaf) = Leaf::parse(leaf) {
+            self.erasures.write().unwrap_or_else(PoisonError::into_inner).fold(index, &leaf);
         }
     }
 

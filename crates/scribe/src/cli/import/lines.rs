@@ -6,7 +6,7 @@ use scribe_audit::export::lines::{End, Header, Line};
 use scribe_client::wire::bulk::Pairs;
 use scribe_client::wire::{BulkLine, Text, json};
 use scribe_convert::input::{ENCODING_HINT, without_mark};
-use scribe_proof::Metadata;
+use scribe_proof::{LeafIndex, Metadata, Receipt};
 
 use super::erased::Erased;
 use super::{Arguments, LineFormat, Reading};
@@ -48,7 +48,7 @@ impl LineReader {
     /// Takes the next line of a first reading.
     pub(super) fn find_erasures(&self, line: &[u8]) {
         if self.format == LineFormat::Export {
-            self.erased.find_in(line);
+            find_erasures(line, &self.erased);
         }
     }
 
@@ -179,6 +179,26 @@ pub(super) fn parse_export(line: &[u8]) -> Result<ExportLine, String> {
     match json::from_slice::<End>(line) {
         Ok(end) => Ok(ExportLine::End(end)),
         Err(_) => Err(format!("a line of an export is one JSON object: {error}")),
+    }
+}
+
+/// Takes the next line of an export's first reading.
+fn find_erasures(line: &[u8], erased: &Erased) {
+    // Most lines have a value, and need not be parsed.
+    if str::from_utf8(line).is_ok_and(|line| line.contains(r#""salt_base64":""#)) {
+        return;
+    }
+    match parse_export(line) {
+        Ok(ExportLine::Entry(line)) => {
+            line.entry()
+                .iter()
+                .for_each(|entry| erased.fold(LeafIndex::new(line.index), &entry.leaf));
+        }
+        Ok(ExportLine::End(end)) => {
+            let receipts = end.later_erasures.iter().flat_map(|text| Receipt::parse(text));
+            receipts.for_each(|receipt| erased.fold(receipt.index, &receipt.leaf));
+        }
+        _ => {}
     }
 }
 

@@ -9,11 +9,11 @@ use scribe_proof::tree::{LEVEL_MAX, TreeBuilder, level_length, root_at};
 
 use super::derived::TreeReader;
 use super::segment::{Head, Job, Shared};
+use crate::export::announced::Announced;
 use crate::ledger::archive::ArchiveFacts;
 use crate::ledger::erasures::Erasures;
 use crate::ledger::level::FormatLevel;
 use crate::observers::audit::authors::Authors;
-use crate::observers::audit::checkpoint::Announced;
 use crate::observers::audit::indexes::Declared;
 use crate::observers::audit::lineage::{Gathered, Lineage};
 use crate::observers::audit::{AuditError, Expected, Finding};

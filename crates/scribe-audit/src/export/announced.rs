@@ -1,0 +1,59 @@
+//! The keys that a ledger announces in its entries.
+
+use std::collections::BTreeMap;
+
+use scribe_proof::SignedCheckpoint;
+use scribe_proof::key::{KeyType, VerifierKey};
+use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
+
+use crate::ledger::system::parse_node_key;
+
+/// Keys that the ledger announces in its entries; those of nodes by node id.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Announced {
+    ledger: Vec<[u8; 32]>,
+    nodes: BTreeMap<u64, Vec<[u8; 32]>>,
+}
+
+impl Announced {
+    /// Keeps the key of a system entry, if the entry announces one.
+    pub(crate) fn take(&mut self, leaf: &Leaf<'_>) {
+        if leaf.kind != LeafKind::System {
+            return;
+        }
+        if leaf.subtype == SystemKind::NodeKey as u16 {
+            if let Some((node_id, key)) = parse_node_key(leaf.body) {
+                self.nodes.entry(node_id).or_default().push(key);
+            }
+        } else if leaf.subtype == SystemKind::LedgerKey as u16
+            && let [key_type, key @ ..] = leaf.body
+            && *key_type == KeyType::Ed25519 as u8
+            && let Ok(key) = key.try_into()
+        {
+            self.ledger.push(key);
+        }
+    }
+
+    pub(crate) fn append(&mut self, later: Announced) {
+        self.ledger.extend(later.ledger);
+        for (node_id, keys) in later.nodes {
+            self.nodes.entry(node_id).or_default().extend(keys);
+        }
+    }
+
+    /// Whether one of the ledger's own keys has signed a checkpoint.
+    pub(crate) fn has_signed(&self, signed: &SignedCheckpoint) -> bool {
+        let origin = &signed.checkpoint().origin;
+        let keys = self.ledger.iter().map(|key| VerifierKey::new(origin, KeyType::Ed25519, key));
+        keys.flatten().any(|key| signed.verify(&key).is_ok())
+    }
+
+    pub(crate) fn keys(&self, origin: &str) -> Vec<VerifierKey> {
+        let ledger = self.ledger.iter().map(|key| VerifierKey::new(origin, KeyType::Ed25519, key));
+        let nodes = self.nodes.iter().flat_map(|(node_id, keys)| {
+            let name = format!("{origin}/node/{node_id}");
+            keys.iter().map(move |key| VerifierKey::new(&name, KeyType::Cosignature, key))
+        });
+        ledger.chain(nodes).filter_map(Result::ok).collect()
+    }
+}
