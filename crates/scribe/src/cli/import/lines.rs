@@ -183,7 +183,7 @@ pub(super) fn parse_export(line: &[u8]) -> Result<ExportLine, String> {
 }
 
 /// Takes the next line of an export's first reading.
-fn find_erasures(line: &[u8], erased: &Erased) {
+pub(super) fn find_erasures(line: &[u8], erased: &Erased) {
     // Most lines have a value, and need not be parsed.
     if str::from_utf8(line).is_ok_and(|line| line.contains(r#""salt_base64":""#)) {
         return;

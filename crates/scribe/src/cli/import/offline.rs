@@ -176,7 +176,7 @@ fn find_erasures(path: &Path) -> Result<Erased, Failure> {
         bar.set_message("looking for erasures");
         // The second reading reports what is wrong with the file.
         while read_line(&mut input, &mut line, number).unwrap_or(false) {
-            erased.find_in(&line);
+            super::lines::find_erasures(&line, &erased);
             number += 1;
         }
         bar.finish_and_clear();
