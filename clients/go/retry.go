@@ -80,7 +80,7 @@ func (p *problem) failure() *failure {
 		found.effect = effectNone
 	}
 	switch p.Code {
-	case "condition_failed", "idempotency_mismatch":
+	case "condition_failed", "erased", "idempotency_mismatch":
 		found.forGood = true
 	case "disk_full":
 		found.effect, found.endsUpload = effectNone, true

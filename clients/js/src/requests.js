@@ -17,7 +17,7 @@ export function judge({ status, code, fromNode }) {
     retryable: [408, 429, 502, 503, 504].includes(status),
     elsewhere: [502, 503, 504].includes(status) && code !== 'not_published' && code !== 'overloaded',
     // No attempt under this idempotency key will be appended, not even one that is still on its way.
-    forGood: code === 'condition_failed' || code === 'idempotency_mismatch',
+    forGood: code === 'condition_failed' || code === 'erased' || code === 'idempotency_mismatch',
     effect: code === 'not_published' ? 'appended' : harmless ? 'none' : 'unknown',
     endsUpload: ENDS_UPLOAD.includes(code),
   };

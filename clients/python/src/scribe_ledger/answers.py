@@ -30,7 +30,7 @@ _CODES = frozenset(
 )
 _ELSEWHERE = {"not_applied", "not_leader", "unavailable", "unknown_outcome"}
 _RETRYABLE = _ELSEWHERE | {"not_published", "overloaded", "rate_limited", "request_timeout"}
-_FOR_GOOD = {"condition_failed", "idempotency_mismatch"}
+_FOR_GOOD = {"condition_failed", "erased", "idempotency_mismatch"}
 _ENDS_UPLOAD = {
     *("disk_full", "internal", "malformed_line", "not_leader"),
     *("rate_limited", "unauthorized", "unavailable", "unknown_outcome"),

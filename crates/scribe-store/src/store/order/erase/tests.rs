@@ -190,7 +190,7 @@ fn erasure_reads_only_its_leaves_and_writes_only_its_runs() {
     assert_eq!(is_same, [false, true, true]);
     assert_eq!(events.left_on(&disk), BTreeSet::new());
 
-    let sorter = open(&disk.crash(0));
+    let sorter = open(&disk.kill());
     assert!(Superseded::is(&events.sorted(&sorter, 41_000).unwrap_err()));
     assert_eq!(sorter.kept_from().get(), 41_001);
     assert_eq!(events.sorted(&sorter, 41_001).unwrap(), events.roots(41_001));
