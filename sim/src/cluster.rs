@@ -326,18 +326,22 @@ impl Cluster {
         self.restarts.clear();
     }
 
-    /// FNV-1a over all files of a machine, to compare two runs of a seed.
-    pub fn disk_digest(&self, id: u64) -> u64 {
+    /// FNV-1a of each file of a machine, to compare two runs of a seed.
+    pub fn file_digests(&self, id: u64) -> Vec<(String, u64)> {
         let machine = self.machine(id);
         let disk = machine.disk.lock().clone();
-        let mut hash = 0xcbf2_9ce4_8422_2325_u64;
-        for path in disk.files() {
-            let name = path.strip_prefix(&machine.options().data_dir).unwrap_or(&path);
-            let name = name.to_string_lossy().into_owned().into_bytes();
-            for byte in name.into_iter().chain(disk.bytes(&path).unwrap_or_default()) {
-                hash = (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
+        let home = machine.options().data_dir.to_string_lossy().into_owned();
+        let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
+        let digest = |path: std::path::PathBuf| {
+            let name = path.strip_prefix(&home).unwrap_or(&path);
+            let mut bytes = disk.bytes(&path).unwrap_or_default();
+            // Each run has another directory, and the mark of a damaged log names it.
+            while let Some(at) = memchr::memmem::find(&bytes, home.as_bytes()) {
+                bytes.drain(at..at + home.len());
             }
-        }
-        hash
+            let hash = bytes.into_iter().fold(0xcbf2_9ce4_8422_2325, mix);
+            (name.to_string_lossy().into_owned(), hash)
+        };
+        disk.files().into_iter().map(digest).collect()
     }
 }

@@ -457,8 +457,9 @@ impl World {
     fn report(&self, seed: u64, checked: Checked) -> Report {
         // Machines that were switched off for good, too.
         for id in self.cluster.machines.iter().map(|machine| machine.id) {
-            let digest = self.cluster.disk_digest(id);
-            self.trace.line(format_args!("disk of n{id}: {digest:016x}"));
+            for (name, digest) in self.cluster.file_digests(id) {
+                self.trace.line(format_args!("{name} of n{id}: {digest:016x}"));
+            }
         }
         let of_store = self.cluster.store.as_ref().map(|store| store.counts()).unwrap_or_default();
         let outsiders = self.clients.outsiders.as_ref();
