@@ -152,12 +152,16 @@ async fn start(
         }
         10 => {
             let plus = sasl::SCRAM_SHA_256_PLUS;
-            let offers_plus = data.split(|byte| *byte == 0).any(|name| name == plus.as_bytes());
+            let offers =
+                |wanted: &str| data.split(|byte| *byte == 0).any(|name| name == wanted.as_bytes());
             let (mechanism, binding) = match binding {
-                Some(hash) if offers_plus => (plus, ChannelBinding::tls_server_end_point(hash)),
+                Some(hash) if offers(plus) => (plus, ChannelBinding::tls_server_end_point(hash)),
                 Some(_) => (sasl::SCRAM_SHA_256, ChannelBinding::unrequested()),
                 None => (sasl::SCRAM_SHA_256, ChannelBinding::unsupported()),
             };
+            if !offers(mechanism) {
+                return Err(unsupported("a login by SASL other than SCRAM"));
+            }
             if mechanism != plus {
                 unbound()?;
             }
@@ -167,10 +171,7 @@ async fn start(
         _ => {}
     }
     if code != 0 {
-        return Err(Error::input(format!(
-            "the database asks for login method {code}, which is not supported"
-        ))
-        .hint("pg_hba.conf may say scram-sha-256, md5, password, cert, peer or trust"));
+        return Err(unsupported(&format!("login method {code}")));
     }
     loop {
         match Body::next(wire).await? {
@@ -179,6 +180,11 @@ async fn start(
             (_, mut body) => body.skip().await?,
         }
     }
+}
+
+fn unsupported(method: &str) -> Error {
+    Error::input(format!("the database asks for {method}, which is not supported"))
+        .hint("pg_hba.conf may say scram-sha-256, md5, password, cert, peer or trust")
 }
 
 /// The login succeeds only if the server proves that it knows the password, too.
@@ -203,5 +209,20 @@ async fn request(wire: &mut Wire) -> Result<(u32, Vec<u8>)> {
             (b'N', mut body) => body.skip().await?,
             _ => return Err(Error::input("no PostgreSQL listens at this address")),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_server_that_offers_only_oauth_is_refused() {
+        let address = Address::parse("host=127.0.0.1 user=u sslmode=disable", &|_| None).unwrap();
+        let (client, mut server) = tokio::io::duplex(1_024);
+        server.write_all(b"R\0\0\0\x15\0\0\0\x0aOAUTHBEARER\0\0").await.unwrap();
+        let mut wire: Wire = BufReader::new(Box::new(client));
+        let error = start(&mut wire, &address, &address.hosts[0], false, None).await.unwrap_err();
+        assert!(error.message.contains("not supported"), "{error}");
     }
 }
