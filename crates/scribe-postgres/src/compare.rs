@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use scribe_client::wire::At;
 use scribe_client::{Client, ErrorCode, VerifyingClient};
+use scribe_proof::Question;
 use scribe_proof::readable::show_key;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
@@ -13,13 +14,13 @@ use crate::database::address::Address;
 use crate::database::connection::Connection;
 use crate::database::server;
 use crate::database::snapshot::Snapshot;
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::ledger::{self, Erased, Value, parse, unless_erased};
 use crate::name::Name;
 use crate::pairs::{Pair, Pairs, Source};
 use crate::position::{COMPARED, Compared, FINDINGS, Finding, POSITION, Position, REPAIR, SCHEMA};
 use crate::progress::{Progress, Say, counted};
-use crate::proved::Cut;
+use crate::proved::{Asker, Cut};
 use crate::schema::{Schema, Table};
 
 const POLL: Duration = Duration::from_millis(40);
@@ -34,7 +35,7 @@ const FINDINGS_SHOWN_MAX: u64 = 1_000;
 pub struct CompareOptions {
     /// Let the follower append the rows that differ, and compare again.
     pub repair: bool,
-    /// How long to wait for a follower that does not run, or for tables that are locked.
+    /// How long to wait for a follower that does not run, a node that is unavailable, or tables that are locked.
     pub patience: Duration,
     /// How many differences to name, and how many findings.
     pub limit: u64,
@@ -117,8 +118,7 @@ pub async fn compare(
         if !options.repair || folders.is_empty() {
             return Ok((first, None));
         }
-        let request = put(verifying.client(), &name.key(REPAIR), &folders).await?;
-        comparison.wait("to repair", |position| position.repaired >= request).await?;
+        comparison.repair(&folders).await?;
         say(&format!(
             "the follower has repaired {}; comparing again",
             counted(folders.len() as u64, "table")
@@ -138,7 +138,25 @@ async fn put(client: &Client, key: &str, value: &impl Serialize) -> Result<u64> 
     Ok(client.put(key, value).content_type("application/json").send().await?.index)
 }
 
-impl Comparison<'_> {
+impl<'a> Comparison<'a> {
+    fn asker(&self) -> Asker<'a> {
+        Asker { verifying: self.verifying, patience: self.options.patience, say: self.say }
+    }
+
+    /// Asks the follower to repair these tables, and waits for that.
+    async fn repair(&mut self, folders: &[String]) -> Result<()> {
+        let (client, key) = (self.verifying.client(), self.name.key(REPAIR));
+        let request = put(client, &key, &folders).await?;
+        let is_done = async |position: &Position| {
+            // An erasure may take the request before the follower has read it.
+            if position.repaired < request && ledger::written_ms(client, &key).await?.is_none() {
+                put(client, &key, &folders).await?;
+            }
+            Ok(position.repaired >= request)
+        };
+        self.wait("to repair", is_done).await.map(drop)
+    }
+
     async fn position(&self) -> Result<(Position, u64)> {
         let (client, key) = (self.verifying.client(), self.name.key(POSITION));
         let end = Instant::now() + self.options.patience;
@@ -161,11 +179,15 @@ impl Comparison<'_> {
     }
 
     /// Waits as long as a follower has the slot. Returns the leaf index of a position that satisfies `is_done`.
-    async fn wait(&mut self, why: &str, is_done: impl Fn(&Position) -> bool) -> Result<u64> {
+    async fn wait(
+        &mut self,
+        why: &str,
+        is_done: impl AsyncFn(&Position) -> Result<bool>,
+    ) -> Result<u64> {
         let (mut seen, mut said) = (Instant::now(), Instant::now());
         loop {
             let (position, index) = self.position().await?;
-            if is_done(&position) {
+            if is_done(&position).await? {
                 return Ok(index);
             }
             if server::slot(&mut self.sql, self.name)
@@ -194,8 +216,11 @@ impl Comparison<'_> {
     }
 
     /// Both sides at one LSN, and the tables to compare.
-    async fn meet(&mut self) -> Result<(Snapshot, Cut, Vec<Table>)> {
+    async fn meet(&mut self) -> Result<(Snapshot, Cut<'a>, Vec<Table>)> {
         let (client, name) = (self.verifying.client(), self.name);
+        // The node sorts now, while no snapshot keeps WAL and old rows.
+        let (asker, question) = (self.asker(), Question::latest(name.key(POSITION).as_bytes()));
+        asker.ask(async || client.answer(question.clone()).send().await).await?;
         let mut end = Instant::now() + self.options.patience;
         loop {
             let (position, low) = self.position().await?;
@@ -214,16 +239,21 @@ impl Comparison<'_> {
                 .hint("after a restore or a failover, the follower needs --start-again"));
             }
             let waiting = Instant::now();
-            let high =
-                self.wait(&format!("to reach {lsn}"), |position| position.place.lsn >= lsn).await?;
+            let has_reached = async |position: &Position| Ok(position.place.lsn >= lsn);
+            let high = self.wait(&format!("to reach {lsn}"), has_reached).await?;
             let found = async {
-                let cut = Cut::find(self.verifying, name, lsn, (low, high)).await?;
+                let cut = Cut::find(asker, name, lsn, (low, high)).await?;
                 let schema = cut.read::<Schema>(&name.key(SCHEMA), cut.after).await?;
                 Ok::<_, Error>((cut, schema.unwrap_or_default()))
             };
-            let (cut, schema) = match found.await {
+            let found = found.await;
+            // A follower that copies for an hour is no reason to give up.
+            end += waiting.elapsed().saturating_sub(REMINDER);
+            let is_taken =
+                |error: &Error| error.is_erased() || matches!(error.kind, ErrorKind::Passing);
+            let (cut, schema) = match found {
                 // The follower writes them again.
-                Err(error) if error.is_erased() && Instant::now() < end => continue,
+                Err(error) if is_taken(&error) && Instant::now() < end => continue,
                 found => found?,
             };
             let mut merged = schema.clone();
@@ -242,8 +272,6 @@ impl Comparison<'_> {
                     Err(error) => return Err(error),
                 }
             }
-            // A follower that copies for an hour is no reason to give up.
-            end += waiting.elapsed().saturating_sub(REMINDER);
             if Instant::now() > end {
                 return Err(Error::other(why).hint("try again, or with a longer --wait"));
             }
@@ -323,7 +351,7 @@ impl Comparison<'_> {
         &self,
         table: &Table,
         snapshot: &mut Snapshot,
-        cut: &Cut,
+        cut: &Cut<'_>,
         compared: &mut Compared,
     ) -> Result<()> {
         let layout = table.layout(self.name);
@@ -365,19 +393,14 @@ impl Comparison<'_> {
     }
 
     /// Shows the newest findings, the oldest of them first.
-    async fn show_findings(&self, cut: &Cut, count: u64) -> Result<()> {
+    async fn show_findings(&self, cut: &Cut<'_>, count: u64) -> Result<()> {
         let (key, count) =
             (self.name.key(FINDINGS), count.min(self.options.limit).min(FINDINGS_SHOWN_MAX));
         if count == 0 {
             return Ok(());
         }
-        let history = self
-            .verifying
-            .complete_history(&key)
-            .at(At::Size(cut.after))
-            .limit(count)
-            .send()
-            .await?;
+        let request = || self.verifying.complete_history(&key).at(At::Size(cut.after)).limit(count);
+        let history = self.asker().ask(async || request().send().await).await?;
         for version in history.into_inner().versions.iter().rev() {
             if let Some(finding) =
                 unless_erased(self.verifying.get_version_verified(&key, version.index.get()).await)?

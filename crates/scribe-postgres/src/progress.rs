@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-const INTERVAL: Duration = Duration::from_secs(5);
+pub(crate) const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Takes one line of progress or a warning.
 pub type Say<'a> = &'a dyn Fn(&str);

@@ -5,6 +5,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::time::Duration;
 
 use scribe_client::verify::question_answered;
 use scribe_client::wire::At;
@@ -12,16 +13,18 @@ use scribe_client::{VerificationError, VerifyingClient};
 use scribe_proof::answer::Version;
 use scribe_proof::erasure::Erasure;
 use scribe_proof::{
-    Answer, Checkpoint, Hash, LeafIndex, LeafKind, Prev, Question, SignedCheckpoint, TreeSize,
-    consistency,
+    Answer, Checkpoint, Hash, LeafIndex, LeafKind, Prev, Question, ReceiptError, SignedCheckpoint,
+    TreeSize, consistency,
 };
 use serde::de::DeserializeOwned;
+use tokio::time::{Instant, sleep};
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::ledger::{Erased, Value, Values, parse};
 use crate::lsn::Lsn;
 use crate::name::Name;
 use crate::position::{POSITION, Position};
+use crate::progress::{INTERVAL, Say};
 
 /// A key, and its value.
 pub(crate) type Stored = (Vec<u8>, Value);
@@ -30,9 +33,54 @@ fn wrong(what: &str) -> Error {
     Error::new(ErrorKind::Verification, format!("verification failed: {what}"))
 }
 
+/// Asks for answers, which a node can give only when it has sorted its entries by key.
+#[derive(Clone, Copy)]
+pub(crate) struct Asker<'a> {
+    pub verifying: &'a VerifyingClient,
+    /// For a node that is unavailable for another reason.
+    pub patience: Duration,
+    pub say: Say<'a>,
+}
+
+impl Asker<'_> {
+    /// Repeats a question for as long as the node sorts.
+    pub(crate) async fn ask<T>(
+        &self,
+        question: impl AsyncFn() -> Result<T, scribe_client::Error>,
+    ) -> Result<T> {
+        const PAUSE: Duration = Duration::from_millis(500);
+        let began = Instant::now();
+        let (mut seen, mut said) = (began, None::<Instant>);
+        loop {
+            let error = match question().await {
+                Ok(answer) => return Ok(answer),
+                Err(error) => error,
+            };
+            let Some(problem) = error.problem().filter(|problem| problem.status == 503) else {
+                return Err(error.into());
+            };
+            // The code is that of any node that is unavailable.
+            if problem.detail.contains("still sorting") {
+                seen = Instant::now();
+            } else if seen.elapsed() > self.patience {
+                return Err(error.into());
+            }
+            if said.is_none_or(|said| said.elapsed() >= INTERVAL) {
+                said = Some(Instant::now());
+                let seconds = began.elapsed().as_secs();
+                (self.say)(&format!(
+                    "waiting for the ledger, {seconds} s so far: {}",
+                    problem.detail
+                ));
+            }
+            sleep(PAUSE).await;
+        }
+    }
+}
+
 /// Where the ledger reaches an LSN.
-pub(crate) struct Cut {
-    verifying: VerifyingClient,
+pub(crate) struct Cut<'a> {
+    asker: Asker<'a>,
     /// The tree size before the transaction that reaches the LSN.
     before: u64,
     /// That transaction's position, and the tree size after it.
@@ -44,20 +92,23 @@ pub(crate) struct Cut {
     erasures: RefCell<HashMap<u64, Erasure>>,
 }
 
-impl Cut {
+impl<'a> Cut<'a> {
     /// The position at the leaf index `low` is before `lsn`. The one at `high` has reached it.
     pub(crate) async fn find(
-        verifying: &VerifyingClient,
+        asker: Asker<'a>,
         name: &Name,
         lsn: Lsn,
         (mut low, mut high): (u64, u64),
-    ) -> Result<Cut> {
+    ) -> Result<Cut<'a>> {
+        let verifying = asker.verifying;
         let (key, client) = (name.key(POSITION), verifying.client());
         let missing = || wrong("the node has no position where it had one");
         // The search takes the node's word. Its result is proved below.
         while low + 1 < high {
             let size = low + 1 + (high - low) / 2;
-            let found = client.get(&key).at(At::Size(size)).send().await?.ok_or_else(missing)?;
+            let found = client.get(&key).at(At::Size(size)).send().await?;
+            let found =
+                found.ok_or_else(|| Error::passing(format!("`{key}` was deleted meanwhile")))?;
             match parse::<Position>(&key, &found.bytes)?.place.lsn >= lsn {
                 true => high = found.head.index.min(size - 1),
                 false => low = size - 1,
@@ -68,7 +119,7 @@ impl Cut {
         let count = u64::from(reaching.transaction_position);
         let before = high.saturating_sub(count);
         let mut cut = Cut {
-            verifying: verifying.clone(),
+            asker,
             before,
             position,
             after: high + 1,
@@ -96,7 +147,7 @@ impl Cut {
             versions.push(Version { key, index: LeafIndex::new(index), kind });
             values.push(value);
         }
-        cut.verify(&versions, &values).await?;
+        cut.verify(&versions, &mut values).await?;
         cut.earlier = versions.into_iter().map(|version| version.key).zip(values).collect();
         Ok(cut)
     }
@@ -107,13 +158,28 @@ impl Cut {
         key: &str,
         size: u64,
     ) -> Result<Option<T>> {
-        let latest = self.verifying.latest(key, Some(size)).await?.into_inner();
-        latest.value.map(|value| parse(key, &value)).transpose()
+        let latest =
+            self.asker.ask(async || self.asker.verifying.latest(key, Some(size)).await).await?;
+        latest.into_inner().value.map(|value| parse(key, &value)).transpose()
     }
 
-    async fn verify(&self, versions: &[Version], values: &[Value]) -> Result<()> {
-        let entries = self.verifying.entries_verified(versions).await?;
+    async fn verify(&self, versions: &[Version], values: &mut [Value]) -> Result<()> {
+        let verifying = self.asker.verifying;
+        let entries = verifying.entries_verified(versions).await?;
         for ((entry, version), value) in entries.iter().zip(versions).zip(values) {
+            if let Value::Present(bytes) = value
+                && entry.kind == LeafKind::Put
+            {
+                match entry.check_value(bytes) {
+                    Ok(_) => continue,
+                    // An erasure may have come between the value and its receipt.
+                    Err(ReceiptError::Redacted) => {
+                        let again = verifying.client().entry(version.index.get());
+                        *value = Value::of(again.with_erasures().send().await?)?;
+                    }
+                    Err(_) => {}
+                }
+            }
             match value {
                 Value::Erased(erased) => {
                     let last_put = match entry.kind {
@@ -141,7 +207,7 @@ impl Cut {
 
     async fn verify_erased(&self, key: &[u8], erased: &Erased) -> Result<()> {
         if !self.erasures.borrow().contains_key(&erased.by) {
-            let erasure = self.verifying.erasure_verified(erased.by).await?.erasure;
+            let erasure = self.asker.verifying.erasure_verified(erased.by).await?.erasure;
             self.erasures.borrow_mut().insert(erased.by, erasure);
         }
         match self.erasures.borrow()[&erased.by].covers_put(key, LeafIndex::new(erased.index)) {
@@ -157,13 +223,14 @@ impl Cut {
         let found = SignedCheckpoint::parse(answer.checkpoint_note())
             .map_err(|_| wrong("a checkpoint cannot be read"))?;
         let pinned =
-            self.verifying.pinned().await.ok_or_else(|| wrong("no checkpoint is known"))?;
+            self.asker.verifying.pinned().await.ok_or_else(|| wrong("no checkpoint is known"))?;
         let mut both: [&Checkpoint; 2] = [pinned.checkpoint(), found.checkpoint()];
         both.sort_by_key(|checkpoint| checkpoint.size);
         let [old, new] = both;
         let mut proof = Vec::new();
         if old.size < new.size {
-            let hashes = self.verifying.client().consistency(old.size, new.size).await?.hashes;
+            let hashes =
+                self.asker.verifying.client().consistency(old.size, new.size).await?.hashes;
             proof.extend(hashes.into_iter().map(Hash::from));
         }
         consistency::verify(old.size, &old.root, new.size, &new.root, &proof).map_err(|source| {
@@ -190,7 +257,7 @@ impl Cut {
 
 /// The rows below one prefix, in the order of their keys. The client's own lists would hold all keys in memory.
 pub(crate) struct ProvedRows<'a> {
-    cut: &'a Cut,
+    cut: &'a Cut<'a>,
     /// The node's word. If it is false, an erased row counts as a difference.
     may_have_erasures: bool,
     /// The keys that are not yet listed.
@@ -215,13 +282,14 @@ impl ProvedRows<'_> {
     }
 
     async fn read_some(&mut self) -> Result<Vec<Stored>> {
-        let Cut { verifying, before, earlier, .. } = self.cut;
+        let Cut { asker, before, earlier, .. } = self.cut;
+        let verifying = asker.verifying;
         while self.versions.is_empty() {
             let Some(asked) = self.question.take() else {
                 return Ok(std::mem::take(&mut self.earlier).into());
             };
-            let answer =
-                verifying.client().answer(asked.clone()).at(At::Size(*before)).send().await?;
+            let request = || verifying.client().answer(asked.clone()).at(At::Size(*before));
+            let answer = asker.ask(async || request().send().await).await?;
             let answered = question_answered(&asked, &answer);
             let found = answer.verify(verifying.policy(), &answered, Some(TreeSize::new(*before)));
             self.versions = found.map_err(VerificationError::Answer)?.into_inner().versions;
@@ -241,11 +309,11 @@ impl ProvedRows<'_> {
         let keys: Vec<&[u8]> = self.versions.iter().map(|version| &version.key[..]).collect();
         let values = self.values.first(verifying.client(), &keys, Some(*before)).await?;
         // The answer has proved the other tombstones.
-        let (versions, values): (Vec<_>, Vec<_>) =
+        let (versions, mut values): (Vec<_>, Vec<_>) =
             (self.versions.drain(..values.len()).zip(values))
                 .filter(|(version, value)| version.kind == LeafKind::Put || *value != Value::Absent)
                 .unzip();
-        self.cut.verify(&versions, &values).await?;
+        self.cut.verify(&versions, &mut values).await?;
         let mut page = Vec::new();
         for (version, value) in versions.into_iter().zip(values) {
             let first = self.earlier.partition_point(|(key, _)| *key < version.key);

@@ -139,7 +139,7 @@ struct Compare {
     /// Name at most so many differences, and so many findings
     #[arg(long, value_name = "N", default_value_t = 100)]
     limit: u64,
-    /// How long to wait for a follower that does not run, or for a table that is locked
+    /// How long to wait for a follower that does not run, a node that is unavailable, or a table that is locked
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse_duration)]
     wait: Duration,
     #[command(flatten)]
