@@ -1,5 +1,6 @@
 """Real servers and followers for the tests of `scribe postgres`. Each one ends with the `ExitStack` that it was given."""
 
+import http.client
 import itertools
 import json
 import os
@@ -15,7 +16,8 @@ import urllib.error
 import urllib.parse
 import urllib.request
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing, suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -27,6 +29,8 @@ os.environ |= {"HOME": str(WORK), "PGCLIENTENCODING": "UTF8"}
 LOCK, NUMBERS = threading.Lock(), itertools.count(1)
 PORTS: set[int] = set()
 T = TypeVar("T")
+# A status and a body.
+Reply = tuple[int, bytes]
 # So that the servers are stopped, too.
 signal.signal(signal.SIGTERM, signal.default_int_handler)
 
@@ -174,6 +178,38 @@ class Ledger:
 
     def get(self, key: str) -> Any:
         return self.ask("/v1/keys/" + urllib.parse.quote(key, safe=""))
+
+    def proxy(self, stack: ExitStack, handle: Callable[[str, Callable[[], Reply]], Reply]) -> str:
+        """The URL of a proxy. `handle` gets a request's first line, and a function that asks the node."""
+        address = self.url.removeprefix("http://")
+
+        class Proxy(BaseHTTPRequestHandler):
+            def relay(self) -> None:
+                sent, headers = self.rfile.read(int(self.headers["Content-Length"] or 0)), dict[str, str]()
+
+                def ask() -> Reply:
+                    with closing(http.client.HTTPConnection(address)) as node:
+                        node.request(self.command, self.path, sent, dict(self.headers))
+                        response = node.getresponse()
+                        headers.update((name.lower(), value) for name, value in response.getheaders())
+                        return response.status, response.read()
+
+                status, body = handle(urllib.parse.unquote(self.requestline), ask)
+                self.send_response_only(status)
+                for name, value in (headers or {"content-type": "application/problem+json"}).items():
+                    if name not in ("connection", "transfer-encoding"):
+                        self.send_header(name, value)
+                # The client may have been killed.
+                with suppress(ConnectionError):
+                    self.end_headers()
+                    self.wfile.write(body)
+
+            do_GET = do_HEAD = do_POST = do_PUT = relay
+
+        proxy = stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Proxy))
+        threading.Thread(target=proxy.serve_forever).start()
+        stack.callback(proxy.shutdown)
+        return f"http://127.0.0.1:{proxy.server_port}"
 
     def size(self) -> int:
         return int(self.ask("/v1/ledger")["tree_size"])

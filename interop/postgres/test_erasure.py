@@ -2,9 +2,14 @@
 
 import json
 import os
+import signal
+import threading
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
-from rig import SCRIBE, Ledger, Shop, run
+from rig import SCRIBE, Ledger, Reply, Shop, run
+from test_failures import counter, stop_when
 
 
 def own_ledger(stack: ExitStack, shared: Shop) -> Shop:
@@ -17,6 +22,10 @@ def scribe(shop: Shop, *arguments: str) -> str:
 
 def has_value(shop: Shop, key: str) -> bool:
     return "value" in (shop.ledger.ask("/v1/keys:get", {"keys": [f"{shop.name}/{key}"]})["entries"][0]["entry"] or {})
+
+
+def erase(shop: Shop, prefix: str = "", tombstones: bool = True) -> None:
+    shop.ledger.ask("/v1/erasures", {"action": "erase", "prefix": f"{shop.name}/{prefix}", "tombstones": tombstones})
 
 
 def erased_rows(shop: Shop, *arguments: str, code: int = 0) -> int:
@@ -64,7 +73,7 @@ def test_erasure_leaves_the_follower_its_position_and_schema(stack: ExitStack, s
     shop.sql("ALTER TABLE t REPLICA IDENTITY DEFAULT")
     shop.follow("--exclude-column=t.password")
     for n, tombstones in enumerate([False, True], 1):
-        shop.ledger.ask("/v1/erasures", {"action": "erase", "prefix": f"{shop.name}/", "tombstones": tombstones})
+        erase(shop, tombstones=tombstones)
         shop.until("both are written again", lambda: has_value(shop, "schema") and has_value(shop, "position"))
         shop.sql(f"UPDATE t SET n = {n}")
         shop.same()
@@ -74,9 +83,94 @@ def test_erasure_leaves_the_follower_its_position_and_schema(stack: ExitStack, s
     shop.release()
     shop.follow()
     shop.same()
-    shop.release()
-    shop.ledger.ask("/v1/erasures", {"action": "erase", "prefix": f"{shop.name}/"})
-    assert "--exclude-column must be named again" in shop.refusal("follow")
-    shop.follow("--start-again", "--exclude-column=t.password")
-    assert erased_rows(shop, code=3) == 1
     assert "secret" not in json.dumps(shop.entries())
+
+
+def test_all_is_erased_while_no_follower_runs(stack: ExitStack, shared: Shop) -> None:
+    shop, rows = own_ledger(stack, shared), 2500
+    keys, columns = f"{shop.name}/", ", ".join(f"unused_{number} int" for number in range(60))
+    shop.ledger.token = shop.ledger.admit("test", "--read-all", "--erase", keys)
+    shop.variables["SCRIBE_TOKEN"] = shop.ledger.admit("follower", "--read", keys, "--write", keys)
+    shop.sql(f"""CREATE TABLE t (id int PRIMARY KEY, n int, password text); INSERT INTO t VALUES (1, 0, 'secret');
+        CREATE TABLE wide (id int PRIMARY KEY, {columns})""")
+    shop.setup("t", "wide")
+    shop.follow("--exclude-column=t.password")
+    shop.sql("ALTER TABLE t RENAME TO u; ALTER TABLE u RENAME password TO hash; UPDATE u SET n = 1")
+
+    def is_current() -> bool:
+        return has_value(shop, "public.t/1") and shop.row("public.t/1")["n"] == shop.sql("SELECT n FROM u")
+
+    shop.until("the change arrives", is_current)
+    for tombstones in False, True:
+        # The follower dies inside a transaction, which the slot sends again from its start.
+        assert shop.process
+        shop.process.send_signal(signal.SIGSTOP)
+        shop.sql("BEGIN;" + rows * "UPDATE u SET n = n + 1;" + "COMMIT")
+        stop_when(shop, lambda: shop.position()["done"])
+        shop.release()
+        shop.sql("UPDATE u SET n = n + 1")
+        erase(shop, tombstones=tombstones)
+        status = shop.scribe("status", code=2).stdout
+        shop.follow()
+        assert "public.u at" in status and "no position" not in status, status
+        shop.until("all changes arrive", is_current)
+    versions = [entry for entry in shop.entries("public.") if entry["kind"] == "put"]
+    assert len(versions) == 2 + 2 * (rows + 1) and {entry["key"] for entry in versions} == {keys + "public.t/1"}
+    assert "secret" not in json.dumps(shop.entries()) and not shop.entries("findings")
+
+    # It still notices what was done while it was down.
+    shop.release()
+    shop.sql(f"""UPDATE u SET n = 0; SELECT pg_replication_slot_advance('scribe_{shop.name}', pg_current_wal_flush_lsn());
+        ALTER PUBLICATION scribe_{shop.name} DROP TABLE wide""")
+    erase(shop)
+    shop.follow()
+    findings = "the changes between are missing", "taken out of the publication"
+    shop.until("it has both findings", lambda: all(finding in shop.log.read_text() for finding in findings))
+
+
+def test_a_row_is_erased_between_its_value_and_its_receipt(stack: ExitStack, shared: Shop) -> None:
+    shop = counter(own_ledger(stack, shared))
+
+    def meanwhile(request: str, ask: Callable[[], Reply]) -> Reply:
+        status, body = ask()
+        if "keys:get" in request and b"public.t/1" in body:
+            erase(shop, "public.t/", tombstones=False)
+        return status, body
+
+    shop.variables["SCRIBE_SERVER"] = shop.ledger.proxy(stack, meanwhile)
+    assert erased_rows(shop) == 1
+
+
+def test_the_position_is_erased_while_compare_waits(stack: ExitStack, shared: Shop) -> None:
+    shop = counter(own_ledger(stack, shared))
+    assert shop.process
+    shop.process.send_signal(signal.SIGSTOP)
+    with ThreadPoolExecutor() as pool:
+        compared = pool.submit(shop.scribe, "compare", "--wait=2m")
+        slots = f"SELECT FROM pg_replication_slots WHERE starts_with(slot_name, 'scribe_{shop.name}_compare')"
+        shop.until("compare has its snapshot", lambda: shop.sql(f"SELECT EXISTS ({slots})") == "t")
+        erase(shop, "position")
+        # So that the search for the position looks where the key is deleted.
+        shop.ledger.ask("/v1/transactions", {"operations": [{"delete": {"key": f"other/{n}"}} for n in range(100)]})
+        shop.process.send_signal(signal.SIGCONT)
+        compared.result()
+
+
+def test_a_request_to_repair_is_erased(stack: ExitStack, shared: Shop) -> None:
+    shop, is_erased = counter(own_ledger(stack, shared)), threading.Event()
+    shop.sql("ALTER TABLE t ALTER n TYPE int USING 7")
+
+    def unread(request: str, ask: Callable[[], Reply]) -> Reply:
+        if not request.startswith("PUT") or "/repair" not in request or is_erased.is_set():
+            return ask()
+        assert shop.process
+        shop.process.send_signal(signal.SIGSTOP)
+        reply = ask()
+        erase(shop, "repair")
+        is_erased.set()
+        shop.process.send_signal(signal.SIGCONT)
+        return reply
+
+    command = [SCRIBE, "postgres", "compare", shop.dsn, "--name", shop.name, "--repair"]
+    run(*command, code=3, env=os.environ | {"SCRIBE_SERVER": shop.ledger.proxy(stack, unread)}, timeout=60)
+    assert is_erased.is_set() and shop.row("public.t/1")["n"] == "7"

@@ -3,12 +3,13 @@
 import json
 import shutil
 import signal
+import threading
 import time
 from collections import Counter
 from collections.abc import Callable
 from contextlib import ExitStack
 
-from rig import SCRIBE, Ledger, Postgres, Shop, give_away, run
+from rig import SCRIBE, Ledger, Postgres, Reply, Shop, give_away, run, wait
 
 COUNTER = "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 0);"
 COUNT = "UPDATE t SET n = n + 1;"
@@ -37,8 +38,8 @@ def starts_again(shop: Shop, reason: str, last: str) -> None:
     assert shop.history("public.t/1", "n")[-1] == last
 
 
-def kill_when(shop: Shop, condition: Callable[[], object]) -> None:
-    """Lets the follower run in short slices, so that it cannot finish between two looks. Then starts another."""
+def stop_when(shop: Shop, condition: Callable[[], object]) -> None:
+    """Lets the follower run in short slices, so that it cannot finish between two looks."""
 
     def run_briefly() -> object:
         assert shop.process
@@ -48,6 +49,11 @@ def kill_when(shop: Shop, condition: Callable[[], object]) -> None:
         return condition()
 
     shop.until("the moment to kill comes", run_briefly)
+
+
+def kill_when(shop: Shop, condition: Callable[[], object]) -> None:
+    """Then starts another follower."""
+    stop_when(shop, condition)
     shop.kill()
     shop.follow()
 
@@ -135,6 +141,41 @@ def test_a_second_follower(stack: ExitStack, shop: Shop) -> None:
     assert "needs the follower" in shop.refusal("compare", "--wait=1s", code=2)
     shop.variables["SCRIBE_SERVER"] = Ledger(stack).url
     assert "this ledger has no position" in shop.refusal("follow")
+
+
+def test_a_follower_starts_while_the_last_one_writes(stack: ExitStack, shop: Shop) -> None:
+    counter(shop).release()
+    last, is_over = Shop(stack, shop.postgres, shop.ledger, shop.database), threading.Event()
+    last.name = shop.name
+
+    def late(_: str, ask: Callable[[], Reply]) -> Reply:
+        if not is_over.is_set():
+            is_over.set()
+            shop.sql(COUNT)
+            last.follow()
+            last.until("the change arrives", lambda: shop.row("public.t/1")["n"] == "1")
+            last.release()
+        return ask()
+
+    shop.variables["SCRIBE_SERVER"] = shop.ledger.proxy(stack, late)
+    shop.start()
+    wait("it follows or ends", lambda: shop.log.read_text().count("following ") == 2 or "error" in shop.log.read_text())
+    assert "restored" not in shop.log.read_text()
+
+
+def test_compare_waits_for_a_node_that_sorts(stack: ExitStack, shop: Shop) -> None:
+    counter(shop)
+    detail, end = "this node is still sorting its 9 entries by key: ask again later", time.monotonic() + 15
+
+    def sort(request: str, ask: Callable[[], Reply]) -> Reply:
+        if "/v1/answer" not in request or time.monotonic() > end:
+            return ask()
+        return 503, json.dumps({"type": "", "title": "", "status": 503, "code": "unavailable", "detail": detail}).encode()
+
+    shop.variables["SCRIBE_SERVER"] = shop.ledger.proxy(stack, sort)
+    assert "still sorting" in shop.scribe("compare", "--wait=5s").stderr
+    detail, end = "there is no leader", end + 3600
+    assert detail in shop.refusal("compare", "--wait=1s", code=2)
 
 
 def test_the_position_fences_a_follower(_: ExitStack, shop: Shop) -> None:

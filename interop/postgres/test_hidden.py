@@ -1,11 +1,9 @@
 """What an administrator does behind the ledger's back, and what finds it."""
 
-import http.client
-import threading
+from collections.abc import Callable
 from contextlib import ExitStack
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from rig import Shop
+from rig import Reply, Shop
 
 PAYMENTS = """CREATE TABLE payments (id int PRIMARY KEY, amount numeric);
     INSERT INTO payments SELECT n, 10 FROM generate_series(1, 5) AS n;"""
@@ -121,22 +119,9 @@ def test_compare_does_not_take_the_nodes_word(stack: ExitStack, shop: Shop) -> N
     payments(shop)
     shop.sql("ALTER TABLE payments ALTER amount TYPE numeric USING 99")
 
-    class Liar(BaseHTTPRequestHandler):
-        def relay(self) -> None:
-            node = http.client.HTTPConnection(shop.ledger.url.removeprefix("http://"))
-            node.request(self.command, self.path, self.rfile.read(int(self.headers["Content-Length"] or 0)), dict(self.headers))
-            response = node.getresponse()
-            self.send_response_only(response.status)
-            for name, value in response.getheaders():
-                if name.lower() not in ("connection", "transfer-encoding"):
-                    self.send_header(name, value)
-            self.end_headers()
-            self.wfile.write(response.read().replace(rb"\"amount\":\"10\"", rb"\"amount\":\"99\""))
+    def lie(_: str, ask: Callable[[], Reply]) -> Reply:
+        status, body = ask()
+        return status, body.replace(rb"\"amount\":\"10\"", rb"\"amount\":\"99\"")
 
-        do_GET = do_POST = do_PUT = relay
-
-    proxy = stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Liar))
-    threading.Thread(target=proxy.serve_forever).start()
-    stack.callback(proxy.shutdown)
-    shop.variables["SCRIBE_SERVER"] = f"http://127.0.0.1:{proxy.server_port}"
+    shop.variables["SCRIBE_SERVER"] = shop.ledger.proxy(stack, lie)
     assert "verification failed" in shop.refusal("compare", code=3)

@@ -83,6 +83,8 @@ impl Error {
             return matches!(self.kind, ErrorKind::Passing);
         };
         error.is_retryable()
+            // The retry of a write that arrived, and was erased before its response did.
+            || self.is_erased()
             || matches!(**error, scribe_client::Error::OutcomeUnknown { .. })
             || error.code() == Some(ErrorCode::ConditionFailed)
             || error.problem().is_some_and(|problem| problem.status >= 500)
@@ -116,5 +118,20 @@ impl From<std::io::Error> for Error {
             std::io::ErrorKind::UnexpectedEof => "the database closed the connection".to_owned(),
             _ => format!("the connection to the database broke: {error}"),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_erased_write_passes_and_a_missing_right_does_not() {
+        let refusal = |status: u16, code: &str| {
+            let problem = serde_json::json!({"type": "", "title": "", "status": status, "code": code, "detail": ""});
+            Error::from(scribe_client::Error::Server(serde_json::from_value(problem).unwrap()))
+        };
+        assert!(refusal(410, "erased").may_pass());
+        assert!(!refusal(403, "forbidden").may_pass());
     }
 }

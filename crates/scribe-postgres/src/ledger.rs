@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use crate::error::{Error, Result};
 use crate::name::Name;
 use crate::position::{FORMAT, POSITION, Position};
+use crate::spelled::{self, Spelled};
 
 pub(crate) fn parse<T: DeserializeOwned>(key: &str, value: &[u8]) -> Result<T> {
     serde_json::from_slice(value).map_err(|error| {
@@ -34,6 +35,26 @@ pub(crate) async fn position(client: &Client, name: &Name) -> Result<Option<(Pos
         }
         position => Ok(position),
     }
+}
+
+/// What is left of a position or a schema that an erasure has taken.
+pub(crate) struct Recalled<T> {
+    /// `None` if no tombstones spell it.
+    pub value: Option<T>,
+    /// The version that the next one follows; `None` if the key is deleted.
+    pub index: Option<u64>,
+}
+
+/// `None` if no erasure has taken the newest version.
+pub(crate) async fn recall<T: Spelled>(
+    client: &Client,
+    name: &Name,
+) -> Result<Option<Recalled<T>>> {
+    let Some((index, is_deleted)) = taken(client, &name.key(T::KEY)).await? else {
+        return Ok(None);
+    };
+    let value = spelled::read(client, name, index).await?;
+    Ok(Some(Recalled { value, index: (!is_deleted).then_some(index) }))
 }
 
 /// What the ledger has for a key.

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `database/` | addresses, login, the wire, pgoutput, the catalog and snapshots |
 //! | `row`, `schema`, `position` | what the ledger holds; pure |
+//! | `spelled` | position and schema in keys, where they outlast an erasure |
 //! | `ledger`, `proved`, `pairs` | reading the ledger, and merging it with a table |
 //! | `follow/` | the one writer; its module says why no change is lost or doubled |
 //! | `setup`, `compare`, `status` | the other commands |
@@ -32,6 +33,7 @@ mod proved;
 mod row;
 mod schema;
 mod setup;
+mod spelled;
 mod status;
 
 pub use compare::{CompareOptions, Line, compare};

@@ -11,10 +11,11 @@ use crate::database::server;
 use crate::error::{Error, Result};
 use crate::ledger;
 use crate::name::Name;
-use crate::position::{COMPARED, Compared, SCHEMA};
+use crate::position::{COMPARED, Compared, Position, SCHEMA};
 use crate::progress::{Say, counted, grouped};
 use crate::schema::{Schema, Table};
 use crate::setup::undo;
+use crate::spelled::Spelled;
 
 /// What the database and the ledger say about a follower. Nothing of it is proved.
 #[derive(Clone, Debug, Serialize)]
@@ -94,17 +95,27 @@ fn state(table: &Table) -> &'static str {
     }
 }
 
+async fn or_recalled<T: Spelled>(
+    stored: Option<(T, u64)>,
+    client: &Client,
+    name: &Name,
+) -> Result<Option<T>> {
+    match stored {
+        Some((value, _)) => Ok(Some(value)),
+        None => Ok(ledger::recall(client, name).await?.and_then(|recalled| recalled.value)),
+    }
+}
+
 /// Asks the database about the slot, and the ledger about the rest.
 ///
 /// # Errors
 /// One of them cannot be asked.
 pub async fn status(address: &Address, client: &Client, name: &Name) -> Result<Status> {
     let slot = server::slot(&mut Connection::open(address).await?, name).await?;
-    let place = ledger::position(client, name).await?.map(|(position, _)| position.place);
-    let schema = ledger::read::<Schema>(client, &name.key(SCHEMA))
-        .await?
-        .map(|found| found.0)
-        .unwrap_or_default();
+    let position = ledger::position(client, name).await?;
+    let place = or_recalled::<Position>(position, client, name).await?.map(|found| found.place);
+    let schema = ledger::read(client, &name.key(SCHEMA)).await?;
+    let schema = or_recalled::<Schema>(schema, client, name).await?.unwrap_or_default();
     let compared =
         ledger::read::<Compared>(client, &name.key(COMPARED)).await?.map(|found| found.0);
     let findings = place.map_or(0, |place| place.findings);

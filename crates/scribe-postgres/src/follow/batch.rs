@@ -6,11 +6,13 @@ use scribe_client::wire::{Operation, PutOperation, TRANSACTION_OPERATIONS_MAX};
 use serde::Serialize;
 
 use crate::lsn::Lsn;
+use crate::name::Name;
 use crate::position::Place;
 use crate::row::json_length;
+use crate::spelled::{self, Spelled};
 
-/// One operation is the position.
-const ENTRIES_MAX: usize = TRANSACTION_OPERATIONS_MAX - 1;
+/// Two operations are the position, and the tombstone that spells it.
+const ENTRIES_MAX: usize = TRANSACTION_OPERATIONS_MAX - 2;
 /// With its position, a request stays below 1 MiB, the default limit of nginx. Only a large row goes beyond.
 pub(super) const BYTES_MAX: usize = 960 << 10;
 
@@ -34,6 +36,12 @@ impl Entry {
         // These values have only strings as the keys of their maps.
         let value = serde_json::to_string(value).unwrap_or_default();
         Entry { key: key.into_bytes(), value: Some(value), metadata: Metadata::new() }
+    }
+
+    /// The position or the schema, after the tombstones that spell it.
+    pub(super) fn spelled<T: Spelled>(name: &Name, value: &T) -> Vec<Entry> {
+        let tombstones = spelled::keys(value, name).into_iter().map(Entry::tombstone);
+        tombstones.chain([Entry::json(name.key(T::KEY), value)]).collect()
     }
 
     /// About its bytes in a request.
@@ -160,8 +168,8 @@ mod tests {
         let expected = [
             (vec![(Lsn(10), 600), (Lsn(20), 400)], place(21, None)),
             (vec![(Lsn(30), 100)], place(31, None)),
-            (vec![(Lsn(40), 1_023)], place(40, Some(1_023))),
-            (vec![(Lsn(40), 477)], place(41, None)),
+            (vec![(Lsn(40), 1_022)], place(40, Some(1_022))),
+            (vec![(Lsn(40), 478)], place(41, None)),
         ];
         assert_eq!(cuts, expected);
     }

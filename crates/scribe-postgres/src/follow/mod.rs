@@ -10,7 +10,7 @@
 //! 4. A table is copied from a snapshot when the stream is at exactly that snapshot's LSN (`tables.rs`). Its earlier
 //!    changes are in the copy, and its later ones in the stream.
 //!
-//! An erasure may take position and schema. If it took the position that this process wrote last, it writes both again.
+//! An erasure may take position and schema. The next start reads them from keys (`spelled.rs`), and writes them again.
 
 mod batch;
 mod changes;
@@ -53,8 +53,7 @@ pub async fn follow(
     say: Say<'_>,
 ) -> Error {
     let id = format!("{:016x}", rand::random::<u64>());
-    let memory = Default::default();
-    let follower = Follower { address, client, name, options, say, id, starts: 0.into(), memory };
+    let follower = Follower { address, client, name, options, say, id, starts: 0.into() };
     let (began, mut pause, mut said) = (Instant::now(), PAUSE_MIN, None::<(String, Instant)>);
     let (mut may_start_again, mut failure) = (options.start_again, None);
     loop {

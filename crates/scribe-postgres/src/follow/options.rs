@@ -1,12 +1,10 @@
 //! What a follower is told, and what it keeps from one connection to the next.
 
-use std::cell::{Cell, RefCell};
-use std::rc::Rc;
+use std::cell::Cell;
 
 use scribe_client::Client;
 
 use super::metrics::Metrics;
-use super::writer::Memory;
 use crate::database::address::Address;
 use crate::name::Name;
 use crate::progress::Say;
@@ -47,5 +45,4 @@ pub(super) struct Follower<'a> {
     pub id: String,
     /// How often it has taken the slot and the position.
     pub starts: Cell<u64>,
-    pub memory: Rc<RefCell<Memory>>,
 }

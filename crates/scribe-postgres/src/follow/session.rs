@@ -186,14 +186,13 @@ impl<'a> Session<'a> {
         if is_minute {
             (self.minute_due, self.findings_said) = (now + MINUTE, 0);
         }
-        // The next start writes an erased one again, from memory.
+        // The next start writes an erased one again.
         let erased = |key| Error::passing(format!("`{}` was erased", name.key(key)));
         ledger::written_ms(client, &name.key(POSITION)).await?.ok_or_else(|| erased(POSITION))?;
         let schema_ms = ledger::written_ms(client, &name.key(SCHEMA)).await?;
         let due_ms = schema_ms.ok_or_else(|| erased(SCHEMA))?.saturating_add(RENEWAL_MS);
         if is_minute && u64::try_from(time_us / 1_000).is_ok_and(|now_ms| now_ms > due_ms) {
-            let entry = Entry::json(name.key(SCHEMA), &self.tables.schema);
-            self.writer.add(vec![entry], &[], self.place()).await?;
+            self.writer.add(Entry::spelled(name, &self.tables.schema), &[], self.place()).await?;
         }
         if is_minute || pulse.awaited.is_some() {
             self.tables.refresh(&mut self.writer).await?;

@@ -2,13 +2,13 @@
 
 use super::batch::Entry;
 use super::options::Follower;
-use super::writer::{Memory, Writer};
+use super::writer::Writer;
 use crate::database::catalog::{self, Catalog};
 use crate::database::connection::Connection;
 use crate::database::server::{self, Slot, identify};
 use crate::database::stream::Stream;
 use crate::error::{Error, Result};
-use crate::ledger;
+use crate::ledger::{self, Recalled};
 use crate::lsn::Lsn;
 use crate::position::{
     COMPARED, Commit, Compared, FORMAT, Finding, Identity, POSITION, Place, Position, SCHEMA,
@@ -33,6 +33,11 @@ pub(super) fn broken(why: impl Into<String>) -> Error {
     error.hint("if this is the right database and ledger, --start-again records the gap, takes a new slot and repairs the rows")
 }
 
+/// With PostgreSQL's own state for that, for which a follower waits a moment also at its start.
+fn in_use(why: String) -> Error {
+    Error { state: "55006".to_owned(), ..Error::passing(why) }
+}
+
 /// The follower's own values at a start.
 struct Own {
     position: Option<Position>,
@@ -40,26 +45,19 @@ struct Own {
     index: Option<u64>,
     schema: Option<Schema>,
     is_schema_stored: bool,
-    /// What is erased, and not in memory either.
+    /// What is erased, and not spelled out either.
     erased: Option<String>,
 }
 
 impl Own {
-    /// Reads them from the ledger. An erased one comes from memory, if the position is still this follower's last.
     async fn read(follower: &Follower<'_>) -> Result<Own> {
         let Follower { client, name, .. } = *follower;
         let (mut position, mut index) = ledger::position(client, name).await?.unzip();
-        let taken = match position {
-            None => ledger::taken(client, &name.key(POSITION)).await?,
-            Some(_) => None,
-        };
-        let last = index.or(taken.map(|(index, _)| index));
-        let is_last = |memory: &Memory| memory.position.as_ref().map(|known| known.1) == last;
-        let memory = Some(follower.memory.borrow().clone()).filter(is_last).unwrap_or_default();
         let mut erased = None;
-        if let Some((taken, is_deleted)) = taken {
-            index = (!is_deleted).then_some(taken);
-            position = memory.position.map(|known| known.0);
+        if position.is_none()
+            && let Some(recalled) = ledger::recall(client, name).await?
+        {
+            Recalled { value: position, index } = recalled;
             if position.is_none() {
                 erased = Some(format!("`{}` is erased", name.key(POSITION)));
                 // Else `compare` would take the next findings for old ones.
@@ -72,17 +70,13 @@ impl Own {
         let key = name.key(SCHEMA);
         let mut schema = ledger::read::<Schema>(client, &key).await?.map(|found| found.0);
         let is_schema_stored = schema.is_some();
-        if schema.is_none() && position.is_some() {
-            schema = memory.schema.map(|json| ledger::parse(&key, json.as_bytes())).transpose()?;
-            if schema.is_none() {
-                erased = Some(format!(
-                    "`{key}` is erased, so each --exclude-column must be named again"
-                ));
-            }
+        if schema.is_none() {
+            schema = ledger::recall(client, name).await?.and_then(|recalled| recalled.value);
         }
-        let json = schema.as_ref().and_then(|schema| Entry::json(key, schema).value);
-        let position_in_memory = position.clone().zip(last).filter(|_| erased.is_none());
-        follower.memory.replace(Memory { position: position_in_memory, schema: json });
+        if schema.is_none() && position.is_some() {
+            erased =
+                Some(format!("`{key}` is erased, so each --exclude-column must be named again"));
+        }
         Ok(Own { position, index, schema, is_schema_stored, erased })
     }
 }
@@ -95,18 +89,18 @@ pub(super) async fn start(
 ) -> Result<Started> {
     let Follower { address, client, name, options, .. } = *follower;
     let mut replication = Connection::open_replication(address).await?;
-    let (database, end) = identify(&mut replication).await?;
     let mut sql = Connection::open(address).await?;
     let mut slot = server::slot(&mut sql, name).await?;
     if let Some(process) = slot.as_ref().and_then(|slot| slot.reader) {
-        let error = Error::passing(format!(
+        return Err(in_use(format!(
             "another follower has the slot {}, by the server's process {process}",
             name.slot()
-        ));
-        return Err(Error { state: "55006".to_owned(), ..error }
-            .hint("one follower is enough; `scribe postgres status` shows it"));
+        ))
+        .hint("one follower is enough; `scribe postgres status` shows it"));
     }
     let Own { position, index, schema, is_schema_stored, erased } = Own::read(follower).await?;
+    // After the position: a follower that has just ended may have passed an earlier end of the WAL.
+    let (database, end) = identify(&mut replication).await?;
     if follower.starts.get() > 0
         && position.as_ref().is_some_and(|position| position.writer != follower.id)
     {
@@ -134,7 +128,7 @@ pub(super) async fn start(
         position.place = Place { findings: position.place.findings, ..Place::default() };
         position.database = database;
     }
-    let mut writer = Writer::new(client, name, &options.metrics, &follower.memory, position, index);
+    let mut writer = Writer::new(client, name, &options.metrics, position, index);
     if is_new {
         if failure.is_some() && slot.take().is_some() {
             // Crash here: the slot is missing, which needs --start-again once more.
@@ -148,8 +142,7 @@ pub(super) async fn start(
             )
         });
         gap.iter().for_each(|gap| (follower.say)(&gap.to_string()));
-        let entry = Entry::json(name.key(SCHEMA), &schema);
-        writer.add(vec![entry], gap.as_slice(), writer.batch.place).await?;
+        writer.add(Entry::spelled(name, &schema), gap.as_slice(), writer.batch.place).await?;
         // Crash here: the position has no LSN, so the next follower may take a slot that it finds. It is also known by
         // now that the ledger accepts this follower, before a slot begins to hold WAL.
         writer.flush_all().await?;
@@ -167,9 +160,9 @@ pub(super) async fn start(
             slot = server::slot(&mut sql, name).await?;
         }
     } else if Some(&schema) != recorded.as_ref() {
-        writer.add(vec![Entry::json(name.key(SCHEMA), &schema)], &[], writer.batch.place).await?;
+        writer.add(Entry::spelled(name, &schema), &[], writer.batch.place).await?;
     }
-    let moved = || Error::passing(format!("another program uses the slot {}", name.slot()));
+    let moved = || in_use(format!("another program uses the slot {}", name.slot()));
     let confirmed = slot.and_then(|slot| slot.confirmed).ok_or_else(moved)?;
     let place = writer.batch.place;
     if confirmed > place.lsn {

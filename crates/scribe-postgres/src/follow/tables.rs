@@ -17,7 +17,7 @@ use crate::database::snapshot::Snapshot;
 use crate::error::Result;
 use crate::ledger::{self, Value, Values};
 use crate::pairs::{Pair, Pairs, Source};
-use crate::position::{Finding, SCHEMA};
+use crate::position::Finding;
 use crate::progress::{Progress, counted};
 use crate::row::Layout;
 use crate::schema::{Schema, Table};
@@ -108,8 +108,8 @@ impl<'a> Tables<'a> {
         }
         self.relations = relations;
         finding.iter().for_each(|finding| (self.follower.say)(&finding.to_string()));
-        let entry = Entry::json(self.follower.name.key(SCHEMA), &self.schema);
-        writer.add(vec![entry], finding.as_slice(), writer.batch.place).await
+        let entries = Entry::spelled(self.follower.name, &self.schema);
+        writer.add(entries, finding.as_slice(), writer.batch.place).await
     }
 
     async fn edit(

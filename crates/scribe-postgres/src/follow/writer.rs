@@ -1,8 +1,5 @@
 //! Appends to the ledger, always on condition that no other writer has moved the position.
 
-use std::cell::RefCell;
-use std::rc::Rc;
-
 use scribe_client::wire::Operation;
 use scribe_client::{Client, ErrorCode};
 use tokio::task::JoinSet;
@@ -12,22 +9,12 @@ use super::batch::{Batch, Cutting, Entry};
 use super::metrics::Metrics;
 use crate::error::{Error, Result};
 use crate::name::Name;
-use crate::position::{FINDINGS, Finding, POSITION, Place, Position, SCHEMA};
+use crate::position::{FINDINGS, Finding, POSITION, Place, Position};
 
 /// Transactions of a copy that are on their way at once.
 const COPIES_MAX: usize = 3;
 
-/// The follower's own values as it left them in the ledger. It outlives a session, for the case that they are erased.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Memory {
-    /// With its leaf index.
-    pub position: Option<(Position, u64)>,
-    /// The JSON of the schema at that position.
-    pub schema: Option<String>,
-}
-
 pub(super) struct Writer {
-    memory: Rc<RefCell<Memory>>,
     client: Client,
     name: Name,
     metrics: Metrics,
@@ -44,12 +31,10 @@ impl Writer {
         client: &Client,
         name: &Name,
         metrics: &Metrics,
-        memory: &Rc<RefCell<Memory>>,
         saved: Position,
         index: Option<u64>,
     ) -> Writer {
         Writer {
-            memory: Rc::clone(memory),
             client: client.clone(),
             name: name.clone(),
             metrics: metrics.clone(),
@@ -83,25 +68,18 @@ impl Writer {
 
     /// Appends one cut of the batch, and the position after it.
     pub(super) async fn flush(&mut self) -> Result<()> {
-        let Cutting { entries, parts, place } = self.batch.cut();
+        let Cutting { entries, mut parts, place } = self.batch.cut();
+        // The tombstone that spells the position.
+        parts.push((place.lsn, 1));
         let position = Position { place, parts, ..self.saved.clone() };
-        let key = self.name.key(SCHEMA).into_bytes();
-        let schema =
-            entries.iter().rfind(|entry| entry.key == key).map(|entry| entry.value.clone());
-        let mut operations: Vec<Operation> =
-            entries.into_iter().map(Entry::into_operation).collect();
-        let mut moved = Entry::json(self.name.key(POSITION), &position).into_operation();
-        if let Operation::Put(put) = &mut moved {
+        let entries = entries.into_iter().chain(Entry::spelled(&self.name, &position));
+        let mut operations: Vec<Operation> = entries.map(Entry::into_operation).collect();
+        if let Some(Operation::Put(put)) = operations.last_mut() {
             (put.if_index, put.if_absent) = (self.index, self.index.is_none());
         }
-        operations.push(moved);
         // Crash here: the ledger has the entries and their position, or neither. A request that arrives after the next
         // follower's first write fails its condition.
         self.index = Some(send(self.client.clone(), operations).await?);
-        self.memory.replace_with(|old| Memory {
-            position: self.index.map(|index| (position.clone(), index)),
-            schema: schema.unwrap_or_else(|| old.schema.take()),
-        });
         (self.saved, self.saved_at) = (position, Instant::now());
         let mut counts = self.metrics.counts();
         counts.findings = place.findings;
