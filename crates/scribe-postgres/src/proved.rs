@@ -13,11 +13,12 @@ use scribe_client::{VerificationError, VerifyingClient};
 use scribe_proof::answer::Version;
 use scribe_proof::erasure::Erasure;
 use scribe_proof::{
-    Answer, Checkpoint, Hash, LeafIndex, LeafKind, Prev, Question, ReceiptError, SignedCheckpoint,
-    TreeSize, consistency,
+    Answer, Checkpoint, Entry, Hash, Included, LeafIndex, LeafKind, Prev, Question, ReceiptError,
+    SignedCheckpoint, TreeSize, consistency,
 };
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::error::{Error, ErrorKind, Result};
 use crate::ledger::{Erased, Value, Values, parse};
@@ -25,6 +26,9 @@ use crate::lsn::Lsn;
 use crate::name::Name;
 use crate::position::{POSITION, Position};
 use crate::progress::{INTERVAL, Say};
+
+/// Pages whose receipts are on their way at once. The node takes as long to make them as the client to verify them.
+const PAGES_AHEAD_MAX: usize = 3;
 
 /// A key, and its value.
 pub(crate) type Stored = (Vec<u8>, Value);
@@ -147,7 +151,8 @@ impl<'a> Cut<'a> {
             versions.push(Version { key, index: LeafIndex::new(index), kind });
             values.push(value);
         }
-        cut.verify(&versions, &mut values).await?;
+        let entries = verifying.entries_verified(&versions).await?;
+        cut.verify(&versions, &entries, &mut values).await?;
         cut.earlier = versions.into_iter().map(|version| version.key).zip(values).collect();
         Ok(cut)
     }
@@ -163,9 +168,14 @@ impl<'a> Cut<'a> {
         latest.into_inner().value.map(|value| parse(key, &value)).transpose()
     }
 
-    async fn verify(&self, versions: &[Version], values: &mut [Value]) -> Result<()> {
+    /// `entries` are those of the verified receipts of `versions`.
+    async fn verify(
+        &self,
+        versions: &[Version],
+        entries: &[Included<Entry>],
+        values: &mut [Value],
+    ) -> Result<()> {
         let verifying = self.asker.verifying;
-        let entries = verifying.entries_verified(versions).await?;
         for ((entry, version), value) in entries.iter().zip(versions).zip(values) {
             if let Value::Present(bytes) = value
                 && entry.kind == LeafKind::Put
@@ -247,6 +257,7 @@ impl<'a> Cut<'a> {
             question: Some(Question::prefix(prefix.as_bytes())),
             versions: Vec::new(),
             values: Values::new(),
+            ahead: VecDeque::new(),
             earlier: earlier
                 .filter(|(_, value)| **value != Value::Absent)
                 .map(|(key, value)| (key.clone(), value.clone()))
@@ -265,29 +276,47 @@ pub(crate) struct ProvedRows<'a> {
     /// Listed, and not yet read.
     versions: Vec<Version>,
     values: Values,
+    ahead: VecDeque<Unverified>,
     earlier: VecDeque<Stored>,
+}
+
+/// A page whose values are not yet compared with their receipts.
+struct Unverified {
+    versions: Vec<Version>,
+    values: Vec<Value>,
+    entries: AbortOnDropHandle<Result<Vec<Included<Entry>>, scribe_client::Error>>,
 }
 
 impl ProvedRows<'_> {
     /// Empty only at the end.
     pub(crate) async fn next_page(&mut self) -> Result<Vec<Stored>> {
-        loop {
-            let page = self.read_some().await?;
-            let is_left =
-                self.question.is_some() || !self.versions.is_empty() || !self.earlier.is_empty();
-            if !page.is_empty() || !is_left {
-                return Ok(page);
+        let mut page = Vec::new();
+        while page.is_empty() {
+            while self.ahead.len() < PAGES_AHEAD_MAX
+                && let Some(unverified) = self.read_some().await?
+            {
+                self.ahead.push_back(unverified);
+            }
+            let Some(Unverified { versions, mut values, entries }) = self.ahead.pop_front() else {
+                return Ok(std::mem::take(&mut self.earlier).into());
+            };
+            let entries = entries.await.map_err(|error| Error::other(error.to_string()))??;
+            self.cut.verify(&versions, &entries, &mut values).await?;
+            for (version, value) in versions.into_iter().zip(values) {
+                let first = self.earlier.partition_point(|(key, _)| *key < version.key);
+                page.extend(self.earlier.drain(..first));
+                page.push((version.key, value));
             }
         }
+        Ok(page)
     }
 
-    async fn read_some(&mut self) -> Result<Vec<Stored>> {
+    /// `None` after the last key.
+    async fn read_some(&mut self) -> Result<Option<Unverified>> {
         let Cut { asker, before, earlier, .. } = self.cut;
         let verifying = asker.verifying;
         while self.versions.is_empty() {
-            let Some(asked) = self.question.take() else {
-                return Ok(std::mem::take(&mut self.earlier).into());
-            };
+            let Some(asked) = self.question.take() else { return Ok(None) };
             let request = || verifying.client().answer(asked.clone()).at(At::Size(*before));
             let answer = asker.ask(async || request().send().await).await?;
             let answered = question_answered(&asked, &answer);
@@ -309,17 +338,12 @@ impl ProvedRows<'_> {
         let keys: Vec<&[u8]> = self.versions.iter().map(|version| &version.key[..]).collect();
         let values = self.values.first(verifying.client(), &keys, Some(*before)).await?;
         // The answer has proved the other tombstones.
-        let (versions, mut values): (Vec<_>, Vec<_>) =
+        let (versions, values): (Vec<_>, Vec<_>) =
             (self.versions.drain(..values.len()).zip(values))
                 .filter(|(version, value)| version.kind == LeafKind::Put || *value != Value::Absent)
                 .unzip();
-        self.cut.verify(&versions, &mut values).await?;
-        let mut page = Vec::new();
-        for (version, value) in versions.into_iter().zip(values) {
-            let first = self.earlier.partition_point(|(key, _)| *key < version.key);
-            page.extend(self.earlier.drain(..first));
-            page.push((version.key, value));
-        }
-        Ok(page)
+        let (verifying, wanted) = (verifying.clone(), versions.clone());
+        let entries = tokio::spawn(async move { verifying.entries_verified(&wanted).await });
+        Ok(Some(Unverified { versions, values, entries: AbortOnDropHandle::new(entries) }))
     }
 }
