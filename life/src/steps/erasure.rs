@@ -270,16 +270,13 @@ pub fn again(life: &mut Life<'_>) -> Done {
     let n = life.any_running();
     let _ = fs::remove_file(life.dir.join("erasures.jsonl"));
     life.insist(n, "erasure list --out ../erasures.jsonl")?;
-    // The old keys have signed more than the export has. New ones get the old name, which `--again` demands.
     let key = life.ledger_key(n)?;
-    life.settings.insert("origin", key.split('+').next().unwrap_or_default().to_owned());
+    let origin = key.split('+').next().unwrap_or_default();
+    // The old keys have signed more than the export has.
     continue_from_export(life, size, false)?;
-    life.settings.remove("origin");
-    for node in &mut life.nodes {
-        node.settings.remove("origin");
-    }
     let prefix = prefix(person);
-    life.erase("--again ../erasures.jsonl", |secret| secret.key.starts_with(&prefix))
+    let again = format!("--again ../erasures.jsonl --below {size} --of {origin}");
+    life.erase(&again, |secret| secret.key.starts_with(&prefix))
 }
 
 /// The archive gets its objects from before an erasure back, and a node repairs its segments or takes them back from there.

@@ -155,10 +155,10 @@ macro_rules! with_keys {
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub start_base64: Option<String>,
             /// With `start`: only keys before this one.
-            #[serde(default, skip_serializing_if = "Option::is_none")]
+            #[serde(default, deserialize_with = "some_text", skip_serializing_if = "Option::is_none")]
             pub end: Option<String>,
             /// The end, if it is not UTF-8.
-            #[serde(default, skip_serializing_if = "Option::is_none")]
+            #[serde(default, deserialize_with = "some_text", skip_serializing_if = "Option::is_none")]
             pub end_base64: Option<String>,
         }
 
@@ -207,6 +207,7 @@ fn optional(
 fn range(key: Part, prefix: Part, start: Part, end: Part) -> Result<Option<Keys>, String> {
     match (key, prefix, start, end) {
         (None, None, None, None) => Ok(None),
+        (Some(key), None, None, None) if key.is_empty() => Err("`key` is empty".to_owned()),
         (Some(key), None, None, None) => Ok(Some(Keys::one(&key))),
         (None, Some(prefix), None, None) => Ok(Some(Keys::prefix(&prefix))),
         (None, None, Some(start), end) => Ok(Some(Keys::between(&start, end.as_deref()))),
@@ -260,6 +261,10 @@ with_keys! {
 /// Refuses `null`: a caller's unset variable must not widen an erasure to all versions.
 fn some_number<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
     u64::deserialize(from).map(Some)
+}
+
+fn some_text<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    String::deserialize(from).map(Some)
 }
 
 fn some_indexes<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Vec<u64>>, D::Error> {

@@ -10,7 +10,9 @@ use crate::archive::{Bucket, BucketError};
 use crate::consensus::Leadership;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-const SAME_HINT: &str = "give each member the same `archive_key_file`, and send it SIGHUP";
+/// An attempt may list the whole archive.
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
+const SAME_HINT: &str = "give each member the same `archive_key_file`, and send it SIGHUP; restart one that had a wrong key";
 
 pub(super) async fn run(inner: Weak<Inner>) {
     let Some(node) = Node::of(&inner) else { return };
@@ -21,14 +23,18 @@ pub(super) async fn run(inner: Weak<Inner>) {
     let Some(keys) = bucket.keys() else { return };
     loop {
         let Some(node) = Node::of(&inner) else { return };
+        let mut pause = INTERVAL;
         if !matches!(*leadership.borrow_and_update(), Leadership::Leading { .. }) {
             // Other leaders may go on to a newer key.
             keys.choose(None);
         } else if let Err(error) = node.choose_archive_key(bucket, keys).await {
+            if error.hint == Some(SAME_HINT) {
+                pause = RETRY_PAUSE;
+            }
             archive.fails(&error.into());
         }
         drop(node);
-        if let Ok(Err(_)) = tokio::time::timeout(INTERVAL, leadership.changed()).await {
+        if let Ok(Err(_)) = tokio::time::timeout(pause, leadership.changed()).await {
             return;
         }
     }
@@ -72,7 +78,13 @@ impl Node {
             None if !all_have_first => bucket.newest_key().await?,
             known => known,
         };
-        let chosen = choose(&own, in_use, &members).ok_or_else(|| BucketError {
+        let is_elsewhere =
+            |id: KeyId| !own.contains(&id) && members.iter().flatten().any(|ids| ids.contains(&id));
+        let chosen = choose(&own, in_use, &members);
+        if chosen.is_none() && in_use.is_some_and(is_elsewhere) {
+            self.hand_over().await;
+        }
+        let chosen = chosen.ok_or_else(|| BucketError {
             message: format!(
                 "new objects need a key that {}, and this node has only {}",
                 in_use.map_or("all members have".to_owned(), |id| format!(

@@ -105,6 +105,10 @@ impl Node {
             }
             Order::Confirm { request, tombstones } => {
                 let (entries, found) = self.plan_confirmation(request, &order.writer).await?;
+                // A request does not say whether its key is a stream, which must get no tombstone.
+                let is_version =
+                    |it: &Erasure| matches!(it.action, Action::Erase { only_last: true, .. });
+                let tombstones = tombstones && !entries.iter().any(is_version);
                 (entries, found, tombstones)
             }
             Order::RunRetention => return self.run_retention(&order, None).await,
@@ -116,8 +120,8 @@ impl Node {
         let rule = self.with_erasures(|all| {
             ordered.entries.iter().copied().find(|index| is_rule(all, index))
         })?;
-        if rule.is_some() && !order.dry_run {
-            // The operator has seen what is due, so it does not count as overdue.
+        if rule.is_some() && !order.dry_run && matches!(order.what, Order::Rule(..)) {
+            // The operator has seen what is due, so it does not count as overdue. Who confirms a request has not.
             let run = ErasureOrder { idempotency_key: None, ..order };
             ordered.entries.extend(self.run_retention(&run, rule).await?.entries);
         }

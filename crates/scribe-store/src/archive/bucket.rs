@@ -346,20 +346,22 @@ impl Bucket {
         };
         let bytes = self.encrypted(name, bytes, old.key_id).await?;
         let put = self.put(name, bytes, mode.into()).await.map_err(|error| {
+            let failed = self.failed("replace", name, &error);
+            let is_refused = matches!(error, Error::PermissionDenied { .. } | Error::AlreadyExists { .. });
             let hint = match error {
                 Error::Precondition { .. } => "the object was replaced meanwhile: the next attempt reads it again",
+                _ if self.folder.is_none() && (!is_refused || failed.hint == Some(CREDENTIALS)) => return failed,
                 _ => "an erasure needs the right to overwrite `log/`; or run `scribe archive erase URL` with other credentials",
             };
-            BucketError { hint: Some(hint), ..self.failed("replace", name, &error) }
+            BucketError { hint: Some(hint), ..failed }
         })?;
         Ok(self.may_keep(put.version.as_deref()))
     }
 
-    /// Only S3 shows that it keeps no older versions: it names none. Google and Azure keep deleted objects for a time.
+    /// Only S3 shows that it keeps no older versions: it names none, not even `null`, as it does once versioning is
+    /// suspended. Google and Azure keep deleted objects for a time.
     fn may_keep(&self, version: Option<&str>) -> bool {
-        self.url.starts_with("gs://")
-            || self.url.starts_with("az://")
-            || version.is_some_and(|id| id != "null")
+        self.url.starts_with("gs://") || self.url.starts_with("az://") || version.is_some()
     }
 
     /// Creates or replaces an object that is not of the log.
@@ -704,6 +706,8 @@ impl Bucket {
                 text
             }
         };
+        // The place may have been another ledger's when this bucket first read it.
+        self.take_form_of(owner);
         match self.create(OWNER_NAME, described).await? {
             false => Ok(()),
             true => Err(self.ignores_conditions()),

@@ -1,6 +1,7 @@
 //! The file with the keys of an encrypted archive. It may be anywhere, such as in a mounted secret.
 
 use std::io;
+use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::Path;
 
 use super::error::KeyError;
@@ -60,6 +61,10 @@ pub fn put_first(path: &Path, key: &ArchiveKey) -> Result<Vec<KeyId>, KeyError> 
     let keys = ArchiveKey::parse_all(&old).and_then(|_| ArchiveKey::parse_all(&text));
     let keys = keys.map_err(malformed(path))?;
     // Else a link would be replaced, and its target would lack the key.
-    put_private(&path.canonicalize().map_err(KeyError::io("find", path))?, text.as_bytes())?;
+    let real = path.canonicalize().map_err(KeyError::io("find", path))?;
+    let before = real.metadata().map_err(KeyError::io("find", path))?;
+    put_private(&real, text.as_bytes())?;
+    // After `sudo`, the node's user must still read it. Only root can do this, and only root needs to.
+    let _ = lchown(&real, Some(before.uid()), Some(before.gid()));
     Ok(keys.iter().map(ArchiveKey::id).collect())
 }

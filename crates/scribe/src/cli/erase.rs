@@ -10,10 +10,10 @@ use scribe_client::{Client, Keys};
 
 use super::common::erasing::FollowArgs;
 use super::common::erasures::{
-    NodeArgs, RangeArgs, ReferenceArgs, expect_start, send, show_counts,
+    NodeArgs, RangeArgs, ReferenceArgs, expect_start, note_wide_prefix, send, show_counts,
 };
 use super::common::search::{Condition, counted, parse_condition};
-use super::output::{Failure, say, show_key};
+use super::output::{Failure, say};
 
 /// Erase values for good; their proofs stay valid
 ///
@@ -45,9 +45,13 @@ pub struct Arguments {
     /// Only the versions that `scribe find --all` finds. KEY or --prefix is that of the index; a stream is not deleted
     #[arg(long = "where", value_name = "FIELD=VALUE", value_parser = parse_condition, conflicts_with = "again")]
     condition: Option<Condition>,
-    /// Repeat the erasures of this file on an older copy of the ledger; `scribe erasure list --out` writes it
-    #[arg(long, value_name = "FILE", conflicts_with = "ground")]
+    /// Repeat the erasures of this file on an older copy of the ledger; `scribe erasure list --out` writes it.
+    /// --below must be the size of the copy when it was made: its later entries are its own, and stay
+    #[arg(long, value_name = "FILE", conflicts_with = "ground", requires = "below")]
     again: Option<PathBuf>,
+    /// With --again: the name of the ledger that wrote the file, if this copy has another one
+    #[arg(long, value_name = "ORIGIN", requires = "again")]
+    of: Option<String>,
     /// Why [default: request]
     #[arg(long, value_name = "GROUND")]
     ground: Option<Ground>,
@@ -91,8 +95,11 @@ impl Arguments {
 /// # Errors
 /// No right, a hold or a bad range (exit 1). Only a request was written, or the erasure is not done in time (exit 2).
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let keys = arguments.again.is_none().then(|| expect_start(arguments.range.keys()?));
-    let keys = keys.transpose()?;
+    let keys = match (&arguments.again, &arguments.condition) {
+        (Some(_), _) => None,
+        (None, Some(_)) => Some(expect_start(arguments.range.keys_as_typed()?)?),
+        (None, None) => Some(expect_start(arguments.range.keys()?)?),
+    };
     let (client, output) = (arguments.node.connect()?, arguments.node.output());
     let mut requests = match (&keys, &arguments.condition, &arguments.again) {
         (Some(keys), Some(condition), _) => {
@@ -134,6 +141,10 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     if let Some(keys) = &keys {
         warn_of_newer(&client, &arguments, keys, &done).await;
+        // A search does not find what an earlier run has erased, though its bytes may still be there.
+        if done.entries.is_empty() {
+            arguments.follow.wait_for_earlier(&client, keys).await?;
+        }
     }
     let keeps = requests.iter().any(|request| request.tombstones == Some(false));
     arguments.follow.report(&client, output, &done, if keeps { " --no-delete" } else { "" }).await
@@ -165,14 +176,9 @@ fn dry_run(
     }
     let text = format!("would erase {}. Names, times and authors stay", show_counts(shown));
     output.print(text, shown)?;
-    let prefix = keys.and_then(Keys::as_prefix).filter(|_| arguments.condition.is_none());
-    if let Some(prefix) = prefix.filter(|prefix| !prefix.ends_with(b"/")) {
-        let wider = show_key(&[prefix, b"0"].concat());
-        say(format_args!(
-            "note: the prefix does not end in /, so it also takes a key like {wider}"
-        ));
-    }
-    say(format_args!("nothing was erased: --below {} --yes erases exactly these", shown.below));
+    keys.into_iter().filter(|_| arguments.condition.is_none()).for_each(note_wide_prefix);
+    let below = arguments.below.filter(|_| keys.is_none()).unwrap_or(shown.below);
+    say(format_args!("nothing was erased: --below {below} --yes erases exactly these"));
     Ok(())
 }
 

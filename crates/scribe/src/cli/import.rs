@@ -53,7 +53,8 @@ const REPORTED_MAX: u64 = 10;
 /// salts, and so the same root hash, which is checked at the end. The directory must be new, or hold the first
 /// entries of the same ledger, as an interrupted import leaves it.
 ///
-/// No value that the export itself erases is imported. With --server, erased entries are left out.
+/// No value that the export itself erases is imported. With --server, erased entries are left out, so their
+/// key may show an older value.
 ///
 /// Formats (docs/format-export.md): `export` is the output of `scribe export`; `bulk` is the input of POST
 /// /v1/entries, one JSON object per line; `lines` is a key and a value per line, with --delimiter between them.
@@ -190,7 +191,7 @@ async fn dry_run(arguments: &Arguments) -> Result<(), Failure> {
     }
     let erased = reader.erased.take_skipped();
     if erased > 0 {
-        say(format_args!("{erased} entries are erased, and would be left out"));
+        say(format_args!("the file marks {erased} entries as erased; they would be left out"));
     }
     preview.report_refused()?;
     say(format_args!("{} lines are good; nothing was written", preview.entries));

@@ -302,7 +302,7 @@ fn warn_of_losses(Carried { lost, unread, .. }: &Carried) {
     if !unread.is_empty() {
         say(format_args!(
             "warning: erasures in missing or damaged objects are not repeated: {}. If you have kept a list, run \
-             `scribe erase --again FILE`",
+             `scribe erase --again FILE --below SIZE`",
             first(unread)
         ));
     }

@@ -8,8 +8,8 @@ use scribe_client::wire::ErasureRequest;
 use super::args::read_key;
 use super::common::erasing::FollowArgs;
 use super::common::erasures::{
-    NodeArgs, ReferenceArgs, end_rule, entries, expect_start, is_open, parse_age, print, send,
-    set_rule, show_age, show_counts,
+    NodeArgs, ReferenceArgs, end_rule, entries, expect_start, is_open, note_wide_prefix, parse_age,
+    print, send, set_rule, show_age, show_counts,
 };
 use super::output::{Failure, say};
 
@@ -91,6 +91,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Set { prefix, after, reference, yes, node } => {
             let keys = expect_start(Keys::prefix(&read_key(&prefix)?))?;
             let request = reference.add_to(ErasureRequest::retain(&keys, after));
+            note_wide_prefix(&keys);
             if yes {
                 return set_rule(&node, &request).await;
             }

@@ -176,6 +176,60 @@ async fn leader_uses_a_new_key_only_when_every_member_has_it() {
         .await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_with_a_wrong_key_lets_another_member_lead() {
+    let store = store();
+    let mut cluster =
+        TestCluster::with(3, |options| options.archive = encrypted(&store, &[1])).await;
+    let first = cluster.leader().await;
+    archive_all(cluster.node(first)).await;
+    let wrong = cluster.all_but(first)[0];
+    cluster.stop(wrong).await;
+    cluster.change(wrong, |options| options.archive = encrypted(&store, &[9]));
+    cluster.start(wrong).await;
+    cluster.same_everywhere().await;
+    let leader = cluster.node(cluster.leader().await);
+    let term = leader.health().current_term;
+    // It may have handed over again before this returns.
+    let _ = leader.administer(scribe::node::Change::Transfer(wrong)).await;
+    eventually("it has led, and another member leads", async || {
+        let leader = cluster.leader().await;
+        leader != wrong && cluster.node(leader).health().current_term >= term + 2
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn emptied_place_of_another_ledger_is_used_and_a_lost_old_key_is_reported() {
+    let store = store();
+    let other = TestLedger::start_with(|options| options.archive = encrypted(&store, &[1])).await;
+    archive_all(&other.node).await;
+    other.node.shutdown().await;
+    let mut ledger =
+        TestLedger::start_with(|options| options.archive = encrypted(&store, &[1])).await;
+    let says = async |node: &Node, text: &str| {
+        let problem = || node.archive_status().unwrap().problem.unwrap_or_default();
+        eventually(text, async || problem().contains(text)).await;
+    };
+    says(&ledger.node, "another ledger").await;
+    let names = pieces(&bucket(&store, &[1])).await.into_keys().map(|place| place.name());
+    for name in names.chain(["ledger".to_owned()]) {
+        store.delete(&name.as_str().into()).await.unwrap();
+    }
+    let size = ledger.put("key", "value").await.tree_size;
+    eventually("it is archived", async || ledger.node.wait_archived(size).await.is_ok()).await;
+    checked(&bucket(&store, &[1])).await.unwrap();
+
+    ledger.options.archive = encrypted(&store, &[2, 1]);
+    ledger.restart().await;
+    // Also the newest objects, which a start reads, have the new key.
+    fill(&ledger, 0..280).await;
+    archive_all(&ledger.node).await;
+    ledger.options.archive = encrypted(&store, &[2]);
+    ledger.restart().await;
+    says(&ledger.node, &id(1).to_string()).await;
+}
+
 fn run(home: &Path, line: &str) -> (i32, String) {
     let (code, out, said) = outcome(&mut command(home, &line.split(' ').collect::<Vec<_>>()));
     (code, out + &said)

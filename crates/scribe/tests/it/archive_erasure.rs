@@ -236,6 +236,33 @@ async fn restore_to_a_point_brings_no_erased_value_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_to_a_point_stops_retention_that_was_changed_later() {
+    let (old, home) = (store(), tempfile::tempdir().unwrap());
+    let ledger = TestLedger::start_with(|options| options.archive = archive(&old)).await;
+    let keys = |prefix: &str| Keys::prefix(prefix.as_bytes());
+    let retain = |prefix, age_ms| Order::Rule(Action::Retain { age_ms }, keys(prefix));
+    let ended = order(&ledger.node, retain("ended/", 1 << 30)).await;
+    order(&ledger.node, retain("longer/", 1 << 30)).await;
+    order(&ledger.node, retain("same/", 1 << 30)).await;
+    let until = Until { size: ledger.node.applied_size(), ..Until::END };
+    order(&ledger.node, Order::End(ended)).await;
+    order(&ledger.node, retain("longer/part/", 1 << 40)).await;
+    archive_all(&ledger.node).await;
+    ledger.node.shutdown().await;
+
+    let (new, bucket) = (options(home.path()), Bucket::in_store(old));
+    let restored = restore_with_erasures(&new, &bucket, None, until, TreeSize::EMPTY, |_, _| {});
+    assert_eq!(restored.await.unwrap().1.holds, 2);
+    new_keys(&new).unwrap();
+    let node = start_again(&new).await;
+    let held = node.with_erasures(|all| {
+        all.holds().map(|(hold, _)| hold.erasure.keys.clone()).collect::<Vec<_>>()
+    });
+    assert_eq!(held.unwrap(), [keys("ended/"), keys("longer/")]);
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restored_ledger_finishes_an_erasure_that_was_not_done() {
     let (erased, home) = (Erased::new().await, tempfile::tempdir().unwrap());
     erased.put_old_pieces_back().await;

@@ -115,6 +115,7 @@ fn holds_guard_and_retention_decide_what_is_erased() {
     for line in ["put a/1 held", "put logs/1 old", "put b guarded"] {
         run(&node, 0, line);
     }
+    says(&node, 1, "hold add a/", "--prefix takes all keys below it");
     let hold = json(&node, "hold add --prefix a/ --younger-than 10y")["index"].clone();
     says(&node, 0, "hold list", "hold the keys below `a/` while younger than 10y");
     says(&node, 1, "erase a/1 --yes", "(held)");
@@ -125,6 +126,7 @@ fn holds_guard_and_retention_decide_what_is_erased() {
     says(&node, 0, "erase a/1 --yes", "1 value erased");
 
     says(&node, 1, "retention set  --after 1ms --yes", "empty prefix");
+    says(&node, 0, "retention set logs --after 1ms", "does not end in /");
     says(&node, 0, "retention set logs/ --after 1ms", "would erase now: 1 value of 1 key");
     assert_eq!(node.ok(&["get", "logs/1"]), "old");
     run(&node, 0, "retention set logs/ --after 1ms --yes");
@@ -146,6 +148,12 @@ fn holds_guard_and_retention_decide_what_is_erased() {
     assert_eq!(node.ok(&["get", "b"]), "guarded");
     says(&node, 0, &format!("erasure confirm {waiting}"), "1 value erased, 1 key deleted");
     says(&node, 0, "erasure list", "confirmed at");
+
+    // The newest event of a stream is erased, and the stream stays.
+    let event = json(&node, "put s event")["index"].clone();
+    let (_, stdout, _) = node.run(&["erase", "s", &format!("--index={event}"), "--yes", "--json"]);
+    let waiting = serde_json::from_str::<Value>(&stdout).unwrap()["entries"][0].clone();
+    says(&node, 0, &format!("erasure confirm {waiting}"), "1 value erased, 0 keys deleted");
 }
 
 #[test]
@@ -179,28 +187,33 @@ fn erasures_are_repeated_on_an_older_copy_and_spare_its_own_entries() {
     );
     let serve = ["serve", "--http-addr", "127.0.0.1:0"];
     let newer = Served::start_with(dir, ".", &serve);
+    let older = Served::start_with(copied, ".", &serve);
     let second = json(&newer, "put s second")["index"].clone();
+    assert_eq!(json(&older, "put s own")["index"], second, "the copy has another entry there");
+    run(&older, 0, "put c/2 own");
     for line in
         ["put c/2 newer", "erase --prefix c/ --yes", &format!("erase s --index {second} --yes")]
     {
         run(&newer, 0, line);
     }
-    let list = copied.path().join("list");
+    let list = older.path("list");
     newer.ok(&["erasure", "list", "--out", list.to_str().unwrap()]);
     drop(newer);
 
-    let older = Served::start_with(copied, ".", &serve);
-    assert_eq!(json(&older, "put s own")["index"], second, "the copy has another entry there");
-    run(&older, 0, "put c/2 own");
+    says(&older, 1, "erase --again list --yes", "--below");
+    let again = |file: &str| format!("erase --again {file} --below {second} --yes");
     fs::write(older.path("bad"), fs::read_to_string(&list).unwrap() + "{}\n").unwrap();
-    says(&older, 1, "erase --again bad --yes", "nothing was erased");
-    says(&older, 0, "erase --again list --yes", "1 value erased");
+    says(&older, 1, &again("bad"), "nothing was erased");
+    says(&older, 0, &again("list"), "1 value erased");
     says(&older, 0, "history c/1", "erased by");
     assert_eq!([older.ok(&["get", "s"]), older.ok(&["get", "c/2"])], ["own", "own"]);
 
     let other = Served::start();
     fs::copy(&list, other.path("list")).unwrap();
-    says(&other, 1, "erase --again list --yes", "is of the ledger");
+    says(&other, 1, &again("list"), "is of the ledger");
+    let origin = json(&older, "checkpoint")["origin"].clone();
+    let of = format!("{} --of {}", again("list"), origin.as_str().unwrap());
+    says(&other, 1, &of, "no older copy");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -223,8 +236,14 @@ async fn member_that_is_down_is_named_and_holds_the_erasure_up() {
     cluster.node_mut(down).start(&[]);
     cluster.all_ready().await;
     run(&cluster, 0, "hold add b", "");
+    run(&cluster, 0, "put log {\"u\":\"ann\"}", "");
+    run(&cluster, 0, "index add log u", "");
     cluster.node_mut(down).kill();
     run(&cluster, 0, "erase a --yes", "in force on 2 of 3 nodes");
+    // The second run finds nothing, and still waits.
+    for _ in 0..2 {
+        run(&cluster, 2, "erase log --where u=ann --yes --wait 100ms", "not done");
+    }
     run(&cluster, 2, "erasure status --wait 100ms", &format!("node {down} (it does not answer"));
     cluster.node_mut(down).start(&[]);
     run(&cluster, 0, "erasure status --wait 60s", "gone from 3 nodes");

@@ -67,6 +67,12 @@ async fn export_after_an_erasure_is_imported_without_the_values() {
     assert_eq!(new.iter().filter(|line| line["erased_by"] == by).count(), 5);
     assert_eq!(with_secret(&home.join("served")), []);
 
+    // The newer file says done, and this directory would keep the values.
+    let first = home_with(&old);
+    import(first.path(), 0, &[]);
+    std::fs::copy(home.join("served"), first.path().join("export")).unwrap();
+    assert!(import(first.path(), 1, &[]).contains("the file erases or lacks it"));
+
     // The same ledger, with the values of the older file.
     let mut mixed = new.clone();
     mixed[1..old.len() - 1].clone_from_slice(&old[1..old.len() - 1]);
@@ -79,7 +85,7 @@ async fn export_after_an_erasure_is_imported_without_the_values() {
         let other = TestServer::start().await;
         let url = format!("http://{}", other.addr);
         let (_, said) = run(copy.path(), 0, &["import", "export", "--server", &url]);
-        assert!(said.contains("48 entries appended\n5 entries are erased"), "{said}");
+        assert!(said.contains("48 entries appended\nthe file marks 5 entries"), "{said}");
     }
 }
 
@@ -155,21 +161,23 @@ async fn old_export_loses_the_values_by_erase_again() {
     let url = format!("http://{}", server.addr);
     fill(node, 50).await;
     run(home, 0, &["export", "--out", "export", "--server", &url]);
+    let below = format!("--below={}", node.applied_size());
     fill(node, 50).await;
     erase(node).await;
     run(home, 0, &["erasure", "list", "--out", "erasures", "--server", &url]);
 
     let copy = home_with(&lines(&home.join("export")));
-    let mut importing =
-        crate::processes::command(copy.path(), &[&["import", "export"], &INTO[..]].concat());
-    importing.env("SCRIBE_ORIGIN", node.ledger().origin);
-    let (code, _, said) = tokio::task::block_in_place(|| crate::processes::outcome(&mut importing));
-    assert_eq!(code, 0, "{said}");
+    import(copy.path(), 0, &[]);
+    let of = format!("--of={}", node.ledger().origin);
     assert!(!with_secret(&copy.path().join("data")).is_empty());
     let old = start_again(&options(copy.path())).await;
     let server = TestServer::over(&old).await;
     let url = format!("http://{}", server.addr);
-    run(home, 0, &["erase", "--again", "erasures", "--yes", "--wait", "5m", "--server", &url]);
+    run(
+        home,
+        0,
+        &["erase", "--again=erasures", &below, &of, "--yes", "--wait=5m", "--server", &url],
+    );
     drop(server);
     old.shutdown().await;
     assert_eq!(with_secret(&copy.path().join("data")).len(), 0);

@@ -145,6 +145,8 @@ async fn bad_request_erases_nothing() {
         invalid(json!({ "action": "hold", "key": "a", "dry_run": true }), "found dry_run"),
         invalid(json!({ "action": "wipe", "key": "a" }), "action must be"),
         (json!({ "action": "erase", "key": "a", "index": null }), 400, "bad_request", "null"),
+        (json!({ "action": "erase", "start": "a", "end": null }), 400, "bad_request", "null"),
+        (json!({ "action": "hold", "key": "" }), 400, "bad_request", "empty"),
         (json!({ "action": "erase", "key": "a", "dryrun": true }), 400, "bad_request", "dryrun"),
         (json!({ "action": "erase", "key": "b" }), 409, "held", &held),
         (json!({ "action": "erase", "start": "a", "dry_run": true }), 409, "held", &held),

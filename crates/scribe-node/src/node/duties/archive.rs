@@ -8,7 +8,8 @@ use prost::Message as _;
 use scribe_proof::index::TreeSize;
 use tokio::time::Instant;
 
-use crate::archive::bucket::Owner;
+use crate::archive::bucket::{Bucket, Owner};
+use crate::archive::cursor::Place;
 use crate::archive::progress::Archive;
 use crate::archive::settings::Settings;
 use crate::archive::upload::{UploadError, Uploader};
@@ -148,11 +149,19 @@ async fn lead(archive: Arc<Archive>, store: Store) -> Result<(), UploadError> {
             let _ = tokio::time::timeout(GAP_PAUSE, archive.fetched.notified()).await;
         }
         archive.set_gap(None);
-        *archive.list_problem.lock() = None;
+        let lacking = lacking_key(bucket).await;
+        *archive.list_problem.lock() = lacking;
         *archive.listed.lock() = Some(Instant::now());
         Ok(())
     };
     tokio::try_join!(append(&archive, &store, uploader), fill_gaps).map(drop)
+}
+
+/// Says so if the key file has lost the key of the oldest object. No upload needs that key, and each restore does.
+async fn lacking_key(bucket: &Bucket) -> Option<String> {
+    bucket.keys()?;
+    let error = bucket.read_range(&Place { segment: 0, offset: 0 }.name(), 0..1).await.err()?;
+    error.lacks_key().then_some(error.message)
 }
 
 /// Notes the evicted segments that the store has lost, so that [`super::evict`] fetches them from other members.

@@ -12,7 +12,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use scribe_proof::erasure::{Action, Erasure, InArchive, Keys};
+use scribe_proof::erasure::{Action, Erasure, Ground, InArchive, Keys};
 use scribe_proof::index::TreeSize;
 use tokio::time::{Instant, sleep};
 
@@ -23,6 +23,7 @@ use crate::archive::fetch::FetchError;
 use crate::archive::progress::Archive;
 use crate::archive::source::Source as _;
 use crate::consensus::{Leadership, Proposal};
+use crate::ledger::erasures::Logged;
 use crate::node::erasing::progress::Pass;
 use crate::node::{Inner, Node};
 use crate::store::segment::format::SealedSegment;
@@ -41,6 +42,15 @@ const ROLL_INTERVAL_MS: u64 = 60 * 60 * 1_000;
 
 fn text(error: impl ToString) -> String {
     error.to_string()
+}
+
+/// The ledger writes *again* and *lost* only after an operator's restore or import.
+fn is_by_operator(entry: &Logged) -> bool {
+    entry.author.starts_with(b"n")
+        || matches!(
+            entry.erasure.action,
+            Action::Erase { ground: Ground::Again | Ground::Lost, .. }
+        )
 }
 
 /// Repeats `step` until the node stops, and gives its failures to `note`. Begins with the first erasure.
@@ -277,8 +287,7 @@ impl Node {
             let is_rested = before.is_none_or(|before| {
                 now_ms.saturating_sub(before.timestamp_ms) >= ROLL_INTERVAL_MS
             });
-            waiting.peek().is_some()
-                && (is_rested || waiting.any(|entry| entry.author.starts_with(b"n")))
+            waiting.peek().is_some() && (is_rested || waiting.any(is_by_operator))
         })
     }
 }

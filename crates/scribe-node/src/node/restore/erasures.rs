@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::later::Later;
 use crate::keys::put_private;
 use crate::ledger::batch::Batch;
-use crate::ledger::erasures::Erasures;
+use crate::ledger::erasures::{Erasures, Logged};
 use crate::node::Node;
 use crate::node::duties::{clock, upkeep};
 use crate::node::options::{NodeOptions, StartError};
@@ -42,7 +42,7 @@ const RANGE_LENGTH: usize = 16;
 pub struct Carried {
     /// Erasures that the ledger has ordered after the restored entries.
     pub erasures: usize,
-    /// Holds that it has set after them, and has not ended.
+    /// Holds that it has set after them and has not ended, and one for each rule of retention that it has changed since.
     pub holds: usize,
     /// Entries whose value is gone, although no erasure covers it.
     pub lost: Vec<LeafIndex>,
@@ -134,10 +134,14 @@ pub(super) fn keep(store: &Store, later: Later) -> io::Result<Carried> {
     let holds: Vec<_> = all.holds().map(|(hold, _)| hold.index).collect();
     let erases =
         |index| all.get(index).is_some_and(|logged| again(&logged.erasure, size).is_some());
+    let rules = rules_of(store)?;
+    let changes_rule = |index| {
+        all.get(index).is_some_and(|it| rules.iter().any(|rule| changes(&it.erasure, rule)))
+    };
+    let is_kept =
+        |index: &LeafIndex| erases(*index) || holds.contains(index) || changes_rule(*index);
     let mut text = Vec::new();
-    for (index, leaf) in
-        later.leaves.iter().filter(|(index, _)| erases(*index) || holds.contains(index))
-    {
+    for (index, leaf) in later.leaves.iter().filter(|(index, _)| is_kept(index)) {
         serde_json::to_writer(
             &mut text,
             &Line { index: index.get(), leaf_base64: STANDARD.encode(leaf) },
@@ -172,6 +176,21 @@ fn again(later: &Erasure, size: TreeSize) -> Option<Erasure> {
     let mut again = Erasure::new(action, later.keys.clone());
     again.reference.clone_from(&later.reference);
     (later.erases() && !(only_last && below > size) && again.check().is_ok()).then_some(again)
+}
+
+/// The rules of retention among the restored entries.
+fn rules_of(store: &Store) -> io::Result<Vec<Logged>> {
+    store.with_erasures(|own| own.retentions().map(|(rule, _)| rule.clone()).collect())
+}
+
+/// Whether a later entry ends a rule of retention, or gives some of its keys another age.
+fn changes(later: &Erasure, rule: &Logged) -> bool {
+    !later.requested
+        && match later.action {
+            Action::End { of } => of == rule.index,
+            Action::Retain { .. } => rule.erasure.keys.contains(&later.keys),
+            _ => false,
+        }
 }
 
 /// The entries that a restored ledger owes.
@@ -218,11 +237,19 @@ fn due(store: &Store) -> io::Result<Due> {
     let is_set = |hold: &Erasure| {
         store.with_erasures(|own| own.holds().any(|(set, _)| set.erasure == *hold))
     };
-    let holds = later.holds().map(|(hold, _)| hold.erasure.clone());
+    let mut holds: Vec<_> = later.holds().map(|(hold, _)| hold.erasure.clone()).collect();
+    // Such a rule would erase what the ledger has kept. Only an operator may end it, so a hold stops it.
+    for rule in rules_of(store)? {
+        if logged.iter().any(|later| changes(&later.erasure, &rule)) {
+            let mut hold = Erasure::new(Action::Hold { age_ms: 0 }, rule.erasure.keys);
+            hold.reference = format!("rule-{}-was-changed", rule.index);
+            holds.push(hold);
+        }
+    }
     Ok(Due {
         erasures: logged.iter().filter_map(|logged| again(&logged.erasure, size)).collect(),
         lost,
-        holds: holds.filter(|hold| !is_set(hold).unwrap_or(false)).collect(),
+        holds: holds.into_iter().filter(|hold| !is_set(hold).unwrap_or(false)).collect(),
     })
 }
 

@@ -116,6 +116,13 @@ impl Bucket {
         Err(BucketError { message: format!("the archive {} {rule}", self.url), hint: Some(hint) })
     }
 
+    /// From now on, new objects are this ledger's.
+    pub(super) fn take_form_of(&self, owner: &super::Owner) {
+        let form =
+            if self.keys.is_some() { Form::Encrypted(owner.cluster_id) } else { Form::Plain };
+        *self.known.form.lock() = Some(form);
+    }
+
     /// The archive's form, which fits this bucket. Asks the store once. `None` while an encrypted archive is not begun.
     pub(super) async fn form(&self) -> Result<Option<Form>, BucketError> {
         if self.known.form.lock().is_none() {

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use scribe_client::Client;
 use scribe_client::wire::{ErasureOutcome, ErasureView};
+use scribe_client::{Client, Keys};
 use scribe_proof::Receipt;
 use serde::{Deserialize, Serialize};
 
 use super::draft::Draft;
-use super::erasures::expect_in_force;
+use super::erasures::{entries, expect_in_force};
 use super::files::read_text;
 use super::search::counted;
 use crate::cli::args::parse_duration;
@@ -154,6 +154,23 @@ impl FollowArgs {
             self.keep_one(client, "done.proof", done).await.map_err(unkept)?;
         }
         Ok(view)
+    }
+
+    /// With `--wait`, waits until the erasures of these keys are done.
+    pub(crate) async fn wait_for_earlier(
+        &self,
+        client: &Client,
+        keys: &Keys,
+    ) -> Result<(), Failure> {
+        let Some(patience) = self.wait else { return Ok(()) };
+        let is_pending = |view: &ErasureView| {
+            view.state == "in_force"
+                && view.keys().ok().flatten().is_some_and(|its| its.overlaps(keys))
+        };
+        if let Some(last) = entries(client, Some("erase")).await?.0.into_iter().rfind(is_pending) {
+            wait(client, client.erasure(last.index).await?, patience).await?;
+        }
+        Ok(())
     }
 
     async fn keep(&self, client: &Client, entries: &[u64]) -> Result<(), Failure> {

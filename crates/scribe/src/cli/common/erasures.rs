@@ -8,7 +8,7 @@ use scribe_client::{Client, Error, Keys};
 
 use super::search::counted;
 use crate::cli::args::{ClientArgs, key_bytes, read_key, socket_client};
-use crate::cli::output::{Failure, Format, Output, show_time};
+use crate::cli::output::{Failure, Format, Output, say, show_key, show_time};
 use crate::cli::settings::units::{format_duration_ms, parse_count, parse_duration_ms};
 use crate::http::server::operators::SOCKET_FILE;
 use crate::limits::PAGE_LIMIT_MAX;
@@ -67,6 +67,16 @@ pub(crate) struct RangeArgs {
 
 impl RangeArgs {
     pub(crate) fn keys(&self) -> Result<Keys, Failure> {
+        // In rights, indexes and retention, such a name is a prefix. A hold of one key would hold nothing.
+        if self.key.as_ref().is_some_and(|key| key.as_encoded_bytes().ends_with(b"/")) {
+            return Err(Failure::user("KEY ends in /, but names only one key").hint(
+                "--prefix takes all keys below it; for exactly this key, write it as base64:…",
+            ));
+        }
+        self.keys_as_typed()
+    }
+
+    pub(crate) fn keys_as_typed(&self) -> Result<Keys, Failure> {
         match (&self.key, &self.prefix) {
             (Some(key), _) => Ok(Keys::one(&key_bytes(key, false)?)),
             (None, Some(prefix)) => Ok(Keys::prefix(&read_key(prefix)?)),
@@ -81,6 +91,16 @@ pub(crate) fn expect_start(keys: Keys) -> Result<Keys, Failure> {
         true => Err(Failure::user("an empty prefix would erase the whole ledger")
             .hint("name the keys, such as customers/1042/; is a variable of the shell unset?")),
         false => Ok(keys),
+    }
+}
+
+/// Says so if a prefix takes more keys than its name suggests.
+pub(crate) fn note_wide_prefix(keys: &Keys) {
+    if let Some(prefix) = keys.as_prefix().filter(|prefix| !prefix.ends_with(b"/")) {
+        let wider = show_key(&[prefix, b"0"].concat());
+        say(format_args!(
+            "note: the prefix does not end in /, so it also takes a key like {wider}"
+        ));
     }
 }
 

@@ -21,8 +21,9 @@ pub(super) async fn requests(
     path: &Path,
 ) -> Result<Vec<ErasureRequest>, Failure> {
     let (text, origin) = (read_list(path)?, client.ledger().await?.origin);
+    let origin = arguments.of.as_ref().unwrap_or(&origin);
     let listed = parse_lines(&text).map(|(number, line)| {
-        line.and_then(|line| read(&line, &origin)).map_err(|error| {
+        line.and_then(|line| read(&line, origin)).map_err(|error| {
             Failure::user(format!("`{}` line {number}: {error}", path.display()))
                 .hint("nothing was erased; `scribe erasure list --out FILE` writes such a file")
         })
@@ -35,6 +36,10 @@ pub(super) async fn requests(
             Some((then_ms, size)) if then_ms == *timestamp_ms => size,
             _ => size_at(client, &erasure.keys.start, *timestamp_ms).await?,
         };
+        if size == 0 {
+            return Err(Failure::user("this ledger began after the erasure, so it is no older copy")
+                .hint("nothing was erased; `import --server` gives new indexes, so erase by key or with --where"));
+        }
         size_then = Some((*timestamp_ms, size));
         let size = size.min(arguments.below.unwrap_or(u64::MAX));
         let mut request = arguments.request(&erasure.keys);
@@ -75,7 +80,7 @@ fn read(line: &Line, origin: &str) -> Result<Listed, String> {
             let found = signed.map_err(|error| error.to_string())?.checkpoint().origin.clone();
             if found != origin {
                 return Err(format!(
-                    "the erasure is of the ledger {found:?}, and this is {origin:?}; import a copy with SCRIBE_ORIGIN set to the first name"
+                    "the erasure is of the ledger {found:?}, not of {origin:?}; if this is a copy of that ledger, name it with --of"
                 ));
             }
             (receipt.leaf, receipt.index)
@@ -89,8 +94,7 @@ fn read(line: &Line, origin: &str) -> Result<Listed, String> {
     Ok((Erasure::of_leaf(&leaf, index).map_err(|error| error.to_string())?, leaf.timestamp_ms))
 }
 
-/// How many entries of this copy are not newer than an erasure. The copy may have other entries at the same indexes,
-/// which it got after its restore: the erasure was not about those.
+/// How many entries of this copy are not newer than an erasure. It limits the harm of a `--below` that is too large.
 async fn size_at(client: &Client, key: &[u8], timestamp_ms: u64) -> Result<u64, Failure> {
     let list = client.list().start(key).end([key, &[0]].concat()).limit(1);
     match list.clone().at(At::Time(show_time(timestamp_ms))).send().await {

@@ -334,6 +334,13 @@ async fn append_all(
 fn expect_same(node: &Node, index: LeafIndex, entry: &ImportedEntry) -> Result<(), Failure> {
     let found = node.entry(index).map_err(|error| Failure::unexpected(error.to_string()))?;
     if let Some(found) = found.filter(|found| found.leaf == entry.leaf) {
+        // The file's done entry would be false here, and --accept-missing would erase a good value.
+        if found.private.is_some() && entry.private.is_none() {
+            return Err(Failure::user(format!(
+                "the data directory has the value of entry {index}, and the file erases or lacks it"
+            ))
+            .hint("import the file into a new --data-dir"));
+        }
         if found.private.is_some() || found.erased_by.is_some() || entry.private.is_none() {
             return Ok(());
         }

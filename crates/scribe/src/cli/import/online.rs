@@ -42,7 +42,7 @@ impl Imported {
             }
         }
         if let Some(erased) = self.erased {
-            say(format_args!("{erased} entries are erased, and were left out"));
+            say(format_args!("the file marks {erased} entries as erased; they were left out"));
         }
         if output.is_json() {
             output.print("", self)?;
