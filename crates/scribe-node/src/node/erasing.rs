@@ -120,8 +120,8 @@ impl Node {
         let rule = self.with_erasures(|all| {
             ordered.entries.iter().copied().find(|index| is_rule(all, index))
         })?;
-        if rule.is_some() && !order.dry_run && matches!(order.what, Order::Rule(..)) {
-            // The operator has seen what is due, so it does not count as overdue. Who confirms a request has not.
+        if rule.is_some() && ordered.written && matches!(order.what, Order::Rule(..)) {
+            // The operator has seen what is due, so it does not count as overdue. Who confirms or repeats a rule has not.
             let run = ErasureOrder { idempotency_key: None, ..order };
             ordered.entries.extend(self.run_retention(&run, rule).await?.entries);
         }

@@ -353,6 +353,8 @@ async fn retention_goes_around_holds_and_longer_rules_and_stops_at_a_wrong_clock
 
     move_clock(&mut ledger, &ahead, 3_650).await;
     eventually("retention stops", async || ledger.node.retention_problem().is_some()).await;
+    // As a script does that sets the machine up.
+    set_rule(&ledger.node, Action::Retain { age_ms: 90 * DAY_MS }, "logs/").await;
     assert_eq!(erased(&ledger.node).await, ["logs/a", "logs/z"]);
     assert_eq!(order(&ledger.node, Order::RunRetention).await.unwrap().values, 2);
     assert_eq!(erased(&ledger.node).await, ["logs/a", "logs/long/a", "logs/z", "logs/young"]);
