@@ -18,6 +18,17 @@ use scribe_proof::leaf::Leaf;
 pub use self::judge::{Broken, Facts};
 use self::reach::Reach;
 
+/// The entry that repeats a later erasure in a ledger of this size; `None` if it is none, or covers only later entries.
+pub fn again(later: &Erasure, size: TreeSize) -> Option<Erasure> {
+    let Action::Erase { ground, below, only_last } = later.action else { return None };
+    // A loss must not pass for an erasure.
+    let ground = if ground == Ground::Lost { ground } else { Ground::Again };
+    let action = Action::Erase { ground, below: below.min(size), only_last };
+    let mut again = Erasure::new(action, later.keys.clone());
+    again.reference.clone_from(&later.reference);
+    (later.erases() && !(only_last && below > size) && again.check().is_ok()).then_some(again)
+}
+
 /// An erasure entry, with what its leaf says besides.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]

@@ -179,6 +179,7 @@ fn erasures_are_repeated_on_an_older_copy_and_spare_its_own_entries() {
     let node = Served::start();
     run(&node, 0, "put c/1 old");
     run(&node, 0, "put s first");
+    run(&node, 0, "put gone recovered");
     let dir = node.stop();
     let copied = tempfile::tempdir().unwrap();
     let mut copy = std::process::Command::new("cp");
@@ -196,6 +197,7 @@ fn erasures_are_repeated_on_an_older_copy_and_spare_its_own_entries() {
     {
         run(&newer, 0, line);
     }
+    run(&newer, 0, "erase gone --ground lost --yes");
     let list = older.path("list");
     newer.ok(&["erasure", "list", "--out", list.to_str().unwrap()]);
     drop(newer);
@@ -206,6 +208,8 @@ fn erasures_are_repeated_on_an_older_copy_and_spare_its_own_entries() {
     says(&older, 1, &again("bad"), "nothing was erased");
     says(&older, 0, &again("list"), "1 value erased");
     says(&older, 0, "history c/1", "erased by");
+    says(&older, 0, &again("list"), "loss of `gone` is not repeated");
+    assert_eq!(older.ok(&["get", "gone"]), "recovered");
     assert_eq!([older.ok(&["get", "s"]), older.ok(&["get", "c/2"])], ["own", "own"]);
 
     let other = Served::start();

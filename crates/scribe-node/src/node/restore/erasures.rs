@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::later::Later;
 use crate::keys::put_private;
 use crate::ledger::batch::Batch;
-use crate::ledger::erasures::{Erasures, Logged};
+use crate::ledger::erasures::{Erasures, Logged, again};
 use crate::node::Node;
 use crate::node::duties::{clock, upkeep};
 use crate::node::options::{NodeOptions, StartError};
@@ -167,15 +167,6 @@ fn fold<'a>(leaves: impl Iterator<Item = &'a (LeafIndex, Bytes)>) -> Erasures {
         Leaf::parse(leaf).iter().for_each(|leaf| all.fold(*index, leaf));
     }
     all
-}
-
-/// A later erasure for a ledger of this size; `None` if it is none, or covers only later entries.
-fn again(later: &Erasure, size: TreeSize) -> Option<Erasure> {
-    let Action::Erase { below, only_last, .. } = later.action else { return None };
-    let action = Action::Erase { ground: Ground::Again, below: below.min(size), only_last };
-    let mut again = Erasure::new(action, later.keys.clone());
-    again.reference.clone_from(&later.reference);
-    (later.erases() && !(only_last && below > size) && again.check().is_ok()).then_some(again)
 }
 
 /// The rules of retention among the restored entries.

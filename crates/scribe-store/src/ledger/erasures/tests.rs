@@ -277,3 +277,11 @@ fn guard_demands_the_same_request_its_delay_and_a_second_author() {
         ]
     );
 }
+
+#[test]
+fn repeated_loss_stays_a_loss() {
+    for (first, second) in [(Ground::Lost, Ground::Lost), (Ground::Request, Ground::Again)] {
+        let repeated = super::again(&erase("people/", first), TreeSize::new(u64::MAX));
+        assert_eq!(repeated, Some(erase("people/", second)));
+    }
+}

@@ -10,7 +10,7 @@ use scribe_proof::{Leaf, LeafIndex, Receipt, SignedCheckpoint};
 
 use super::Arguments;
 use crate::cli::common::erasing::{Line, parse_lines, read_list};
-use crate::cli::output::{Failure, show_time};
+use crate::cli::output::{Failure, say, show_key, show_time};
 
 /// An entry of the file, and its time.
 type Listed = (Erasure, u64);
@@ -32,6 +32,13 @@ pub(super) async fn requests(
     let (mut requests, mut size_then) = (Vec::<ErasureRequest>::new(), None);
     for (erasure, timestamp_ms) in listed.iter().filter(|(erasure, _)| erasure.erases()) {
         let Action::Erase { ground, below, only_last } = erasure.action else { continue };
+        if ground == Ground::Lost {
+            let key = show_key(&erasure.keys.start);
+            say(format_args!(
+                "note: the loss of `{key}` is not repeated: this copy may have the value"
+            ));
+            continue;
+        }
         let size = match size_then {
             Some((then_ms, size)) if then_ms == *timestamp_ms => size,
             _ => size_at(client, &erasure.keys.start, *timestamp_ms).await?,

@@ -6,7 +6,7 @@ use std::sync::{PoisonError, RwLock};
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::{Leaf, LeafIndex, LeafKind, TreeSize};
 
-use crate::ledger::erasures::Erasures;
+use crate::ledger::erasures::{self, Erasures};
 
 /// What the first reading has found. It is the file's word: the checks of the whole file come on top.
 #[derive(Debug, Default)]
@@ -41,14 +41,8 @@ impl Erased {
 
 /// The entries that repeat, in a ledger of `size` entries, the erasures after these.
 pub(super) fn again(erasures: &Erasures, size: TreeSize) -> Vec<Erasure> {
-    let repeated = erasures.since(size.next_index()).iter().filter_map(|later| {
-        let Action::Erase { below, only_last, .. } = later.erasure.action else { return None };
-        let action = Action::Erase { ground: Ground::Again, below: below.min(size), only_last };
-        let mut erasure = Erasure::new(action, later.erasure.keys.clone());
-        erasure.reference.clone_from(&later.erasure.reference);
-        (!only_last || below <= size).then_some(erasure)
-    });
-    repeated.filter(|erasure| erasure.check().is_ok()).collect()
+    let later = erasures.since(size.next_index()).iter();
+    later.filter_map(|later| erasures::again(&later.erasure, size)).collect()
 }
 
 /// The entry that declares one value lost.
