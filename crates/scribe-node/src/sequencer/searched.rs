@@ -14,7 +14,7 @@ use super::submission::{
     Condition, Idempotency, Newest, Searched, Unit, UnitAppended, UnitOutcome,
 };
 use crate::ledger::batch::ZEROS;
-use crate::ledger::filter::DERIVED;
+use crate::ledger::filter::is_derived;
 use crate::store::view::since::Since;
 use crate::store::{Store, Version};
 
@@ -98,9 +98,8 @@ impl Unit {
             ZEROS if remembered.count == 0 => {}
             ZEROS => return Ok(Some(Err(AppendError::Erased))),
             // An older leader does not end a fingerprint with `DERIVED`.
-            found
-                if wanted.fingerprint.ends_with(&DERIVED)
-                    && found[..12] == wanted.fingerprint[..12] => {}
+            found if is_derived(&wanted.fingerprint) && found[..12] == wanted.fingerprint[..12] => {
+            }
             found if found == wanted.fingerprint => {}
             _ => return Ok(Some(Err(AppendError::IdempotencyMismatch))),
         }

@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use super::error::{AppendError, Part};
 use crate::access::rules::Writer;
 use crate::ledger::batch::ZEROS;
-use crate::ledger::filter::DERIVED;
+use crate::ledger::filter::{DERIVED, SHARED};
 use crate::ledger::opening::ImportedEntry;
 use crate::limits;
 use crate::store::view::since::Mark;
@@ -25,6 +25,9 @@ use crate::world::World;
 
 /// Streams and `scribe import` make idempotency keys from values, and begin them so. An erasure removes their hashes.
 const DERIVED_KEYS: [&str; 2] = ["stream ", "import-"];
+/// Ends such a key if it is made from the values of other writes, too. It is not hashed: a retry may make other parts.
+#[doc(hidden)]
+pub const SHARED_KEY_END: &str = " \0shared";
 
 /// One write.
 #[derive(Debug, Clone)]
@@ -638,6 +641,7 @@ fn idempotency(
             hint: None,
         });
     }
+    let (key, end) = key.strip_suffix(SHARED_KEY_END).map_or((key, DERIVED), |key| (key, SHARED));
     let scoped = |author: &[u8]| {
         let mut scoped = Vec::with_capacity(1 + author.len() + key.len());
         scoped.push(author.len() as u8);
@@ -652,7 +656,7 @@ fn idempotency(
     };
     let mut fingerprint = fingerprint();
     if DERIVED_KEYS.iter().any(|start| key.starts_with(start)) {
-        fingerprint[12..].copy_from_slice(&DERIVED);
+        fingerprint[12..].copy_from_slice(&end);
     }
     Ok(Some(Idempotency {
         key_hash: scoped(&author),

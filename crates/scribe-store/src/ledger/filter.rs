@@ -15,6 +15,14 @@ use crate::limits::IDEMPOTENCY_WINDOW_MS;
 
 /// Ends the fingerprint of a write whose idempotency key is derived from its values.
 pub const DERIVED: [u8; 4] = *b"drvd";
+/// The same, where the key is derived from the values of other writes, too. Nothing names those, so each erasure
+/// removes the key.
+pub const SHARED: [u8; 4] = *b"shrd";
+
+/// Whether the hash of a write's idempotency key confirms a guess of values.
+pub fn is_derived(fingerprint: &[u8; 16]) -> bool {
+    fingerprint.ends_with(&DERIVED) || fingerprint.ends_with(&SHARED)
+}
 
 /// Which erasures to carry out.
 #[derive(Debug, Clone, Copy)]
@@ -23,7 +31,7 @@ pub struct Filter<'a> {
     pub erasures: &'a Erasures,
     /// Only the erase entries among so many leaves count.
     pub size: TreeSize,
-    /// Whether void frames and refusals lose what they have, too. They name no version, so any of them may be of
+    /// Whether void frames, refusals and [`SHARED`] keys lose what they have, too. They name no version, so any of them may be of
     /// an erased value.
     pub strays: bool,
 }
@@ -31,13 +39,18 @@ pub struct Filter<'a> {
 /// Whether an erasure also removes the hash of a write's idempotency key. The hash lets a retry find its outcome, but
 /// it also confirms a guess if the key is made from the value.
 pub fn forgets_key(fingerprint: &[u8; 16], written_ms: u64, erased_ms: u64) -> bool {
-    fingerprint.ends_with(&DERIVED) || erased_ms.saturating_sub(written_ms) > IDEMPOTENCY_WINDOW_MS
+    is_derived(fingerprint) || erased_ms.saturating_sub(written_ms) > IDEMPOTENCY_WINDOW_MS
 }
 
 impl Filter<'_> {
     /// The new private part of a frame whose leaves the tree took from `first` on; `None` if nothing changes.
     pub fn entries(&self, batch: &Batch, first: LeafIndex) -> Option<Bytes> {
         let mut part = Part { old: batch.private_part(), new: None };
+        for (place, digest) in batch.digests().enumerate() {
+            if self.strays && digest.fingerprint.ends_with(&SHARED) {
+                part.clear_digest(place, true);
+            }
+        }
         // For each covered slot: the times of its leaf and of its erasure.
         let mut covered = Vec::new();
         for slot in 0..batch.count() {

@@ -252,3 +252,34 @@ async fn member_that_is_down_is_named_and_holds_the_erasure_up() {
     cluster.node_mut(down).start(&[]);
     run(&cluster, 0, "erasure status --wait 60s", "gone from 3 nodes");
 }
+
+#[test]
+fn no_part_of_a_large_batch_keeps_a_hash_of_an_erased_event() {
+    let node = Served::start();
+    let body: String = (0..1_500).map(|number| format!("{{\"n\":{number}}}\n")).collect();
+    fs::write(node.path("batch"), &body).unwrap();
+    let send = |stream: &str, options: &str, said: &str| {
+        let curl =
+            "curl -sS --noproxy '*' -H Content-Type:application/x-ndjson --data-binary @batch";
+        let line = format!("{curl} {options} $SCRIBE_SERVER/v1/streams/{stream}");
+        crate::cli_files::expect(&node, 0, said, &line);
+    };
+    send("s", "", "\"replayed\":0");
+    send("s", "", "\"replayed\":1500");
+    let last = json(&node, "put next x")["index"].as_u64().unwrap() - 1;
+    send("named", "-H Idempotency-Key:7", "\"replayed\":0");
+
+    let name = scribe_proof::sha256(format!("l\0\0\0\0\0\0\0\x01s{body}").as_bytes());
+    let first_part = format!("\0stream {} at 0", scribe_client::wire::HexHash::from(name));
+    let hash = [scribe_proof::sha256(first_part.as_bytes()).as_bytes()[..16].to_vec()];
+    let files = || crate::erasure_support::files_with(&node.path("scribe-data"), &hash).len();
+    assert_eq!(files(), 1);
+    run(&node, 0, &format!("erase s --index {last} --no-delete --yes --wait 5m"));
+    assert_eq!(files(), 0);
+    send("named", "-H Idempotency-Key:7", "\"replayed\":1500");
+
+    let home = node.stop();
+    let mut audit = crate::processes::command(home.path(), &["audit", "scribe-data"]);
+    let (code, _, said) = crate::processes::outcome(&mut audit);
+    assert_eq!(code, 0, "{said}");
+}

@@ -69,7 +69,9 @@ pub(crate) async fn answer(
         let body =
             read_body(&mut body, limit, app.budget.of(caller.id()), watch, too_large).await?;
         let (events, name, _room) = read_events(app, caller, &head, &body.bytes).await?;
-        let stream = Stream::new(app, caller, head.key.clone(), &events, name, head.whole)?;
+        let by_body = head.idempotency_key.is_none();
+        let stream =
+            Stream::new(app, caller, head.key.clone(), &events, name, by_body, head.whole)?;
         let appended = stream.append().await?;
         app.metrics.count_events(&appended);
         if let Some(last) = appended.last_index.map(LeafIndex::new) {

@@ -186,7 +186,8 @@ impl<'a> FrameRules<'a> {
             let is_erased = next.is_some_and(|slot| *slot < start + usize::from(digest.count));
             let reason = match (is_erased, digest.fingerprint == ZEROS) {
                 (true, false) => "its write has a mark, but still has its fingerprint",
-                (false, true) => {
+                // A shared key goes whole at each erasure.
+                (false, true) if digest.key_hash != ZEROS => {
                     "the fingerprint of its write is zero, but no value of it is erased"
                 }
                 _ => continue,

@@ -18,7 +18,7 @@ use scribe_proof::leaf::LeafKind;
 
 use super::types::{Covered, Remembered, Version};
 use crate::ledger::batch::ZEROS;
-use crate::ledger::filter::forgets_key;
+use crate::ledger::filter::{SHARED, forgets_key};
 use crate::store::segment::frame::FramePosition;
 
 /// Which index a store uses.
@@ -74,6 +74,7 @@ impl Forgotten {
         let Remembered { first, count, fingerprint, timestamp_ms } = write;
         let cleared = Remembered { fingerprint: ZEROS, ..write };
         match count {
+            _ if fingerprint.ends_with(&SHARED) && self.below.contains(first) => None,
             0 if self.below.contains(first) => {
                 (!forgets_key(&fingerprint, 0, 0)).then_some(cleared)
             }

@@ -17,7 +17,9 @@ use crate::http::reply::error::ApiError;
 use crate::http::request::caller::Caller;
 use crate::limits;
 use crate::sequencer::error::AppendError;
-use crate::sequencer::{Condition, Operation, Transaction, TransactionAppended, WriteKind};
+use crate::sequencer::{
+    Condition, Operation, SHARED_KEY_END, Transaction, TransactionAppended, WriteKind,
+};
 
 /// More than an entry takes beside key and value, also by the count of a principal's limit.
 const ENTRY_LENGTH: usize = 320;
@@ -46,6 +48,8 @@ pub(super) struct Stream<'a> {
     events: &'a Events,
     /// The beginning of each idempotency key.
     name: String,
+    /// Whether the name is a hash of all events.
+    is_named_by_body: bool,
     piece_length: usize,
     /// The principal's limit, in bytes a day.
     limit: Option<u64>,
@@ -60,6 +64,7 @@ impl<'a> Stream<'a> {
         key: Bytes,
         events: &'a Events,
         name: [u8; 32],
+        is_named_by_body: bool,
         whole: bool,
     ) -> Result<Stream<'a>, ApiError> {
         let piece_length = app.options.value_length_max.clamp(1, PIECE_LENGTH_MAX);
@@ -78,7 +83,7 @@ impl<'a> Stream<'a> {
             name += &format!(" {piece_length}");
         }
         let limit = caller.principal().and_then(|(_, principal)| principal.write_bytes_per_day);
-        Ok(Stream { app, caller, key, events, name, piece_length, limit })
+        Ok(Stream { app, caller, key, events, name, is_named_by_body, piece_length, limit })
     }
 
     /// # Errors
@@ -172,9 +177,11 @@ impl<'a> Stream<'a> {
             let kind = WriteKind::Put { metadata, value: version.value.clone() };
             Ok(Operation::Write { key: self.key.clone(), kind, condition: Condition::None })
         };
+        let is_all = part.len() == self.events.len() && part.iter().all(|one| one.piece.is_none());
+        let end = if self.is_named_by_body && !is_all { SHARED_KEY_END } else { "" };
         let transaction = Transaction {
             operations: part.iter().zip(types).map(operation).collect::<Result<_, ApiError>>()?,
-            idempotency_key: Some(format!("{} at {position}", self.name)),
+            idempotency_key: Some(format!("{} at {position}{end}", self.name)),
             writer: caller.writer(app),
         };
         Ok(app.node.append_transaction(transaction).await)
