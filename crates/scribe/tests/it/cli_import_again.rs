@@ -75,6 +75,19 @@ fn an_older_record_does_not_bring_a_deleted_key_back() {
 }
 
 #[test]
+fn a_grown_file_brings_no_erased_record_back() {
+    let node = Served::start();
+    bring(&node, "a,1 b,1 c,1", "", 0, "5 entries appended");
+    node.ok(&["erase", "shop/a", "--yes"]);
+    node.ok(&["erase", "shop/b", "--no-delete", "--yes"]);
+    bring(&node, "a,1 c,1 c,2", "", 1, "erased value back, found a record of `shop/a`");
+    bring(&node, "b,1 c,1 c,2", "", 1, "erased value back, found a record of `shop/b`");
+    bring(&node, "c,1 c,2", "", 0, "3 entries appended, 1 were in");
+    fs::write(node.path("rows"), csv("a,1").replace("2024", "2224")).unwrap();
+    expect(&node, 0, "3 entries appended", &format!("scribe {CONVERT} | scribe import -"));
+}
+
+#[test]
 fn a_prefix_right_is_enough_to_compare() {
     let node = Served::start();
     let add = "scribe access add shop --read shop/ --write shop/ --read import/ --write import/ >shop &&

@@ -235,3 +235,19 @@ fn repair_filters_an_old_copy_and_refuses_a_changed_one() {
     assert_eq!(store.check_segment(0).unwrap(), Verdict::Sound);
     compare(&store, &model, &erasures);
 }
+
+#[test]
+fn full_disk_stops_a_pass_until_there_is_room() {
+    let (model, erasures) = (Model::of(&some_ops(40)), [erasure(3, 50)]);
+    let disk = filled(&frames_with(&model, &erasures));
+    let store = open_on(&disk);
+    let old = files(&disk, &store);
+    disk.set_capacity(Some(disk.used_bytes()));
+    assert_eq!(pass(&store).unwrap_err().kind(), io::ErrorKind::StorageFull);
+    assert!(files(&disk, &store) == old && store.carried_out().0 == TreeSize::EMPTY);
+    compare(&store, &model, &erasures);
+    disk.set_capacity(None);
+    pass(&store).unwrap();
+    assert!(files(&disk, &store) != old);
+    compare(&store, &model, &erasures);
+}

@@ -12,7 +12,7 @@ use scribe_client::wire::{BulkLine, EntryView, Kind, Text, Version};
 use scribe_convert::{KeyTable, Summary};
 use sha2::{Digest as _, Sha256};
 
-use super::super::output::{Failure, show_key};
+use super::super::output::{Failure, show_key, show_time};
 use super::earlier::Keys;
 use super::reading::read_line;
 use super::{copy_failed, copy_line};
@@ -42,8 +42,8 @@ const IS_COVERED: u64 = 2;
 pub(super) struct Known {
     /// By [`Name`]: how often the ledger has it, and where its newest copy stands.
     records: KeyTable<2>,
-    /// By key: its records in the file so far, how many of them are to be appended, and its flags.
-    keys: KeyTable<3>,
+    /// By key: its records in the file so far, how many of them are to be appended, its flags, and [`History::erased_ms`].
+    keys: KeyTable<4>,
     is_filled: bool,
 }
 
@@ -63,6 +63,8 @@ struct History {
     /// All values, the last one first, and where each stands.
     records: Vec<(Name, u64)>,
     is_covered: bool,
+    /// When its newest erased version was written, or 0.
+    erased_ms: u64,
 }
 
 impl Known {
@@ -110,7 +112,7 @@ impl Known {
             })?;
         }
         let flags = u64::from(is_newer) * IS_NEWER + u64::from(history.is_covered) * IS_COVERED;
-        self.keys.update(&history.key, |_| [0, 0, flags]).map(drop)
+        self.keys.update(&history.key, |_| [0, 0, flags, history.erased_ms]).map(drop)
     }
 
     /// The lines of `file`, with an empty line for each that the ledger has; and the number of those.
@@ -138,6 +140,13 @@ impl Known {
                     ))
                     .hint(OLDER_HINT)
                 })?;
+                if fate == Fate::Append && self.may_be_erased(&operation).map_err(copy_failed)? {
+                    return Err(Failure::user(format!(
+                        "an import must not bring an erased value back, found a record of `{}` that may be one",
+                        show_key(&operation.key)
+                    ))
+                    .hint("nothing was written; remove the erased records from the source, or append all records anyway with --older"));
+                }
             }
             match fate {
                 Fate::Append => copy_line(&line, &mut output)?,
@@ -159,6 +168,19 @@ impl Known {
         Ok((file, left_out))
     }
 
+    /// Nothing is left to compare with. So a record is new only if it was made after the erased versions were written.
+    fn may_be_erased(&mut self, operation: &BulkOperation<'_>) -> io::Result<bool> {
+        let (Some([.., erased_ms @ 1..=u64::MAX]), BulkChange::Put { metadata, .. }) =
+            (self.keys.get(&operation.key)?, &operation.change)
+        else {
+            return Ok(false);
+        };
+        let time = metadata.iter().find(|(name, _)| *name == SOURCE_TIME).unwrap_or_default().1;
+        let mut record = Summary::default();
+        record.add(&operation.key, false, time)?;
+        Ok(!record.begins_after(&show_time(erased_ms)))
+    }
+
     /// Takes the file's next record. `None` if the file would bury a version that may be newer.
     fn fate(
         &mut self,
@@ -166,7 +188,7 @@ impl Known {
         summary: &mut Summary,
     ) -> io::Result<Option<Fate>> {
         let key = &operation.key;
-        let (Some([seen, appended, flags]), BulkChange::Put { value, metadata, .. }) =
+        let (Some([seen, appended, flags, erased_ms]), BulkChange::Put { value, metadata, .. }) =
             (self.keys.get(key)?, &operation.change)
         else {
             return Ok(Some(Fate::Append));
@@ -186,8 +208,8 @@ impl Known {
                 }
             }
         };
-        self.keys
-            .update(key, |_| [seen + 1, appended + u64::from(fate != Fate::LeaveOut), flags])?;
+        let appended = appended + u64::from(fate != Fate::LeaveOut);
+        self.keys.update(key, |_| [seen + 1, appended, flags, erased_ms])?;
         Ok(Some(fate))
     }
 }
@@ -200,9 +222,13 @@ impl History {
         mut entry: EntryView,
         file: Option<&Summary>,
     ) -> Result<History, Failure> {
-        let mut history = History { key, time: None, records: Vec::new(), is_covered: false };
+        let mut history =
+            History { key, time: None, records: Vec::new(), is_covered: false, erased_ms: 0 };
         let (mut before_tombstone, mut earlier) = (false, Earlier::default());
         for depth in 0.. {
+            if entry.kind == Kind::Put && entry.value.is_none() && entry.value_base64.is_none() {
+                history.erased_ms = history.erased_ms.max(entry.timestamp_ms);
+            }
             // An import may have stopped between a deletion and its tombstone.
             let is_whole = before_tombstone || !entry.metadata.contains_key(SOURCE_DELETED);
             if is_whole && entry.kind == Kind::Put {
