@@ -65,6 +65,21 @@ def test_rows_are_found_proved_and_erased(stack: ExitStack, shared: Shop) -> Non
     assert "secret" not in json.dumps(shop.entries())
 
 
+def test_a_row_changes_between_its_tombstone_and_its_erase_entry(stack: ExitStack, shared: Shop) -> None:
+    shop = own_ledger(stack, shared)
+    shop.sql("CREATE TABLE t (id int PRIMARY KEY, note text); INSERT INTO t VALUES (1, 'secret'), (2, 'secret')")
+    shop.setup("t")
+    shop.follow()
+    below = shop.ledger.size()
+    tombstones = [{"delete": {"key": row["key"], "if_index": row["index"]}} for row in shop.entries("public.t/")]
+    shop.ledger.ask("/v1/transactions", {"operations": tombstones})
+    assert len(shop.compare()) == 2
+    shop.sql("DELETE FROM t WHERE id = 1; UPDATE t SET note = 'anonymous'")
+    shop.same()
+    shop.ledger.ask("/v1/erasures", {"action": "erase", "prefix": f"{shop.name}/public.t/", "below": below})
+    assert "secret" not in json.dumps(shop.entries())
+
+
 def test_erasure_leaves_the_follower_its_position_and_schema(stack: ExitStack, shared: Shop) -> None:
     shop = own_ledger(stack, shared)
     shop.sql("""CREATE TABLE t (id int PRIMARY KEY, n int, large text, password text);

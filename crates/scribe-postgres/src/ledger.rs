@@ -69,9 +69,10 @@ pub(crate) enum Value<T = Vec<u8>> {
 /// A key's last value is erased.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Erased {
-    /// Leaf index of that put, and of the erase entry.
+    /// Leaf index of that put.
     pub index: u64,
-    pub by: u64,
+    /// That of the erase entry. `None` while there is only the tombstone, which an erasure writes first.
+    pub by: Option<u64>,
     /// Whether the erasure has also deleted the key.
     pub is_deleted: bool,
 }
@@ -89,7 +90,7 @@ impl Value {
         match (version, erased_by) {
             (EntryView { kind: Kind::Delete, .. }, _) => Ok(Value::Absent),
             (EntryView { index, .. }, Some(by)) => {
-                Ok(Value::Erased(Erased { index, by, is_deleted: false }))
+                Ok(Value::Erased(Erased { index, by: Some(by), is_deleted: false }))
             }
             (EntryView { value: Some(text), .. }, _) => Ok(Value::Present(text.into_bytes())),
             (entry, _) => entry
@@ -183,7 +184,7 @@ impl Values {
             let mut before = self.entries(client, &asked, Some(oldest)).await?.into_iter();
             deleted.retain(|&(tombstone, index, place)| {
                 let found = before.next().flatten().filter(|found| found.version.index == index);
-                if let Some(by) = found.as_ref().and_then(|found| found.erased_by) {
+                if let Some(by) = found.as_ref().map(|found| found.erased_by) {
                     values[place] = Value::Erased(Erased { index, by, is_deleted: true });
                 }
                 found.is_none() && tombstone != oldest

@@ -47,7 +47,7 @@ pub(crate) struct Asker<'a> {
 }
 
 impl Asker<'_> {
-    /// Repeats a question for as long as the node sorts.
+    /// Repeats a question for as long as the node sorts without a failure.
     pub(crate) async fn ask<T>(
         &self,
         question: impl AsyncFn() -> Result<T, scribe_client::Error>,
@@ -64,7 +64,9 @@ impl Asker<'_> {
                 return Err(error.into());
             };
             // The code is that of any node that is unavailable.
-            if problem.detail.contains("still sorting") {
+            if problem.detail.contains("still sorting")
+                && !problem.detail.contains("attempt failed")
+            {
                 seen = Instant::now();
             } else if seen.elapsed() > self.patience {
                 return Err(error.into());
@@ -216,15 +218,14 @@ impl<'a> Cut<'a> {
     }
 
     async fn verify_erased(&self, key: &[u8], erased: &Erased) -> Result<()> {
-        if !self.erasures.borrow().contains_key(&erased.by) {
-            let erasure = self.asker.verifying.erasure_verified(erased.by).await?.erasure;
-            self.erasures.borrow_mut().insert(erased.by, erasure);
+        let by = erased.by.ok_or_else(|| wrong("the node names no erase entry"))?;
+        if !self.erasures.borrow().contains_key(&by) {
+            let erasure = self.asker.verifying.erasure_verified(by).await?.erasure;
+            self.erasures.borrow_mut().insert(by, erasure);
         }
-        match self.erasures.borrow()[&erased.by].covers_put(key, LeafIndex::new(erased.index)) {
+        match self.erasures.borrow()[&by].covers_put(key, LeafIndex::new(erased.index)) {
             true => Ok(()),
-            false => {
-                Err(wrong(&format!("entry {} does not erase entry {}", erased.by, erased.index)))
-            }
+            false => Err(wrong(&format!("entry {by} does not erase entry {}", erased.index))),
         }
     }
 
@@ -337,10 +338,12 @@ impl ProvedRows<'_> {
         }
         let keys: Vec<&[u8]> = self.versions.iter().map(|version| &version.key[..]).collect();
         let values = self.values.first(verifying.client(), &keys, Some(*before)).await?;
-        // The answer has proved the other tombstones.
+        // The answer has proved the other tombstones. One without its erase entry must not hide a row.
+        let is_deleted =
+            |value: &Value| matches!(value, Value::Absent | Value::Erased(Erased { by: None, .. }));
         let (versions, values): (Vec<_>, Vec<_>) =
             (self.versions.drain(..values.len()).zip(values))
-                .filter(|(version, value)| version.kind == LeafKind::Put || *value != Value::Absent)
+                .filter(|(version, value)| version.kind == LeafKind::Put || !is_deleted(value))
                 .unzip();
         let (verifying, wanted) = (verifying.clone(), versions.clone());
         let entries = tokio::spawn(async move { verifying.entries_verified(&wanted).await });

@@ -108,7 +108,7 @@ type ShortFacts = (u32, [String; 2], Option<String>, Vec<i16>, BTreeMap<String, 
 type ShortColumn = (i16, Vec<String>, [u8; 3]);
 type ShortTable = (String, Vec<i16>, [u8; 3], ShortFacts, Vec<ShortColumn>);
 
-/// Without the types and defaults of columns. The catalog has them, and a default is a value of rows.
+/// Without the types and defaults of columns. A default is a value of rows; the catalog has it until a rewrite.
 impl Spelled for Schema {
     const KEY: &str = SCHEMA;
     type Short = (Publication, BTreeSet<String>, Vec<ShortTable>);

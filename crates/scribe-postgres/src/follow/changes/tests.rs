@@ -99,7 +99,7 @@ fn an_unchanged_value_comes_from_the_ledger_if_the_old_row_is_only_a_key() {
 }
 
 fn erased(key: &str) -> Known {
-    let erased = crate::ledger::Erased { index: 1, by: 2, is_deleted: true };
+    let erased = crate::ledger::Erased { index: 1, by: Some(2), is_deleted: true };
     Known::from([(key.into(), Value::Erased(erased))])
 }
 
