@@ -254,7 +254,13 @@ impl Node {
         let deadline = Instant::now() + Duration::from_millis(limits::STATE_WAIT_MS);
         loop {
             let size = size.max(subject.sorter(&self.inner.store).kept_from());
-            let reason = match self.proved_state(subject, size).await {
+            let late = |_| match subject.is_sorting() {
+                true => PublishError::Unavailable(subject.progress(self.applied_size())),
+                false => PublishError::NotPublished,
+            };
+            // This sorts, too, if the node lacks the runs of a published state.
+            let proved = tokio::time::timeout_at(deadline, self.proved_state(subject, size));
+            let reason = match proved.await.map_err(late)? {
                 Ok(Some(state)) => return Ok(state),
                 Ok(None) => {
                     let leadership = *self.inner.leadership.borrow();
@@ -269,15 +275,9 @@ impl Node {
                             _ => Err("there is no leader".to_owned()),
                         }
                     };
-                    match tokio::time::timeout_at(deadline, asked).await {
-                        Ok(Ok(())) => continue,
-                        Ok(Err(reason)) => reason,
-                        Err(_) if subject.is_sorting() => {
-                            return Err(PublishError::Unavailable(
-                                subject.progress(self.applied_size()),
-                            ));
-                        }
-                        Err(_) => return Err(PublishError::NotPublished),
+                    match tokio::time::timeout_at(deadline, asked).await.map_err(late)? {
+                        Ok(()) => continue,
+                        Err(reason) => reason,
                     }
                 }
                 Err(reason) => reason,
@@ -368,6 +368,8 @@ impl Node {
         self.sorting().expect_near(subject, self.applied_size())?;
         if subject.field.is_some() {
             self.sorting().sorted_covering(subject, size.min(self.applied_size())).await?;
+        } else if size > inner.store.sorter().sorted_size().grown_by(2 * limits::RUN_AHEAD_MIN) {
+            inner.publisher.wake_voters(subject);
         }
         let mut pace = inner.state_pace.lock().await;
         if let Some(state) = self.proved_state(subject, size).await? {

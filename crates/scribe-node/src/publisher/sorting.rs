@@ -110,17 +110,17 @@ impl Subject {
 
     /// Why a caller has no state of `size` leaves yet.
     pub(crate) fn progress(&self, size: TreeSize) -> String {
+        let failed = self.problem().map(|problem| format!("; the last attempt failed: {problem}"));
+        let failed = failed.unwrap_or_default();
         let Some(index) = &self.field else {
             return format!(
-                "this node is still sorting its {size} entries by key: ask again later"
+                "this node is still sorting its {size} entries by key: ask again later{failed}"
             );
         };
         let (field, prefix, done) =
             (&index.rule.field, &index.rule.prefix, index.read_size().min(size));
-        let failed = self.problem().map(|problem| format!("; the last attempt failed: {problem}"));
         format!(
-            "the index of {field} below {prefix} {BEING_BUILT} {done} of {size} entries{}",
-            failed.unwrap_or_default()
+            "the index of {field} below {prefix} {BEING_BUILT} {done} of {size} entries{failed}"
         )
     }
 }

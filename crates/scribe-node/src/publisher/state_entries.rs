@@ -97,7 +97,7 @@ impl Publisher {
         }
     }
 
-    /// Makes the other voters build an index while this node does, not after it.
+    /// Makes the other voters sort, or build an index, while this node does, not after it.
     pub(crate) fn wake_voters(&self, subject: &Subject) {
         let (shared, asks) = (Arc::clone(&self.shared), Asks::State(subject.id()));
         tokio::spawn(async move {

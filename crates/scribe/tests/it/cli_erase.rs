@@ -264,10 +264,10 @@ fn no_part_of_a_large_batch_keeps_a_hash_of_an_erased_event() {
         let line = format!("{curl} {options} $SCRIBE_SERVER/v1/streams/{stream}");
         crate::cli_files::expect(&node, 0, said, &line);
     };
-    send("s", "", "\"replayed\":0");
+    send("s", "", "\"events\":1500");
     send("s", "", "\"replayed\":1500");
     let last = json(&node, "put next x")["index"].as_u64().unwrap() - 1;
-    send("named", "-H Idempotency-Key:7", "\"replayed\":0");
+    send("named", "-H Idempotency-Key:7", "\"events\":1500");
 
     let name = scribe_proof::sha256(format!("l\0\0\0\0\0\0\0\x01s{body}").as_bytes());
     let first_part = format!("\0stream {} at 0", scribe_client::wire::HexHash::from(name));
