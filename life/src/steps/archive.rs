@@ -56,7 +56,9 @@ impl Life<'_> {
         let (n, line) = (self.other_machine()?, format!("archive erase {}", self.store.url()));
         self.until("`archive erase` succeeds", |life| {
             let ran = life.run(n, &line)?;
-            Ok(if ran.ok { Ok(()) } else { Err(last_words(&ran.said)) })
+            // Such an erasure is not done, so the next leader carries it out. Now no node may run.
+            let is_left = ran.said.contains("does not hold their whole segment yet");
+            Ok(if ran.ok || is_left { Ok(()) } else { Err(last_words(&ran.said)) })
         })
     }
 
