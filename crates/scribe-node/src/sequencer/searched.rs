@@ -5,13 +5,14 @@
 
 use std::io;
 
+use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::{LeafKind, Prev};
 use scribe_proof::tree::HashReader as _;
 use smallvec::SmallVec;
 
 use super::error::AppendError;
 use super::submission::{
-    Condition, Idempotency, Newest, Searched, Unit, UnitAppended, UnitOutcome,
+    Condition, Content, Idempotency, Newest, Searched, Unit, UnitAppended, UnitOutcome,
 };
 use crate::ledger::batch::ZEROS;
 use crate::ledger::filter::is_derived;
@@ -89,10 +90,26 @@ impl Unit {
         }
     }
 
+    /// Whether an erasure covers one of the unit's puts, if its leaves have these indexes.
+    fn is_erased_at(&self, indexes: std::ops::Range<u64>, store: &Store) -> bool {
+        let leaves = self.operations.iter().filter(|one| !matches!(one.content, Content::Check));
+        let mut puts =
+            leaves.zip(indexes).filter(|(one, _)| matches!(one.content, Content::Put { .. }));
+        let is_erased = store.with_erasures(|all| {
+            puts.any(|(put, index)| all.erased_by(&put.key, LeafIndex::new(index)).is_some())
+        });
+        is_erased.unwrap_or(false)
+    }
+
     fn search_earlier(&self, wanted: &Idempotency, store: &Store) -> io::Result<Earlier> {
         let Some(remembered) = store.idempotent(&wanted.key_hash)? else {
             return Ok(None);
         };
+        // Until the pass clears it, the fingerprint would confirm a guess. A shipper would drop its batch after a refusal.
+        let indexes = remembered.first.get()..remembered.first.get() + u64::from(remembered.count);
+        if !is_derived(&wanted.fingerprint) && self.is_erased_at(indexes, store) {
+            return Ok(Some(Err(AppendError::Erased)));
+        }
         match remembered.fingerprint {
             // An erasure clears the fingerprints of all refusals.
             ZEROS if remembered.count == 0 => {}

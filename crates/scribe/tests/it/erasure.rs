@@ -302,6 +302,20 @@ async fn order_erases_no_more_than_its_dry_run_showed_also_when_repeated() {
     assert_eq!(ledger.value("ada/2").unwrap(), "newest");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn retry_confirms_no_guess_before_the_pass_has_ended() {
+    let ledger = TestLedger::start_with(|options| options.erase_bytes_per_second = 1).await;
+    let node = &ledger.node;
+    for key in ["ada/pin", "bob/pin"] {
+        node.append(keyed(key, "1234")).await.unwrap();
+    }
+    erase(node, "ada/").await;
+    for guess in ["1234", "0000"] {
+        assert_eq!(node.append(keyed("ada/pin", guess)).await, Err(AppendError::Erased));
+    }
+    assert!(node.append(keyed("bob/pin", "1234")).await.unwrap().replayed);
+}
+
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// A ledger whose clock the test moves ahead.
