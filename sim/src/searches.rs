@@ -124,13 +124,9 @@ impl Searches {
             });
             let (key, is_put) = (leaf.key.to_vec(), leaf.kind == LeafKind::Put);
             let erased_by = known.erasures.erased_by(&key, index).filter(|_| is_put);
-            key.starts_with(PREFIX.as_bytes()).then_some(Version {
-                index,
-                key,
-                is_put,
-                client,
-                erased_by,
-            })
+            // An erasure entry names a key, and is no version of it.
+            (leaf.kind != LeafKind::System && key.starts_with(PREFIX.as_bytes()))
+                .then_some(Version { index, key, is_put, client, erased_by })
         };
         let versions: Vec<_> = ledger.iter().filter_map(read).collect();
         let searches = self.0.lock();

@@ -204,7 +204,15 @@ impl Restorer {
         options.key_dir.set_extension("reading");
         let of_ledger = |name: &str| [LEDGER_KEY_FILE, LAST_SIGNED_FILE].contains(&name);
         copy_keys(&self.backup, &options.key_dir, of_ledger).map_err(|error| error.to_string())?;
-        let node = self.start(&options, restored).await?;
+        let node = match self.start(&options, restored).await {
+            // It cannot append the erasures that were cut off, so it must not serve their values.
+            Err(refusal)
+                if restored.cut && refusal.contains("later erasures, and serves no value") =>
+            {
+                return Ok(());
+            }
+            node => node?,
+        };
         let writer = Writer::Operator(restored.node_id);
         let write = node.append(put("second".to_owned(), "history".to_owned(), writer));
         let written = timeout(REFUSAL_WAIT, write).await;
