@@ -250,8 +250,10 @@ async fn restore_to_a_point_stops_retention_that_was_changed_later() {
     archive_all(&ledger.node).await;
     ledger.node.shutdown().await;
 
-    let (new, bucket) = (options(home.path()), Bucket::in_store(old));
-    let restored = restore_with_erasures(&new, &bucket, None, until, TreeSize::EMPTY, |_, _| {});
+    let new = NodeOptions { archive: archive(&store()), ..options(home.path()) };
+    let (bucket, to) = (Bucket::in_store(old), &new.archive.as_ref().unwrap().bucket);
+    let restored =
+        restore_with_erasures(&new, &bucket, Some(to), until, TreeSize::EMPTY, |_, _| {});
     assert_eq!(restored.await.unwrap().1.holds, 2);
     new_keys(&new).unwrap();
     let node = start_again(&new).await;

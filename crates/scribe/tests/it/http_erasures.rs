@@ -128,7 +128,7 @@ async fn bad_request_erases_nothing() {
     for (body, status, code, says) in [
         invalid(json!({ "action": "erase", "prefix": "" }), "whole ledger"),
         invalid(json!({ "action": "erase", "start": "" }), "whole ledger"),
-        invalid(json!({ "action": "erase", "key": "", "dry_run": true }), "whole ledger"),
+        invalid(json!({ "action": "erase", "key": "", "dry_run": true }), "empty"),
         invalid(json!({ "action": "retain", "prefix": "", "age_ms": 1 }), "whole ledger"),
         invalid(json!({ "action": "erase" }), "needs `key`"),
         invalid(json!({ "action": "erase", "key": "a", "prefix": "a" }), "one of"),
@@ -146,7 +146,7 @@ async fn bad_request_erases_nothing() {
         invalid(json!({ "action": "wipe", "key": "a" }), "action must be"),
         (json!({ "action": "erase", "key": "a", "index": null }), 400, "bad_request", "null"),
         (json!({ "action": "erase", "start": "a", "end": null }), 400, "bad_request", "null"),
-        (json!({ "action": "hold", "key": "" }), 400, "bad_request", "empty"),
+        invalid(json!({ "action": "hold", "key": "" }), "empty"),
         (json!({ "action": "erase", "key": "a", "dryrun": true }), 400, "bad_request", "dryrun"),
         (json!({ "action": "erase", "key": "b" }), 409, "held", &held),
         (json!({ "action": "erase", "start": "a", "dry_run": true }), 409, "held", &held),
