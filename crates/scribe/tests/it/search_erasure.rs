@@ -239,6 +239,8 @@ async fn searches_go_on_while_their_results_are_erased() {
             let included = included.iter().map(|found| found.version.index().get());
             assert!(included.chain(results).all(|index| !before.contains(&index)));
         }
+        // Its drop blocks this thread, and would take a wake-up from the other joined futures.
+        server
     };
     let erasing = async {
         for index in &indexes[..12] {
