@@ -12,7 +12,7 @@ use crate::consensus::Leadership;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// An attempt may list the whole archive.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
-const SAME_HINT: &str = "give each member the same `archive_key_file`, and send it SIGHUP; restart one that had a wrong key";
+const SAME_HINT: &str = "give each member the same `archive_key_file`, and send it SIGHUP. If a member had a wrong key, restart that member";
 
 pub(super) async fn run(inner: Weak<Inner>) {
     let Some(node) = Node::of(&inner) else { return };

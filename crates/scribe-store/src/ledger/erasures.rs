@@ -18,7 +18,8 @@ use scribe_proof::leaf::Leaf;
 pub use self::judge::{Broken, Facts};
 use self::reach::Reach;
 
-/// The entry that repeats a later erasure in a ledger of this size; `None` if it is none, or covers only later entries.
+/// The entry that repeats a later erasure in a ledger of this size.
+/// Returns `None` if `later` erases nothing among the first `size` entries.
 pub fn again(later: &Erasure, size: TreeSize) -> Option<Erasure> {
     let Action::Erase { ground, below, only_last } = later.action else { return None };
     // A loss must not pass for an erasure.
