@@ -4,11 +4,13 @@
 //! request's deadline. So clients do not notice short elections. A write with an unknown outcome is retried only with
 //! an idempotency key. Writes from another node are never forwarded again.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::{StreamExt as _, stream};
+use futures::future::{Either, OptionFuture, select};
+use futures::{FutureExt as _, StreamExt as _, stream};
 use scribe_proof::index::TreeSize;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -36,6 +38,16 @@ impl Node {
     /// Appends one write. Returns when a majority has it on disk and the leader has applied it.
     pub async fn append(&self, write: Write) -> Result<Appended, AppendError> {
         first_entry(self.append_job(Job::Write(write)).await?)
+    }
+
+    /// As [`Self::append`], for a caller with a cheaper timer. `late` ends after [`limits::REQUEST_TIMEOUT_MS`].
+    #[doc(hidden)]
+    pub fn append_until(
+        &self,
+        write: Write,
+        late: impl Future<Output = ()>,
+    ) -> impl Future<Output = Result<Appended, AppendError>> {
+        self.append_job_until(Job::Write(write), late).map(|outcome| first_entry(outcome?))
     }
 
     /// Appends writes in order, each on its own. The results have the order of the writes.
@@ -105,9 +117,29 @@ impl Node {
 
     /// Appends one job on the leader.
     pub(super) async fn append_job(&self, job: Job) -> UnitOutcome {
-        if self.is_alone() {
-            return outcome(self.submit(job).await).await;
+        self.append_job_until(job, tokio::time::sleep(REQUEST_TIMEOUT)).await
+    }
+
+    /// A node that runs alone submits the job at once.
+    fn append_job_until(
+        &self,
+        job: Job,
+        late: impl Future<Output = ()>,
+    ) -> impl Future<Output = UnitOutcome> {
+        let appended = match self.is_alone() {
+            true => Either::Left(self.submit(job)),
+            false => Either::Right(Box::pin(self.append_in_cluster(job))),
+        };
+        async {
+            match select(appended, pin!(late)).await {
+                Either::Left((outcome, _)) => outcome,
+                Either::Right(_) => Err(AppendError::UnknownOutcome),
+            }
         }
+    }
+
+    /// Begins no attempt after the request's deadline. The caller ends the last one.
+    async fn append_in_cluster(&self, job: Job) -> UnitOutcome {
         if let Some(removed) = self.inner.consensus.removed() {
             return Err(AppendError::Unavailable(removed));
         }
@@ -115,10 +147,7 @@ impl Node {
         let mut pause = PAUSES.0;
         let mut unknown = false;
         loop {
-            let once = self.append_one(job.clone());
-            let mut outcome = tokio::time::timeout_at(deadline, once)
-                .await
-                .unwrap_or(Err(AppendError::UnknownOutcome));
+            let mut outcome = self.append_one(job.clone()).await;
             remember_unknown(&mut outcome, &mut unknown);
             if !self.is_worth_another_try(&job, &outcome) || !self.pause(&mut pause, deadline).await
             {
@@ -131,9 +160,7 @@ impl Node {
     async fn append_one(&self, job: Job) -> UnitOutcome {
         let leadership = *self.inner.leadership.borrow();
         match leadership {
-            Leadership::Leading { .. } => {
-                self.submit(job).await.await.unwrap_or(Err(AppendError::UnknownOutcome))
-            }
+            Leadership::Leading { .. } => self.submit(job).await,
             Leadership::Waiting { leader: Some(leader) } => {
                 Box::pin(self.inner.forwarder.append(leader, job)).await
             }
@@ -146,13 +173,24 @@ impl Node {
         }
     }
 
-    async fn submit(&self, job: Job) -> oneshot::Receiver<UnitOutcome> {
+    /// Submits at once if it can, so that the future of a waiting write holds no copy of the job.
+    fn submit(&self, job: Job) -> impl Future<Output = UnitOutcome> + Unpin {
         let (sender, receiver) = oneshot::channel();
+        let (store, sequencer) = (&self.inner.store, &self.inner.sequencer);
+        let mut later = None;
         if let Some(mut unit) = self.prepare(job, Reply::One(sender)) {
-            unit.compare(&self.inner.store).await;
-            self.inner.sequencer.submit(unit);
+            match unit.compare_by_index(store) {
+                None => sequencer.submit(unit),
+                Some(unread) => {
+                    later = Some(Box::pin(async move {
+                        unit.compare_by_value(unread, store).await;
+                        sequencer.submit(unit);
+                    }));
+                }
+            }
         }
-        receiver
+        let answered = OptionFuture::from(later).then(|_| receiver);
+        answered.map(|outcome| outcome.unwrap_or(Err(AppendError::UnknownOutcome)))
     }
 
     /// Tries once to append several jobs in order.
@@ -183,9 +221,9 @@ impl Node {
         let (collector, done) = Collector::new(jobs.len());
         let slot = |slot| Reply::Slot { collector: Arc::clone(&collector), slot };
         let prepare = |(at, job)| self.prepare(job, slot(at));
-        let units: Vec<Unit> = jobs.into_iter().enumerate().filter_map(prepare).collect();
+        let units: Vec<_> = jobs.into_iter().enumerate().filter_map(prepare).collect();
         let submit = |unit| self.inner.sequencer.submit(unit);
-        if units.iter().any(Unit::is_compared) {
+        if units.iter().any(|unit| unit.is_compared()) {
             let compared = stream::iter(units).map(|mut unit| async move {
                 unit.compare(&self.inner.store).await;
                 unit
@@ -202,7 +240,7 @@ impl Node {
     }
 
     /// Checks a job as far as possible without the sequencer. `None` if that has answered it.
-    fn prepare(&self, job: Job, reply: Reply) -> Option<Unit> {
+    fn prepare(&self, job: Job, reply: Reply) -> Option<Box<Unit>> {
         if self.follows_archive() {
             let reason = "this node follows an archive, and takes no writes".to_owned();
             reply.send(Err(AppendError::Unavailable(reason)));
