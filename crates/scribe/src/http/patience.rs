@@ -1,11 +1,12 @@
 //! Deadlines of a connection.
 
+use std::future::poll_fn;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
+use std::task::{Poll, Waker};
 
-use futures::task::AtomicWaker;
 use scribe_proof::hash::Hash;
 
 use crate::limits;
@@ -20,6 +21,9 @@ pub(crate) const BUSY: u8 = 3;
 
 /// No deadline.
 pub(crate) const NEVER: u64 = u64::MAX;
+
+/// How often deadlines are checked, and how late they can be.
+pub(crate) const SWEEP_INTERVAL_MS: u64 = 250;
 
 /// Milliseconds since the server started, as of the last sweep.
 #[derive(Debug, Default)]
@@ -60,13 +64,15 @@ pub(crate) struct Watch {
     pub(crate) phase: AtomicU8,
     pub(crate) deadline_ms: AtomicU64,
     write_deadline_ms: AtomicU64,
+    /// When the connection's task is woken for [`Watch::sleep`].
+    alarm_ms: AtomicU64,
     pub(crate) expired: AtomicBool,
     pub(crate) linger: AtomicBool,
     /// The answer has a share of the memory for answers.
     large: AtomicBool,
     /// Most clients send the same `Authorization` header with each request.
     pub(crate) known_token: parking_lot::Mutex<Option<Box<KnownToken>>>,
-    pub(crate) waker: AtomicWaker,
+    pub(crate) waker: parking_lot::Mutex<Waker>,
 }
 
 impl Watch {
@@ -78,17 +84,37 @@ impl Watch {
             phase: AtomicU8::new(IDLE),
             deadline_ms,
             write_deadline_ms: AtomicU64::new(NEVER),
+            alarm_ms: AtomicU64::new(NEVER),
             expired: AtomicBool::new(false),
             linger: AtomicBool::new(false),
             large: AtomicBool::new(false),
             known_token: parking_lot::Mutex::new(None),
-            waker: AtomicWaker::new(),
+            waker: parking_lot::Mutex::new(Waker::noop().clone()),
         }
     }
 
     /// The other end of the connection. No header can change it.
     pub(crate) fn peer(&self) -> Peer {
         self.peer
+    }
+
+    /// A coarse timer that costs almost nothing. Only for the connection's own task, and one at a time.
+    pub(crate) fn sleep(&self, ms: u64) -> impl Future<Output = ()> {
+        let alarm_ms = self.clock.now() + SWEEP_INTERVAL_MS + ms;
+        self.alarm_ms.store(alarm_ms, Relaxed);
+        poll_fn(move |_| if self.clock.now() < alarm_ms { Poll::Pending } else { Poll::Ready(()) })
+    }
+
+    /// Wakes a handler whose [`Watch::sleep`] may be over.
+    pub(crate) fn ring_if_due(&self, now: u64) {
+        let due = |alarm_ms| (alarm_ms <= now).then_some(NEVER);
+        if self.alarm_ms.fetch_update(Relaxed, Relaxed, due).is_ok() {
+            self.wake();
+        }
+    }
+
+    pub(crate) fn wake(&self) {
+        self.waker.lock().wake_by_ref();
     }
 
     /// Closes the connection only after the client could read the answer.
@@ -150,7 +176,7 @@ impl Watch {
 
     pub(crate) fn expire(&self) {
         self.expired.store(true, Relaxed);
-        self.waker.wake();
+        self.wake();
     }
 
     pub(crate) fn overdue(&self, now: u64) -> bool {
