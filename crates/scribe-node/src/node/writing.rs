@@ -40,7 +40,7 @@ impl Node {
         first_entry(self.append_job(Job::Write(write)).await?)
     }
 
-    /// As [`Self::append`], for a caller with a cheaper timer. `late` ends after [`limits::REQUEST_TIMEOUT_MS`].
+    /// As [`Self::append`], for a caller with a cheaper timer. `late` ends [`limits::REQUEST_TIMEOUT_MS`] after its first poll.
     #[doc(hidden)]
     pub fn append_until(
         &self,
@@ -117,28 +117,29 @@ impl Node {
 
     /// Appends one job on the leader.
     pub(super) async fn append_job(&self, job: Job) -> UnitOutcome {
-        self.append_job_until(job, tokio::time::sleep(REQUEST_TIMEOUT)).await
+        self.append_job_until(job, async { tokio::time::sleep(REQUEST_TIMEOUT).await }).await
     }
 
-    /// A node that runs alone submits the job at once.
+    /// A node that runs alone submits the job at once. A member does not use `late`: its retries need the exact time.
     fn append_job_until(
         &self,
         job: Job,
         late: impl Future<Output = ()>,
     ) -> impl Future<Output = UnitOutcome> {
-        let appended = match self.is_alone() {
-            true => Either::Left(self.submit(job)),
-            false => Either::Right(Box::pin(self.append_in_cluster(job))),
-        };
-        async {
-            match select(appended, pin!(late)).await {
-                Either::Left((outcome, _)) => outcome,
-                Either::Right(_) => Err(AppendError::UnknownOutcome),
-            }
+        if !self.is_alone() {
+            return Either::Right(Box::pin(self.append_in_cluster(job)));
         }
+        let submitted = self.submit(job);
+        Either::Left(async {
+            let receiver = submitted.await;
+            match select(receiver, pin!(late)).await {
+                Either::Left((Ok(outcome), _)) => outcome,
+                // The deadline passed, or the sequencer ended. The write may still be applied.
+                _ => Err(AppendError::UnknownOutcome),
+            }
+        })
     }
 
-    /// Begins no attempt after the request's deadline. The caller ends the last one.
     async fn append_in_cluster(&self, job: Job) -> UnitOutcome {
         if let Some(removed) = self.inner.consensus.removed() {
             return Err(AppendError::Unavailable(removed));
@@ -147,7 +148,10 @@ impl Node {
         let mut pause = PAUSES.0;
         let mut unknown = false;
         loop {
-            let mut outcome = self.append_one(job.clone()).await;
+            let once = self.append_one(job.clone());
+            let mut outcome = tokio::time::timeout_at(deadline, once)
+                .await
+                .unwrap_or(Err(AppendError::UnknownOutcome));
             remember_unknown(&mut outcome, &mut unknown);
             if !self.is_worth_another_try(&job, &outcome) || !self.pause(&mut pause, deadline).await
             {
@@ -160,7 +164,9 @@ impl Node {
     async fn append_one(&self, job: Job) -> UnitOutcome {
         let leadership = *self.inner.leadership.borrow();
         match leadership {
-            Leadership::Leading { .. } => self.submit(job).await,
+            Leadership::Leading { .. } => {
+                self.submit(job).await.await.unwrap_or(Err(AppendError::UnknownOutcome))
+            }
             Leadership::Waiting { leader: Some(leader) } => {
                 Box::pin(self.inner.forwarder.append(leader, job)).await
             }
@@ -174,7 +180,7 @@ impl Node {
     }
 
     /// Submits at once if it can, so that the future of a waiting write holds no copy of the job.
-    fn submit(&self, job: Job) -> impl Future<Output = UnitOutcome> + Unpin {
+    fn submit(&self, job: Job) -> impl Future<Output = oneshot::Receiver<UnitOutcome>> {
         let (sender, receiver) = oneshot::channel();
         let (store, sequencer) = (&self.inner.store, &self.inner.sequencer);
         let mut later = None;
@@ -189,8 +195,7 @@ impl Node {
                 }
             }
         }
-        let answered = OptionFuture::from(later).then(|_| receiver);
-        answered.map(|outcome| outcome.unwrap_or(Err(AppendError::UnknownOutcome)))
+        OptionFuture::from(later).map(|_| receiver)
     }
 
     /// Tries once to append several jobs in order.

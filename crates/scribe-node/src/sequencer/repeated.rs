@@ -5,7 +5,6 @@
 //! with the newest version, if possible on the caller's task: large values must not hold up the sequencer.
 
 use std::io;
-use std::time::Duration;
 
 use scribe_proof::hash::leaf_hash;
 use scribe_proof::index::TreeSize;
@@ -13,11 +12,7 @@ use scribe_proof::leaf::LeafKind;
 
 use super::submission::{Compared, Condition, Content, Prepared, Unit, UnitAppended};
 use crate::access::rules::Writer;
-use crate::limits;
 use crate::store::{Entry, Store, Version};
-
-/// Less than a request has, so that the writer learns that nothing was written.
-const READ_TIMEOUT: Duration = Duration::from_millis(limits::REQUEST_TIMEOUT_MS * 9 / 10);
 
 /// The newest version at a tree size, whose value may be that of the write.
 pub(crate) struct Unread {
@@ -64,12 +59,7 @@ impl Unit {
     /// The second half, which may wait for the disk or the archive.
     pub(crate) async fn compare_by_value(&mut self, unread: Unread, store: &Store) {
         let Some(prepared) = self.unless_repeated() else { return };
-        let read = tokio::time::timeout(READ_TIMEOUT, store.read_entry_of(unread.newest)).await;
-        let entry = read.unwrap_or_else(|_| {
-            let reason =
-                "the key's newest version was not read in time, to compare it with this write";
-            Err(io::Error::new(io::ErrorKind::TimedOut, reason))
-        });
+        let entry = store.read_entry_of(unread.newest).await;
         let same = entry.and_then(|entry| repeats(prepared, &self.writer, &entry));
         self.compared = Some(Compared::new(unread.size, same));
     }

@@ -64,8 +64,8 @@ pub(crate) struct Watch {
     pub(crate) phase: AtomicU8,
     pub(crate) deadline_ms: AtomicU64,
     write_deadline_ms: AtomicU64,
-    /// When the connection's task is woken for [`Watch::sleep`].
-    alarm_ms: AtomicU64,
+    /// Sweeps until [`Watch::sleep`] ends.
+    sweeps_left: AtomicU64,
     pub(crate) expired: AtomicBool,
     pub(crate) linger: AtomicBool,
     /// The answer has a share of the memory for answers.
@@ -84,7 +84,7 @@ impl Watch {
             phase: AtomicU8::new(IDLE),
             deadline_ms,
             write_deadline_ms: AtomicU64::new(NEVER),
-            alarm_ms: AtomicU64::new(NEVER),
+            sweeps_left: AtomicU64::new(0),
             expired: AtomicBool::new(false),
             linger: AtomicBool::new(false),
             large: AtomicBool::new(false),
@@ -99,16 +99,19 @@ impl Watch {
     }
 
     /// A coarse timer that costs almost nothing. Only for the connection's own task, and one at a time.
-    pub(crate) fn sleep(&self, ms: u64) -> impl Future<Output = ()> {
-        let alarm_ms = self.clock.now() + SWEEP_INTERVAL_MS + ms;
-        self.alarm_ms.store(alarm_ms, Relaxed);
-        poll_fn(move |_| if self.clock.now() < alarm_ms { Poll::Pending } else { Poll::Ready(()) })
+    pub(crate) async fn sleep(&self, ms: u64) {
+        // Not by the clock, which is old after a pause of the process. The first sweep may come at once.
+        self.sweeps_left.store(ms.div_ceil(SWEEP_INTERVAL_MS) + 1, Relaxed);
+        poll_fn(|_| match self.sweeps_left.load(Relaxed) {
+            0 => Poll::Ready(()),
+            _ => Poll::Pending,
+        })
+        .await;
     }
 
-    /// Wakes a handler whose [`Watch::sleep`] may be over.
-    pub(crate) fn ring_if_due(&self, now: u64) {
-        let due = |alarm_ms| (alarm_ms <= now).then_some(NEVER);
-        if self.alarm_ms.fetch_update(Relaxed, Relaxed, due).is_ok() {
+    /// Wakes a handler whose [`Watch::sleep`] is over.
+    pub(crate) fn count_sweep(&self) {
+        if self.sweeps_left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)) == Ok(1) {
             self.wake();
         }
     }

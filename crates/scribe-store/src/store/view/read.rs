@@ -207,7 +207,7 @@ impl Store {
     ) -> Option<Scanned> {
         let mut keys = Vec::new();
         let mut range = range.clone();
-        self.0.sort_current();
+        self.0.sort_open();
         while keys.len() < limit && steps > 0 {
             let view = self.0.view.read();
             let segment = view.newest_first().find(|open| open.number() == number)?;
@@ -448,9 +448,9 @@ impl HashReader for Store {
 }
 
 impl View {
-    /// Sorts the keys of the current segment before a scan. Apply gets the lock between the steps.
-    pub(super) fn sort_current(&self) {
-        while self.view.read().current.as_ref().is_some_and(OpenSegment::sort_some) {}
+    /// Sorts the keys of the segments in memory before a scan. Apply gets the lock between the steps.
+    pub(super) fn sort_open(&self) {
+        while self.view.read().newest_first().any(OpenSegment::sort_some) {}
     }
 
     /// The index, unless it is being rebuilt. It is not cleared while the result is held.

@@ -218,7 +218,7 @@ impl Connections {
         self.clock.0.store(now, Relaxed);
         let mut open = self.open.lock();
         open.retain(|watch| {
-            watch.ring_if_due(now);
+            watch.count_sweep();
             let overdue = watch.overdue(now) || (wanted && watch.keeps_others_waiting(now));
             if overdue && !watch.expired.load(Relaxed) {
                 metrics.stalled.fetch_add(u64::from(watch.phase.load(Relaxed) != IDLE), Relaxed);
@@ -451,7 +451,7 @@ mod tests {
         });
         for now in (0..3_000).step_by(SWEEP_INTERVAL_MS as usize) {
             watch.clock.0.store(now, Relaxed);
-            watch.ring_if_due(now);
+            watch.count_sweep();
             tokio::task::yield_now().await;
         }
         let woken: Vec<u64> = std::iter::from_fn(|| wakes.try_recv().ok()).collect();
