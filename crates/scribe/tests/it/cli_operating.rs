@@ -47,6 +47,9 @@ impl Drop for Logged {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_refusal_has_the_id_of_its_header() {
     let server = TestServer::start().await;
+    // Before the first checkpoint, a tile is refused with another status.
+    let first = server.send("PUT", "/v1/keys/first?wait=published", &[], Some(b"v")).await;
+    assert_eq!(first.status, 201);
     let mut ids = std::collections::BTreeSet::new();
     // Keys, tiles and the router each make their replies in another place.
     for target in ["/v1/keys/absent", "/tile/0/999", "/v1/entries/999", "/nowhere"] {
