@@ -80,8 +80,6 @@ use crate::store::Store;
 /// Pause before proposing again after the leader's lease had lapsed, as right after an election.
 const LEASE_RETRY_PAUSE: Duration = Duration::from_millis(5);
 const OVERLOADED_RETRY_MS: u64 = 50;
-/// While writes keep arriving, a busy leader gathers so many for a frame. It waits for other tasks, never for a timer.
-const GATHERED_MAX: usize = 64;
 
 /// Counters, for metrics.
 #[derive(Debug, Default)]
@@ -103,7 +101,7 @@ pub struct SequencerStats {
 /// The queue of the sequencer. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Sequencer {
-    sender: mpsc::Sender<Box<Unit>>,
+    sender: mpsc::Sender<Unit>,
     admitted_bytes: Arc<AtomicUsize>,
     stats: Arc<SequencerStats>,
 }
@@ -152,7 +150,7 @@ impl Sequencer {
     }
 
     /// Admits a unit, or answers it with `overloaded`.
-    pub(crate) fn submit(&self, mut unit: Box<Unit>) {
+    pub(crate) fn submit(&self, mut unit: Unit) {
         // Each unit counts a little more than its bytes, which bounds millions of empty writes, too.
         let bytes = unit.byte_length + 128;
         let before = self.admitted_bytes.fetch_add(bytes, Ordering::AcqRel);
@@ -182,7 +180,7 @@ impl Sequencer {
     }
 }
 
-fn answer(mut unit: Box<Unit>, outcome: &UnitOutcome) {
+fn answer(mut unit: Unit, outcome: &UnitOutcome) {
     let mut replies = std::mem::take(&mut unit.replies).into_iter();
     if let Some(first) = replies.next() {
         first.send(outcome.clone());
@@ -202,9 +200,9 @@ struct Task {
     store: Store,
     time: LedgerTime,
     leadership: watch::Receiver<Leadership>,
-    receiver: mpsc::Receiver<Box<Unit>>,
+    receiver: mpsc::Receiver<Unit>,
     /// Units that are in no frame yet, oldest first.
-    pending: VecDeque<Box<Unit>>,
+    pending: VecDeque<Unit>,
     /// The term served now, or last.
     term: u64,
     /// Whether new entries are refused for lack of space. A repeated write still gets its outcome.
@@ -231,7 +229,7 @@ struct InFlight {
 }
 
 struct Placed {
-    unit: Box<Unit>,
+    unit: Unit,
     /// Position of its first leaf in the frame.
     start: usize,
     count: usize,
@@ -239,7 +237,7 @@ struct Placed {
 }
 
 struct Refusal {
-    unit: Box<Unit>,
+    unit: Unit,
     error: AppendError,
 }
 
@@ -331,15 +329,12 @@ impl Task {
             last_timestamp_ms: applied.last_timestamp_ms,
             next_frame: 0,
             frames: VecDeque::new(),
-            keys: HashMap::default(),
-            idempotency: HashMap::default(),
+            keys: HashMap::new(),
+            idempotency: HashMap::new(),
         };
         let mut incoming = Vec::new();
-        // Whether the last frame served several writers, and whether more writes may be about to arrive.
-        let (mut is_busy, mut gathers) = (false, false);
         loop {
-            while !gathers && self.is_worth_a_frame(&overlay) {
-                is_busy = self.pending.len() > 1 || !overlay.frames.is_empty();
+            while self.is_worth_a_frame(&overlay) {
                 self.propose_frame(term, &mut overlay).await;
             }
             let room = overlay.frames.len() < limits::FRAMES_IN_FLIGHT_MAX
@@ -364,13 +359,11 @@ impl Task {
                         return Ended::Closed;
                     }
                     self.pending.extend(incoming.drain(..));
-                    gathers = is_busy && self.pending.len() < GATHERED_MAX;
-                    if gathers || (!overlay.frames.is_empty() && !self.is_worth_a_frame(&overlay)) {
+                    if !overlay.frames.is_empty() && !self.is_worth_a_frame(&overlay) {
                         // Lets other writers run first. Else each of them would wake this task.
                         tokio::task::yield_now().await;
                     }
                 }
-                () = std::future::ready(()), if gathers => gathers = false,
             }
         }
     }
@@ -407,10 +400,8 @@ impl Task {
         // Refusals that use up their keys go into a second frame, after this one.
         let refusals_frame = number + 1;
         let first = overlay.next_index;
-        let expected = self.pending.len().min(limits::FRAME_OPERATIONS_MAX);
-        let bytes: usize = self.pending.range(..expected).map(|unit| unit.byte_length).sum();
         let mut draft = Draft {
-            builder: BatchBuilder::with_capacity(expected, bytes.min(limits::FRAME_BYTES_TARGET)),
+            builder: BatchBuilder::new(),
             first,
             last_timestamp_ms: overlay.last_timestamp_ms,
             now_ms: self.time.now_ms().unwrap_or_default(),
@@ -418,7 +409,7 @@ impl Task {
             ends: Vec::new(),
         };
         let unsure = self.time.unsure();
-        let mut units: Vec<Placed> = Vec::with_capacity(expected);
+        let mut units: Vec<Placed> = Vec::new();
         let mut refusals = Vec::new();
         let mut settled_refusals = Vec::new();
         let mut refused_for_good = Vec::new();
@@ -753,13 +744,13 @@ impl Task {
         self.requeue(requeue);
     }
 
-    fn requeue(&mut self, mut requeue: VecDeque<Box<Unit>>) {
+    fn requeue(&mut self, mut requeue: VecDeque<Unit>) {
         self.stats.rewinds.fetch_add(1, Ordering::Relaxed);
         requeue.append(&mut self.pending);
         self.pending = requeue;
     }
 
-    async fn drain(&mut self, overlay: &mut Overlay, requeue: &mut VecDeque<Box<Unit>>) -> bool {
+    async fn drain(&mut self, overlay: &mut Overlay, requeue: &mut VecDeque<Unit>) -> bool {
         let mut pause = false;
         while let Some(mut frame) = overlay.frames.pop_front() {
             let result = frame.pending.result().await;
@@ -774,7 +765,7 @@ impl Task {
         &self,
         frame: InFlight,
         result: ProposalResult,
-        requeue: &mut VecDeque<Box<Unit>>,
+        requeue: &mut VecDeque<Unit>,
     ) -> bool {
         let mut pause = false;
         match result {

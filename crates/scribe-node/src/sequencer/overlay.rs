@@ -1,8 +1,7 @@
 //! What the frames in flight change on top of the applied state.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 
-use ahash::HashMap;
 use bytes::Bytes;
 use scribe_proof::index::LeafIndex;
 
