@@ -531,11 +531,14 @@ impl ConsensusNode {
 
     /// Resolves with the reason when the Raft core has stopped: a failed sync, a diverged tree.
     pub async fn fatal(&self) -> String {
-        let mut metrics = self.raft.metrics();
+        let (mut metrics, mut leadership) = (self.raft.metrics(), self.leadership());
         loop {
             if let Err(fatal) = &metrics.borrow_and_update().running_state {
                 return fatal.to_string();
             }
+            // The metrics change with every frame, and the caller may have a thread of its own to wake.
+            let stopped = leadership.wait_for(|now| *now == Leadership::Stopped);
+            drop(tokio::time::timeout(Duration::from_millis(100), stopped).await);
             if metrics.changed().await.is_err() {
                 return "consensus has stopped".to_owned();
             }

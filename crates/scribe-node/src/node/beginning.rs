@@ -404,7 +404,7 @@ impl FirstEntries<'_> {
         self.submit(|reply| self.preparer.system(kind as u16, body, reply)).await
     }
 
-    async fn submit(&self, unit: impl FnOnce(Reply) -> Unit) -> Result<(), StartError> {
+    async fn submit(&self, unit: impl FnOnce(Reply) -> Box<Unit>) -> Result<(), StartError> {
         let (sender, receiver) = oneshot::channel();
         self.sequencer.submit(unit(Reply::One(sender)));
         outcome(receiver).await?;

@@ -4,11 +4,13 @@
 //! request's deadline. So clients do not notice short elections. A write with an unknown outcome is retried only with
 //! an idempotency key. Writes from another node are never forwarded again.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::{StreamExt as _, stream};
+use futures::future::{Either, OptionFuture, select};
+use futures::{FutureExt as _, StreamExt as _, stream};
 use scribe_proof::index::TreeSize;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -36,6 +38,16 @@ impl Node {
     /// Appends one write. Returns when a majority has it on disk and the leader has applied it.
     pub async fn append(&self, write: Write) -> Result<Appended, AppendError> {
         first_entry(self.append_job(Job::Write(write)).await?)
+    }
+
+    /// As [`Self::append`], for a caller with a cheaper timer. `late` ends [`limits::REQUEST_TIMEOUT_MS`] after its first poll.
+    #[doc(hidden)]
+    pub fn append_until(
+        &self,
+        write: Write,
+        late: impl Future<Output = ()>,
+    ) -> impl Future<Output = Result<Appended, AppendError>> {
+        self.append_job_until(Job::Write(write), late).map(|outcome| first_entry(outcome?))
     }
 
     /// Appends writes in order, each on its own. The results have the order of the writes.
@@ -105,9 +117,30 @@ impl Node {
 
     /// Appends one job on the leader.
     pub(super) async fn append_job(&self, job: Job) -> UnitOutcome {
-        if self.is_alone() {
-            return outcome(self.submit(job).await).await;
+        self.append_job_until(job, async { tokio::time::sleep(REQUEST_TIMEOUT).await }).await
+    }
+
+    /// A node that runs alone submits the job at once. A member does not use `late`: its retries need the exact time.
+    fn append_job_until(
+        &self,
+        job: Job,
+        late: impl Future<Output = ()>,
+    ) -> impl Future<Output = UnitOutcome> {
+        if !self.is_alone() {
+            return Either::Right(Box::pin(self.append_in_cluster(job)));
         }
+        let submitted = self.submit(job);
+        Either::Left(async {
+            let receiver = submitted.await;
+            match select(receiver, pin!(late)).await {
+                Either::Left((Ok(outcome), _)) => outcome,
+                // The deadline passed, or the sequencer ended. The write may still be applied.
+                _ => Err(AppendError::UnknownOutcome),
+            }
+        })
+    }
+
+    async fn append_in_cluster(&self, job: Job) -> UnitOutcome {
         if let Some(removed) = self.inner.consensus.removed() {
             return Err(AppendError::Unavailable(removed));
         }
@@ -146,13 +179,23 @@ impl Node {
         }
     }
 
-    async fn submit(&self, job: Job) -> oneshot::Receiver<UnitOutcome> {
+    /// Submits at once if it can, so that the future of a waiting write holds no copy of the job.
+    fn submit(&self, job: Job) -> impl Future<Output = oneshot::Receiver<UnitOutcome>> {
         let (sender, receiver) = oneshot::channel();
+        let (store, sequencer) = (&self.inner.store, &self.inner.sequencer);
+        let mut later = None;
         if let Some(mut unit) = self.prepare(job, Reply::One(sender)) {
-            unit.compare(&self.inner.store).await;
-            self.inner.sequencer.submit(unit);
+            match unit.compare_by_index(store) {
+                None => sequencer.submit(unit),
+                Some(unread) => {
+                    later = Some(Box::pin(async move {
+                        unit.compare_by_value(unread, store).await;
+                        sequencer.submit(unit);
+                    }));
+                }
+            }
         }
-        receiver
+        OptionFuture::from(later).map(|_| receiver)
     }
 
     /// Tries once to append several jobs in order.
@@ -183,9 +226,9 @@ impl Node {
         let (collector, done) = Collector::new(jobs.len());
         let slot = |slot| Reply::Slot { collector: Arc::clone(&collector), slot };
         let prepare = |(at, job)| self.prepare(job, slot(at));
-        let units: Vec<Unit> = jobs.into_iter().enumerate().filter_map(prepare).collect();
+        let units: Vec<_> = jobs.into_iter().enumerate().filter_map(prepare).collect();
         let submit = |unit| self.inner.sequencer.submit(unit);
-        if units.iter().any(Unit::is_compared) {
+        if units.iter().any(|unit| unit.is_compared()) {
             let compared = stream::iter(units).map(|mut unit| async move {
                 unit.compare(&self.inner.store).await;
                 unit
@@ -202,7 +245,7 @@ impl Node {
     }
 
     /// Checks a job as far as possible without the sequencer. `None` if that has answered it.
-    fn prepare(&self, job: Job, reply: Reply) -> Option<Unit> {
+    fn prepare(&self, job: Job, reply: Reply) -> Option<Box<Unit>> {
         if self.follows_archive() {
             let reason = "this node follows an archive, and takes no writes".to_owned();
             reply.send(Err(AppendError::Unavailable(reason)));

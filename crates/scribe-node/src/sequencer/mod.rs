@@ -80,6 +80,8 @@ use crate::store::Store;
 /// Pause before proposing again after the leader's lease had lapsed, as right after an election.
 const LEASE_RETRY_PAUSE: Duration = Duration::from_millis(5);
 const OVERLOADED_RETRY_MS: u64 = 50;
+/// While writes keep arriving, a busy leader gathers so many for a frame. It waits for other tasks, never for a timer.
+const GATHERED_MAX: usize = 64;
 
 /// Counters, for metrics.
 #[derive(Debug, Default)]
@@ -101,7 +103,7 @@ pub struct SequencerStats {
 /// The queue of the sequencer. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Sequencer {
-    sender: mpsc::Sender<Unit>,
+    sender: mpsc::Sender<Box<Unit>>,
     admitted_bytes: Arc<AtomicUsize>,
     stats: Arc<SequencerStats>,
 }
@@ -150,7 +152,7 @@ impl Sequencer {
     }
 
     /// Admits a unit, or answers it with `overloaded`.
-    pub(crate) fn submit(&self, mut unit: Unit) {
+    pub(crate) fn submit(&self, mut unit: Box<Unit>) {
         // Each unit counts a little more than its bytes, which bounds millions of empty writes, too.
         let bytes = unit.byte_length + 128;
         let before = self.admitted_bytes.fetch_add(bytes, Ordering::AcqRel);
@@ -180,7 +182,7 @@ impl Sequencer {
     }
 }
 
-fn answer(mut unit: Unit, outcome: &UnitOutcome) {
+fn answer(mut unit: Box<Unit>, outcome: &UnitOutcome) {
     let mut replies = std::mem::take(&mut unit.replies).into_iter();
     if let Some(first) = replies.next() {
         first.send(outcome.clone());
@@ -200,9 +202,9 @@ struct Task {
     store: Store,
     time: LedgerTime,
     leadership: watch::Receiver<Leadership>,
-    receiver: mpsc::Receiver<Unit>,
+    receiver: mpsc::Receiver<Box<Unit>>,
     /// Units that are in no frame yet, oldest first.
-    pending: VecDeque<Unit>,
+    pending: VecDeque<Box<Unit>>,
     /// The term served now, or last.
     term: u64,
     /// Whether new entries are refused for lack of space. A repeated write still gets its outcome.
@@ -229,7 +231,7 @@ struct InFlight {
 }
 
 struct Placed {
-    unit: Unit,
+    unit: Box<Unit>,
     /// Position of its first leaf in the frame.
     start: usize,
     count: usize,
@@ -237,7 +239,7 @@ struct Placed {
 }
 
 struct Refusal {
-    unit: Unit,
+    unit: Box<Unit>,
     error: AppendError,
 }
 
@@ -329,12 +331,15 @@ impl Task {
             last_timestamp_ms: applied.last_timestamp_ms,
             next_frame: 0,
             frames: VecDeque::new(),
-            keys: HashMap::new(),
-            idempotency: HashMap::new(),
+            keys: HashMap::default(),
+            idempotency: HashMap::default(),
         };
         let mut incoming = Vec::new();
+        // Whether the last frame served several writers, and whether more writes may be about to arrive.
+        let (mut is_busy, mut gathers) = (false, false);
         loop {
-            while self.is_worth_a_frame(&overlay) {
+            while !gathers && self.is_worth_a_frame(&overlay) {
+                is_busy = self.pending.len() > 1 || !overlay.frames.is_empty();
                 self.propose_frame(term, &mut overlay).await;
             }
             let room = overlay.frames.len() < limits::FRAMES_IN_FLIGHT_MAX
@@ -359,11 +364,13 @@ impl Task {
                         return Ended::Closed;
                     }
                     self.pending.extend(incoming.drain(..));
-                    if !overlay.frames.is_empty() && !self.is_worth_a_frame(&overlay) {
+                    gathers = is_busy && self.pending.len() < GATHERED_MAX;
+                    if gathers || (!overlay.frames.is_empty() && !self.is_worth_a_frame(&overlay)) {
                         // Lets other writers run first. Else each of them would wake this task.
                         tokio::task::yield_now().await;
                     }
                 }
+                () = std::future::ready(()), if gathers => gathers = false,
             }
         }
     }
@@ -400,8 +407,10 @@ impl Task {
         // Refusals that use up their keys go into a second frame, after this one.
         let refusals_frame = number + 1;
         let first = overlay.next_index;
+        let expected = self.pending.len().min(limits::FRAME_OPERATIONS_MAX);
+        let bytes: usize = self.pending.range(..expected).map(|unit| unit.byte_length).sum();
         let mut draft = Draft {
-            builder: BatchBuilder::new(),
+            builder: BatchBuilder::with_capacity(expected, bytes.min(limits::FRAME_BYTES_TARGET)),
             first,
             last_timestamp_ms: overlay.last_timestamp_ms,
             now_ms: self.time.now_ms().unwrap_or_default(),
@@ -409,7 +418,7 @@ impl Task {
             ends: Vec::new(),
         };
         let unsure = self.time.unsure();
-        let mut units: Vec<Placed> = Vec::new();
+        let mut units: Vec<Placed> = Vec::with_capacity(expected);
         let mut refusals = Vec::new();
         let mut settled_refusals = Vec::new();
         let mut refused_for_good = Vec::new();
@@ -744,13 +753,13 @@ impl Task {
         self.requeue(requeue);
     }
 
-    fn requeue(&mut self, mut requeue: VecDeque<Unit>) {
+    fn requeue(&mut self, mut requeue: VecDeque<Box<Unit>>) {
         self.stats.rewinds.fetch_add(1, Ordering::Relaxed);
         requeue.append(&mut self.pending);
         self.pending = requeue;
     }
 
-    async fn drain(&mut self, overlay: &mut Overlay, requeue: &mut VecDeque<Unit>) -> bool {
+    async fn drain(&mut self, overlay: &mut Overlay, requeue: &mut VecDeque<Box<Unit>>) -> bool {
         let mut pause = false;
         while let Some(mut frame) = overlay.frames.pop_front() {
             let result = frame.pending.result().await;
@@ -765,7 +774,7 @@ impl Task {
         &self,
         frame: InFlight,
         result: ProposalResult,
-        requeue: &mut VecDeque<Unit>,
+        requeue: &mut VecDeque<Box<Unit>>,
     ) -> bool {
         let mut pause = false;
         match result {

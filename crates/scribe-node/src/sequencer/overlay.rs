@@ -1,7 +1,8 @@
 //! What the frames in flight change on top of the applied state.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 
+use ahash::HashMap;
 use bytes::Bytes;
 use scribe_proof::index::LeafIndex;
 

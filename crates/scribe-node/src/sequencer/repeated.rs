@@ -14,23 +14,54 @@ use super::submission::{Compared, Condition, Content, Prepared, Unit, UnitAppend
 use crate::access::rules::Writer;
 use crate::store::{Entry, Store, Version};
 
+/// The newest version at a tree size, whose value may be that of the write.
+pub(crate) struct Unread {
+    size: TreeSize,
+    newest: Version,
+}
+
+impl Compared {
+    fn new(size: TreeSize, same: io::Result<Option<UnitAppended>>) -> Self {
+        Self { size, same: same.map(|same| same.map(Box::new)) }
+    }
+
+    fn same(&self) -> io::Result<Option<UnitAppended>> {
+        match &self.same {
+            Ok(same) => Ok(same.as_deref().cloned()),
+            Err(error) => Err(io::Error::new(error.kind(), error.to_string())),
+        }
+    }
+}
+
 impl Unit {
-    /// Compares the unit with the applied state, before it is submitted. After an error the sequencer compares.
+    /// Compares the unit with the applied state, before it is submitted.
     pub(crate) async fn compare(&mut self, store: &Store) {
-        let Some(prepared) = self.unless_repeated() else {
-            return;
-        };
+        if let Some(unread) = self.compare_by_index(store) {
+            self.compare_by_value(unread, store).await;
+        }
+    }
+
+    /// The first half of [`Unit::compare`], and all of it for a new key.
+    pub(crate) fn compare_by_index(&mut self, store: &Store) -> Option<Unread> {
+        let prepared = self.unless_repeated()?;
+        if let Some(size) = store.size_without(&prepared.key) {
+            self.compared = Some(Compared { size, same: Ok(None) });
+            return None;
+        }
         let size = store.applied_size();
-        let same = match possibly_same(store, prepared, size) {
-            // Boxed, because most keys are new, and the future of a write must stay small.
-            Ok(Some(newest)) => match Box::pin(store.read_entry_of(newest)).await {
-                Ok(entry) => repeats(prepared, &self.writer, &entry),
-                Err(error) => Err(error),
-            },
-            Ok(None) => Ok(None),
-            Err(error) => Err(error),
-        };
-        self.compared = same.ok().map(|same| Compared { size, same: same.map(Box::new) });
+        match possibly_same(store, prepared, size) {
+            Ok(Some(newest)) => return Some(Unread { size, newest }),
+            other => self.compared = Some(Compared::new(size, other.map(|_| None))),
+        }
+        None
+    }
+
+    /// The second half, which may wait for the disk or the archive.
+    pub(crate) async fn compare_by_value(&mut self, unread: Unread, store: &Store) {
+        let Some(prepared) = self.unless_repeated() else { return };
+        let entry = store.read_entry_of(unread.newest).await;
+        let same = entry.and_then(|entry| repeats(prepared, &self.writer, &entry));
+        self.compared = Some(Compared::new(unread.size, same));
     }
 
     /// Whether [`Unit::compare`] has work.
@@ -64,13 +95,13 @@ impl Unit {
         if let Some(compared) = &self.compared
             && store.is_unchanged_since(&prepared.key, compared.size)
         {
-            return Ok(compared.same.as_deref().cloned());
+            return compared.same();
         }
         let size = store.applied_size();
         match (store.latest(&prepared.key, size)?, &self.compared) {
             (None, _) => Ok(None),
             (Some(newest), Some(compared)) if compared.size.contains(newest.index) => {
-                Ok(compared.same.as_deref().cloned())
+                compared.same()
             }
             // Written since `compare`, and still in memory.
             _ => match possibly_same(store, prepared, size)? {

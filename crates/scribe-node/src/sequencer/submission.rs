@@ -176,7 +176,7 @@ pub(crate) type UnitOutcome = Result<UnitAppended, AppendError>;
 /// What goes into a frame whole or not at all: a write, a transaction, or imported entries that belong together.
 #[derive(Debug)]
 pub(crate) struct Unit {
-    pub operations: Vec<Prepared>,
+    pub operations: SmallVec<[Prepared; 1]>,
     pub writer: Writer,
     /// For a change of the access rules: the epoch it was made for.
     pub if_epoch: Option<TreeSize>,
@@ -393,7 +393,11 @@ impl Preparer {
         }
     }
 
-    pub(crate) fn write(&self, write: Write, reply: Reply) -> Result<Unit, (AppendError, Reply)> {
+    pub(crate) fn write(
+        &self,
+        write: Write,
+        reply: Reply,
+    ) -> Result<Box<Unit>, (AppendError, Reply)> {
         let prepared = check_key(&write.key).and_then(|()| {
             // Only a write with an idempotency key pays for a second hash of its value.
             let fingerprint = || Fingerprint::of(&write.kind, &write.key, write.condition).finish();
@@ -404,7 +408,7 @@ impl Preparer {
         match prepared {
             Ok((content, idempotency)) => {
                 let prepared = Prepared { key: write.key, condition: write.condition, content };
-                Ok(unit(vec![prepared], write.writer, idempotency, reply))
+                Ok(unit(smallvec![prepared], write.writer, idempotency, reply))
             }
             Err(error) => Err((error, reply)),
         }
@@ -414,10 +418,10 @@ impl Preparer {
         &self,
         transaction: Transaction,
         reply: Reply,
-    ) -> Result<Unit, (AppendError, Reply)> {
+    ) -> Result<Box<Unit>, (AppendError, Reply)> {
         match self.transaction_operations(&transaction) {
             Ok((operations, idempotency)) => {
-                Ok(unit(operations, transaction.writer, idempotency, reply))
+                Ok(unit(operations.into(), transaction.writer, idempotency, reply))
             }
             Err(error) => Err((error, reply)),
         }
@@ -501,8 +505,8 @@ impl Preparer {
         Ok((operations, idempotency))
     }
 
-    pub(crate) fn system(&self, subtype: u16, body: Bytes, reply: Reply) -> Unit {
-        unit(vec![without_key(Content::System { subtype, body })], Writer::Ledger, None, reply)
+    pub(crate) fn system(&self, subtype: u16, body: Bytes, reply: Reply) -> Box<Unit> {
+        unit(smallvec![without_key(Content::System { subtype, body })], Writer::Ledger, None, reply)
     }
 
     /// Changes of the access rules: all are made, or none.
@@ -512,17 +516,17 @@ impl Preparer {
         if_epoch: TreeSize,
         writer: Writer,
         reply: Reply,
-    ) -> Unit {
+    ) -> Box<Unit> {
         let content = |body| Content::System { subtype: SystemKind::Access as u16, body };
         let operations = records.into_iter().map(content).map(without_key).collect();
-        Unit { if_epoch: Some(if_epoch), ..unit(operations, writer, None, reply) }
+        Box::new(Unit { if_epoch: Some(if_epoch), ..*unit(operations, writer, None, reply) })
     }
 
     pub(crate) fn erasure(
         &self,
         write: ErasureWrite,
         reply: Reply,
-    ) -> Result<Unit, (AppendError, Reply)> {
+    ) -> Result<Box<Unit>, (AppendError, Reply)> {
         let ErasureWrite { entries, writer, idempotency_key, fingerprint } = write;
         if !(1..=limits::ERASURES_AT_ONCE_MAX).contains(&entries.len()) {
             let (most, found) = (limits::ERASURES_AT_ONCE_MAX, entries.len());
@@ -540,7 +544,7 @@ impl Preparer {
             Ok(idempotency) => {
                 let unit =
                     unit(entries.iter().map(operation).collect(), writer, idempotency, reply);
-                Ok(Unit { erasures: entries.into(), ..unit })
+                Ok(Box::new(Unit { erasures: entries.into(), ..*unit }))
             }
             Err(error) => Err((error, reply)),
         }
@@ -553,12 +557,12 @@ impl Preparer {
         old: Arc<SigningKey>,
         new: Arc<SigningKey>,
         reply: Reply,
-    ) -> Unit {
-        unit(vec![without_key(Content::Rotation { old, new })], Writer::Ledger, None, reply)
+    ) -> Box<Unit> {
+        unit(smallvec![without_key(Content::Rotation { old, new })], Writer::Ledger, None, reply)
     }
 
     /// A system entry that is written once, even if a caller without an answer asks again within a day.
-    pub(crate) fn system_once(&self, subtype: u16, body: Bytes, reply: Reply) -> Unit {
+    pub(crate) fn system_once(&self, subtype: u16, body: Bytes, reply: Reply) -> Box<Unit> {
         // Never a client's: those begin with 0xff only if the author has 255 bytes, and are longer then.
         let mut scoped = vec![0xff];
         scoped.extend_from_slice(&subtype.to_be_bytes());
@@ -572,7 +576,7 @@ impl Preparer {
         unit
     }
 
-    pub(crate) fn carried(&self, entries: Vec<ImportedEntry>, reply: Reply) -> Unit {
+    pub(crate) fn carried(&self, entries: Vec<ImportedEntry>, reply: Reply) -> Box<Unit> {
         let operations = entries.into_iter().map(Content::Carried).map(without_key).collect();
         unit(operations, Writer::Ledger, None, reply)
     }
@@ -599,13 +603,14 @@ fn without_key(content: Content) -> Prepared {
 }
 
 fn unit(
-    operations: Vec<Prepared>,
+    operations: SmallVec<[Prepared; 1]>,
     writer: Writer,
     idempotency: Option<Idempotency>,
     reply: Reply,
-) -> Unit {
+) -> Box<Unit> {
     let byte_length = operations.iter().map(Prepared::byte_length).sum();
-    Unit {
+    // Boxed, because it moves through several queues.
+    Box::new(Unit {
         operations,
         writer,
         if_epoch: None,
@@ -617,7 +622,7 @@ fn unit(
         byte_length,
         permit: None,
         counted: false,
-    }
+    })
 }
 
 /// The hash under which the ledger remembers a writer's idempotency key.
@@ -726,7 +731,8 @@ fn half(hash: Hash) -> [u8; 16] {
 pub(crate) struct Compared {
     /// Tree size at the comparison.
     pub(crate) size: TreeSize,
-    pub(crate) same: Option<Box<UnitAppended>>,
+    /// An error is kept: a second try on the sequencer's task would hold up all writes.
+    pub(crate) same: std::io::Result<Option<Box<UnitAppended>>>,
 }
 
 /// The newest version of a key: its leaf index, and whether it is a tombstone.

@@ -166,6 +166,17 @@ impl BatchBuilder {
         Self::default()
     }
 
+    /// An empty batch with room for about so many entries, whose keys and values have `bytes` in all.
+    pub fn with_capacity(entries: usize, bytes: usize) -> Self {
+        Self {
+            leaf_ends: Vec::with_capacity(entries),
+            leaves: BytesMut::with_capacity(entries * 128),
+            record_ends: Vec::with_capacity(entries),
+            records: BytesMut::with_capacity(entries * (SALT_LENGTH + 2) + bytes),
+            digests: Vec::new(),
+        }
+    }
+
     /// Number of entries.
     pub fn count(&self) -> usize {
         self.leaf_ends.len()

@@ -156,10 +156,14 @@ struct Server {
 }
 
 impl Site for Server {
-    async fn answer(&self, request: Request<Incoming>, watch: &Arc<Watch>) -> Response<ReplyBody> {
+    async fn answer(
+        &self,
+        request: Box<Request<Incoming>>,
+        watch: &Arc<Watch>,
+    ) -> Response<ReplyBody> {
         let started = Instant::now();
-        let id = request::id::given_id(request.headers());
         let trace_id = request::id::trace_id(request.headers()).map(str::to_owned);
+        let id = request::id::given_id(request.headers(), trace_id.as_deref());
         let spec = table::route_of(request.method(), request.uri().path());
         let purpose = table::purpose_of(spec, request.method(), request.uri());
         let wants_protobuf = routes::streams::wants_protobuf(&request);
@@ -226,7 +230,7 @@ impl Server {
     async fn answer_to(
         &self,
         caller: &Caller,
-        request: Request<Incoming>,
+        request: Box<Request<Incoming>>,
         watch: &Arc<Watch>,
         spec: Option<&'static RouteSpec>,
         purpose: Purpose,
@@ -237,16 +241,19 @@ impl Server {
         }
         let reads = purpose != Purpose::Other || request.method().is_safe();
         let parameters = spec.map_or(&[][..], |spec| spec.query);
-        let mut answer = if path.starts_with(request::key_path::KEYS_PREFIX) {
+        let mut answer = if spec.is_some_and(|spec| spec.label == Route::Put) {
+            routes::keys::put(&self.app, caller, watch, request, parameters).await
+        } else if path.starts_with(request::key_path::KEYS_PREFIX) {
             routes::keys::answer(&self.app, caller, watch, request, parameters).await
         } else if spec.is_some_and(|spec| spec.label == Route::Stream) {
-            Box::pin(routes::streams::answer(&self.app, caller, watch, request, parameters)).await
+            Box::pin(routes::streams::answer(&self.app, caller, watch, *request, parameters)).await
         } else if routes::tiles::serves(path) {
             // Without a row it is a preflight, or no tile has this path.
             let needs = spec.map_or(Needs::Hashes, |spec| spec.needs);
-            Ok(routes::tiles::answer(&self.app, caller, &request, needs, parameters).await)
+            Ok(Box::pin(routes::tiles::answer(&self.app, caller, &request, needs, parameters))
+                .await)
         } else {
-            self.route(caller, request, watch, spec).await
+            self.route(caller, *request, watch, spec).await
         };
         let status = match &answer {
             Ok(reply) => reply.status().as_u16(),
@@ -266,7 +273,7 @@ impl Server {
         answer
     }
 
-    /// Boxed, because the router's futures are large, and those of keys and tiles must stay small.
+    /// Boxed, because the router's futures are large, and those of keys must stay small.
     fn route(
         &self,
         caller: &Caller,

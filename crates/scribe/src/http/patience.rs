@@ -1,11 +1,12 @@
 //! Deadlines of a connection.
 
+use std::future::poll_fn;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
+use std::task::{Poll, Waker};
 
-use futures::task::AtomicWaker;
 use scribe_proof::hash::Hash;
 
 use crate::limits;
@@ -20,6 +21,9 @@ pub(crate) const BUSY: u8 = 3;
 
 /// No deadline.
 pub(crate) const NEVER: u64 = u64::MAX;
+
+/// How often deadlines are checked, and how late they can be.
+pub(crate) const SWEEP_INTERVAL_MS: u64 = 250;
 
 /// Milliseconds since the server started, as of the last sweep.
 #[derive(Debug, Default)]
@@ -60,13 +64,15 @@ pub(crate) struct Watch {
     pub(crate) phase: AtomicU8,
     pub(crate) deadline_ms: AtomicU64,
     write_deadline_ms: AtomicU64,
+    /// Sweeps until [`Watch::sleep`] ends.
+    sweeps_left: AtomicU64,
     pub(crate) expired: AtomicBool,
     pub(crate) linger: AtomicBool,
     /// The answer has a share of the memory for answers.
     large: AtomicBool,
     /// Most clients send the same `Authorization` header with each request.
     pub(crate) known_token: parking_lot::Mutex<Option<Box<KnownToken>>>,
-    pub(crate) waker: AtomicWaker,
+    pub(crate) waker: parking_lot::Mutex<Waker>,
 }
 
 impl Watch {
@@ -78,17 +84,40 @@ impl Watch {
             phase: AtomicU8::new(IDLE),
             deadline_ms,
             write_deadline_ms: AtomicU64::new(NEVER),
+            sweeps_left: AtomicU64::new(0),
             expired: AtomicBool::new(false),
             linger: AtomicBool::new(false),
             large: AtomicBool::new(false),
             known_token: parking_lot::Mutex::new(None),
-            waker: AtomicWaker::new(),
+            waker: parking_lot::Mutex::new(Waker::noop().clone()),
         }
     }
 
     /// The other end of the connection. No header can change it.
     pub(crate) fn peer(&self) -> Peer {
         self.peer
+    }
+
+    /// A coarse timer that costs almost nothing. Only for the connection's own task, and one at a time.
+    pub(crate) async fn sleep(&self, ms: u64) {
+        // Not by the clock, which is old after a pause of the process. The first sweep may come at once.
+        self.sweeps_left.store(ms.div_ceil(SWEEP_INTERVAL_MS) + 1, Relaxed);
+        poll_fn(|_| match self.sweeps_left.load(Relaxed) {
+            0 => Poll::Ready(()),
+            _ => Poll::Pending,
+        })
+        .await;
+    }
+
+    /// Wakes a handler whose [`Watch::sleep`] is over.
+    pub(crate) fn count_sweep(&self) {
+        if self.sweeps_left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)) == Ok(1) {
+            self.wake();
+        }
+    }
+
+    pub(crate) fn wake(&self) {
+        self.waker.lock().wake_by_ref();
     }
 
     /// Closes the connection only after the client could read the answer.
@@ -150,7 +179,7 @@ impl Watch {
 
     pub(crate) fn expire(&self) {
         self.expired.store(true, Relaxed);
-        self.waker.wake();
+        self.wake();
     }
 
     pub(crate) fn overdue(&self, now: u64) -> bool {

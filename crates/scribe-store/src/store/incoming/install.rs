@@ -194,9 +194,9 @@ impl View {
             view.applied = applied.clone();
             view.sealed = applied.clone();
             view.system_size = applied.tree_size;
-            view.rules_size = applied.tree_size;
             // Under the lock of `view`: readers fill the caches under it.
             self.caches.clear();
+            self.rules_size.store(applied.tree_size.get(), std::sync::atomic::Ordering::Release);
             (std::mem::take(&mut view.complete), view.current.take())
         };
         self.waiting.send_replace(0);

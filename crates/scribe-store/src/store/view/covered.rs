@@ -25,6 +25,7 @@ impl Store {
         let start = if keys.start.is_empty() { vec![0] } else { keys.start.clone() };
         let range = ScanRange { start, end: keys.end.clone() };
         let mut recent: Vec<(Bytes, Version)> = Vec::new();
+        self.0.sort_open();
         let (sealed_size, complete) = {
             let view = self.0.view.read();
             view.current.iter().for_each(|open| open.versions_within(&range, &mut recent));

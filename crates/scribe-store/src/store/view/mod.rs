@@ -8,6 +8,7 @@ mod covered;
 pub mod entry;
 pub mod index;
 mod key_filter;
+mod key_map;
 mod mask;
 mod mask_table;
 mod open;
@@ -83,6 +84,8 @@ pub(crate) struct View {
     pub(crate) working: Mutex<()>,
     pub(crate) applier: Mutex<Applier>,
     pub(crate) view: RwLock<Recent>,
+    /// See [`Store::rules_size`]. Changed under the write lock of `view`, and read by each request without a lock.
+    pub(crate) rules_size: AtomicU64,
     pub(crate) caches: Caches,
     pub(crate) mask: Mask,
     /// The system entries that name keys, as far as they were read.
@@ -111,8 +114,6 @@ pub(crate) struct Recent {
     pub(crate) sealed: Applied,
     /// See [`Store::system_size`].
     pub(crate) system_size: TreeSize,
-    /// See [`Store::rules_size`].
-    pub(crate) rules_size: TreeSize,
     /// Full segments that are not sealed yet, oldest first.
     pub(crate) complete: VecDeque<Arc<OpenSegment>>,
     /// The segment of the last applied frame; `None` until the first frame after open.
@@ -160,7 +161,7 @@ impl Store {
 
     /// As [`Self::system_size`], without state and erasure entries: they may come many times a second, and name no principal or key.
     pub fn rules_size(&self) -> TreeSize {
-        self.0.view.read().rules_size
+        TreeSize::new(self.0.rules_size.load(Ordering::Acquire))
     }
 
     /// The state after the last sealed segment, which a restart begins with.
@@ -289,7 +290,10 @@ impl Store {
                     if let Some(key) = key {
                         self.0.caches.replace_latest(key, version);
                     }
-                    current.push_leaf(key, leaf.kind, leaf.timestamp_ms);
+                }
+                // A loop without locks: the processor fetches memory for several keys at once.
+                for leaf in leaves {
+                    current.push_leaf(leaf.key.as_deref(), leaf.kind, leaf.timestamp_ms);
                 }
                 current.push_erasures(erasures);
                 applier.move_hashes(current, ticket.first_leaf);
@@ -312,7 +316,9 @@ impl Store {
             }
             view.applied = applier.applied.clone();
             view.system_size = system_size.unwrap_or(view.system_size);
-            view.rules_size = rules_size.unwrap_or(view.rules_size);
+            if let Some(size) = rules_size {
+                self.0.rules_size.store(size.get(), Ordering::Release);
+            }
             complete
         };
         self.0.applied.send_replace(applier.applied.clone());

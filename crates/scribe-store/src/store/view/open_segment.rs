@@ -3,12 +3,8 @@
 //! While frames go into it, it is changed under the view's write lock. Once full, it is frozen in an `Arc`, read
 //! without a lock, and dropped after it is sealed.
 
-use std::borrow::Borrow;
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::io;
-use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -17,7 +13,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
 use super::index::{IndexedSegment, ScanRange, SegmentBatch};
-use super::key_filter::{KeyFilter, KeyHash};
+use super::key_map::KeyMap;
 use super::tree::LevelRun;
 use super::types::{Applied, Remembered, Version};
 use crate::ledger::batch::ZEROS;
@@ -34,9 +30,7 @@ pub struct OpenSegment {
     /// Frames with leaves, in order.
     frames: Vec<FramePlace>,
     leaves: u32,
-    keys: BTreeMap<MapKey, Versions>,
-    /// The same keys. A search of the map for a new key would miss the cache several times.
-    filter: KeyFilter,
+    keys: KeyMap<Versions>,
     /// The versions of each key that has several, oldest first.
     many: Vec<Vec<OpenVersion>>,
     /// One run of hashes for each tree level that grew here.
@@ -71,63 +65,6 @@ enum Versions {
     Many(u32),
 }
 
-/// Longest key that is kept inside the map's nodes, bytes.
-const SHORT_KEY_LENGTH: usize = 38;
-
-/// A key of the map. Short keys are inside the map's nodes, so a look-up compares them without following pointers: in
-/// a full segment that would be most of the cost of applying an entry.
-#[derive(Debug)]
-enum MapKey {
-    Short { length: u8, bytes: [u8; SHORT_KEY_LENGTH] },
-    Long(Box<[u8]>),
-}
-
-impl MapKey {
-    fn new(key: &[u8]) -> Self {
-        let mut bytes = [0; SHORT_KEY_LENGTH];
-        match bytes.get_mut(..key.len()) {
-            Some(start) => {
-                start.copy_from_slice(key);
-                Self::Short { length: key.len() as u8, bytes }
-            }
-            None => Self::Long(key.into()),
-        }
-    }
-
-    fn as_slice(&self) -> &[u8] {
-        match self {
-            Self::Short { length, bytes } => &bytes[..usize::from(*length)],
-            Self::Long(key) => key,
-        }
-    }
-}
-
-impl Borrow<[u8]> for MapKey {
-    fn borrow(&self) -> &[u8] {
-        self.as_slice()
-    }
-}
-
-impl PartialEq for MapKey {
-    fn eq(&self, other: &Self) -> bool {
-        self.as_slice() == other.as_slice()
-    }
-}
-
-impl Eq for MapKey {}
-
-impl PartialOrd for MapKey {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for MapKey {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.as_slice().cmp(other.as_slice())
-    }
-}
-
 impl OpenSegment {
     /// An empty segment that begins at this tree size and root.
     pub fn new(number: u32, start_size: TreeSize, start_root: Hash) -> Self {
@@ -137,8 +74,9 @@ impl OpenSegment {
             start_root,
             frames: Vec::new(),
             leaves: 0,
-            keys: BTreeMap::new(),
-            filter: KeyFilter::new(limits::SEGMENT_LEAVES_MAX as usize, limits::MIB),
+            keys: KeyMap::with_capacity(
+                limits::SEGMENT_LEAVES_MAX as usize + limits::FRAME_OPERATIONS_MAX,
+            ),
             many: Vec::new(),
             levels: Vec::new(),
             remembered: BTreeMap::new(),
@@ -198,22 +136,17 @@ impl OpenSegment {
         }
         self.leaves += 1;
         let Some(key) = key else { return };
-        match self.keys.entry(MapKey::new(key)) {
-            Entry::Vacant(vacant) => {
-                vacant.insert(Versions::One(version));
-                self.filter.add(KeyHash::of(key));
+        let Some(known) = self.keys.add_or_get(key, Versions::One(version)) else { return };
+        match *known {
+            Versions::One(first) => {
+                *known = Versions::Many(self.many.len() as u32);
+                self.many.push(vec![first, version]);
             }
-            Entry::Occupied(mut occupied) => match *occupied.get() {
-                Versions::One(first) => {
-                    occupied.insert(Versions::Many(self.many.len() as u32));
-                    self.many.push(vec![first, version]);
+            Versions::Many(place) => {
+                if let Some(versions) = self.many.get_mut(place as usize) {
+                    versions.push(version);
                 }
-                Versions::Many(place) => {
-                    if let Some(versions) = self.many.get_mut(place as usize) {
-                        versions.push(version);
-                    }
-                }
-            },
+            }
         }
     }
 
@@ -253,12 +186,8 @@ impl OpenSegment {
 
     /// Appends every version of the range to `out`, in the order of [`OpenSegment::sorted`].
     pub(super) fn versions_within(&self, range: &ScanRange, out: &mut Vec<(Bytes, Version)>) {
-        let from = (Bound::Included(range.start.as_slice()), Bound::Unbounded);
-        let is_within = |key: &[u8]| range.end.as_deref().is_none_or(|end| key < end);
-        let keys =
-            self.keys.range::<[u8], _>(from).take_while(|(key, _)| is_within(key.as_slice()));
-        for (key, versions) in keys {
-            let key = Bytes::copy_from_slice(key.as_slice());
+        for (key, versions) in self.keys_within(range) {
+            let key = Bytes::copy_from_slice(key);
             out.extend(
                 self.slice(versions).iter().rev().map(|one| (key.clone(), self.version_at(*one))),
             );
@@ -277,9 +206,6 @@ impl OpenSegment {
 
     /// Newest version of `key` in this segment with an index below `below`.
     pub fn latest(&self, key: &[u8], below: TreeSize) -> Option<Version> {
-        if !self.filter.may_have(KeyHash::of(key)) {
-            return None;
-        }
         let versions = self.keys.get(key)?;
         self.newest_below(versions, below)
     }
@@ -310,21 +236,15 @@ impl OpenSegment {
         steps: usize,
         out: &mut Vec<(Bytes, Version)>,
     ) -> Option<Vec<u8>> {
-        let upper = match &range.end {
-            Some(end) if *end <= range.start => return None,
-            Some(end) => Bound::Excluded(end.as_slice()),
-            None => Bound::Unbounded,
-        };
         if at <= self.start_size {
             return None;
         }
-        let keys = self.keys.range::<[u8], _>((Bound::Included(range.start.as_slice()), upper));
-        for (step, (key, versions)) in keys.enumerate() {
+        for (step, (key, versions)) in self.keys_within(range).enumerate() {
             if step == steps || out.len() == limit {
-                return Some(key.as_slice().to_vec());
+                return Some(key.to_vec());
             }
             if let Some(version) = self.newest_below(versions, at) {
-                out.push((Bytes::copy_from_slice(key.as_slice()), version));
+                out.push((Bytes::copy_from_slice(key), version));
             }
         }
         None
@@ -332,9 +252,9 @@ impl OpenSegment {
 
     /// Every version, keys ascending, newest first within a key, as the index needs them.
     pub fn sorted(&self) -> impl Iterator<Item = (&[u8], Version)> + '_ {
-        self.keys.iter().flat_map(move |(key, versions)| {
+        self.keys.ascending_from(b"").flat_map(move |(key, versions)| {
             let versions = self.slice(versions).iter().rev();
-            versions.map(move |version| (key.as_slice(), self.version_at(*version)))
+            versions.map(move |version| (key, self.version_at(*version)))
         })
     }
 
@@ -354,6 +274,16 @@ impl OpenSegment {
             (_, Some((_, first))) => Some(TreeSize::new(first.get())),
             (_, None) => Some(self.end_size()),
         }
+    }
+
+    /// See [`KeyMap::sort_some`].
+    pub(super) fn sort_some(&self) -> bool {
+        self.keys.sort_some()
+    }
+
+    fn keys_within(&self, range: &ScanRange) -> impl Iterator<Item = (&[u8], &Versions)> {
+        let keys = self.keys.ascending_from(&range.start);
+        keys.take_while(|(key, _)| range.end.as_deref().is_none_or(|end| *key < end))
     }
 
     fn slice<'a>(&'a self, versions: &'a Versions) -> &'a [OpenVersion] {

@@ -15,6 +15,7 @@ use scribe_proof::tree::{HashReader, level_length, root_at};
 
 use super::entry::{Page, entry_from};
 use super::index::{KeyIndex, ScanRange, Scanned};
+use super::open_segment::OpenSegment;
 use super::types::{Entry, Remembered, Version};
 use super::{Store, View};
 use crate::store::damage::{invalid, is_damage};
@@ -64,6 +65,15 @@ impl Store {
             }
         }
         Ok(found)
+    }
+
+    /// The applied size, if memory shows that `key` has no version there.
+    pub fn size_without(&self, key: &[u8]) -> Option<TreeSize> {
+        let view = self.0.view.read();
+        let size = view.applied.tree_size;
+        let is_open = view.newest_first().any(|open| open.latest(key, size).is_some());
+        drop(view);
+        (!is_open && !self.0.index().ok()?.may_have(key)).then_some(size)
     }
 
     /// Whether it is certain that `key` has got no version since the tree had `size` leaves. Reads no file.
@@ -197,6 +207,7 @@ impl Store {
     ) -> Option<Scanned> {
         let mut keys = Vec::new();
         let mut range = range.clone();
+        self.0.sort_open();
         while keys.len() < limit && steps > 0 {
             let view = self.0.view.read();
             let segment = view.newest_first().find(|open| open.number() == number)?;
@@ -437,6 +448,11 @@ impl HashReader for Store {
 }
 
 impl View {
+    /// Sorts the keys of the segments in memory before a scan. Apply gets the lock between the steps.
+    pub(super) fn sort_open(&self) {
+        while self.view.read().newest_first().any(OpenSegment::sort_some) {}
+    }
+
     /// The index, unless it is being rebuilt. It is not cleared while the result is held.
     pub(crate) fn index(&self) -> io::Result<IndexRead<'_>> {
         // Recursive: a reader with the lock must not wait behind a rebuild that waits for it.

@@ -2,6 +2,7 @@
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 
+use super::rare;
 use crate::http::reply::headers::X_REQUEST_ID;
 use crate::limits;
 
@@ -11,9 +12,9 @@ const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 /// The id that a proxy or the client gave, else the trace id of `traceparent`.
 ///
 /// A malformed header is ignored: it must not fail a write, and it must not forge a log line.
-pub(crate) fn given_id(fields: &HeaderMap) -> Option<HeaderValue> {
-    let given = fields.get(X_REQUEST_ID).map(HeaderValue::as_bytes).filter(|id| is_plain(id));
-    HeaderValue::from_bytes(given.or_else(|| trace_id(fields).map(str::as_bytes))?).ok()
+pub(crate) fn given_id(fields: &HeaderMap, trace_id: Option<&str>) -> Option<HeaderValue> {
+    let given = rare(fields, &X_REQUEST_ID).map(HeaderValue::as_bytes).filter(|id| is_plain(id));
+    HeaderValue::from_bytes(given.or(trace_id.map(str::as_bytes))?).ok()
 }
 
 /// 16 random hexadecimal digits.
@@ -31,7 +32,7 @@ fn is_plain(id: &[u8]) -> bool {
 
 /// The trace that the request belongs to.
 pub(crate) fn trace_id(fields: &HeaderMap) -> Option<&str> {
-    let mut parts = fields.get(TRACEPARENT)?.to_str().ok()?.split('-');
+    let mut parts = rare(fields, &TRACEPARENT)?.to_str().ok()?.split('-');
     let mut digits = |length: usize| {
         let is_hex =
             |part: &str| part.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
@@ -51,7 +52,8 @@ mod tests {
     const TRACE: &str = "5b8aa5a2d2c872e8321cf37308d69df2";
 
     fn id_for(name: HeaderName, value: &str) -> HeaderValue {
-        given_id(&HeaderMap::from_iter([(name, value.parse().unwrap())])).unwrap_or_else(random_id)
+        let fields = HeaderMap::from_iter([(name, value.parse().unwrap())]);
+        given_id(&fields, trace_id(&fields)).unwrap_or_else(random_id)
     }
 
     #[test]

@@ -9,3 +9,11 @@ pub(crate) mod operator;
 pub(crate) mod pages;
 pub(crate) mod query;
 pub(crate) mod range;
+
+use http::{HeaderMap, HeaderName, HeaderValue};
+
+/// A header that is looked for in each request. To compare a few names takes less time than to hash a long one.
+#[inline]
+pub(crate) fn rare<'a>(fields: &'a HeaderMap, name: &HeaderName) -> Option<&'a HeaderValue> {
+    fields.get(fields.keys().find(|given| *given == name)?)
+}

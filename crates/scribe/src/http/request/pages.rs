@@ -92,7 +92,7 @@ pub(crate) fn check_peer(options: &HttpOptions, peer: IpAddr, path: &str) -> Res
 /// The header that names another origin than this node's.
 fn foreign(fields: &HeaderMap) -> Option<(HeaderName, &HeaderValue)> {
     // If present, it alone decides: a proxy may have changed `Host`, so that `Origin` differs from it.
-    if fields.contains_key(SEC_FETCH_SITE) {
+    if super::rare(fields, &SEC_FETCH_SITE).is_some() {
         let mut sites = fields.get_all(SEC_FETCH_SITE).iter();
         let site = sites.find(|site| !matches!(site.as_bytes(), b"same-origin" | b"none"))?;
         return Some((SEC_FETCH_SITE, site));

@@ -180,10 +180,8 @@ pub fn write_number(out: &mut Vec<u8>, mut number: u64) {
 
 pub fn write_hex(out: &mut Vec<u8>, hash: &Hash) {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    for byte in hash.as_bytes() {
-        out.push(DIGITS[usize::from(byte >> 4)]);
-        out.push(DIGITS[usize::from(byte & 15)]);
-    }
+    let pair = |byte: u8| [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]];
+    out.extend_from_slice(hash.as_bytes().map(pair).as_flattened());
 }
 
 pub fn transaction_response(appended: &TransactionAppended) -> wire::TransactionResponse {

@@ -36,7 +36,7 @@ struct Exporter {
 }
 
 impl Site for Exporter {
-    async fn answer(&self, request: Request<Incoming>, _: &Arc<Watch>) -> Response<ReplyBody> {
+    async fn answer(&self, request: Box<Request<Incoming>>, _: &Arc<Watch>) -> Response<ReplyBody> {
         match (request.method(), request.uri().path()) {
             (&Method::GET | &Method::HEAD, "/metrics") => metrics_reply((self.render)()),
             _ => ApiError::no_such_path("the only route is GET /metrics")

@@ -32,12 +32,12 @@ use crate::sequencer::{Appended, Write, WriteKind};
 /// A value up to this length is copied out of the buffer that it was read into, which has 8 KiB.
 const COPIED_LENGTH_MAX: usize = 2_048;
 
-/// Answers a request whose path begins with [`key_path::KEYS_PREFIX`].
+/// Answers a request whose path begins with [`key_path::KEYS_PREFIX`], unless it is for [`put`].
 pub(crate) async fn answer(
     app: &App,
     caller: &Caller,
     watch: &Watch,
-    request: Request<Incoming>,
+    request: Box<Request<Incoming>>,
     parameters: &[&'static str],
 ) -> Reply {
     let (mut parts, mut body) = request.into_parts();
@@ -49,18 +49,6 @@ pub(crate) async fn answer(
         (KeyResource::Value, &Method::GET | &Method::HEAD) => {
             let proof = prove::wanted(fields).filter(|_| parts.method == Method::GET);
             get(app, caller, segment, query?, fields, proof).await
-        }
-        (KeyResource::Value, &Method::PUT) => {
-            let query = query.map_err(ApiError::leaving_request_unread)?;
-            let Put { write, wait, proof, memory } =
-                read_put(app, source, segment, query, fields).await?;
-            // Freed before the wait, this memory serves the next request from the processor's cache.
-            drop((parts, body));
-            let appended = app.node.append(write).await;
-            drop(memory);
-            let appended = appended.map_err(|error| ApiError::from_append(error, false))?;
-            wait_for(app, wait, appended.tree_size, appended.index).await?;
-            Ok(appended_reply(app, caller, &appended, proof).await)
         }
         (KeyResource::Value, &Method::DELETE) => {
             Box::pin(delete(app, source, segment, query?, fields)).await
@@ -85,6 +73,31 @@ struct Source<'a> {
     body: &'a mut Incoming,
 }
 
+/// `PUT /v1/keys/{key}`
+pub(crate) async fn put(
+    app: &App,
+    caller: &Caller,
+    watch: &Watch,
+    request: Box<Request<Incoming>>,
+    parameters: &[&'static str],
+) -> Reply {
+    // The request is freed before the wait, and the write is moved on: with many connections, each byte that a waiting
+    // future holds is a miss of the processor's cache.
+    let (appending, wait, proof, memory) = {
+        let Put { write, wait, proof, memory } =
+            read_put(app, caller, watch, request, parameters).await?;
+        let late = watch.sleep(limits::REQUEST_TIMEOUT_MS);
+        (app.node.append_until(write, late), wait, proof, memory)
+    };
+    let appended = appending.await;
+    drop(memory);
+    let appended = appended.map_err(|error| ApiError::from_append(error, false))?;
+    if wait != Wait::Appended {
+        wait_for(app, wait, appended.tree_size, appended.index).await?;
+    }
+    Ok(appended_reply(app, caller, &appended, proof).await)
+}
+
 /// A PUT that is read. It shares no memory with a short request.
 struct Put {
     write: Write,
@@ -95,21 +108,22 @@ struct Put {
 
 async fn read_put(
     app: &App,
-    Source { caller, watch, body }: Source<'_>,
-    segment: &str,
-    query: Query<'_>,
-    fields: &HeaderMap,
+    caller: &Caller,
+    watch: &Watch,
+    mut request: Box<Request<Incoming>>,
+    parameters: &[&'static str],
 ) -> Result<Put, ApiError> {
     // Refuse what is wrong before reading the body.
-    let checked = query.wait().and_then(|wait| {
-        let wait = check_wait(app, wait)?;
+    let checked = Query::parse(request.uri().query(), parameters).and_then(|query| {
+        let wait = check_wait(app, query.wait()?)?;
+        let segment = request.uri().path().strip_prefix(key_path::KEYS_PREFIX).unwrap_or_default();
         let key = key_path::decode(segment, query.key_encoding()?)?;
         caller.writes(&key)?;
-        Ok((key, wait, WriteHeaders::parse(fields)?))
+        Ok((key, wait, WriteHeaders::parse(request.headers())?))
     });
     let (key, wait, write) = checked.map_err(ApiError::leaving_request_unread)?;
     let limit = app.options.value_length_max;
-    let value = read_body(body, limit, app.budget.of(caller.id()), watch, |found| {
+    let value = read_body(request.body_mut(), limit, app.budget.of(caller.id()), watch, |found| {
         ApiError::value_too_large(found, limit)
     });
     let (value, share) = value.await?.into_parts();
@@ -124,7 +138,7 @@ async fn read_put(
         idempotency_key: write.idempotency_key,
         writer: caller.writer(app),
     };
-    Ok(Put { write, wait, proof: prove::wanted(fields), memory: (share, room) })
+    Ok(Put { write, wait, proof: prove::wanted(request.headers()), memory: (share, room) })
 }
 
 async fn delete(
@@ -361,7 +375,8 @@ async fn find(
 }
 
 fn etag(index: LeafIndex) -> HeaderValue {
-    let mut text = Vec::with_capacity(22);
+    // Exactly as long as the text: `Bytes` allocates once more for a vector with spare room.
+    let mut text = Vec::with_capacity(3 + index.get().checked_ilog10().unwrap_or(0) as usize);
     text.push(b'"');
     convert::write_number(&mut text, index.get());
     text.push(b'"');

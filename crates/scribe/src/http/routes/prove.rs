@@ -31,7 +31,7 @@ const RECEIPT_LENGTH: usize = 2_048;
 
 /// What the request asks for. A value that this version does not understand asks for nothing, as on older nodes.
 pub(super) fn wanted(fields: &HeaderMap) -> Option<ProofWanted> {
-    ProofWanted::parse(fields.get(headers::SCRIBE_PROVE)?.to_str().ok()?)
+    ProofWanted::parse(crate::http::request::rare(fields, &headers::SCRIBE_PROVE)?.to_str().ok()?)
 }
 
 /// Adds the member `proof` to the JSON object that acknowledges these entries. Returns its share of the memory.

@@ -318,10 +318,15 @@ impl RouteSpec {
     }
 
     fn matches(&self, path: &str) -> bool {
+        // The most frequent routes. The handler says what is wrong with an empty key.
+        if let Some(before) =
+            self.path.strip_suffix("{key}").filter(|_| self.label != Route::Stream)
+        {
+            return path.strip_prefix(before).is_some_and(|key| !key.contains('/'));
+        }
         let mut asked = path.split('/');
         let same = self.path.split('/').all(|part| {
             asked.next().is_some_and(|asked| match part {
-                // The handler says what is wrong with an empty key.
                 "{key}" => true,
                 _ => part == asked || (part.starts_with('{') && !asked.is_empty()),
             })

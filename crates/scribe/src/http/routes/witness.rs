@@ -66,9 +66,13 @@ struct Inner {
 }
 
 impl Site for WitnessSite {
-    async fn answer(&self, request: Request<Incoming>, watch: &Arc<Watch>) -> Response<ReplyBody> {
+    async fn answer(
+        &self,
+        request: Box<Request<Incoming>>,
+        watch: &Arc<Watch>,
+    ) -> Response<ReplyBody> {
         let answered = match check_head(&request) {
-            Ok(()) => self.0.route(request, watch).await,
+            Ok(()) => self.0.route(*request, watch).await,
             Err(error) => Err(error),
         };
         answered.unwrap_or_else(ApiError::into_reply)

@@ -39,13 +39,13 @@ use super::counters::HttpMetrics;
 use super::operators::Operators;
 use super::tls::HttpTls;
 use crate::http::budget::BUDGET_UNIT;
-use crate::http::patience::{BUSY, BusyGuard, CoarseClock, HEAD, IDLE, NEVER, Peer, Watch};
+use crate::http::patience::{
+    BUSY, BusyGuard, CoarseClock, HEAD, IDLE, NEVER, Peer, SWEEP_INTERVAL_MS, Watch,
+};
 use crate::http::reply::body::{ReplyBody, RequestUnread};
 use crate::limits;
 use crate::world::descriptors::Descriptors;
 
-/// How often deadlines are checked, and how late they can be.
-const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a refused body is still read: closing a socket with unread bytes may reset it before the answer is read.
 const LINGER_MS: u64 = 2_000;
 /// Read buffer of a connection: more than the largest head, and enough to stream a large body.
@@ -55,9 +55,10 @@ const JOINED_LENGTH_MAX: usize = 1_024;
 
 /// A server behind the connections: the ledger's API, or a witness.
 pub(crate) trait Site: Clone + Send + Sync + 'static {
+    /// The request is boxed, because each future on its way would keep a copy.
     fn answer(
         &self,
-        request: Request<Incoming>,
+        request: Box<Request<Incoming>>,
         watch: &Arc<Watch>,
     ) -> impl Future<Output = Response<ReplyBody>> + Send;
     fn metrics(&self) -> &HttpMetrics;
@@ -217,6 +218,7 @@ impl Connections {
         self.clock.0.store(now, Relaxed);
         let mut open = self.open.lock();
         open.retain(|watch| {
+            watch.count_sweep();
             let overdue = watch.overdue(now) || (wanted && watch.keeps_others_waiting(now));
             if overdue && !watch.expired.load(Relaxed) {
                 metrics.stalled.fetch_add(u64::from(watch.phase.load(Relaxed) != IDLE), Relaxed);
@@ -247,7 +249,7 @@ pub(crate) async fn serve(
     let permits = Arc::new(Semaphore::new(clients_max));
     // Each connection holds a sender: the channel closes with the last connection.
     let (alive, mut all_gone) = mpsc::channel::<()>(1);
-    let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
+    let mut sweep = tokio::time::interval(Duration::from_millis(SWEEP_INTERVAL_MS));
     sweep.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut shutdown = pin!(shutdown);
     loop {
@@ -309,7 +311,7 @@ pub(crate) async fn serve(
     server.stopping().cancel();
     connections.stopping.store(true, Relaxed);
     for watch in connections.open.lock().iter() {
-        watch.waker.wake();
+        watch.wake();
     }
     let drain_until = started.elapsed() + Duration::from_millis(limits::HTTP_DRAIN_TIMEOUT_MS);
     loop {
@@ -384,7 +386,7 @@ where
         WatchedStream { io: TokioIo::new(stream), watch: Arc::clone(&watch), lingering: false };
     let per_request = Arc::new((server, Arc::clone(&watch)));
     let service = hyper::service::service_fn(move |request: Request<Incoming>| {
-        let shared = Arc::clone(&per_request);
+        let (shared, request) = (Arc::clone(&per_request), Box::new(request));
         async move {
             let (server, watch) = &*shared;
             watch.busy();
@@ -414,7 +416,7 @@ where
     let ended = poll_fn(|cx| {
         if !armed {
             // Once is enough, since a task keeps its waker. Before the flags are read, so that no wake-up is lost.
-            watch.waker.register(cx.waker());
+            watch.waker.lock().clone_from(cx.waker());
             armed = true;
         }
         if watch.expired.load(Relaxed) {
@@ -436,6 +438,25 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn sleeping_handler_is_woken_each_time_and_never_early() {
+        let watch = Arc::new(Watch::new(Peer::Operator { uid: 0 }, Arc::default()));
+        let (own, (slept, mut wakes)) = (Arc::clone(&watch), mpsc::unbounded_channel());
+        tokio::spawn(async move {
+            *own.waker.lock() = poll_fn(|cx| Poll::Ready(cx.waker().clone())).await;
+            while slept.send(own.clock.now()).is_ok() {
+                own.sleep(1_000).await;
+            }
+        });
+        for now in (0..3_000).step_by(SWEEP_INTERVAL_MS as usize) {
+            watch.clock.0.store(now, Relaxed);
+            watch.count_sweep();
+            tokio::task::yield_now().await;
+        }
+        let woken: Vec<u64> = std::iter::from_fn(|| wakes.try_recv().ok()).collect();
+        assert_eq!(woken, [0, 1_250, 2_500]);
+    }
 
     #[test]
     fn stalled_client_closes_early_if_others_need_its_memory() {
