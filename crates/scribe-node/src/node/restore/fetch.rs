@@ -137,7 +137,7 @@ pub(super) async fn fetch(
     progress: &mut impl FnMut(u64, u64),
 ) -> Result<Fetched, RestoreError> {
     // Frames behind the sealed segments may be those of an earlier restore, which the archive does not have.
-    on_disk(store, |store| cut_open(store.log())).await?;
+    cut_open(store.log()).await.context("restore into", store.directory())?;
     let sealed = store.log().sealed();
     let first = sealed.len() as u32;
     let (pieces, gap) = Pieces::list_to_gap(bucket, first).await?;
@@ -233,14 +233,14 @@ fn good_part(
     (cursor, good, reached.or_else(|| Some(Stop::Broken(misfit.into()))))
 }
 
-fn cut_open(log: &Log) -> io::Result<()> {
+async fn cut_open(log: &Log) -> io::Result<()> {
     let sealed = log.sealed().last().map(|sealed| sealed.last_log_id);
     if log.last() == sealed {
         return Ok(());
     }
-    let (sender, receiver) = std::sync::mpsc::channel();
+    let (sender, receiver) = tokio::sync::oneshot::channel();
     log.truncate_after(sealed, Flushed::new(move |outcome| drop(sender.send(outcome))))?;
-    receiver.recv().map_err(io::Error::other)?
+    receiver.await.map_err(io::Error::other)?
 }
 
 /// Installs a sealed segment as a node does that is far behind: every byte is checked on the way.
