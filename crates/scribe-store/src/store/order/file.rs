@@ -147,7 +147,7 @@ pub(super) struct FileRun {
     nodes: Cache<(u32, u64), Hash>,
 }
 
-/// Closes a large file on a thread of its own. The system frees a removed file then, which takes up to seconds, and
+/// Closes a large file on a thread of its own. To free a removed file takes up to seconds, and
 /// the last user of a run may be a request.
 #[derive(Debug)]
 struct Closer(Option<Arc<dyn DiskFile>>);
@@ -155,8 +155,10 @@ struct Closer(Option<Arc<dyn DiskFile>>);
 impl Drop for Closer {
     fn drop(&mut self) {
         if let Some(file) = self.0.take() {
-            // Without a thread, the file is closed here.
-            let _ = std::thread::Builder::new().name("run-close".into()).spawn(move || drop(file));
+            // Without a thread, or after an error, the system frees the file at once.
+            let _ = std::thread::Builder::new()
+                .name("run-close".into())
+                .spawn(move || file.free_if_removed());
         }
     }
 }

@@ -140,6 +140,12 @@ pub trait DiskFile: Send + Sync + Debug {
     }
     /// Drops clean pages from the system's cache, so that the next read comes from the device. Only advice.
     fn drop_cache(&self) {}
+    /// Empties the file in small steps, if it has no name any more. For its last user. May take many seconds.
+    ///
+    /// The system would free all of it at the close, and each sync on that disk may wait for that.
+    fn free_if_removed(&self) -> io::Result<()> {
+        Ok(())
+    }
 
     /// Fills the buffer, or fails with [`io::ErrorKind::UnexpectedEof`].
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {

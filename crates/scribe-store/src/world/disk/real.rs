@@ -4,9 +4,10 @@ use std::any::Any;
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, IoSlice};
 use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::{FileExt, OpenOptionsExt as _};
+use std::os::unix::fs::{FileExt, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use super::{Disk, DiskFile, Open, Unreadable, is_unreadable};
 
@@ -14,6 +15,9 @@ use super::{Disk, DiskFile, Open, Unreadable, is_unreadable};
 const SLICES_MAX: usize = 1_024;
 /// Size of one write of zeros, where the file system cannot zero a range.
 const ZERO_LENGTH: usize = 64 * 1_024;
+/// Bytes of a removed file that are freed at once, and the shortest pause after that.
+const FREED_LENGTH: u64 = 8 << 20;
+const FREED_PAUSE_MIN: Duration = Duration::from_millis(10);
 
 /// The file system of the machine.
 #[derive(Debug, Clone, Copy, Default)]
@@ -23,10 +27,13 @@ pub struct RealDisk;
 struct RealFile(File);
 
 impl RealFile {
+    fn link(&self) -> String {
+        format!("/proc/self/fd/{}", self.0.as_raw_fd())
+    }
+
     /// The current name, if the system tells it: files are renamed while they are open.
     fn path(&self) -> PathBuf {
-        let link = format!("/proc/self/fd/{}", self.0.as_raw_fd());
-        fs::read_link(link).unwrap_or_else(|_| "a file of the data directory".into())
+        fs::read_link(self.link()).unwrap_or_else(|_| "a file of the data directory".into())
     }
 }
 
@@ -193,6 +200,22 @@ impl DiskFile for RealFile {
         Ok(self.0.metadata()?.len())
     }
 
+    fn free_if_removed(&self) -> io::Result<()> {
+        let metadata = self.0.metadata()?;
+        if metadata.nlink() > 0 {
+            return Ok(());
+        }
+        // It may be open only for reading.
+        let reopened = OpenOptions::new().write(true).open(self.link());
+        let file = reopened.as_ref().unwrap_or(&self.0);
+        for step in (0..metadata.len().div_ceil(FREED_LENGTH)).rev() {
+            let began = Instant::now();
+            file.set_len(step * FREED_LENGTH)?;
+            std::thread::sleep(FREED_PAUSE_MIN.max(2 * began.elapsed()));
+        }
+        Ok(())
+    }
+
     fn drop_cache(&self) {
         #[cfg(target_os = "linux")]
         {
@@ -236,6 +259,21 @@ mod tests {
         assert_eq!(file.read_at(&mut found, 9_000).unwrap(), 0);
         let error = file.read_exact_at(&mut [0; 2], 8_191).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_file_is_freed_only_when_its_last_name_is_gone() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, backup) = (dir.path().join("f"), dir.path().join("backup"));
+        File::create(&path).unwrap().set_len(FREED_LENGTH + 1).unwrap();
+        fs::hard_link(&path, &backup).unwrap();
+        let file = RealDisk.open(&path, Open::READ).unwrap();
+        for (name, left) in [(path, FREED_LENGTH + 1), (backup, 0)] {
+            RealDisk.remove(&name).unwrap();
+            file.free_if_removed().unwrap();
+            assert_eq!(file.len().unwrap(), left);
+        }
     }
 
     #[test]
