@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use scribe_proof::answer::{ANSWER_LENGTH_MAX, Found, to_text};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::policy::{Checked, PolicyReport, Trust as _};
@@ -382,17 +383,23 @@ impl Node {
         self.sorting().subject(subject.id()).await?;
         self.expect_none_too_old(Feature::STATES).await.map_err(|error| error.to_string())?;
         let began = Instant::now();
+        let _making = inner.state_in_work.begin(began);
         let state = inner.publisher.agree_on(subject).await?;
-        pace.count(began, Instant::now());
-        inner.publisher.publish_state_of(subject, self.write_state(subject, state.body)).await
+        let (sorted, mut written) = (began.elapsed(), Duration::ZERO);
+        pace.count(began, began + sorted);
+        let write = self.write_state(subject, state.body).inspect(|_| written = began.elapsed());
+        let published = inner.publisher.publish_state_of(subject, write).await?;
+        tracing::debug!(?pause, ?sorted, ?written, published = ?began.elapsed(), size = %published.size, "made a state");
+        Ok(published)
     }
 
-    /// Slows uploads while clients ask for answers: an upload can outrun the merges, and answers would wait for them.
+    /// Slows uploads while clients ask for answers: an upload can outrun the merges, or leave a state no processor.
     #[doc(hidden)]
     pub async fn let_sorter_keep_up(&self) {
         let (store, began) = (&self.inner.store, Instant::now());
         while self.sorting().keys.unused_for().is_some_and(|unused| unused < LATELY)
-            && store.sorter().is_outrun(store.applied_size())
+            && (self.inner.state_in_work.is_slow(Instant::now())
+                || store.sorter().is_outrun(store.applied_size()))
             && began.elapsed() < SORTER_WAIT_MAX
         {
             tokio::time::sleep(SORTER_LOOK).await;

@@ -208,6 +208,7 @@ pub(crate) struct Inner {
     searches: Arc<tokio::sync::Semaphore>,
     /// Locked while a state entry is made.
     state_pace: tokio::sync::Mutex<state_pace::StatePace>,
+    state_in_work: state_pace::StateInWork,
     gate: level::Gate,
     erasing: erasing::progress::Erasing,
     time_searches: tokio::sync::Semaphore,

@@ -242,6 +242,7 @@ impl Node {
                 proved_states: Mutex::default(),
                 searches: Arc::new(tokio::sync::Semaphore::new(crate::limits::PAGE_READERS_MAX)),
                 state_pace: tokio::sync::Mutex::default(),
+                state_in_work: Default::default(),
                 gate: Default::default(),
                 erasing: Default::default(),
                 time_searches: tokio::sync::Semaphore::new(reading::TIME_SEARCHES_MAX),

@@ -1,7 +1,9 @@
 //! When the leader may begin the next state. Each state is an entry, and costs each voter a sort.
 
+use std::ops::Range;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// In the long run, sorting takes one part in so many of the time, …
@@ -12,6 +14,8 @@ const SPACING_MIN: Duration = Duration::from_millis(5);
 const SAVED_MAX: Duration = Duration::from_secs(1);
 /// A long sort was for many new entries. Later callers do not pay for it.
 const PAUSE_MAX: Duration = Duration::from_millis(250);
+/// Uploads give way to a state of this age. An older one waits for something else.
+const SLOW: Range<Duration> = Duration::from_millis(100)..Duration::from_secs(1);
 
 /// A token bucket of time.
 #[derive(Debug, Default)]
@@ -34,6 +38,31 @@ impl StatePace {
     }
 }
 
+/// When the leader began the state that it makes now.
+#[derive(Debug, Default)]
+pub(crate) struct StateInWork(Mutex<Option<Instant>>);
+
+/// Dropped when the state is made or given up.
+pub(crate) struct Making<'a>(&'a StateInWork);
+
+impl StateInWork {
+    pub(crate) fn begin(&self, now: Instant) -> Making<'_> {
+        *self.0.lock() = Some(now);
+        Making(self)
+    }
+
+    /// Whether uploads should give way to it.
+    pub(crate) fn is_slow(&self, now: Instant) -> bool {
+        self.0.lock().is_some_and(|began| SLOW.contains(&(now - began)))
+    }
+}
+
+impl Drop for Making<'_> {
+    fn drop(&mut self) {
+        *self.0.0.lock() = None;
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -51,6 +80,16 @@ mod tests {
                 (ended + Duration::from_micros(other_us), count + 1, longest.max(pause));
         }
         (count, longest)
+    }
+
+    #[test]
+    fn uploads_give_way_to_a_slow_state_but_not_for_long() {
+        let (state, began) = (StateInWork::default(), Instant::now());
+        let slow = || [50, 500, 5_000].map(|ms| state.is_slow(began + Duration::from_millis(ms)));
+        let making = state.begin(began);
+        assert_eq!(slow(), [false, true, false]);
+        drop(making);
+        assert_eq!(slow(), [false; 3]);
     }
 
     #[test]

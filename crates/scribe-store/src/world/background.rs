@@ -10,7 +10,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 const NAME: &str = "background";
 /// A third of the share of other threads: requests to other machines, and users who ask for a proof, must not time out.
-#[cfg(not(feature = "simulation"))]
 const NICE: i32 = 5;
 
 /// An async runtime with one thread of low priority, and such threads for its file work. It ends when this is dropped.
@@ -31,10 +30,7 @@ impl Background {
         let handle = runtime.handle().clone();
         let (ends, ended) = tokio::sync::oneshot::channel();
         std::thread::Builder::new().name(NAME.to_owned()).spawn(move || {
-            // Of this thread alone, and of those that it starts.
-            if let Err(error) = rustix::process::setpriority_process(None, NICE) {
-                tracing::debug!(%error, "background work has the priority of all other work");
-            }
+            give_way();
             let _ = runtime.block_on(ended);
             runtime.shutdown_background();
         })?;
@@ -59,6 +55,13 @@ impl Background {
         work: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, JoinError> {
         AbortOnDropHandle::new(self.handle.spawn(work)).await
+    }
+}
+
+/// Lowers the priority of this thread, and of those that it starts.
+pub(crate) fn give_way() {
+    if let Err(error) = rustix::process::setpriority_process(None, NICE) {
+        tracing::debug!(%error, "background work has the priority of all other work");
     }
 }
 

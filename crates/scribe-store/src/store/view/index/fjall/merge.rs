@@ -46,6 +46,7 @@ impl Merger {
             let (directory, options) = (directory.to_owned(), options.clone());
             let failed = Arc::clone(&failed);
             move || {
+                crate::world::background::give_way();
                 let merge = |keyspace: &Keyspace| {
                     let unused = supervisor.snapshot_tracker.get_seqno_safe_to_gc();
                     let strategy = keyspace.config.compaction_strategy.clone();
