@@ -234,7 +234,8 @@ impl Node {
                 unit
             });
             let mut compared = compared.buffered(READS_IN_FLIGHT);
-            while let Some(unit) = compared.next().await {
+            // The newest version may be in an archive that does not answer.
+            while let Ok(Some(unit)) = tokio::time::timeout_at(deadline, compared.next()).await {
                 submit(unit);
             }
         } else {
