@@ -142,7 +142,7 @@ pub const TORN_SEARCH_BYTES_MAX: usize = 256 * MIB;
 pub const REPAIR_RESERVE_BYTES: u64 = 64 * MIB as u64;
 /// Bytes of appends that one sync covers.
 pub const SYNC_GROUP_BYTES_MAX: usize = 4 * MIB;
-/// Decoded frames kept in memory for apply, replication and reads of new entries, beside those not yet applied.
+/// Most bytes of frames in memory for apply, replication and reads of new entries, unless they are not on disk yet.
 pub const FRAME_CACHE_BYTES: usize = 48 * MIB;
 /// Entries kept in memory for reads.
 pub const ENTRY_CACHE_BYTES: u64 = 48 * MIB as u64;

@@ -119,6 +119,7 @@ impl Sequencer {
     ) -> (Self, tokio::task::JoinHandle<()>) {
         let (sender, receiver) = mpsc::channel(limits::SEQUENCER_SUBMISSIONS_MAX);
         let stats = Arc::new(SequencerStats::default());
+        let admitted_bytes = Arc::default();
         let task = Task {
             leadership: consensus.leadership(),
             consensus,
@@ -126,6 +127,7 @@ impl Sequencer {
             time,
             receiver,
             pending: VecDeque::new(),
+            admitted_bytes: Arc::clone(&admitted_bytes),
             term: 0,
             disk_room,
             rules,
@@ -133,7 +135,7 @@ impl Sequencer {
             stats: Arc::clone(&stats),
         };
         let handle = tokio::spawn(task.run());
-        (Self { sender, admitted_bytes: Arc::default(), stats }, handle)
+        (Self { sender, admitted_bytes, stats }, handle)
     }
 
     /// Resolves once the task has ended, at shutdown or after a failure.
@@ -205,6 +207,7 @@ struct Task {
     receiver: mpsc::Receiver<Box<Unit>>,
     /// Units that are in no frame yet, oldest first.
     pending: VecDeque<Box<Unit>>,
+    admitted_bytes: Arc<AtomicUsize>,
     /// The term served now, or last.
     term: u64,
     /// Whether new entries are refused for lack of space. A repeated write still gets its outcome.
@@ -392,9 +395,11 @@ impl Task {
             .max()
             .unwrap_or(0);
         let enough = fullest.min(limits::FRAME_OPERATIONS_MAX / 2);
+        let fills_a_frame = |bytes| bytes >= limits::FRAME_BYTES_TARGET;
+        // The admitted bytes include the pending ones, and mostly save the sum.
         self.pending.len() >= enough
-            || self.pending.iter().map(|unit| unit.byte_length).sum::<usize>()
-                >= limits::FRAME_BYTES_TARGET
+            || (fills_a_frame(self.admitted_bytes.load(Ordering::Relaxed))
+                && fills_a_frame(self.pending.iter().map(|unit| unit.byte_length).sum()))
     }
 
     /// Proposes a frame of waiting units. The others are answered, or wait for a frame in flight.

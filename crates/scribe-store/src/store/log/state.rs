@@ -102,6 +102,10 @@ impl CachedFrame {
     }
 }
 
+/// What stays cached of frames that are on disk and committed: enough for apply, and for a follower that lags a little.
+const SETTLED_BYTES_KEPT: usize = 4 * crate::limits::MIB;
+const SETTLED_FRAMES_KEPT: usize = 64;
+
 /// The newest frames, up to the last frame of the log.
 ///
 /// Invariant: it has every frame that is not on disk yet.
@@ -127,6 +131,18 @@ impl FrameCache {
         while self.bytes > bytes_max
             && let Some(first) = self.frames.front()
             && flushed.is_some_and(|flushed| first.frame.log_id.index <= flushed.index)
+        {
+            self.bytes -= first.frame.length();
+            self.frames.pop_front();
+        }
+    }
+
+    /// Drops old frames up to `settled` early. New frames then reuse memory that is still in the processor's cache.
+    fn drop_settled(&mut self, settled: Option<LogIndex>) {
+        while self.bytes > SETTLED_BYTES_KEPT
+            && self.frames.len() > SETTLED_FRAMES_KEPT
+            && let Some(first) = self.frames.front()
+            && Some(first.frame.log_id.index) <= settled
         {
             self.bytes -= first.frame.length();
             self.frames.pop_front();
@@ -415,6 +431,8 @@ impl LogState {
     pub(crate) fn appended(&mut self, last: Option<LogId>, options: &LogOptions) {
         self.flushed = self.pending_cuts.iter().fold(last, |id, keep| at_most(id, *keep));
         self.cache.shrink(options.cache_bytes, self.flushed);
+        let index = |id: Option<LogId>| id.map(|id| id.index);
+        self.cache.drop_settled(index(self.flushed).min(index(self.committed)));
     }
 
     pub(crate) fn cut_done(&mut self) {

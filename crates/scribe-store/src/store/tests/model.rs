@@ -341,8 +341,14 @@ impl Model {
         let nothing = Vec::new();
         for key in (0..11).map(key_bytes).chain([Vec::new()]) {
             let all = self.keys.get(&key).unwrap_or(&nothing);
+            if let Some(without) = store.size_without(&key) {
+                assert_eq!((without.get(), all), (size, &nothing), "{key:?} counts as new");
+            }
             for below in sizes.into_iter().chain([u64::MAX]) {
                 let at = TreeSize::new(below);
+                if store.is_unchanged_since(&key, at) {
+                    assert!(all.iter().all(|(i, _)| *i < below), "{key:?} changed since {below}");
+                }
                 let newest_first: Vec<_> =
                     all.iter().rev().copied().filter(|(i, _)| *i < below).collect();
                 let latest = store.latest(&key, at).unwrap();

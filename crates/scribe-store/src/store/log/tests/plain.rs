@@ -68,6 +68,22 @@ fn reads_stop_at_their_budget_but_return_one_frame() {
 }
 
 #[test]
+fn old_frames_leave_the_cache_early_only_when_committed() {
+    let options = LogOptions { preallocate: false, ..LogOptions::default() };
+    let (log, _) = open(&SimDisk::new(), options).unwrap();
+    let frames: Vec<Frame> = (0..100).map(|i| frame(1, i, 70_000)).collect();
+    let first_cached = || (0..100).find(|i| !log.read_cached(*i..100, 1).is_empty());
+    append(&log, frames[..98].to_vec()).unwrap();
+    assert_eq!(first_cached(), Some(0));
+    for (committed, next, first) in [(9, 98, 10), (98, 99, 36)] {
+        log.save_committed(Some(LogId::new(1, committed)));
+        append(&log, vec![frames[next].clone()]).unwrap();
+        assert_eq!(first_cached(), Some(first));
+    }
+    assert!(read_all(&log) == frames);
+}
+
+#[test]
 fn every_frame_has_a_position_sealed_or_not() {
     let disk = SimDisk::new();
     let (log, _) = open(&disk, small(true)).unwrap();
