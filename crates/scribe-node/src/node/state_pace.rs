@@ -38,28 +38,37 @@ impl StatePace {
     }
 }
 
-/// When the leader began the state that it makes now.
+/// When uploads give way to the state that the leader makes now: half of the time at most, because a state may be slow
+/// for other reasons, such as a distant voter.
 #[derive(Debug, Default)]
-pub(crate) struct StateInWork(Mutex<Option<Instant>>);
+pub(crate) struct StateInWork(Mutex<Option<Range<Instant>>>);
 
 /// Dropped when the state is made or given up.
 pub(crate) struct Making<'a>(&'a StateInWork);
 
 impl StateInWork {
     pub(crate) fn begin(&self, now: Instant) -> Making<'_> {
-        *self.0.lock() = Some(now);
+        let mut slow = self.0.lock();
+        let repaid = slow.as_ref().map_or(now, |last| last.start + 2 * (last.end - last.start));
+        *slow = Some(repaid.max(now + SLOW.start)..now + SLOW.end);
         Making(self)
+    }
+
+    fn end(&self, now: Instant) {
+        if let Some(slow) = &mut *self.0.lock() {
+            slow.end = slow.end.min(now);
+        }
     }
 
     /// Whether uploads should give way to it.
     pub(crate) fn is_slow(&self, now: Instant) -> bool {
-        self.0.lock().is_some_and(|began| SLOW.contains(&(now - began)))
+        self.0.lock().as_ref().is_some_and(|slow| slow.contains(&now))
     }
 }
 
 impl Drop for Making<'_> {
     fn drop(&mut self) {
-        *self.0.0.lock() = None;
+        self.0.end(Instant::now());
     }
 }
 
@@ -83,13 +92,20 @@ mod tests {
     }
 
     #[test]
-    fn uploads_give_way_to_a_slow_state_but_not_for_long() {
-        let (state, began) = (StateInWork::default(), Instant::now());
-        let slow = || [50, 500, 5_000].map(|ms| state.is_slow(began + Duration::from_millis(ms)));
-        let making = state.begin(began);
-        assert_eq!(slow(), [false, true, false]);
-        drop(making);
-        assert_eq!(slow(), [false; 3]);
+    fn uploads_give_way_to_slow_states_half_of_the_time_at_most() {
+        let start = Instant::now();
+        let at = |ms| start + Duration::from_millis(ms);
+        for (state_ms, percent) in [(50, 0..=0), (300, 40..=51), (900, 40..=51), (9_000, 10..=10)] {
+            let (state, mut waited_ms, mut making) = (StateInWork::default(), 0, Vec::new());
+            for ms in 0..90_000 {
+                if ms % state_ms == 0 {
+                    state.end(at(ms));
+                    making.push(state.begin(at(ms)));
+                }
+                waited_ms += u64::from(state.is_slow(at(ms)));
+            }
+            assert!(percent.contains(&(waited_ms / 900)), "{state_ms}: {waited_ms}");
+        }
     }
 
     #[test]

@@ -103,7 +103,7 @@ impl Unit {
             (Some(newest), Some(compared)) if compared.size.contains(newest.index) => {
                 compared.same()
             }
-            // Written since `compare`, and still in memory.
+            // Written since `compare`, so it is in the log's cache, or else in the system's.
             _ => match possibly_same(store, prepared, size)? {
                 Some(newest) => repeats(prepared, &self.writer, &store.entry_of(&newest)?),
                 None => Ok(None),

@@ -321,8 +321,7 @@ impl Sorter {
         source: &dyn Leaves,
         unasked: bool,
     ) -> io::Result<Sorted> {
-        // Open until their files are removed: else the removal would wait until a large file is freed.
-        let _open = (kept.all(), self.ahead.lock().clone());
+        let _open = self.hold_open(kept);
         let made = match self.make(kept, covered, source) {
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 tracing::warn!(%error, "a sorted run is damaged; all of them are made again");
@@ -373,7 +372,7 @@ impl Sorter {
                 let shortest = (0..=have.len() - count).min_by_key(|first| span(*first).count());
                 let first = shortest.unwrap_or_default();
                 let merged = self.merge(span(first), &have, Purpose::Part, NEW_NAME, &go_on)?;
-                have.splice(first..first + count, [Arc::new(merged)]);
+                let _open: Runs = have.splice(first..first + count, [Arc::new(merged)]).collect();
                 self.remove_all_but(&[kept.all(), have.clone()].concat());
             }
         }
@@ -406,7 +405,13 @@ impl Sorter {
         self.clear(&mut self.kept.lock());
     }
 
+    /// Keeps all runs open until their files are removed: else the removal would free a large file at once.
+    fn hold_open(&self, kept: &Kept) -> (Runs, Vec<Arc<Ahead>>) {
+        (kept.all(), self.ahead.lock().clone())
+    }
+
     fn clear(&self, kept: &mut Kept) {
+        let _open = self.hold_open(kept);
         (kept.newest, kept.earlier) = Default::default();
         *self.last_asked.lock() = None;
         self.sorted_size.store(0, Ordering::Relaxed);
