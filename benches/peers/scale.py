@@ -160,6 +160,7 @@ class Filler:
         return {
             "filling, entries a second": f"{rate:,.0f}",
             "longest answer so far": f"{longest:.2f} s, at {size:,} entries",
+            "the next longest": "; ".join(f"{seconds:.2f} s" for seconds, _ in sorted(self.answers, reverse=True)[1:4]),
             "median answer": f"{statistics.median(seconds for seconds, _ in self.answers):.2f} s, of {len(self.answers):,}",
             "answers refused with 503; failed otherwise": f"{busy}; {len(self.failed) - busy}",
         }
