@@ -140,7 +140,7 @@ impl Erasing {
             }
             (None, None, _) => Served::Gone,
             (None, _, Some(by)) => Served::Erased { by: by.get() },
-            (None, _, None) => Served::Nothing,
+            (None, Some(applied), None) => Served::Nothing { applied: applied.get() },
         };
         known.erasures.served(node, leaf.key, entry.index.get(), served);
     }

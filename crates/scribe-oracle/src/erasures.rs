@@ -24,8 +24,12 @@ pub enum Served {
     },
     /// No value, from a restored copy that may lack the entry that erased it.
     Gone,
-    /// No value, and no reason.
-    Nothing,
+    /// No value, and no reason. A node that lags may get erased segments before it applies the erasure. Its routes then
+    /// wait at a read barrier, and read again.
+    Nothing {
+        /// The node's tree size before it was asked.
+        applied: u64,
+    },
 }
 
 #[derive(Debug)]
@@ -106,8 +110,10 @@ impl Erasures {
                 ));
             }
             for (served, node) in &put.without {
-                let is_right =
-                    first.is_some_and(|by| [Served::Erased { by }, Served::Gone].contains(served));
+                let is_right = first.is_some_and(|by| match *served {
+                    Served::Nothing { applied } => applied <= by,
+                    other => [Served::Erased { by }, Served::Gone].contains(&other),
+                });
                 if !is_right {
                     return Err(format!(
                         "{node} serves entry {index} without its value ({served:?}); the first entry that covers it: {first:?}"
@@ -211,11 +217,13 @@ mod tests {
         assert!(judged("a", 4, Served::Value { applied: 10 }).is_err());
         assert_eq!(judged("a", 4, Served::Erased { by: 9 }), Ok(1));
         assert!(judged("a", 4, Served::Erased { by: 8 }).is_err());
-        assert!(judged("a", 4, Served::Nothing).is_err());
+        assert_eq!(judged("a", 4, Served::Nothing { applied: 9 }), Ok(1));
+        assert!(judged("a", 4, Served::Nothing { applied: 10 }).is_err());
         for (key, index) in [("a", 5), ("ab", 4)] {
             assert_eq!(judged(key, index, Served::Value { applied: 10 }), Ok(0));
             assert!(judged(key, index, Served::Erased { by: 9 }).is_err());
             assert!(judged(key, index, Served::Gone).is_err());
+            assert!(judged(key, index, Served::Nothing { applied: 9 }).is_err());
         }
     }
 
