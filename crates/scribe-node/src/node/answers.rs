@@ -365,6 +365,7 @@ impl Node {
         size: TreeSize,
     ) -> Result<Arc<Published>, String> {
         let inner = &self.inner;
+        inner.publisher.hand_over_if_sorts_fail(subject);
         // Before the lock: the build of one index must not hold up all other states.
         self.sorting().expect_near(subject, self.applied_size())?;
         if subject.field.is_some() {

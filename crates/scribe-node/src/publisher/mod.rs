@@ -33,7 +33,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use agree::{Agreement, Answers, Asks, Found};
-use futures::StreamExt as _;
 use parking_lot::Mutex;
 use prost::Message as _;
 use record::Recorded;
@@ -688,7 +687,7 @@ impl Task {
                 return Ok(());
             }
             Agreement::Outvoted { root: theirs, by } => {
-                self.hand_over(by.iter().copied()).await;
+                self.shared.hand_over(by.iter().copied()).await;
                 return Err(SignError::Outvoted { size, found: root, root: theirs, by });
             }
         };
@@ -780,14 +779,9 @@ impl Task {
         if !self.unrecorded.is_multiple_of(UNRECORDED_MAX) {
             return;
         }
-        let consensus = &self.shared.consensus;
-        let (own, size) = (consensus.node_id(), self.shared.store.applied().tree_size);
-        let others = consensus.voters().into_iter().filter(|id| *id != own);
-        let asked = agree::ask(consensus, others, size, Asks::TreeHead);
-        let able = asked.filter_map(async |(id, found)| found.is_ok().then_some(id));
-        let able: Vec<NodeId> = able.collect().await;
+        let able = self.shared.voters_that_answer(Asks::TreeHead).await;
         if !able.is_empty() {
-            self.hand_over(able.into_iter()).await;
+            self.shared.hand_over(able.into_iter()).await;
         }
     }
 
@@ -798,16 +792,18 @@ impl Task {
         let voters = self.shared.consensus.voters().len();
         if self.unrecorded.is_multiple_of(UNRECORDED_MAX) && able > voters / 2 {
             let cosigners = others.iter().filter(|(_, found)| found.signature.is_some());
-            self.hand_over(cosigners.map(|(id, _)| *id)).await;
+            self.shared.hand_over(cosigners.map(|(id, _)| *id)).await;
         }
     }
+}
 
+impl Shared {
     async fn hand_over(&self, to: impl Iterator<Item = NodeId>) {
         for id in to {
-            if self.shared.consensus.transfer_leader(id).await.is_err() {
+            if self.consensus.transfer_leader(id).await.is_err() {
                 continue;
             }
-            let mut leadership = self.leadership.clone();
+            let mut leadership = self.consensus.leadership();
             let left =
                 leadership.wait_for(|leadership| !matches!(leadership, Leadership::Leading { .. }));
             if tokio::time::timeout(HAND_OVER_WAIT, left).await.is_ok() {

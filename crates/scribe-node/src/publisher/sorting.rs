@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -35,6 +36,8 @@ struct Work {
     used: Mutex<Option<Instant>>,
     /// Why the last sort failed, if it did. Its caller may have given up before.
     problem: Mutex<Option<String>>,
+    /// Sorts that have failed in a row.
+    failures: AtomicU32,
     /// The size and the body of the newest index state that was computed. After an erasure, that cannot be done again.
     newest: Mutex<(TreeSize, Vec<u8>)>,
 }
@@ -80,6 +83,11 @@ impl Subject {
 
     pub(crate) fn problem(&self) -> Option<String> {
         self.work.problem.lock().clone()
+    }
+
+    /// Whether so many sorts have failed in a row. If so, the count begins again.
+    pub(super) fn take_failures(&self, least: u32) -> bool {
+        self.work.failures.fetch_update(Relaxed, Relaxed, |now| (now >= least).then_some(0)).is_ok()
     }
 
     /// Whether this is the body of the newest index state that this node has computed.
@@ -275,6 +283,11 @@ impl Sorting {
                 ),
             });
             *subject.work.problem.lock() = sorted.as_ref().err().cloned();
+            if sorted.is_ok() {
+                subject.work.failures.store(0, Relaxed);
+            } else {
+                subject.work.failures.fetch_add(1, Relaxed);
+            }
             sorted
         });
         self.background

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::StreamExt as _;
 use prost::Message as _;
 use scribe_proof::SignedCheckpoint;
 use scribe_proof::field_index::IndexState;
@@ -30,6 +31,9 @@ use crate::world::blocking;
 
 /// How long a tree head waits until the leaves before its state entry are sorted.
 const SORT_WAIT: Duration = Duration::from_secs(1);
+
+/// After so many failed sorts in a row, a leader looks for a voter that can sort.
+const FAILED_SORTS_MAX: u32 = 3;
 
 const WITNESS_LOOK: Duration = Duration::from_millis(10);
 
@@ -100,11 +104,24 @@ impl Publisher {
     /// Makes the other voters sort, or build an index, while this node does, not after it.
     pub(crate) fn wake_voters(&self, subject: &Subject) {
         let (shared, asks) = (Arc::clone(&self.shared), Asks::State(subject.id()));
+        tokio::spawn(async move { shared.voters_that_answer(asks).await });
+    }
+
+    /// Hands leadership over if this node's sorts keep failing, and a majority of the voters can sort. Only a leader
+    /// makes states, so its disk alone would stop the answers of all nodes.
+    pub(crate) fn hand_over_if_sorts_fail(&self, subject: &Subject) {
+        if !subject.take_failures(FAILED_SORTS_MAX) {
+            return;
+        }
+        let (shared, subject) = (Arc::clone(&self.shared), subject.clone());
         tokio::spawn(async move {
-            let (consensus, voters) = (&shared.consensus, shared.consensus.voters());
-            let others = voters.iter().copied().filter(|id| *id != consensus.node_id());
-            let asked = agree::ask(consensus, others, shared.store.applied_size(), asks);
-            futures::StreamExt::count(asked).await
+            let able = shared.voters_that_answer(Asks::State(subject.id())).await;
+            if able.len() > shared.consensus.voters().len() / 2
+                && let Some(problem) = subject.problem()
+            {
+                tracing::warn!(problem, "this leader cannot make a state, and hands over");
+                shared.hand_over(able.into_iter()).await;
+            }
         });
     }
 
@@ -228,6 +245,14 @@ impl Publisher {
 }
 
 impl Shared {
+    /// Asks the other voters for their hash at the applied size.
+    pub(super) async fn voters_that_answer(&self, asks: Asks) -> Vec<NodeId> {
+        let own = self.consensus.node_id();
+        let others = self.consensus.voters().into_iter().filter(|id| *id != own);
+        let asked = agree::ask(&self.consensus, others, self.store.applied_size(), asks);
+        asked.filter_map(async |(id, found)| found.is_ok().then_some(id)).collect().await
+    }
+
     /// Whether the last of the first `size` leaves is a state entry, and whether it is what this node's own entries give.
     ///
     /// # Errors

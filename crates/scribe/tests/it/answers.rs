@@ -163,6 +163,22 @@ async fn every_node_proves_the_same_under_a_majority() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn leader_that_cannot_sort_hands_over() {
+    let cluster = TestCluster::new(3).await;
+    let leader = cluster.leader().await;
+    // These keys need a run on the disk, and the leader cannot make its folder.
+    fs::write(cluster.data_dir(leader).join("order"), "").unwrap();
+    append_all(cluster.node(leader), (0..1_000).map(|n| put(&format!("{n:0900}"), "v"))).await;
+    let covers = cluster.node(leader).applied_size();
+    let asked = cluster.node(cluster.all_but(leader)[0]);
+    eventually("another node answers", async || {
+        asked.answer(Question::latest(b"k"), None, covers).await.is_ok()
+    })
+    .await;
+    assert_ne!(cluster.leader().await, leader);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn state_ends_its_checkpoint_also_beside_writers() {
     let ledger = TestLedger::start_with(|options| options.publish_interval_ms = 5).await;
     // So many that their entries follow the state entry in its frame.
