@@ -111,6 +111,8 @@ struct Shared {
     newest_states: Mutex<BTreeMap<u64, Arc<Published>>>,
     /// While a state entry is written: the tree size before, and its subject. The next tree head ends with that entry.
     state_behind: Mutex<Option<(TreeSize, u64)>>,
+    /// When this node last handed over because its sorts failed.
+    left_for_sorts: Mutex<Option<tokio::time::Instant>>,
     /// Outside witnesses, whose cosignatures are asked for and kept.
     outside: Vec<Outside>,
     witnessed: Witnessed,
@@ -217,6 +219,7 @@ impl Publisher {
             newest: newest_sender,
             newest_states: Mutex::default(),
             state_behind: Mutex::default(),
+            left_for_sorts: Mutex::default(),
             floor,
             archive,
             outside: open_witnesses(outside),

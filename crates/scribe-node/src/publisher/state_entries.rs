@@ -34,6 +34,8 @@ const SORT_WAIT: Duration = Duration::from_secs(1);
 
 /// After so many failed sorts in a row, a leader looks for a voter that can sort.
 const FAILED_SORTS_MAX: u32 = 3;
+/// The next leader may have a fault of its own, and hand back. Each change interrupts writes.
+const HAND_OVER_PAUSE: Duration = Duration::from_secs(60);
 
 const WITNESS_LOOK: Duration = Duration::from_millis(10);
 
@@ -110,7 +112,10 @@ impl Publisher {
     /// Hands leadership over if this node's sorts keep failing, and a majority of the voters can sort. Only a leader
     /// makes states, so its disk alone would stop the answers of all nodes.
     pub(crate) fn hand_over_if_sorts_fail(&self, subject: &Subject) {
-        if !subject.take_failures(FAILED_SORTS_MAX) {
+        let left = *self.shared.left_for_sorts.lock();
+        if left.is_some_and(|left| left.elapsed() < HAND_OVER_PAUSE)
+            || !subject.take_failures(FAILED_SORTS_MAX)
+        {
             return;
         }
         let (shared, subject) = (Arc::clone(&self.shared), subject.clone());
@@ -119,6 +124,7 @@ impl Publisher {
             if able.len() > shared.consensus.voters().len() / 2
                 && let Some(problem) = subject.problem()
             {
+                *shared.left_for_sorts.lock() = Some(Instant::now());
                 tracing::warn!(problem, "this leader cannot make a state, and hands over");
                 shared.hand_over(able.into_iter()).await;
             }

@@ -176,6 +176,12 @@ async fn leader_that_cannot_sort_hands_over() {
     })
     .await;
     assert_ne!(cluster.leader().await, leader);
+
+    // Not again so soon: two nodes with faults would pass leadership back and forth.
+    cluster.make_leader(leader).await;
+    append_all(cluster.node(leader), std::iter::once(put("k", "v"))).await;
+    let covers = cluster.node(leader).applied_size();
+    assert!(asked.answer(Question::latest(b"k"), None, covers).await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread")]
