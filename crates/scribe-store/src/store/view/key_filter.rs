@@ -7,8 +7,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 const WORDS_PER_BLOCK: usize = 8;
 const BLOCK_BYTES: usize = 8 * WORDS_PER_BLOCK;
-/// 12 bits for each key: a full part names about one in 200 other keys.
-const KEYS_PER_BLOCK: usize = 42;
+/// 16 bits for each key: a full part names about one in 1,000 other keys.
+const KEYS_PER_BLOCK: usize = 32;
 
 /// The hash of a key. A client that chooses colliding keys gains only the search that it could ask for anyway.
 #[derive(Debug, Clone, Copy)]
@@ -106,7 +106,7 @@ mod tests {
         keys(0..60_000).for_each(|key| filter.add(key));
         assert!(keys(0..60_000).all(|key| filter.may_have(key)));
         let others = keys(60_000..160_000).filter(|key| filter.may_have(*key)).count();
-        assert!(others < 3_000, "{others}");
+        assert!(others < 600, "{others}");
     }
 
     #[test]

@@ -148,6 +148,14 @@ impl FjallIndex {
         found
     }
 
+    /// A read that looks into each new table of versions.
+    fn search<T>(&self, read: impl FnOnce(&Open) -> io::Result<T>) -> io::Result<T> {
+        self.read(|open| {
+            open.merger.searched();
+            read(open)
+        })
+    }
+
     /// Closes the database, calls `change`, and opens it again. Readers wait.
     fn reopen(&self, change: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         let mut open = self.open.write();
@@ -377,7 +385,7 @@ impl KeyIndex for FjallIndex {
         let Some(newest) = below.get().checked_sub(1) else {
             return Ok(());
         };
-        self.read(|open| {
+        self.search(|open| {
             let mut low = Vec::with_capacity(key.len() + 16);
             version_key_into(key, LeafIndex::new(newest), &mut low);
             let prefix = low.len() - 8;
@@ -424,7 +432,7 @@ impl KeyIndex for FjallIndex {
         if limit == 0 || at.get() == 0 {
             return Ok(Scanned::default());
         }
-        self.read(|open| {
+        self.search(|open| {
             let (mut low, high) = bounds(range);
             let mut current: Vec<u8> = Vec::new(); // the last key returned or skipped
             'seek: while low < high {
@@ -696,29 +704,53 @@ mod tests {
         index.ingest(batch).unwrap();
     }
 
+    fn key(number: u32) -> Vec<u8> {
+        format!("key\0{number:05}").into_bytes()
+    }
+
+    fn ingest_keys(index: &FjallIndex, number: u32) {
+        let keys: Vec<_> = (number * 1_000..(number + 1) * 1_000).map(key).collect();
+        let version = crate::store::view::index::tests::version(number.into());
+        let end_size = TreeSize::new(u64::from(number) + 1);
+        let batch = SegmentBatch {
+            segment: IndexedSegment {
+                number,
+                end_size,
+                end_root: Default::default(),
+                versions: 1_000,
+            },
+            versions: &mut keys.iter().map(|key| (key.as_slice(), version)),
+            remembered: &mut std::iter::empty(),
+            erasures: &[],
+            expired: TreeSize::EMPTY,
+        };
+        index.ingest(batch).unwrap();
+    }
+
+    #[test]
+    fn new_tables_wait_for_more_until_they_are_many_or_often_searched() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
+        // A drop waits for the merge.
+        let new_tables_after = |numbers: std::ops::Range<u32>, searches| {
+            numbers.for_each(|number| ingest_keys(&open(), number));
+            let index = open();
+            for number in 0..searches as u32 {
+                assert!(index.latest(&key(number * 70), TreeSize::new(99)).unwrap().is_some());
+            }
+            drop(index);
+            open().handle().unwrap().versions.tree.l0_run_count()
+        };
+        // The first table moves to the last level.
+        assert_eq!(new_tables_after(0..16, merge::SEARCHES_MAX - 1), 15);
+        assert_eq!(new_tables_after(16..17, 0), 0);
+        assert_eq!(new_tables_after(17..21, merge::SEARCHES_MAX), 0);
+    }
+
     #[test]
     fn no_key_is_missed_before_during_or_after_the_filter_is_read() {
         let dir = tempfile::tempdir().unwrap();
         let open = || FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
-        let key = |number: u32| format!("key\0{number:05}").into_bytes();
-        let ingest_keys = |index: &FjallIndex, number: u32| {
-            let keys: Vec<_> = (number * 1_000..(number + 1) * 1_000).map(key).collect();
-            let version = crate::store::view::index::tests::version(number.into());
-            let end_size = TreeSize::new(u64::from(number) + 1);
-            let batch = SegmentBatch {
-                segment: IndexedSegment {
-                    number,
-                    end_size,
-                    end_root: Default::default(),
-                    versions: 1_000,
-                },
-                versions: &mut keys.iter().map(|key| (key.as_slice(), version)),
-                remembered: &mut std::iter::empty(),
-                erasures: &[],
-                expired: TreeSize::EMPTY,
-            };
-            index.ingest(batch).unwrap();
-        };
         let found = |index: &FjallIndex, numbers: std::ops::Range<u32>| {
             numbers.filter(|number| index.may_have(&key(*number))).count()
         };

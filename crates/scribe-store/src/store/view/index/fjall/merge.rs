@@ -1,6 +1,7 @@
 //! Merges tables of the key index, and drops expired idempotency keys on the way.
 
 use std::io;
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, RefUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -23,9 +24,17 @@ use crate::world::disk::real::RealDisk;
 
 /// Size of the tables that a merge of all tables writes.
 const TABLE_BYTES: u64 = 64_000_000;
+/// The database merges new tables from the first count on, and rewrites up to 256 MiB of older ones for it. Up to the second
+/// count, and up to so many bytes, versions wait for more tables to share that cost.
+const GATHERED_TABLES: Range<usize> = 4..16;
+const GATHERED_BYTES_MAX: u64 = 192 << 20;
+/// A search reads each new table. After so many searches, the tables wait no longer.
+pub(super) const SEARCHES_MAX: u64 = if cfg!(test) { 100 } else { 20_000 };
 
 /// The thread that merges tables after each batch.
 pub(crate) struct Merger {
+    /// Searches of versions since their new tables were last merged.
+    searches: Arc<AtomicU64>,
     wake: Option<mpsc::SyncSender<()>>,
     thread: Option<JoinHandle<()>>,
     /// Set when the thread has ended after an error.
@@ -35,16 +44,17 @@ pub(crate) struct Merger {
 impl Merger {
     pub(crate) fn start(
         database: &Database,
-        keyspaces: [Keyspace; 2],
+        [versions, remembered]: [Keyspace; 2],
         directory: &Path,
         options: &IndexOptions,
     ) -> io::Result<Self> {
         let (wake, woken) = mpsc::sync_channel(1);
         let failed = Arc::new(AtomicBool::new(false));
+        let searches = Arc::new(AtomicU64::new(0));
         let thread = thread::Builder::new().name("index-merge".into()).spawn({
             let supervisor = database.supervisor.clone();
             let (directory, options) = (directory.to_owned(), options.clone());
-            let failed = Arc::clone(&failed);
+            let (failed, searches) = (Arc::clone(&failed), Arc::clone(&searches));
             move || {
                 crate::world::background::give_way();
                 let merge = |keyspace: &Keyspace| {
@@ -56,8 +66,13 @@ impl Merger {
                         .map_err(|error| index_error(error.into()))
                 };
                 while woken.recv().is_ok() {
-                    let mut with_room =
-                        keyspaces.iter().filter(|k| has_room(k, &directory, &options));
+                    let (tables, bytes) = new_tables(&versions);
+                    let waits = gathers(tables, bytes, searches.load(Ordering::Relaxed));
+                    if !waits && tables >= GATHERED_TABLES.start {
+                        searches.store(0, Ordering::Relaxed);
+                    }
+                    let due = (!waits).then_some(&versions).into_iter().chain([&remembered]);
+                    let mut with_room = due.filter(|k| has_room(k, &directory, &options));
                     if let Err(error) = with_room.try_for_each(&merge) {
                         tracing::warn!(%error, "cannot merge tables of the key index");
                         options.notice(&error);
@@ -67,7 +82,14 @@ impl Merger {
                 }
             }
         })?;
-        Ok(Self { wake: Some(wake), thread: Some(thread), failed })
+        Ok(Self { searches, wake: Some(wake), thread: Some(thread), failed })
+    }
+
+    /// Counts a search of versions.
+    pub(crate) fn searched(&self) {
+        if self.searches.fetch_add(1, Ordering::Relaxed) + 1 == SEARCHES_MAX {
+            self.wake();
+        }
     }
 
     pub(crate) fn wake(&self) {
@@ -83,6 +105,16 @@ impl Drop for Merger {
             let _ = thread.join();
         }
     }
+}
+
+/// The number and the bytes of the tables that no merge has read.
+fn new_tables(keyspace: &Keyspace) -> (usize, u64) {
+    let version = keyspace.tree.current_version();
+    (version.l0().table_count(), version.l0().size())
+}
+
+fn gathers(tables: usize, bytes: u64, searches: u64) -> bool {
+    GATHERED_TABLES.contains(&tables) && bytes < GATHERED_BYTES_MAX && searches < SEARCHES_MAX
 }
 
 /// Whether tables can be merged without using the reserve: new tables are written before the old ones go.
