@@ -153,7 +153,15 @@ pub fn leaf_hash(leaf: &[u8]) -> Hash {
 pub fn node_hash(left: &Hash, right: &Hash) -> Hash {
     // A node is always 65 bytes. Filling its two padded blocks by hand skips the hasher's buffer: this runs about
     // once per leaf on the write path.
-    let mut blocks = [Block::default(); 2];
+    let (mut state, mut blocks) = (INITIAL_STATE, [Block::default(); 2]);
+    fill_node(&mut blocks, left, right);
+    sha2::compress256(&mut state, &blocks);
+    hash_of(&state)
+}
+
+/// The blocks have zeros, or another node.
+#[inline]
+fn fill_node(blocks: &mut [Block; 2], left: &Hash, right: &Hash) {
     blocks[0][0] = 0x01;
     blocks[0][1..33].copy_from_slice(&left.0);
     blocks[0][33..].copy_from_slice(&right.0[..31]);
@@ -162,13 +170,58 @@ pub fn node_hash(left: &Hash, right: &Hash) -> Hash {
     // The length in bits, big-endian, in the last eight bytes: 65 * 8 = 0x0208.
     blocks[1][62] = 0x02;
     blocks[1][63] = 0x08;
-    let mut state = INITIAL_STATE;
-    sha2::compress256(&mut state, &blocks);
+}
+
+#[inline]
+fn hash_of(state: &[u32; 8]) -> Hash {
     let mut hash = [0; 32];
     for (bytes, word) in hash.chunks_exact_mut(4).zip(state) {
         bytes.copy_from_slice(&word.to_be_bytes());
     }
     Hash(hash)
+}
+
+/// Root hash of the first `N` of these leaves, or of all if they are fewer.
+///
+/// Faster than one hash after the other: it fills all blocks of a row first, so the processor works on several at once.
+#[doc(hidden)]
+pub fn root_of_few<'a, const N: usize>(leaves: impl Iterator<Item = &'a [u8]>) -> Hash {
+    let (mut blocks, mut states) = ([[Block::default(); 2]; N], [INITIAL_STATE; N]);
+    // The hashes of leaves that are too long for one block.
+    let mut long = [None; N];
+    let mut width = 0;
+    for leaf in leaves.take(N) {
+        let (block, length) = (&mut blocks[width][0], 1 + leaf.len());
+        // The padding takes nine bytes.
+        if length + 9 <= block.len() {
+            block[1..length].copy_from_slice(leaf);
+            block[length] = 0x80;
+            block[56..].copy_from_slice(&(8 * length as u64).to_be_bytes());
+        } else {
+            long[width] = Some(leaf_hash(leaf));
+        }
+        width += 1;
+    }
+    for at in (0..width).filter(|at| long[*at].is_none()) {
+        sha2::compress256(&mut states[at], &blocks[at][..1]);
+    }
+    let mut row: [Hash; N] =
+        core::array::from_fn(|at| long[at].unwrap_or_else(|| hash_of(&states[at])));
+    while width > 1 {
+        let pairs = width / 2;
+        for at in 0..pairs {
+            fill_node(&mut blocks[at], &row[2 * at], &row[2 * at + 1]);
+            states[at] = INITIAL_STATE;
+        }
+        for half in 0..2 {
+            (0..pairs).for_each(|at| sha2::compress256(&mut states[at], &blocks[at][half..=half]));
+        }
+        (0..pairs).for_each(|at| row[at] = hash_of(&states[at]));
+        // A last hash without a neighbour moves up.
+        row[pairs] = row[width - 1];
+        width -= pairs;
+    }
+    if width == 0 { empty_root() } else { row[0] }
 }
 
 /// Root hash of a tree without leaves: SHA-256 of nothing (RFC 6962, 2.1).
@@ -203,6 +256,28 @@ pub(crate) fn hex_digit(digit: u8) -> Option<u8> {
 mod tests {
     use super::*;
     use alloc::string::ToString as _;
+
+    #[test]
+    fn root_of_few_is_that_of_the_rfc_for_each_count_and_length() {
+        fn root(leaves: &[&[u8]]) -> Hash {
+            match leaves {
+                [] => empty_root(),
+                [leaf] => leaf_hash(leaf),
+                _ => {
+                    let (left, right) = leaves.split_at(leaves.len().next_power_of_two() / 2);
+                    node_hash(&root(left), &root(right))
+                }
+            }
+        }
+        let bytes: [u8; 256] = core::array::from_fn(|at| !at as u8);
+        for length in 0..130 {
+            let leaves: [&[u8]; 34] = core::array::from_fn(|at| &bytes[at..][..length + at % 3]);
+            for count in 0..=leaves.len() {
+                let found = root_of_few::<32>(leaves[..count].iter().copied());
+                assert_eq!(found, root(&leaves[..count.min(32)]), "{count} of {length} bytes");
+            }
+        }
+    }
 
     #[test]
     fn known_hashes() {

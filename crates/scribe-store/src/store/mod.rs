@@ -30,6 +30,7 @@ pub mod fields;
 #[doc(hidden)]
 pub mod fuzzing;
 pub mod incoming;
+mod key_start;
 pub mod log;
 pub mod order;
 pub mod paths;

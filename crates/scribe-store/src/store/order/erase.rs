@@ -111,7 +111,7 @@ impl Sorter {
     /// A covered leaf cannot be read, or a file cannot be removed. Call it again.
     pub fn erase(&self, size: TreeSize, source: &dyn Leaves) -> io::Result<()> {
         let mut kept = self.kept.lock();
-        let _open = kept.all();
+        let _open = self.hold_open(&kept);
         let renewed = self.renew(&mut kept, size, source);
         if let Err(error) = &renewed
             && matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::StorageFull)

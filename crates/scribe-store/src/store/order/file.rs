@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
-use scribe_proof::hash::{Hash, leaf_hash, node_hash};
+use scribe_proof::hash::{Hash, node_hash, root_of_few};
 use scribe_proof::order::RunReader;
 use scribe_proof::tree::HashReader;
 
@@ -87,20 +87,9 @@ fn header(leaves: &Range<u64>, lacking: u64) -> Vec<u8> {
     bytes
 }
 
-/// The root of a full subtree, row by row: the processor works on several hashes of a row at once.
+/// The root of a full subtree within a block.
 fn root_of<'a>(records: impl Iterator<Item = Encoded<'a>>) -> Hash {
-    let (mut row, mut width) = ([Hash::default(); BLOCK_RECORDS as usize], 0);
-    for (hash, record) in row.iter_mut().zip(records) {
-        *hash = leaf_hash(record.0);
-        width += 1;
-    }
-    while width > 1 {
-        width /= 2;
-        for at in 0..width {
-            row[at] = node_hash(&row[2 * at], &row[2 * at + 1]);
-        }
-    }
-    row[0]
+    root_of_few::<{ BLOCK_RECORDS as usize }>(records.map(|record| record.0))
 }
 
 /// What the table says about a block.

@@ -467,7 +467,9 @@ impl Sorter {
         }
         let mut records = Vec::with_capacity((end - leaves.start) as usize);
         records.extend(Encoded::all(&bytes));
-        records.sort_unstable_by(|one, other| one.order(*other));
+        records.sort_unstable_by(|one, other| {
+            one.start().cmp(&other.start()).then_with(|| one.order(*other))
+        });
         let mut writer =
             self.begin(leaves.start..end, bytes.len() as u64, Purpose::Part, NEW_NAME)?;
         for record in records {

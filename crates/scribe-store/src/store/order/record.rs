@@ -4,6 +4,8 @@ use std::cmp::Ordering;
 
 use scribe_proof::leaf::KEY_LENGTH_MAX;
 
+use crate::store::key_start::KeyStart;
+
 /// Bytes before the key: version, subtype, length of the key.
 const HEAD_LENGTH: usize = 5;
 /// Bytes behind the key: leaf index, kind.
@@ -40,6 +42,12 @@ impl<'a> Encoded<'a> {
     pub(super) fn index(self) -> u64 {
         let tail = self.0.last_chunk::<TAIL_LENGTH>();
         tail.map_or(0, |[index @ .., _]| u64::from_be_bytes(*index))
+    }
+
+    /// Where these differ, they give the [order](Self::order) of records.
+    #[inline]
+    pub(super) fn start(self) -> (u16, KeyStart) {
+        (self.subtype(), KeyStart::of(self.key()))
     }
 
     /// The order of records: by subtype, key and leaf index.

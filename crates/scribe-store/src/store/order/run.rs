@@ -15,6 +15,7 @@ use scribe_proof::{Question, search};
 use super::file::{FileRun, Purpose, SCAN_LENGTH};
 use super::record::Encoded;
 use crate::store::damage::corrupt;
+use crate::store::key_start::KeyStart;
 
 /// A sorted run.
 #[derive(Debug)]
@@ -176,12 +177,20 @@ pub(super) struct Scan<'a> {
     next_place: u64,
     /// Where the current record is in `bytes`.
     current: Range<usize>,
+    /// See [`Encoded::start`].
+    start: (u16, KeyStart),
 }
 
 impl<'a> Scan<'a> {
     /// Begins at the first record. The run is not empty.
     pub(super) fn new(run: &'a Run) -> io::Result<Self> {
-        let mut scan = Scan { run, bytes: Vec::new(), next_place: 0, current: 0..0 };
+        let mut scan = Scan {
+            run,
+            bytes: Vec::new(),
+            next_place: 0,
+            current: 0..0,
+            start: Default::default(),
+        };
         scan.advance()?;
         Ok(scan)
     }
@@ -204,6 +213,7 @@ impl<'a> Scan<'a> {
         let record = Encoded::first(&self.bytes[start..]);
         let record = record.ok_or_else(|| corrupt("a record of a sorted run is cut"))?;
         self.current = start..start + record.0.len();
+        self.start = record.start();
         Ok(true)
     }
 
@@ -223,8 +233,9 @@ impl<'a> Scan<'a> {
 }
 
 impl Ord for Scan<'_> {
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        self.record().order(other.record())
+        self.start.cmp(&other.start).then_with(|| self.record().order(other.record()))
     }
 }
 

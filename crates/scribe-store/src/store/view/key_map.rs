@@ -2,7 +2,7 @@
 //!
 //! A search tree would cost each write several misses of the processor's cache, under the lock that keeps readers out.
 
-use std::cmp::Reverse;
+use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
 use std::sync::Arc;
@@ -10,6 +10,8 @@ use std::sync::Arc;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 use parking_lot::Mutex;
+
+use crate::store::key_start::KeyStart;
 
 /// Longest key that needs no allocation of its own, bytes.
 const SHORT_KEY_LENGTH: usize = 38;
@@ -71,6 +73,15 @@ impl<V> KeyMap<V> {
         self.items[place as usize].0.as_slice()
     }
 
+    fn with_start(&self, place: u32) -> (KeyStart, u32) {
+        (KeyStart::of(self.key(place)), place)
+    }
+
+    #[inline]
+    fn order(&self, one: &(KeyStart, u32), other: &(KeyStart, u32)) -> Ordering {
+        one.0.cmp(&other.0).then_with(|| self.key(one.1).cmp(self.key(other.1)))
+    }
+
     pub(super) fn get(&self, key: &[u8]) -> Option<&V> {
         let place = self.table.find(self.hasher.hash_one(key), |place| self.key(*place) == key)?;
         Some(&self.items[*place as usize].1)
@@ -97,16 +108,17 @@ impl<V> KeyMap<V> {
         let start: usize = runs.iter().map(|run| run.len()).sum();
         let end = self.items.len().min(start + STEP_KEYS);
         if start < end {
-            let mut new: Vec<u32> = (start as u32..end as u32).collect();
-            new.sort_unstable_by_key(|place| self.key(*place));
+            let mut new: Vec<_> =
+                (start as u32..end as u32).map(|place| self.with_start(place)).collect();
+            new.sort_unstable_by(|one, other| self.order(one, other));
             while let Some(older) = runs.pop_if(|older| {
                 older.len() < 2 * new.len() && older.len() + new.len() <= RUN_KEYS_MAX
             }) {
-                new.extend_from_slice(&older);
+                new.extend(older.iter().map(|place| self.with_start(*place)));
                 // The stable sort finds the two sorted halves, and only merges them.
-                new.sort_by_key(|place| self.key(*place));
+                new.sort_by(|one, other| self.order(one, other));
             }
-            runs.push(new.into());
+            runs.push(new.iter().map(|(_, place)| *place).collect());
         }
         end < self.items.len()
     }
@@ -119,7 +131,8 @@ impl<V> KeyMap<V> {
         while self.sort_some() {}
         let runs = self.runs.lock().clone();
         let head = |run: &[u32], number: usize, at: usize| {
-            Some(Reverse((self.key(*run.get(at)?), number, at)))
+            let key = self.key(*run.get(at)?);
+            Some(Reverse((KeyStart::of(key), key, number, at)))
         };
         let first = |(number, run): (usize, &Arc<[u32]>)| {
             head(run, number, run.partition_point(|place| self.key(*place) < start))
@@ -127,7 +140,7 @@ impl<V> KeyMap<V> {
         let mut heads: BinaryHeap<_> = runs.iter().enumerate().filter_map(first).collect();
         std::iter::from_fn(move || {
             let mut least = heads.peek_mut()?;
-            let Reverse((key, number, at)) = *least;
+            let Reverse((_, key, number, at)) = *least;
             match head(&runs[number], number, at + 1) {
                 Some(next) => *least = next,
                 None => _ = PeekMut::pop(least),
