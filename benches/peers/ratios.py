@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 import chart
 import entries
 import runs
+import turns
 from measuring import FOREIGN_MAX
 from runs import Run
 from systems import Etcd, Postgres, Scribe, System, output_of
@@ -54,6 +55,7 @@ PUT, COPY, VERIFIED_PUT = Step("node", "put", 256), Step("postgres", "copy"), St
 ROWS = [
     Row("node", "hello", "one node, PUT, 256 clients", "a server that does nothing", PUT, Step("hello", "put", 256)),
     Row("node", "release", "one node, PUT, 256 clients", "{release}", PUT, Step("release", "put", 256)),
+    Row("turns", "release-turns", "one node, PUT, 256 clients, in short turns", "{release}", PUT, Step("release", "put", 256)),
     *(
         Row("etcd", f"etcd-{operation[:3]}-{count}", f"three nodes, {words}, {clients(count)}", "etcd",
             Step("cluster", operation, count), Step("etcd", operation, count))
@@ -200,6 +202,9 @@ class Benchmark:
         for name in dict.fromkeys(step.system for step in steps):
             if name != "hello" and name not in self.systems:
                 self.start(name)
+        if rows[0].group == "turns":
+            nodes, arguments = [self.systems[step.system] for step in steps], self.arguments
+            return [Result(rows[0], *turns.puts(nodes, arguments.rounds, arguments.seconds, arguments.value_length))]
         for name in dict.fromkeys(step.system for step in steps if step.operation == "get-linear"):
             # Puts the keys that the gets read.
             output_of(self.systems[name].command("get-linear", 256, 1, 0, self.arguments.value_length, True))

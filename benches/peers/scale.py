@@ -26,6 +26,7 @@ from types import FrameType
 
 import entries
 import runs
+import turns
 from measuring import FOREIGN_MAX
 from systems import Scribe, ask, clean_environment, free_ports
 from tools import Failure, Stopped, check_disk, say, tied
@@ -36,6 +37,8 @@ ENTRY_BYTES, AUDIT_BYTES = 244, 80
 # The longest wait for a start or an answer.
 PATIENCE_SECONDS = 600
 PROGRESS_SECONDS = 10
+# A round in short turns. Five of them are long enough for merges of the key index and of sorted runs.
+SUSTAINED_SECONDS = 15
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 Column = dict[str, str]
@@ -229,6 +232,14 @@ def writes(node: Node, arguments: argparse.Namespace) -> Column:
     }
 
 
+def sustained(node: Node, arguments: argparse.Namespace) -> Column:
+    with serving(node.binary, f"{node.directory}-empty") as empty:
+        ours, theirs = turns.puts([node, empty], arguments.rounds, SUSTAINED_SECONDS, arguments.value_length)
+    ratios = [one.per_second / other.per_second for one, other in zip(ours, theirs, strict=True)]
+    total = sum(run.per_second for run in ours) / sum(run.per_second for run in theirs)
+    return {"PUT without a rest ÷ PUT on a new ledger": f"{runs.spread(ratios)}; all rounds together {total:.2f}"}
+
+
 def restarts(node: Node, arguments: argparse.Namespace) -> Column:
     times = []
     for _ in range(arguments.rounds):
@@ -310,6 +321,7 @@ def measure(arguments: argparse.Namespace) -> int:
                 column |= disk(node)
                 subprocess.run(["sync", "--file-system", work], check=True)
                 column |= writes(node, arguments)
+                column |= sustained(node, arguments)
                 column |= restarts(node, arguments)
                 column["peak memory of the node so far"] = f"{node.peak_mib():,} MiB"
                 if not arguments.no_audit:
