@@ -290,7 +290,7 @@ fn try_open(
     let remembered = database.keyspace("remembered", KeyspaceCreateOptions::default)?;
     let keyspaces = [versions.clone(), remembered.clone()];
     Ok(Open {
-        merger: Merger::start(&database, keyspaces, directory, options)?,
+        merger: Merger::start(keyspaces, directory, options)?,
         keys: KnownKeys::of(&versions),
         erased: AtomicU64::new(progress::read(&RealDisk, &directory.join(ERASED_NAME)).get()),
         _database: database,
@@ -745,6 +745,20 @@ mod tests {
         assert_eq!(new_tables_after(0..16, merge::SEARCHES_MAX - 1), 15);
         assert_eq!(new_tables_after(16..17, 0), 0);
         assert_eq!(new_tables_after(17..21, merge::SEARCHES_MAX), 0);
+    }
+
+    #[test]
+    fn replaced_tables_leave_the_disk_without_a_later_merge() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
+        (0..16).for_each(|number| ingest_keys(&open(), number));
+        let (index, started) = (open(), Instant::now());
+        ingest_keys(&index, 16);
+        let tables = index.handle().unwrap().versions.path().join("tables");
+        while fs::read_dir(&tables).unwrap().count() > 1 {
+            assert!(started.elapsed() < CLOSE_WAIT, "replaced tables stay");
+            std::thread::sleep(Duration::from_millis(1));
+        }
     }
 
     #[test]

@@ -12,7 +12,7 @@ use std::time::Duration;
 use fjall::compaction::filter::{
     CompactionFilter, CompactionFilterResult, Context, Factory, ItemAccessor, Verdict,
 };
-use fjall::{AbstractTree as _, Database, Keyspace, LsmError};
+use fjall::{AbstractTree as _, Keyspace, LsmError};
 use parking_lot::Mutex;
 use scribe_proof::index::TreeSize;
 
@@ -24,14 +24,17 @@ use crate::world::disk::real::RealDisk;
 
 /// Size of the tables that a merge of all tables writes.
 const TABLE_BYTES: u64 = 64_000_000;
-/// The database merges new tables from the first count on, and rewrites up to 256 MiB of older ones for it. Up to the second
-/// count, and up to so many bytes, versions wait for more tables to share that cost.
+/// The database's targets: bytes of the first level, and the factor from one level to the next.
+const FIRST_LEVEL_BYTES: u64 = 256 << 20;
+const LEVEL_FACTOR: u64 = 10;
+/// From the first count on, the database would merge new tables, and rewrite the first level for it. Up to the second
+/// count, and up to so many bytes, new tables of versions wait for others to share that cost.
 const GATHERED_TABLES: Range<usize> = 4..16;
 const GATHERED_BYTES_MAX: u64 = 192 << 20;
 /// A search reads each new table. After so many searches, the tables wait no longer.
 pub(super) const SEARCHES_MAX: u64 = if cfg!(test) { 100 } else { 20_000 };
 
-/// The thread that merges tables after each batch.
+/// The thread that merges tables. A batch wakes it, and so do many searches.
 pub(crate) struct Merger {
     /// Searches of versions since their new tables were last merged.
     searches: Arc<AtomicU64>,
@@ -43,7 +46,6 @@ pub(crate) struct Merger {
 
 impl Merger {
     pub(crate) fn start(
-        database: &Database,
         [versions, remembered]: [Keyspace; 2],
         directory: &Path,
         options: &IndexOptions,
@@ -52,33 +54,27 @@ impl Merger {
         let failed = Arc::new(AtomicBool::new(false));
         let searches = Arc::new(AtomicU64::new(0));
         let thread = thread::Builder::new().name("index-merge".into()).spawn({
-            let supervisor = database.supervisor.clone();
             let (directory, options) = (directory.to_owned(), options.clone());
             let (failed, searches) = (Arc::clone(&failed), Arc::clone(&searches));
             move || {
                 crate::world::background::give_way();
-                let merge = |keyspace: &Keyspace| {
-                    let unused = supervisor.snapshot_tracker.get_seqno_safe_to_gc();
-                    let strategy = keyspace.config.compaction_strategy.clone();
-                    // The database can panic on damage.
-                    catch_unwind(AssertUnwindSafe(|| keyspace.tree.compact(strategy, unused)))
-                        .unwrap_or(Err(LsmError::Unrecoverable))
-                        .map_err(|error| index_error(error.into()))
+                let fits = |keyspace| has_room(keyspace, &directory, &options);
+                let step = || -> io::Result<bool> {
+                    let changed = fits(&versions) && merge_versions(&versions, &searches)?;
+                    Ok((fits(&remembered) && merge_some(&remembered)?) || changed)
                 };
-                while woken.recv().is_ok() {
-                    let (tables, bytes) = new_tables(&versions);
-                    let waits = gathers(tables, bytes, searches.load(Ordering::Relaxed));
-                    if !waits && tables >= GATHERED_TABLES.start {
-                        searches.store(0, Ordering::Relaxed);
-                    }
-                    let due = (!waits).then_some(&versions).into_iter().chain([&remembered]);
-                    let mut with_room = due.filter(|k| has_room(k, &directory, &options));
-                    if let Err(error) = with_room.try_for_each(&merge) {
-                        tracing::warn!(%error, "cannot merge tables of the key index");
-                        options.notice(&error);
-                        failed.store(true, Ordering::Release);
-                        return;
-                    }
+                let mut goes_on = woken.recv().is_ok();
+                while goes_on {
+                    goes_on = match step() {
+                        Ok(true) => woken.try_recv() != Err(mpsc::TryRecvError::Disconnected),
+                        Ok(false) => woken.recv().is_ok(),
+                        Err(error) => {
+                            tracing::warn!(%error, "cannot merge tables of the key index");
+                            options.notice(&error);
+                            failed.store(true, Ordering::Release);
+                            false
+                        }
+                    };
                 }
             }
         })?;
@@ -87,7 +83,7 @@ impl Merger {
 
     /// Counts a search of versions.
     pub(crate) fn searched(&self) {
-        if self.searches.fetch_add(1, Ordering::Relaxed) + 1 == SEARCHES_MAX {
+        if (self.searches.fetch_add(1, Ordering::Relaxed) + 1).is_multiple_of(SEARCHES_MAX) {
             self.wake();
         }
     }
@@ -107,14 +103,47 @@ impl Drop for Merger {
     }
 }
 
-/// The number and the bytes of the tables that no merge has read.
-fn new_tables(keyspace: &Keyspace) -> (usize, u64) {
-    let version = keyspace.tree.current_version();
-    (version.l0().table_count(), version.l0().size())
+/// Does the merge that the database finds most urgent. Returns whether the tables have changed.
+fn merge_some(keyspace: &Keyspace) -> io::Result<bool> {
+    let before = keyspace.tree.current_version().id();
+    let strategy = keyspace.config.compaction_strategy.clone();
+    // No reader has a snapshot, so replaced tables may go at once. The database can panic on damage.
+    catch_unwind(AssertUnwindSafe(|| keyspace.tree.compact(strategy, u64::MAX)))
+        .unwrap_or(Err(LsmError::Unrecoverable))
+        .map_err(|error| index_error(error.into()))?;
+    Ok(keyspace.tree.current_version().id() != before)
 }
 
-fn gathers(tables: usize, bytes: u64, searches: u64) -> bool {
-    GATHERED_TABLES.contains(&tables) && bytes < GATHERED_BYTES_MAX && searches < SEARCHES_MAX
+/// As [`merge_some`], unless the new tables wait for others.
+fn merge_versions(versions: &Keyspace, searches: &AtomicU64) -> io::Result<bool> {
+    // Held to the end. Else the database would remove the replaced files under the lock that each search takes.
+    let before = versions.tree.current_version();
+    let level_bytes: Vec<u64> = before.iter_levels().map(|level| level.size()).collect();
+    let new_tables = before.l0().table_count();
+    if gathers(new_tables, &level_bytes, searches.load(Ordering::Relaxed)) {
+        return Ok(false);
+    }
+    let changed = merge_some(versions)?;
+    if versions.tree.current_version().l0().table_count() < new_tables {
+        searches.store(0, Ordering::Relaxed);
+    }
+    Ok(changed)
+}
+
+/// Whether merges wait for more new tables. Never while a level is too large: its merges would grow beyond their room.
+fn gathers(new_tables: usize, level_bytes: &[u64], searches: u64) -> bool {
+    // The last level has no target, and the database leaves the first ones empty until it needs them.
+    let [new_bytes, between @ .., _] = level_bytes else { return false };
+    let targets =
+        std::iter::successors(Some(FIRST_LEVEL_BYTES), |bytes| bytes.checked_mul(LEVEL_FACTOR));
+    GATHERED_TABLES.contains(&new_tables)
+        && *new_bytes < GATHERED_BYTES_MAX
+        && searches < SEARCHES_MAX
+        && between
+            .iter()
+            .skip_while(|bytes| **bytes == 0)
+            .zip(targets)
+            .all(|(bytes, target)| *bytes <= target)
 }
 
 /// Whether tables can be merged without using the reserve: new tables are written before the old ones go.
@@ -196,5 +225,19 @@ impl CompactionFilter for ForgetBelow {
             Some(left) if left != write => Verdict::ReplaceValue(encode_remembered(&left).into()),
             Some(_) => Verdict::Keep,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_merge_waits_while_a_level_is_too_large() {
+        let waits = |mib: [u64; 5]| gathers(8, &mib.map(|mib| mib << 20), 0);
+        assert!(waits([191, 0, 256, 2_560, 99_999]));
+        assert!(!waits([192, 0, 256, 2_560, 99_999]));
+        assert!(!waits([191, 0, 257, 2_560, 99_999]));
+        assert!(!waits([191, 0, 256, 2_561, 99_999]));
     }
 }
