@@ -69,5 +69,6 @@ def puts(nodes: Sequence[Scribe], rounds: int, seconds: int, length: int) -> lis
                 if not count:
                     raise Failure(f"{side.node.name} took no writes")
                 its_runs.append(Run(count / elapsed, server_us=used * 1e6 / count))
-            say(f"round {number + 1}/{rounds}: PUT in short turns: " + "; ".join(f"{its[-1].per_second:,.0f}/s" for its in found))
+            rates = "; ".join(f"{its_runs[-1].per_second:,.0f}/s" for its_runs in found)
+            say(f"round {number + 1}/{rounds}: PUT in short turns: {rates}")
     return found
