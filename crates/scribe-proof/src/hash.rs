@@ -159,7 +159,7 @@ pub fn node_hash(left: &Hash, right: &Hash) -> Hash {
     hash_of(&state)
 }
 
-/// The blocks have zeros, or another node.
+/// The second block must have zeros, or the end of another node.
 #[inline]
 fn fill_node(blocks: &mut [Block; 2], left: &Hash, right: &Hash) {
     blocks[0][0] = 0x01;

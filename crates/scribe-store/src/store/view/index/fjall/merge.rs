@@ -103,14 +103,19 @@ impl Drop for Merger {
     }
 }
 
+/// Runs a merge. The database can panic on damage.
+fn guarded(merge: impl FnOnce() -> Result<(), LsmError>) -> io::Result<()> {
+    catch_unwind(AssertUnwindSafe(merge))
+        .unwrap_or(Err(LsmError::Unrecoverable))
+        .map_err(|error| index_error(error.into()))
+}
+
 /// Does the merge that the database finds most urgent. Returns whether the tables have changed.
 fn merge_some(keyspace: &Keyspace) -> io::Result<bool> {
     let before = keyspace.tree.current_version().id();
     let strategy = keyspace.config.compaction_strategy.clone();
-    // No reader has a snapshot, so replaced tables may go at once. The database can panic on damage.
-    catch_unwind(AssertUnwindSafe(|| keyspace.tree.compact(strategy, u64::MAX)))
-        .unwrap_or(Err(LsmError::Unrecoverable))
-        .map_err(|error| index_error(error.into()))?;
+    // No reader has a snapshot, so replaced tables may go at once.
+    guarded(|| keyspace.tree.compact(strategy, u64::MAX))?;
     Ok(keyspace.tree.current_version().id() != before)
 }
 
@@ -176,9 +181,7 @@ pub(super) fn merge_all(
     }
     let tables = keyspace.path().join("tables");
     // No reader of this keyspace has a snapshot, so all older versions may go.
-    catch_unwind(AssertUnwindSafe(|| keyspace.tree.major_compact(TABLE_BYTES, u64::MAX)))
-        .unwrap_or(Err(LsmError::Unrecoverable))
-        .map_err(|error| index_error(error.into()))
+    guarded(|| keyspace.tree.major_compact(TABLE_BYTES, u64::MAX))
         .inspect_err(|error| options.notice(error))?;
     // A reader keeps an old table until its read ends.
     for _ in 0..1_000 {
