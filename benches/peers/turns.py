@@ -48,6 +48,9 @@ def loaded(node: Scribe, seconds: int, length: int) -> Iterator[Side]:
         try:
             side = Side(node, load)
             side.turn(WARMUP_SECONDS)
+            # Else the first round would count all entries of the ledger.
+            if not side.size:
+                raise Failure(f"{node.name} does not say its size")
             yield side
         finally:
             load.kill()
