@@ -171,7 +171,7 @@ importing *arguments:
 clients *arguments:
     clients/run {{arguments}}
 
-# Build and test wheels, npm packages, Debian package and archive in target/dist; see --help
+# Build and test wheels, npm packages, Debian package and archive in target/packages; see --help
 release *arguments:
     packaging/release {{arguments}}
 

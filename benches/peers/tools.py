@@ -153,6 +153,6 @@ def build_etcdload(cache):
 
 def build_scribe(target):
     say("building scribe")
-    cargo = ["cargo", "build", "--release", "--locked", "--manifest-path", f"{ROOT}/Cargo.toml"]
+    cargo = ["cargo", "build", "--profile", "dist", "--locked", "--manifest-path", f"{ROOT}/Cargo.toml"]
     run([*cargo, "--target-dir", target, "-p", "scribe-ledger"])
-    return f"{target}/release/scribe"
+    return f"{target}/dist/scribe"

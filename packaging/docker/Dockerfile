@@ -28,8 +28,8 @@ COPY . .
 # the image; a backtrace names functions.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
-    cargo build --release --locked -p scribe-ledger && \
-    strip --strip-debug -o /scribe target/release/scribe
+    cargo build --profile dist --locked -p scribe-ledger && \
+    strip --strip-debug -o /scribe target/dist/scribe
 
 FROM debian:${DEBIAN}-slim
 # curl for the health check alone.
