@@ -80,7 +80,7 @@ impl Watch<'_> {
     ) -> Result<BoxStream<'static, Result<WatchEventWithErasures, Error>>, Error> {
         let next = match self.from {
             Some(from) => from,
-            None => self.client.ledger().await?.tree_size,
+            None => self.client.size_now(self.prefix.as_deref().unwrap_or_default(), 0).await?,
         };
         let is_patient = self.is_patient;
         let mut watching = Watching {
