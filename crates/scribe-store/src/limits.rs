@@ -118,7 +118,8 @@ pub const JOIN_LENGTH_MAX: usize = 16 * 1_024;
 pub const FORWARD_LENGTH_MAX: usize = 48 * MIB;
 /// `host:port` of a node.
 pub const ADDRESS_LENGTH_MAX: usize = 255 + 6;
-/// Log entries a learner may lag when it becomes a voter: a majority must not wait for it.
+/// Has no effect. It stays for programs that name it.
+#[doc(hidden)]
 pub const PROMOTE_LAG_MAX: u64 = 256;
 /// Voters a new cluster can begin with: with more, each write waits for more disks.
 pub const BOOTSTRAP_MEMBERS_MAX: usize = 9;

@@ -234,6 +234,9 @@ pub struct AdminRequest {
     /// With declare: the body of the entry.
     #[prost(bytes = "bytes", tag = "9")]
     pub declaration: Bytes,
+    /// With a time mark: the time that must become final, in milliseconds since 1970.
+    #[prost(uint64, tag = "10")]
+    pub time_ms: u64,
 }
 
 /// The outcome of a change.
@@ -404,6 +407,8 @@ pub mod admin {
     pub const RECORD_ARCHIVE: u32 = 9;
     /// Add or drop a field index.
     pub const DECLARE_INDEX: u32 = 10;
+    /// Commit a time mark.
+    pub(crate) const MARK_TIME: u32 = 11;
 
     /// Outcome: done.
     pub const DONE: u32 = 0;

@@ -161,20 +161,18 @@ impl ConsensusNode {
         }
     }
 
-    /// Checks that a member votes, or lags little enough to become a voter.
+    /// Checks that a member votes, or has all that is committed at this moment.
     ///
     /// # Errors
     /// The node is not a member, or it lags.
     pub fn check_may_vote(&self, id: NodeId) -> Result<(), ConsensusError> {
         let members = self.members();
         let member = find(&members, id)?;
-        if member.voter {
-            return Ok(());
-        }
-        self.check_caught_up(member)
+        let committed = self.metrics().local_committed.map(|id| LogIndex(id.index));
+        expect_caught_up(id, member.voter || member.matched >= committed)
     }
 
-    /// Makes learners voters in one change. `answering` are the nodes that answer now. With `by_itself`, no operator
+    /// Makes learners voters in one change. `answering` are the nodes that have caught up. With `by_itself`, no operator
     /// asked: then a single voter never gets just a second one, because the ledger would stop if either fails.
     ///
     /// # Errors
@@ -190,7 +188,7 @@ impl ConsensusNode {
         for id in ids {
             let member = find(&judged.members, *id)?;
             if !member.voter {
-                self.check_caught_up(member)?;
+                expect_caught_up(*id, answering.contains(id))?;
                 coming.insert(*id);
             }
         }
@@ -210,7 +208,7 @@ impl ConsensusNode {
         self.change(judged, ChangeMembers::AddVoterIds(coming), true).await
     }
 
-    /// Removes a member for good. `answering` are the nodes that answer now.
+    /// Removes a member for good. `answering` are the nodes that have caught up.
     ///
     /// # Errors
     /// The node is not a member or is the last voter, or too few of the remaining voters answer.
@@ -259,7 +257,7 @@ impl ConsensusNode {
                 "node {by} is a voter already; remove node {old} instead"
             )));
         }
-        self.check_caught_up(member)?;
+        expect_caught_up(by, answering.contains(&by))?;
         let (leaving, coming) = (BTreeSet::from([old]), BTreeSet::from([by]));
         check_majority(members, answering, &leaving, &coming)?;
         // One change, so that the number of voters never falls in between.
@@ -309,20 +307,6 @@ impl ConsensusNode {
             settled: !joint && *membership.log_id() <= metrics.local_committed,
             log_id: *membership.log_id(),
         }
-    }
-
-    fn check_caught_up(&self, member: &Member) -> Result<(), ConsensusError> {
-        let last = self.metrics().last_log_index.unwrap_or(0);
-        let matched = member.matched.map_or(0, |index| index.0);
-        let lag = last.saturating_sub(matched);
-        if member.matched.is_none() || lag > limits::PROMOTE_LAG_MAX {
-            return Err(ConsensusError::Refused(format!(
-                "a learner becomes a voter when it lags at most {} log entries, node {} lags {lag}",
-                limits::PROMOTE_LAG_MAX,
-                member.node_id
-            )));
-        }
-        Ok(())
     }
 
     /// Makes a change, if the membership is still the judged one. Finishes it even if the caller is gone.
@@ -380,6 +364,14 @@ struct Judged {
     log_id: Option<LogIdOf<TypeConfig>>,
 }
 
+fn expect_caught_up(id: NodeId, has_caught_up: bool) -> Result<(), ConsensusError> {
+    has_caught_up.then_some(()).ok_or_else(|| {
+        ConsensusError::Refused(format!(
+            "a learner becomes a voter when it has caught up, but node {id} lags or does not answer"
+        ))
+    })
+}
+
 fn find(members: &[Member], id: NodeId) -> Result<&Member, ConsensusError> {
     members.iter().find(|member| member.node_id == id).ok_or_else(|| {
         let known: Vec<NodeId> = members.iter().map(|member| member.node_id).collect();
@@ -408,7 +400,7 @@ fn check_majority(
             after.iter().filter(|(_, reachable)| !**reachable).map(|(id, _)| *id).collect();
         return Err(ConsensusError::Refused(format!(
             "a majority of the voters must be reachable after the change: {reachable} of {} are, needed are \
-             {majority}; not reachable: {missing:?}",
+             {majority}; not reachable: {missing:?} (a node that has not caught up does not count)",
             after.len()
         )));
     }
@@ -445,7 +437,8 @@ mod tests {
         let error = check(&[2], &[]).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "a majority of the voters must be reachable after the change: 1 of 2 are, needed are 2; not reachable: [3]"
+            "a majority of the voters must be reachable after the change: 1 of 2 are, needed are 2; not reachable: [3] \
+             (a node that has not caught up does not count)"
         );
     }
 

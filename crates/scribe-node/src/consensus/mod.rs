@@ -423,16 +423,17 @@ impl ConsensusNode {
     /// Waits until everything committed before the call is applied here, so that a read after it is linearizable. A
     /// follower asks the leader for the log index. One call serves all readers that were waiting when it began.
     pub async fn read_barrier(&self) -> Result<(), ConsensusError> {
+        self.wait_read(self.committed_now().await?).await
+    }
+
+    /// The log id up to which all is committed now. A majority has confirmed the leader that names it.
+    pub(crate) async fn committed_now(&self) -> Result<LogId, ConsensusError> {
         match self.read_index().await {
-            Ok(read) => self.wait_read(read).await,
             Err(ConsensusError::NotLeader {
                 leader: Some(leader),
                 // This node may lead with a lapsed lease: then there is no other leader to ask.
-            }) if leader != self.node_id => {
-                let read = self.remote_read_index(leader).await?;
-                self.wait_read(read).await
-            }
-            Err(error) => Err(error),
+            }) if leader != self.node_id => self.remote_read_index(leader).await,
+            other => other,
         }
     }
 

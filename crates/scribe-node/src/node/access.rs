@@ -73,6 +73,7 @@ impl Node {
             let rule = format!("1 to {most} changes are made at once, found {asked}");
             return Err(invalid(rule).into());
         }
+        self.barrier().await?;
         let rules = self.access().await?;
         let adds = changes.iter().any(|change| matches!(change, AccessChange::Add(_)));
         let says = changes.iter().any(|change| matches!(change, AccessChange::Ledger { .. }));

@@ -127,16 +127,17 @@ impl Node {
 
     /// Every member with its status. A member that does not answer within a second has an error.
     pub async fn cluster_status(&self) -> Vec<MemberStatus> {
-        let own = self.inner.consensus.node_id();
         let asked = self.inner.consensus.members().into_iter().map(|member| async move {
-            let status = if member.node_id == own {
-                Ok(status(self).await)
-            } else {
-                self.ask_status(member.node_id).await
-            };
-            MemberStatus { member, status }
+            MemberStatus { status: self.status_of(member.node_id).await, member }
         });
         join_all(asked).await
+    }
+
+    pub(super) async fn status_of(&self, id: NodeId) -> Result<StatusAnswer, String> {
+        match id == self.inner.consensus.node_id() {
+            true => Ok(status(self).await),
+            false => self.ask_status(id).await,
+        }
     }
 
     pub(super) async fn ask_status(&self, id: NodeId) -> Result<StatusAnswer, String> {
@@ -244,11 +245,19 @@ impl Node {
                 Err(text) => return AdminAnswer::refused(text),
             }
         }
-        if !matches!(*self.inner.leadership.borrow(), Leadership::Leading { .. }) {
-            return AdminAnswer::unavailable("this node does not lead".to_owned());
+        let deposed = || AdminAnswer::unavailable("this node does not lead".to_owned());
+        let Leadership::Leading { term } = *self.inner.leadership.borrow() else {
+            return deposed();
+        };
+        if request.action == admin::MARK_TIME {
+            return self.mark_time_here(request.time_ms, term).await;
         }
         // Without a majority, a change could be neither finished nor undone.
-        let confirmed = tokio::time::timeout(MAJORITY_TIMEOUT, consensus.read_barrier()).await;
+        let confirmed =
+            tokio::time::timeout(MAJORITY_TIMEOUT, consensus.leader_barrier(term)).await;
+        if !consensus.is_leader() || self.health().current_term != term {
+            return deposed();
+        }
         if !matches!(confirmed, Ok(Ok(()))) {
             let silent: Vec<NodeId> = consensus
                 .members()
@@ -287,9 +296,9 @@ impl Node {
                     )
                 };
             }
-            admin::REMOVE => consensus.remove(id, &self.answering().await).await,
+            admin::REMOVE => consensus.remove(id, &self.caught_up_members().await.1).await,
             admin::REPLACE => {
-                let answering = self.answering().await;
+                let answering = self.caught_up_members().await.1;
                 consensus.replace(id, request.by, &answering).await
             }
             admin::TRANSFER if id == own => Ok(()),
@@ -327,27 +336,20 @@ impl Node {
             && members.any(|member| member.node_id == own && !member.voter)
     }
 
-    async fn answering(&self) -> BTreeSet<NodeId> {
-        answering(&self.cluster_status().await)
-    }
-
     /// Makes a learner a voter. If it asked by itself and there is one voter, a second learner must come along.
     async fn promote(&self, id: NodeId, by_itself: bool) -> Result<(), ConsensusError> {
         let consensus = &self.inner.consensus;
-        // First, because it is cheap: a learner that lags asks twice a second.
-        consensus.check_may_vote(id)?;
-        let statuses = self.cluster_status().await;
+        let (statuses, caught_up) = self.caught_up_members().await;
         let mut ids = BTreeSet::from([id]);
         if by_itself && consensus.voters().len() == 1 {
             let second = statuses.iter().find(|other| {
                 other.member.node_id != id
                     && other.status.as_ref().is_ok_and(|said| said.wants_vote)
-                    && consensus.check_may_vote(other.member.node_id).is_ok()
+                    && caught_up.contains(&other.member.node_id)
             });
             ids.extend(second.map(|other| other.member.node_id));
         }
-        let answering = answering(&statuses);
-        consensus.promote(&ids, &answering, by_itself).await
+        consensus.promote(&ids, &caught_up, by_itself).await
     }
 
     /// Notes a new address of node `id`. The node itself may say so, because its certificate proves who it is. The
@@ -387,6 +389,17 @@ impl Node {
 
     /// Hands leadership to `id` and waits for the next leader.
     async fn transfer(&self, id: NodeId) -> Result<(), ConsensusError> {
+        // The leader takes no write once it has named its successor.
+        let is_voter = self.inner.consensus.voters().contains(&id);
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        while is_voter && !self.caught_up_members().await.1.contains(&id) {
+            if Instant::now() >= deadline {
+                return Err(ConsensusError::Refused(format!(
+                    "node {id} did not take leadership over: it does not answer, or has not caught up"
+                )));
+            }
+            tokio::time::sleep(ADMIN_PAUSE).await;
+        }
         let mut leadership = self.inner.consensus.leadership();
         self.inner.consensus.transfer_leader(id).await?;
         let taken =
@@ -531,11 +544,6 @@ impl Node {
             _ => Ok(()),
         }
     }
-}
-
-fn answering(statuses: &[MemberStatus]) -> BTreeSet<NodeId> {
-    let answering = statuses.iter().filter(|member| member.status.is_ok());
-    answering.map(|member| member.member.node_id).collect()
 }
 
 fn token_refused(rule: &str) -> AdminError {

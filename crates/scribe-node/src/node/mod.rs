@@ -11,6 +11,7 @@ mod archive_facts;
 mod archive_keys;
 mod archive_settings;
 mod beginning;
+mod caught_up;
 pub mod duties;
 mod embedding;
 mod erasing;
@@ -24,6 +25,7 @@ mod members;
 pub mod metrics;
 mod opening;
 pub mod options;
+mod past_time;
 mod reading;
 mod receipts;
 pub mod repair;
@@ -581,6 +583,12 @@ impl Node {
                 "{lag} log entries are not applied yet, at most {} are allowed",
                 self.inner.options.ready_lag_max
             ));
+        }
+        // This function cannot wait for a majority, so it goes by what the node has heard.
+        let is_behind = !self.inner.admission.has_caught_up()
+            || self.inner.consensus.lag().1 > caught_up::CATCH_UP_TIMEOUT;
+        if is_behind && health.current_leader != Some(health.node_id) {
+            return Err("it has not caught up with the leader".to_owned());
         }
         Ok(())
     }

@@ -117,13 +117,18 @@ impl Node {
                 self.whole_transactions(size).await
             }
             Some(At::Time { timestamp_ms }) => {
-                self.wait_time(timestamp_ms).await.map_err(|ahead_ms| {
-                    ReadError::Invalid(format!(
+                if let Some(ahead_ms) = self.too_far_ahead_ms(timestamp_ms) {
+                    return Err(ReadError::Invalid(format!(
                         "at is {timestamp_ms} ms after 1970, which is {ahead_ms} ms ahead of the ledger's time"
-                    ))
-                })?;
-                // Only now has the time passed, so this size has all entries up to it.
-                let newest = self.newest_size(consistency).await?;
+                    )));
+                }
+                // Boxed, so that the future of each other read stays small.
+                let newest = match consistency {
+                    Consistency::Linearizable => {
+                        Box::pin(self.size_after_time(timestamp_ms)).await?
+                    }
+                    Consistency::Stale => Box::pin(self.stale_size_after_time(timestamp_ms)).await,
+                };
                 let _searching = self.inner.time_searches.acquire().await;
                 let node = self.clone();
                 let found = blocking::run(move || node.size_at_time(timestamp_ms)).await;

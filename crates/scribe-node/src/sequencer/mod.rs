@@ -8,9 +8,9 @@
 //! - **Frames keep their order.** They enter the Raft log in the order they were built, bound to this term. After a
 //!   refused, void or unknown frame, the task waits for every frame in flight and starts over from the applied state.
 //!   It proposes only those writes again that *certainly* were not written.
-//! - **A refusal is a read.** A failed condition is reported once the versions it saw are applied, and after a read
-//!   barrier that began later, on the same leader in the same term. A replayed outcome is applied already and needs
-//!   no barrier.
+//! - **A response that commits nothing is a read.** A failed condition, or a write that repeats the newest version, is
+//!   reported once the versions it saw are applied, and after a read barrier that began later, on the same leader in
+//!   the same term. Only the outcome under an idempotency key needs no barrier. `response.rs` enforces this.
 //! - **A refusal with an idempotency key is a write.** It is reported once the log says that the key is used up. An
 //!   earlier attempt that arrives late, at any leader, then gets the same answer and is not written.
 //! - **The leader judges who may write**, by the access entries before the write. Behind a change of the access rules,
@@ -29,10 +29,12 @@ pub mod forward;
 pub mod job;
 mod overlay;
 mod repeated;
+mod response;
 mod rights;
 mod room;
 mod searched;
 mod submission;
+pub(crate) mod time_marks;
 
 #[doc(hidden)]
 pub use crate::aliases::in_sequencer::*;
@@ -45,11 +47,12 @@ use std::time::Duration;
 use clock::LedgerTime;
 use draft::Draft;
 use overlay::{InFlightState, Overlay};
-use scribe_proof::hash::Hash;
+use response::{Commit, Finding, Placed, Recorded, Unconfirmed, decline, refuse_for_good};
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::Prev;
 use searched::{Prevs, judge_conditions};
 use smallvec::smallvec;
+use time_marks::TimeMarks;
 use tokio::sync::{mpsc, watch};
 
 pub use crate::ledger::opening::ImportedEntry;
@@ -106,6 +109,7 @@ pub struct Sequencer {
     sender: mpsc::Sender<Box<Unit>>,
     admitted_bytes: Arc<AtomicUsize>,
     stats: Arc<SequencerStats>,
+    time_marks: Arc<TimeMarks>,
 }
 
 impl Sequencer {
@@ -120,7 +124,9 @@ impl Sequencer {
         let (sender, receiver) = mpsc::channel(limits::SEQUENCER_SUBMISSIONS_MAX);
         let stats = Arc::new(SequencerStats::default());
         let admitted_bytes = Arc::default();
+        let time_marks = Arc::new(TimeMarks::new(consensus.clone(), store.clone(), time.clone()));
         let task = Task {
+            time_marks: Arc::clone(&time_marks),
             leadership: consensus.leadership(),
             consensus,
             store,
@@ -135,7 +141,7 @@ impl Sequencer {
             stats: Arc::clone(&stats),
         };
         let handle = tokio::spawn(task.run());
-        (Self { sender, admitted_bytes, stats }, handle)
+        (Self { sender, admitted_bytes, stats, time_marks }, handle)
     }
 
     /// Resolves once the task has ended, at shutdown or after a failure.
@@ -146,6 +152,10 @@ impl Sequencer {
     /// Counters.
     pub fn stats(&self) -> &SequencerStats {
         &self.stats
+    }
+
+    pub(crate) fn time_marks(&self) -> &TimeMarks {
+        &self.time_marks
     }
 
     /// Bytes admitted and not yet answered.
@@ -163,39 +173,18 @@ impl Sequencer {
         let urgent = unit.changes_rules();
         if before > 0 && before + bytes > limits::SEQUENCER_BYTES_MAX && !urgent {
             self.stats.overloaded.fetch_add(1, Ordering::Relaxed);
-            return answer(
-                unit,
-                &Err(AppendError::Overloaded { retry_after_ms: OVERLOADED_RETRY_MS }),
-            );
+            return decline(unit, AppendError::Overloaded { retry_after_ms: OVERLOADED_RETRY_MS });
         }
         match self.sender.try_send(unit) {
             Ok(()) => {}
             Err(mpsc::error::TrySendError::Full(unit)) => {
                 self.stats.overloaded.fetch_add(1, Ordering::Relaxed);
-                answer(unit, &Err(AppendError::Overloaded { retry_after_ms: OVERLOADED_RETRY_MS }));
+                decline(unit, AppendError::Overloaded { retry_after_ms: OVERLOADED_RETRY_MS });
             }
             Err(mpsc::error::TrySendError::Closed(unit)) => {
-                answer(
-                    unit,
-                    &Err(AppendError::Unavailable("the node is shutting down".to_owned())),
-                );
+                decline(unit, AppendError::Unavailable("the node is shutting down".to_owned()));
             }
         }
-    }
-}
-
-fn answer(mut unit: Box<Unit>, outcome: &UnitOutcome) {
-    let mut replies = std::mem::take(&mut unit.replies).into_iter();
-    if let Some(first) = replies.next() {
-        first.send(outcome.clone());
-    }
-    // Writers that repeated the request learn that their answer is a replay.
-    for reply in replies {
-        let mut outcome = outcome.clone();
-        if let Ok(appended) = &mut outcome {
-            appended.replayed = true;
-        }
-        reply.send(outcome);
     }
 }
 
@@ -215,6 +204,7 @@ struct Task {
     rules: CurrentRules,
     written: Written,
     stats: Arc<SequencerStats>,
+    time_marks: Arc<TimeMarks>,
 }
 
 enum Ended {
@@ -229,28 +219,20 @@ struct InFlight {
     pending: PendingProposal,
     first: LeafIndex,
     units: Vec<Placed>,
-    /// Refusals that rest on this frame, reported once it is applied.
-    refusals: Vec<Refusal>,
-}
-
-struct Placed {
-    unit: Box<Unit>,
-    /// Position of its first leaf in the frame.
-    start: usize,
-    count: usize,
-    timestamp_ms: u64,
-}
-
-struct Refusal {
-    unit: Box<Unit>,
-    error: AppendError,
+    /// Responses that rest on this frame, and wait until it is applied.
+    waiting: Vec<Unconfirmed>,
 }
 
 enum Verdict {
     Accept(Prevs),
     /// An earlier request has this outcome already.
-    Replay(UnitAppended),
-    /// The same request is in flight: it gets the same outcome.
+    Replay(Recorded),
+    /// It repeats the newest version of its key. `saw` is the frame in flight that has this version.
+    Repeat {
+        finding: Finding,
+        saw: Option<u64>,
+    },
+    /// A request with the same idempotency key is in flight: it gets the same outcome.
     Join {
         frame: u64,
         unit: usize,
@@ -293,7 +275,7 @@ impl Task {
             None => AppendError::Unavailable("no leader is known yet".to_owned()),
         };
         for unit in self.pending.drain(..) {
-            answer(unit, &Err(error.clone()));
+            decline(unit, error.clone());
         }
         tokio::select! {
             changed = self.leadership.changed() => {
@@ -301,7 +283,7 @@ impl Task {
             }
             unit = self.receiver.recv() => match unit {
                 Some(unit) => {
-                    answer(unit, &Err(error));
+                    decline(unit, error);
                     Ended::Rewind { pause: false }
                 }
                 None => Ended::Closed,
@@ -312,10 +294,10 @@ impl Task {
     async fn refuse_all(&mut self, reason: &str) {
         let error = AppendError::Unavailable(reason.to_owned());
         for unit in self.pending.drain(..) {
-            answer(unit, &Err(error.clone()));
+            decline(unit, error.clone());
         }
         while let Some(unit) = self.receiver.recv().await {
-            answer(unit, &Err(error.clone()));
+            decline(unit, error.clone());
         }
     }
 
@@ -391,7 +373,7 @@ impl Task {
         let fullest = overlay
             .frames
             .iter()
-            .map(|frame| frame.units.len().max(frame.refusals.len()))
+            .map(|frame| frame.units.len().max(frame.waiting.len()))
             .max()
             .unwrap_or(0);
         let enough = fullest.min(limits::FRAME_OPERATIONS_MAX / 2);
@@ -408,6 +390,9 @@ impl Task {
         let rules = self.rules.get().await.map_err(|error| {
             AppendError::Unavailable(format!("the access rules cannot be read: {error}"))
         });
+        let time_marks = Arc::clone(&self.time_marks);
+        // Held until the frame is proposed.
+        let floor = time_marks.floor(term).await;
         let number = overlay.next_frame;
         // Refusals that use up their keys go into a second frame, after this one.
         let refusals_frame = number + 1;
@@ -418,15 +403,14 @@ impl Task {
             builder: BatchBuilder::with_capacity(expected, bytes.min(limits::FRAME_BYTES_TARGET)),
             first,
             last_timestamp_ms: overlay.last_timestamp_ms,
-            now_ms: self.time.now_ms().unwrap_or_default(),
+            now_ms: self.time.now_ms().unwrap_or_default().max(floor.earliest_ms),
             leaves: Vec::new(),
             ends: Vec::new(),
         };
         let unsure = self.time.unsure();
         let mut units: Vec<Placed> = Vec::with_capacity(expected);
-        let mut refusals = Vec::new();
-        let mut settled_refusals = Vec::new();
-        let mut refused_for_good = Vec::new();
+        // Each with the frame in flight that it rests on.
+        let mut unconfirmed: Vec<(Option<u64>, Unconfirmed)> = Vec::new();
         let mut used_up: Vec<IdempotencyDigest> = Vec::new();
         while let Some(unit) = self.pending.front()
             && used_up.len() < limits::FRAME_OPERATIONS_MAX
@@ -444,14 +428,18 @@ impl Task {
             let verdict = match self.judge(&unit, &rules, now_ms, overlay, &units) {
                 Ok(verdict) => verdict,
                 Err(error) => {
-                    answer(unit, &Err(AppendError::Unavailable(error.to_string())));
+                    decline(unit, AppendError::Unavailable(error.to_string()));
                     continue;
                 }
             };
             match verdict {
                 Verdict::Replay(outcome) => {
                     self.stats.replays.fetch_add(1, Ordering::Relaxed);
-                    answer(unit, &Ok(outcome));
+                    outcome.replay(unit);
+                }
+                Verdict::Repeat { finding, saw } => {
+                    self.stats.replays.fetch_add(1, Ordering::Relaxed);
+                    unconfirmed.push((saw, Unconfirmed { unit, finding }));
                 }
                 Verdict::Join { frame, unit: position } => {
                     let target = if frame == number {
@@ -462,36 +450,25 @@ impl Task {
                     if let Some(placed) = target {
                         placed.unit.replies.append(&mut unit.replies);
                     } else {
-                        answer(unit, &Err(AppendError::UnknownOutcome));
+                        decline(unit, AppendError::UnknownOutcome);
                     }
                 }
                 Verdict::Refuse { error, saw } => {
                     self.stats.refusals.fetch_add(1, Ordering::Relaxed);
-                    let refusal = Refusal { unit, error };
-                    match saw {
-                        None => settled_refusals.push(refusal),
-                        Some(frame) if frame == number => refusals.push(refusal),
-                        Some(frame) if frame == refusals_frame => {
-                            refused_for_good.push(refusal);
-                        }
-                        Some(frame) => match overlay.frame_mut(frame) {
-                            Some(frame) => frame.refusals.push(refusal),
-                            None => settled_refusals.push(refusal),
-                        },
-                    }
+                    unconfirmed.push((saw, Unconfirmed { unit, finding: Finding::Refused(error) }));
                 }
                 Verdict::Accept(_) | Verdict::RefuseForGood(_)
                     if self.disk_room.is_full() && !unit.changes_rules() =>
                 {
-                    answer(unit, &Err(self.disk_room.refusal()));
+                    decline(unit, self.disk_room.refusal());
                 }
                 Verdict::Accept(_) if unsure.is_some() => {
                     let reason = unsure.as_deref().unwrap_or_default();
-                    answer(unit, &Err(AppendError::Unavailable(reason.to_owned())));
+                    decline(unit, AppendError::Unavailable(reason.to_owned()));
                 }
                 Verdict::RefuseForGood(error) => {
                     if let Err(error) = self.written.count_refusal(&mut unit, &rules, now_ms) {
-                        answer(unit, &Err(error));
+                        decline(unit, error);
                         continue;
                     }
                     self.stats.refusals.fetch_add(1, Ordering::Relaxed);
@@ -504,18 +481,19 @@ impl Task {
                             fingerprint: idempotency.fingerprint,
                         });
                     }
-                    refused_for_good.push(Refusal { unit, error });
+                    let finding = Finding::Refused(error);
+                    unconfirmed.push((Some(refusals_frame), Unconfirmed { unit, finding }));
                 }
                 Verdict::Accept(prevs) => {
                     if let Err(error) = self.written.count(&mut unit, &rules, now_ms) {
-                        answer(unit, &Err(error));
+                        decline(unit, error);
                         continue;
                     }
                     let start = draft.builder.count();
                     let timestamp_ms = match draft.push_unit(&unit, &prevs) {
                         Ok(timestamp_ms) => timestamp_ms,
                         Err(error) => {
-                            answer(unit, &Err(error));
+                            decline(unit, error);
                             continue;
                         }
                     };
@@ -536,13 +514,19 @@ impl Task {
                 }
             }
         }
-        self.report_refusals(settled_refusals);
+        let (mut applied, mut waiting, mut refused_for_good) = (Vec::new(), Vec::new(), Vec::new());
+        for (saw, response) in unconfirmed {
+            match saw.and_then(|frame| overlay.frame_mut(frame)) {
+                Some(frame) => frame.waiting.push(response),
+                None if saw == Some(number) && !units.is_empty() => waiting.push(response),
+                None if saw == Some(refusals_frame) => refused_for_good.push(response),
+                None => applied.push(response),
+            }
+        }
+        response::after_barrier(&self.consensus, term, applied);
         overlay.next_frame = refusals_frame + 1;
         let count = draft.builder.count();
-        if units.is_empty() {
-            // None: a refusal rests on this frame only if a unit is in it.
-            self.report_refusals(refusals);
-        } else {
+        if !units.is_empty() {
             let (public, private) = draft.builder.finish();
             let proposal = Proposal::Entries(EntriesFrame {
                 sequencing_term: term,
@@ -554,7 +538,7 @@ impl Task {
             // Crash here: the frame is lost. No client has been answered.
             let pending = self.consensus.propose(proposal, term).await;
             overlay.last_timestamp_ms = draft.last_timestamp_ms;
-            overlay.frames.push_back(InFlight { number, pending, first, units, refusals });
+            overlay.frames.push_back(InFlight { number, pending, first, units, waiting });
             self.stats.frames.fetch_add(1, Ordering::Relaxed);
             self.stats.leaves.fetch_add(count as u64, Ordering::Relaxed);
         }
@@ -580,7 +564,7 @@ impl Task {
             pending,
             first: overlay.next_index,
             units: Vec::new(),
-            refusals: refused_for_good,
+            waiting: refused_for_good,
         });
     }
 
@@ -633,16 +617,17 @@ impl Task {
     ) -> std::io::Result<Verdict> {
         let accept = Verdict::Accept(smallvec![Prev::NotAsserted]);
         let Some(version) = overlay.keys.get(&prepared.key) else {
-            let repeated = unit.repeats(prepared, &self.store)?;
-            return Ok(repeated.map_or(accept, Verdict::Replay));
+            let repeated = unit.repeats(prepared, &self.store)?.map(Finding::Repeats);
+            return Ok(repeated.map_or(accept, |finding| Verdict::Repeat { finding, saw: None }));
         };
         let frame = overlay.frames.iter().find(|f| f.number == version.frame);
         let units = frame.map_or(placed, |frame| &frame.units);
         let newest = units.get(version.unit);
         Ok(match newest {
-            Some(newest) if newest.unit.is_repeated_by(unit, prepared) => {
-                Verdict::Join { frame: version.frame, unit: version.unit }
-            }
+            Some(newest) if newest.unit.is_repeated_by(unit, prepared) => Verdict::Repeat {
+                finding: Finding::RepeatsUnit(version.unit),
+                saw: Some(version.frame),
+            },
             _ => accept,
         })
     }
@@ -689,8 +674,8 @@ impl Task {
                 }
             }));
         }
-        Ok(unit.earlier(wanted, &self.store)?.map(|earlier| match earlier {
-            Ok(appended) => Verdict::Replay(appended),
+        Ok(Recorded::find(unit, wanted, &self.store)?.map(|earlier| match earlier {
+            Ok(recorded) => Verdict::Replay(recorded),
             Err(error) => Verdict::Refuse { error, saw: None },
         }))
     }
@@ -710,46 +695,20 @@ impl Task {
     }
 
     async fn settle(&mut self, overlay: &mut Overlay, result: ProposalResult) -> Option<Ended> {
-        match result {
-            ProposalResult::Applied(AppliedOutcome::Entries { first, leaf_hashes }) => {
-                let frame = overlay.frames.pop_front()?;
-                overlay.forget(&frame);
-                self.acknowledge(frame, first, &leaf_hashes);
-                None
-            }
-            ProposalResult::Applied(AppliedOutcome::Refused) => {
-                let frame = overlay.frames.pop_front()?;
-                overlay.forget(&frame);
-                refuse_for_good(frame);
-                None
-            }
-            other => {
-                let mut requeue = VecDeque::new();
-                let mut pause = false;
-                if let Some(frame) = overlay.frames.pop_front() {
-                    pause |= self.settle_frame(frame, other, &mut requeue);
-                }
-                pause |= self.drain(overlay, &mut requeue).await;
-                self.requeue(requeue);
-                Some(Ended::Rewind { pause })
-            }
+        let frame = overlay.frames.pop_front()?;
+        overlay.forget(&frame);
+        let took_effect = matches!(
+            result,
+            ProposalResult::Applied(AppliedOutcome::Entries { .. } | AppliedOutcome::Refused)
+        );
+        let mut requeue = VecDeque::new();
+        let mut pause = self.settle_frame(frame, result, &mut requeue);
+        if took_effect {
+            return None;
         }
-    }
-
-    fn acknowledge(&self, frame: InFlight, first: LeafIndex, leaf_hashes: &[Hash]) {
-        debug_assert_eq!(frame.first, first, "frames are answered in the order they were proposed");
-        self.report_refusals(frame.refusals);
-        for placed in frame.units {
-            let hashes =
-                leaf_hashes.get(placed.start..placed.start + placed.count).unwrap_or_default();
-            let appended = UnitAppended {
-                first: LeafIndex::new(first.get() + placed.start as u64),
-                timestamp_ms: placed.timestamp_ms,
-                leaf_hashes: hashes.into(),
-                replayed: false,
-            };
-            answer(placed.unit, &Ok(appended));
-        }
+        pause |= self.drain(overlay, &mut requeue).await;
+        self.requeue(requeue);
+        Some(Ended::Rewind { pause })
     }
 
     async fn rewind(&mut self, overlay: &mut Overlay) {
@@ -773,22 +732,24 @@ impl Task {
         pause
     }
 
-    /// Answers the writes of one frame after serving has ended. Writes that were surely not written go to `requeue`.
+    /// Answers the writes of one frame. Writes that were surely not written go to `requeue`.
     /// Returns whether to wait before the next proposal.
     fn settle_frame(
         &self,
-        frame: InFlight,
+        mut frame: InFlight,
         result: ProposalResult,
         requeue: &mut VecDeque<Box<Unit>>,
     ) -> bool {
+        if let Some(commit) = Commit::of(&result) {
+            debug_assert_eq!(frame.first, commit.first(), "frames are answered in order");
+            commit.acknowledge(frame.units, &mut frame.waiting);
+            response::after_barrier(&self.consensus, self.term, frame.waiting);
+            return false;
+        }
         let mut pause = false;
         match result {
-            ProposalResult::Applied(AppliedOutcome::Entries { first, leaf_hashes }) => {
-                self.acknowledge(frame, first, &leaf_hashes);
-                return false;
-            }
             ProposalResult::Applied(AppliedOutcome::Refused) => {
-                refuse_for_good(frame);
+                refuse_for_good(frame.waiting);
                 return false;
             }
             // A void frame never takes leaves: its writes may be sequenced again.
@@ -804,39 +765,13 @@ impl Task {
             ProposalResult::Unknown(reason) => {
                 tracing::warn!(first = %frame.first, %reason, "the outcome of a frame is unknown");
                 for placed in frame.units {
-                    answer(placed.unit, &Err(AppendError::UnknownOutcome));
+                    decline(placed.unit, AppendError::UnknownOutcome);
                 }
             }
         }
-        // The versions that these refusals saw may never be applied: judge again.
-        requeue.extend(frame.refusals.into_iter().map(|refusal| refusal.unit));
+        // The versions that these writes saw may never be applied: judge again.
+        requeue.extend(frame.waiting.into_iter().map(|waiting| waiting.unit));
         pause
-    }
-
-    /// Reports refusals after a read barrier that starts now, on this leader in the term that judged them. With a
-    /// barrier of another leader, an old judgement would look current.
-    fn report_refusals(&self, refusals: Vec<Refusal>) {
-        if refusals.is_empty() {
-            return;
-        }
-        let (consensus, term) = (self.consensus.clone(), self.term);
-        tokio::spawn(async move {
-            let barrier = consensus.leader_barrier(term).await;
-            for Refusal { unit, error } in refusals {
-                let error = match &barrier {
-                    Ok(()) => error,
-                    Err(failed) => AppendError::Unavailable(failed.to_string()),
-                };
-                answer(unit, &Err(error));
-            }
-        });
-    }
-}
-
-/// A majority has these used-up keys on disk, which also proves that this node led when it judged the writes.
-fn refuse_for_good(frame: InFlight) {
-    for Refusal { unit, error } in frame.refusals {
-        answer(unit, &Err(error));
     }
 }
 

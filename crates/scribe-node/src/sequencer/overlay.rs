@@ -99,7 +99,7 @@ impl Overlay {
                 self.idempotency.remove(key_hash);
             }
         }
-        for refusal in &frame.refusals {
+        for refusal in &frame.waiting {
             if let Some(Idempotency { key_hash, .. }) = &refusal.unit.idempotency
                 && let Some(write) = self.idempotency.get(key_hash)
                 && write.frame == frame.number

@@ -43,6 +43,7 @@ mod cluster_checkpoint;
 mod cluster_damage;
 mod cluster_full_disk;
 mod cluster_network;
+mod cluster_now;
 mod cluster_process;
 mod cluster_removed;
 mod cluster_repair;

@@ -22,8 +22,6 @@ const INTERVAL: Duration = Duration::from_secs(30);
 const FIRST_INTERVAL: Duration = Duration::from_millis(100);
 /// Difference between clocks from which the operator is warned.
 const DIFFERS_MS: u64 = 10_000;
-/// After this time a frame is committed, or its leader has lost the majority and answers no reads.
-const SETTLED_MS: u64 = 1_000;
 /// File in the key directory with the newest time the node has seen, in milliseconds since 1970.
 const SEEN_FILE: &str = "time-seen";
 /// How often the file is written. So a node that gets no writes for weeks still knows the time.
@@ -219,27 +217,6 @@ impl Node {
     pub fn entries_ahead_ms(&self) -> u64 {
         let newest_ms = self.inner.store.applied().last_timestamp_ms;
         newest_ms.saturating_sub(self.ledger_time_ms())
-    }
-
-    /// Waits until no entry with a time up to `time_ms` can be added: a later entry is applied, or every frame from
-    /// before has had time to be committed.
-    ///
-    /// # Errors
-    /// The time is in the future: by how many milliseconds.
-    pub async fn wait_time(&self, time_ms: u64) -> Result<(), u64> {
-        let mut applied = self.inner.store.watch_applied();
-        if applied.borrow_and_update().last_timestamp_ms > time_ms {
-            return Ok(());
-        }
-        let now_ms = self.ledger_time_ms();
-        let ahead_ms = time_ms.saturating_sub(now_ms);
-        if ahead_ms > SETTLED_MS {
-            return Err(ahead_ms);
-        }
-        let pause = Duration::from_millis((time_ms + SETTLED_MS).saturating_sub(now_ms));
-        let later = applied.wait_for(|applied| applied.last_timestamp_ms > time_ms);
-        let _ = tokio::time::timeout(pause, later).await;
-        Ok(())
     }
 
     /// Why writes are refused until the operator has checked this machine's clock, if so.

@@ -28,6 +28,8 @@ const WITHHELD_PAUSE: Duration = Duration::from_secs(2);
 /// Pause between two searches for members that may have moved, and longest time for one.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(3);
 const CALL: Wait = Wait::Deadline(Duration::from_secs(2));
+/// A leader first waits for the members to catch up.
+const PROMOTE_CALL: Wait = Wait::Deadline(Duration::from_secs(5));
 
 pub(crate) async fn run(inner: Weak<Inner>) {
     let Some(mut leadership) = inner.upgrade().map(|inner| inner.leadership.clone()) else {
@@ -221,7 +223,8 @@ fn new_address(node_id: NodeId, address: PeerAddress) -> AdminRequest {
 
 /// Asks another node for a change. Returns why it was not made.
 async fn ask(node: &Node, other: NodeId, request: AdminRequest) -> Option<String> {
-    let asked = node.inner.consensus.call(other, Lane::Forward, kind::ADMIN, parts(&request), CALL);
+    let wait = if request.action == admin::PROMOTE { PROMOTE_CALL } else { CALL };
+    let asked = node.inner.consensus.call(other, Lane::Forward, kind::ADMIN, parts(&request), wait);
     let reason = match asked.await.map(AdminAnswer::decode) {
         Ok(Ok(answer)) if answer.outcome == admin::DONE => return None,
         Ok(Ok(answer)) => answer.text,

@@ -4,7 +4,9 @@ use std::io::IsTerminal as _;
 use std::time::{Duration, Instant};
 
 use crate::cli::args::{ClientArgs, parse_duration};
-use crate::cli::common::members::{diverged, remarks, show, unserved, unsettled, versions};
+use crate::cli::common::members::{
+    committed, diverged, remarks, show, unserved, unsettled, versions,
+};
 use crate::cli::output::{Exit, Failure, clear_terminal, say};
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
@@ -13,7 +15,8 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 ///
 /// APPLIED is the last log index that a member applied, LAG how many log entries it is behind the leader. Members
 /// with the same SIZE must have the same ROOT: exit 3 if they differ. Exit 2 means that no write is possible: there
-/// is no leader, or no majority of the voters answered within a second.
+/// is no leader, or no majority of the voters answers and has caught up. A member has caught up when it has applied
+/// all that was committed when the command asked.
 ///
 /// The last lines show the ledger's format level, each member's version, and the highest level that it knows.
 #[derive(Debug, clap::Args)]
@@ -47,16 +50,21 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let output = arguments.client.output();
     let clear = arguments.watch && !output.is_json() && std::io::stdout().is_terminal();
     let deadline = arguments.wait.map(|wait| Instant::now() + wait);
+    let mut committed_before = None;
     loop {
         let asked = client.cluster_with_format().await;
-        if deadline.is_some_and(|deadline| Instant::now() < deadline) {
-            // A node that has just been started does not answer yet.
-            let unsettled =
-                asked.as_ref().map_or(true, |asked| !unsettled(&asked.response).is_empty());
-            if unsettled {
-                tokio::time::sleep(WATCH_INTERVAL).await;
-                continue;
-            }
+        let waits_for = asked.as_ref().ok().map(|asked| {
+            let now = committed(&asked.response);
+            // After an outage, an earlier response may say too little.
+            let before = committed_before.take().unwrap_or(now);
+            committed_before = unsettled(&asked.response, 0).is_empty().then_some(now);
+            unsettled(&asked.response, before)
+        });
+        // A node that has just been started does not answer yet.
+        let is_settled = waits_for.as_ref().is_some_and(Vec::is_empty);
+        if !is_settled && deadline.is_some_and(|deadline| Instant::now() < deadline) {
+            tokio::time::sleep(WATCH_INTERVAL).await;
+            continue;
         }
         let asked = match asked.map_err(Failure::from) {
             // A watch outlives a restart of its node.
@@ -84,7 +92,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             .hint("stop the one whose `scribe repair --check` fails, and replace it"));
         }
         if !arguments.watch {
-            let unsettled = unsettled(cluster);
+            let unsettled = waits_for.unwrap_or_default();
             return match unserved(cluster) {
                 Some(reason) => Err(Failure::unexpected(reason)),
                 None if deadline.is_some() && !unsettled.is_empty() => {

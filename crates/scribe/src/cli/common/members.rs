@@ -5,8 +5,6 @@ use std::fmt::Write as _;
 
 use scribe_client::wire::{Cluster, Format, Member};
 
-use crate::limits;
-
 const CLOCK_DIFFERS_MS: i64 = 10_000;
 const ROOT_DIGITS: usize = 16;
 
@@ -23,21 +21,33 @@ pub(crate) fn unserved(cluster: &Cluster) -> Option<String> {
             "nothing can be written: {up} of {all} voters answer, a majority is {needed}"
         ));
     }
+    let lags = |member: &&Member| member.not_ready.is_some() && lacks(member, committed(cluster));
+    let in_step = up - voters().filter(|member| member.reachable).filter(lags).count();
+    if in_step * 2 <= all {
+        return Some(format!("writes must wait: only {in_step} of {all} voters have caught up"));
+    }
     let no_leader = cluster.leader.is_none();
     no_leader.then(|| "nothing can be written: no leader is known".to_owned())
 }
 
-/// Why the next node must not be stopped yet.
-pub(crate) fn unsettled(cluster: &Cluster) -> Vec<String> {
+/// The highest log index that a member has applied, and that is therefore committed.
+pub(crate) fn committed(cluster: &Cluster) -> u64 {
+    cluster.members.iter().filter_map(|member| member.last_applied).max().unwrap_or(0)
+}
+
+fn lacks(member: &Member, log_index: u64) -> bool {
+    member.last_applied.unwrap_or(0) < log_index
+}
+
+/// Why the next node must not be stopped yet. `committed` is from this response or the one before it: a node of 0.1.1 calls
+/// members ready that have not caught up.
+pub(crate) fn unsettled(cluster: &Cluster, committed: u64) -> Vec<String> {
     let members = cluster.members.iter().filter_map(|member| {
         let id = member.node_id;
-        match (&member.not_ready, member.lag) {
+        match &member.not_ready {
             _ if !member.reachable => Some(format!("node {id} does not answer")),
-            (Some(reason), _) => Some(format!("node {id} is not ready: {reason}")),
-            (None, Some(lag)) if lag > limits::PROMOTE_LAG_MAX => {
-                Some(format!("node {id} lags {lag} log entries"))
-            }
-            _ => None,
+            Some(reason) => Some(format!("node {id} is not ready: {reason}")),
+            None => lacks(member, committed).then(|| format!("node {id} has not caught up")),
         }
     });
     unserved(cluster).into_iter().chain(members).collect()
@@ -241,19 +251,20 @@ failures tolerated: 1
         let down = |id| member(id, None, None);
         let with = |members, leader| Cluster { leader, ..cluster(members) };
         let well = with(vec![up(1), up(2), up(3)], Some(1));
-        assert_eq!((unserved(&well), unsettled(&well)), (None, vec![]));
+        assert_eq!((unserved(&well), unsettled(&well, 12)), (None, vec![]));
         let one_down = with(vec![up(1), up(2), down(3)], Some(1));
         assert_eq!(unserved(&one_down), None);
-        assert_eq!(unsettled(&one_down), ["node 3 does not answer"]);
+        assert_eq!(unsettled(&one_down, 12), ["node 3 does not answer"]);
         // The leader is still named, and can do nothing.
         let two_down = with(vec![up(1), down(2), down(3)], Some(1));
         let reason = unserved(&two_down).unwrap();
         assert!(reason.contains("1 of 3 voters answer"), "{reason}");
         assert!(unserved(&with(vec![up(1)], None)).is_some());
-        let mut lags = up(2);
-        lags.lag = Some(1_000);
-        let lags = with(vec![up(1), lags], Some(1));
-        assert_eq!(unsettled(&lags), ["node 2 lags 1000 log entries"]);
+        let mut lags = with(vec![up(1), member(2, Some(11), Some(&root))], Some(1));
+        assert_eq!(unsettled(&lags, committed(&lags)), ["node 2 has not caught up"]);
+        assert_eq!(unsettled(&lags, 11), [""; 0]);
+        lags.members[1].not_ready = Some("it has not caught up".to_owned());
+        assert!(unserved(&lags).unwrap().contains("only 1 of 2 voters have caught up"));
     }
 
     #[test]

@@ -18,6 +18,7 @@ use crate::limits;
 /// `GET /v1/access`
 pub(crate) async fn show(State(app): State<App>, operator: Operator) -> Reply {
     operator.confirm(&app).await?;
+    app.node.barrier().await?;
     let mut access = app.node.access().await?.to_wire();
     access.server = match &app.options.tls {
         // Behind a proxy that ends TLS, clients still use TLS.
@@ -64,6 +65,7 @@ pub(crate) async fn change(
 /// `GET /v1/access/log`
 pub(crate) async fn log(State(app): State<App>, operator: Operator) -> Reply {
     operator.confirm(&app).await?;
+    app.node.barrier().await?;
     Ok(fresh(json_reply(&AccessLog { changes: app.node.access_log().await? })))
 }
 

@@ -3,6 +3,7 @@
 //! Every node answers: it asks all members for their state, and lets the leader make changes. `operator` decides who
 //! may change the cluster.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use axum::extract::{Request, State};
@@ -30,7 +31,7 @@ const MEMBERS_PREFIX: &str = "/v1/cluster/members/";
 
 /// `GET /v1/cluster`
 pub(crate) async fn cluster(State(app): State<App>) -> Reply {
-    let statuses = app.node.cluster_status().await;
+    let (statuses, caught_up) = app.node.caught_up_members().await;
     let formats = statuses.iter().filter_map(|status| {
         let known = status.status.as_ref().ok()?.level_known();
         Some(MemberFormat::new(status.member.node_id, known.get()))
@@ -45,11 +46,10 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
         members.retain(|member| member.node_id == node.node_id);
     }
     let voters = members.iter().filter(|member| member.role == VOTER).count();
-    let answering = answering(&members);
     let cluster = Cluster {
         leader: node.current_leader,
         node,
-        failures_tolerated: failures_tolerated(voters, answering),
+        failures_tolerated: failures_tolerated(voters, in_step(&members, &caught_up)),
         warning: match removed {
             true => Some(REMOVED.to_owned()),
             false => {
@@ -64,13 +64,15 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
 
 /// `GET /v1/cluster/members`
 pub(crate) async fn members(State(app): State<App>) -> Reply {
-    let (members, _) = members_of(&app, app.node.cluster_status().await);
+    let (members, _) = members_of(&app, app.node.caught_up_members().await.0);
     Ok(fresh(json_reply(&Members { members })))
 }
 
 /// `GET /v1/cluster/leader`
 pub(crate) async fn leader(State(app): State<App>) -> Reply {
-    let health = app.node.health();
+    let mut health = app.node.health();
+    // A node that is cut off remembers a leader that the others may have replaced.
+    health.current_leader.take_if(|_| app.node.connected().is_err());
     let is_this_node = health.current_leader == Some(health.node_id);
     let http_addr = match health.current_leader {
         Some(_) if app.node.is_alone() => Some(app.options.http_addr.clone()),
@@ -294,8 +296,17 @@ fn is_empty(member: &Member) -> bool {
 
 /// Number of voters that answer, and have the ledger.
 fn answering(members: &[Member]) -> usize {
-    let voters = members.iter().filter(|member| member.role == VOTER);
-    voters.filter(|member| member.reachable && !is_empty(member)).count()
+    members.iter().filter(|member| is_answering_voter(member)).count()
+}
+
+/// Number of such voters that have caught up. A write cannot count on the others.
+fn in_step(members: &[Member], caught_up: &BTreeSet<u64>) -> usize {
+    let answering = members.iter().filter(|member| is_answering_voter(member));
+    answering.filter(|member| caught_up.contains(&member.node_id)).count()
+}
+
+fn is_answering_voter(member: &Member) -> bool {
+    member.role == VOTER && member.reachable && !is_empty(member)
 }
 
 /// How many more voters may fail before the majority is lost.

@@ -1,7 +1,5 @@
 //! `/health/…` and `/v1/diagnosis`: the state of this node alone. For all nodes see [`super::cluster`].
 
-use std::time::Duration;
-
 use axum::Extension;
 use axum::extract::State;
 use http::header::CACHE_CONTROL;
@@ -14,7 +12,6 @@ use crate::http::reply::error::{Reply, json_bytes, json_reply};
 use crate::http::reply::headers;
 use crate::http::request::caller::Caller;
 use crate::http::request::operator::Operator;
-use crate::limits;
 
 /// `GET /health/live`: the process answers.
 pub(crate) async fn live(State(app): State<App>, Extension(caller): Extension<Caller>) -> Reply {
@@ -26,15 +23,7 @@ pub(crate) async fn live(State(app): State<App>, Extension(caller): Extension<Ca
 pub(crate) async fn ready(State(app): State<App>, Extension(caller): Extension<Caller>) -> Reply {
     let mut found = now(&app);
     if found.reason.is_none() {
-        let wait = Duration::from_millis(limits::READY_BARRIER_MS);
-        let reason = match tokio::time::timeout(wait, app.node.barrier()).await {
-            Ok(Ok(_)) => None,
-            Ok(Err(error)) => Some(error.to_string()),
-            Err(_) => {
-                Some(format!("a majority did not answer within {} ms", limits::READY_BARRIER_MS))
-            }
-        };
-        found = health(&app, reason);
+        found = health(&app, app.node.expect_caught_up().await.err());
     }
     Ok(health_reply(&shown_to(&caller, found)))
 }

@@ -17,7 +17,11 @@ use crate::http::request::query::{Parameters, Query};
 use crate::node::ArchiveFacts;
 
 pub(crate) async fn ledger(State(app): State<App>, request: Request) -> Reply {
-    Query::with_consistency(request.uri().query(), Parameters::of(&request))?;
+    let query = Query::with_consistency(request.uri().query(), Parameters::of(&request))?;
+    // Not by default: clients ask a node without a majority for the ledger's name and keys.
+    if query.text("consistency")? == Some("linearizable") {
+        app.node.barrier().await?;
+    }
     let ledger = app.node.ledger();
     let published = app.node.checkpoint();
     let info = LedgerInfo {
@@ -50,6 +54,8 @@ fn cosigned_ms(note: &str) -> Option<u64> {
 }
 
 pub(crate) async fn archive(State(app): State<App>) -> Reply {
+    // A node that lags would say that the archive holds all entries.
+    app.node.barrier().await?;
     let status = app.node.archive_status().ok_or_else(ApiError::no_archive)?;
     let state = ArchiveState {
         url: status.url,
