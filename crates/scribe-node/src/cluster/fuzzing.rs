@@ -93,7 +93,7 @@ fn check_forward(body: Bytes) {
         let Ok(job) = message.job(1) else {
             continue;
         };
-        if let Job::Transaction(transaction) = &job {
+        if let Job::Transaction(transaction) | Job::StreamPart { transaction, .. } = &job {
             let operations = transaction.operations.len();
             assert!(operations <= limits::TRANSACTION_OPERATIONS_MAX);
         }

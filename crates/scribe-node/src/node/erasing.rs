@@ -18,6 +18,7 @@ use super::{AppendError, Condition, Feature, Node, Operation, ReadError, Transac
 use crate::codec::hex;
 use crate::ledger::erasures::{Broken, Erasures, Facts, Logged, State};
 use crate::limits;
+use crate::sequencer::derived::is_same_request;
 use crate::sequencer::job::Job;
 use crate::sequencer::{ErasureWrite, Planned, key_hash};
 use crate::store::ScanRange;
@@ -406,7 +407,7 @@ impl Node {
         else {
             return Ok(None);
         };
-        if earlier.fingerprint != order.fingerprint() {
+        if !is_same_request(&earlier.fingerprint, &order.fingerprint()) {
             return Err(AppendError::IdempotencyMismatch.into());
         }
         let entries: Vec<_> =

@@ -11,6 +11,7 @@ use super::{AdminError, Node};
 use crate::cluster::messages::{AdminAnswer, AdminRequest, StatusAnswer, admin};
 use crate::consensus::{ConsensusError, Leadership, NodeId, Proposal, ProposalResult};
 use crate::ledger::level::{Feature, FormatLevel};
+use crate::sequencer::error::AppendError;
 
 const UPGRADE_HINT: &str =
     "`scribe cluster status` shows each version; docs/upgrading.md has the steps";
@@ -22,6 +23,8 @@ pub(crate) struct Gate {
     pub(super) changing: tokio::sync::Mutex<()>,
     /// The highest level of each member, as it said last. `None`: it was asked, and has never answered.
     heard: Mutex<BTreeMap<NodeId, Option<FormatLevel>>>,
+    /// The last leader that said that it knows streams, and its term.
+    streams_leader: Mutex<Option<(NodeId, u64)>>,
 }
 
 impl Gate {
@@ -125,6 +128,35 @@ impl Node {
             }
         });
         refuse(feature, join_all(asked).await.into_iter().flatten().collect())
+    }
+
+    /// Refuses a stream's part under a leader of version 0.1.0, which would take a retry for another request.
+    pub(super) async fn expect_leader_knows_streams(
+        &self,
+        leader: NodeId,
+    ) -> Result<(), AppendError> {
+        // Streams came with the same release as recorded levels.
+        if self.format_level().is_recorded() {
+            return Ok(());
+        }
+        // Asked again in each term: the member may have gone back to its old version.
+        let (gate, current) = (&self.inner.gate, Some((leader, self.health().current_term)));
+        let heard = gate.heard.lock().get(&leader).copied().flatten();
+        if heard.is_some_and(FormatLevel::is_recorded) && *gate.streams_leader.lock() == current {
+            return Ok(());
+        }
+        let said = self.ask_status(leader).await.map_err(|error| {
+            AppendError::Unavailable(format!("leader {leader} was not reached: {error}"))
+        })?;
+        if !said.level_known().is_recorded() {
+            let rule = format!(
+                "streams need a leader of version 0.1.1 or later, found {} on node {leader}",
+                said.version
+            );
+            return Err(AppendError::Invalid { rule, hint: Some(UPGRADE_HINT.to_owned()) });
+        }
+        *gate.streams_leader.lock() = current;
+        Ok(())
     }
 
     /// Refuses a new node that does not know the ledger's level. `level_max` is 0 if the node does not say.

@@ -37,6 +37,7 @@ mod starting;
 mod state_pace;
 pub mod stats;
 pub mod status;
+mod streams;
 mod tiles;
 mod waiting;
 mod watching;

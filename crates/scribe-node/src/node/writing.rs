@@ -22,6 +22,7 @@ use super::{
 use crate::consensus::Leadership;
 use crate::limits;
 use crate::sequencer::Unit;
+use crate::sequencer::derived::stream_tag;
 use crate::sequencer::error::AppendError;
 use crate::sequencer::job::Job;
 use crate::sequencer::{Collector, Reply, UnitAppended, UnitOutcome};
@@ -90,9 +91,7 @@ impl Node {
         &self,
         transaction: Transaction,
     ) -> Result<TransactionAppended, AppendError> {
-        let appended = self.append_job(Job::Transaction(transaction)).await?;
-        let (tree_size, replayed) = (appended.tree_size(), appended.replayed);
-        Ok(TransactionAppended { entries: appended.entries().collect(), tree_size, replayed })
+        self.append_job(Job::Transaction(transaction)).await.map(UnitAppended::into_transaction)
     }
 
     /// Imports entries byte for byte, at most [`limits::FRAME_OPERATIONS_MAX`] at once. Only for an offline import.
@@ -168,6 +167,9 @@ impl Node {
                 self.submit(job).await.await.unwrap_or(Err(AppendError::UnknownOutcome))
             }
             Leadership::Waiting { leader: Some(leader) } => {
+                if matches!(job, Job::StreamPart { .. }) {
+                    Box::pin(self.expect_leader_knows_streams(leader)).await?;
+                }
                 Box::pin(self.inner.forwarder.append(leader, job)).await
             }
             Leadership::Waiting { leader: None } => {
@@ -269,7 +271,12 @@ impl Node {
         let preparer = &self.inner.preparer;
         let prepared = match job {
             Job::Write(write) => preparer.write(write, reply),
-            Job::Transaction(transaction) => preparer.transaction(transaction, reply),
+            Job::Transaction(transaction) => preparer.transaction(transaction, None, reply),
+            Job::StreamPart { transaction, is_named } => {
+                let key = transaction.idempotency_key.as_deref().filter(|_| !is_named);
+                let tag = key.and_then(stream_tag);
+                preparer.transaction(transaction, tag, reply)
+            }
             Job::System { subtype, body } => Ok(preparer.system(subtype, body, reply)),
             Job::Access { records, if_epoch, writer } => {
                 Ok(preparer.access(records, if_epoch, writer, reply))

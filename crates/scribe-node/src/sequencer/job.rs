@@ -8,6 +8,7 @@ use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Metadata;
 
+use super::derived::stream_tag;
 use super::error::{AppendError, Part};
 use super::{
     Condition, ErasureWrite, Operation, Planned, Transaction, UnitAppended, UnitOutcome, Write,
@@ -43,6 +44,14 @@ pub enum Job {
     },
     /// Erasure entries.
     Erasure(ErasureWrite),
+    /// Events of one request to a stream.
+    #[non_exhaustive]
+    StreamPart {
+        /// A put for each event.
+        transaction: Transaction,
+        /// Whether the sender named the request. Else the idempotency key is derived from the events.
+        is_named: bool,
+    },
 }
 
 impl Job {
@@ -50,7 +59,9 @@ impl Job {
     pub fn has_idempotency_key(&self) -> bool {
         match self {
             Self::Write(write) => write.idempotency_key.is_some(),
-            Self::Transaction(transaction) => transaction.idempotency_key.is_some(),
+            Self::Transaction(transaction) | Self::StreamPart { transaction, .. } => {
+                transaction.idempotency_key.is_some()
+            }
             Self::Erasure(_) => true,
             Self::System { .. } | Self::Access { .. } => false,
         }
@@ -64,7 +75,7 @@ impl Job {
         };
         match self {
             Self::Write(write) => write.key.len() + of(&write.kind),
-            Self::Transaction(transaction) => transaction
+            Self::Transaction(transaction) | Self::StreamPart { transaction, .. } => transaction
                 .operations
                 .iter()
                 .map(|operation| match operation {
@@ -115,6 +126,13 @@ pub struct JobMessage {
     records: Vec<Bytes>,
     #[prost(uint64, tag = "11")]
     if_epoch: u64,
+    /// The transaction's idempotency key is named, although it has the shape of a stream's.
+    #[prost(bool, tag = "12")]
+    named: bool,
+}
+
+fn has_stream_key(transaction: &Transaction) -> bool {
+    transaction.idempotency_key.as_deref().and_then(stream_tag).is_some()
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -267,6 +285,7 @@ impl JobMessage {
         match job {
             Job::Write(Write { writer, .. })
             | Job::Transaction(Transaction { writer, .. })
+            | Job::StreamPart { transaction: Transaction { writer, .. }, .. }
             | Job::Access { writer, .. }
             | Job::Erasure(ErasureWrite { writer, .. }) => match writer {
                 Writer::Anyone | Writer::Ledger => {}
@@ -293,8 +312,10 @@ impl JobMessage {
                 idempotency_key: write.idempotency_key.clone(),
                 ..Self::default()
             },
-            Job::Transaction(transaction) => Self {
+            Job::Transaction(transaction) | Job::StreamPart { transaction, .. } => Self {
                 kind: 2,
+                named: has_stream_key(transaction)
+                    && !matches!(job, Job::StreamPart { is_named: false, .. }),
                 operations: transaction
                     .operations
                     .iter()
@@ -378,11 +399,14 @@ impl JobMessage {
                 })),
                 _ => Err(malformed("a write has one operation, a put or a delete")),
             },
-            2 => Ok(Job::Transaction(Transaction {
-                operations,
-                idempotency_key: self.idempotency_key,
-                writer,
-            })),
+            2 => {
+                let transaction =
+                    Transaction { operations, idempotency_key: self.idempotency_key, writer };
+                Ok(match has_stream_key(&transaction) {
+                    true => Job::StreamPart { transaction, is_named: self.named },
+                    false => Job::Transaction(transaction),
+                })
+            }
             3 => Ok(Job::System {
                 subtype: u16::try_from(self.subtype)
                     .map_err(|_| malformed(format!("subtype {}", self.subtype)))?,

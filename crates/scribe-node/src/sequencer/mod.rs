@@ -22,6 +22,8 @@
 mod building;
 pub mod clock;
 pub mod current_rules;
+#[doc(hidden)]
+pub mod derived;
 mod draft;
 mod erasure;
 pub mod error;
@@ -56,11 +58,13 @@ use time_marks::TimeMarks;
 use tokio::sync::{mpsc, watch};
 
 pub use crate::ledger::opening::ImportedEntry;
+#[doc(hidden)]
+pub use derived::SHARED_KEY_END;
 pub use room::DiskRoom;
 pub(crate) use submission::UnitAppended;
 pub use submission::{
-    Appended, Condition, ErasureWrite, Operation, SHARED_KEY_END, Transaction, TransactionAppended,
-    Write, WriteKind, check_key,
+    Appended, Condition, ErasureWrite, Operation, Transaction, TransactionAppended, Write,
+    WriteKind, check_key,
 };
 pub(crate) use submission::{
     Collector, Permit, Planned, Preparer, Reply, Unit, UnitOutcome, key_hash,
@@ -645,13 +649,7 @@ impl Task {
         let before = self.judge_idempotency_key(unit, &before, overlay)?;
         // Another request under the key of another client says nothing.
         let mismatch = |verdict: &Verdict| {
-            matches!(
-                verdict,
-                Verdict::Refuse {
-                    error: AppendError::IdempotencyMismatch | AppendError::Erased,
-                    ..
-                }
-            )
+            matches!(verdict, Verdict::Refuse { error: AppendError::IdempotencyMismatch, .. })
         };
         Ok(before.filter(|verdict| !mismatch(verdict)))
     }
@@ -663,7 +661,7 @@ impl Task {
         overlay: &Overlay,
     ) -> std::io::Result<Option<Verdict>> {
         if let Some(write) = overlay.idempotency.get(&wanted.key_hash) {
-            if write.fingerprint != wanted.fingerprint {
+            if !derived::is_same_request(&write.fingerprint, &wanted.fingerprint) {
                 let error = AppendError::IdempotencyMismatch;
                 return Ok(Some(Verdict::Refuse { error, saw: Some(write.frame) }));
             }

@@ -10,6 +10,7 @@ use scribe_proof::leaf::{LeafKind, Prev};
 use scribe_proof::tree::HashReader as _;
 use smallvec::SmallVec;
 
+use super::derived::is_same_request;
 use super::error::AppendError;
 use super::submission::{
     Condition, Content, Idempotency, Newest, Searched, Unit, UnitAppended, UnitOutcome,
@@ -101,6 +102,24 @@ impl Unit {
         is_erased.unwrap_or(false)
     }
 
+    /// The earlier write, which begins at `first`, is erased. If it had no token and this one has, it may be another
+    /// client's. Then only its key is left to tell.
+    fn refuse_erased(
+        &self,
+        wanted: &Idempotency,
+        first: LeafIndex,
+        store: &Store,
+    ) -> io::Result<Earlier> {
+        if self.idempotency.is_some_and(|own| own.key_hash != wanted.key_hash)
+            && let Some(write) =
+                self.operations.iter().find(|one| !matches!(one.content, Content::Check))
+            && store.latest(&write.key, first.tree_size())?.is_none_or(|found| found.index != first)
+        {
+            return Ok(Some(Err(AppendError::IdempotencyMismatch)));
+        }
+        Ok(Some(Err(AppendError::Erased)))
+    }
+
     fn search_earlier(&self, wanted: &Idempotency, store: &Store) -> io::Result<Earlier> {
         let Some(remembered) = store.idempotent(&wanted.key_hash)? else {
             return Ok(None);
@@ -108,16 +127,13 @@ impl Unit {
         // Until the pass clears it, the fingerprint would confirm a guess. A shipper would drop its batch after a refusal.
         let indexes = remembered.first.get()..remembered.first.get() + u64::from(remembered.count);
         if !is_derived(&wanted.fingerprint) && self.is_erased_at(indexes, store) {
-            return Ok(Some(Err(AppendError::Erased)));
+            return self.refuse_erased(wanted, remembered.first, store);
         }
         match remembered.fingerprint {
             // An erasure clears the fingerprints of all refusals.
             ZEROS if remembered.count == 0 => {}
-            ZEROS => return Ok(Some(Err(AppendError::Erased))),
-            // An older leader does not end a fingerprint with `DERIVED`.
-            found if is_derived(&wanted.fingerprint) && found[..12] == wanted.fingerprint[..12] => {
-            }
-            found if found == wanted.fingerprint => {}
+            ZEROS => return self.refuse_erased(wanted, remembered.first, store),
+            found if is_same_request(&found, &wanted.fingerprint) => {}
             _ => return Ok(Some(Err(AppendError::IdempotencyMismatch))),
         }
         if remembered.count == 0 {

@@ -14,20 +14,14 @@ use scribe_proof::rotation::ROTATION_LENGTH_MAX;
 use smallvec::{SmallVec, smallvec};
 use tokio::sync::oneshot;
 
+use super::derived::{SHARED_KEY_END, TAG_OFFSET, Tag, import_tag};
 use super::error::{AppendError, Part};
 use crate::access::rules::Writer;
 use crate::ledger::batch::ZEROS;
-use crate::ledger::filter::{DERIVED, SHARED};
 use crate::ledger::opening::ImportedEntry;
 use crate::limits;
 use crate::store::view::since::Mark;
 use crate::world::World;
-
-/// Streams and `scribe import` make idempotency keys from values, and begin them so. An erasure removes their hashes.
-const DERIVED_KEYS: [&str; 2] = ["stream ", "import-"];
-/// Ends such a key if it is made from the values of other writes, too. It is not hashed: a retry may make other parts.
-#[doc(hidden)]
-pub const SHARED_KEY_END: &str = " \0shared";
 
 /// One write.
 #[derive(Debug, Clone)]
@@ -158,6 +152,11 @@ pub(crate) struct UnitAppended {
 impl UnitAppended {
     pub(crate) fn tree_size(&self) -> TreeSize {
         TreeSize::new(self.first.get() + self.leaf_hashes.len() as u64)
+    }
+
+    pub(crate) fn into_transaction(self) -> TransactionAppended {
+        let (tree_size, replayed) = (self.tree_size(), self.replayed);
+        TransactionAppended { entries: self.entries().collect(), tree_size, replayed }
     }
 
     pub(crate) fn entries(&self) -> impl Iterator<Item = Appended> {
@@ -401,8 +400,9 @@ impl Preparer {
         let prepared = check_key(&write.key).and_then(|()| {
             // Only a write with an idempotency key pays for a second hash of its value.
             let fingerprint = || Fingerprint::of(&write.kind, &write.key, write.condition).finish();
+            let key = write.idempotency_key.as_deref();
             let idempotency =
-                idempotency(write.idempotency_key.as_deref(), &write.writer, fingerprint)?;
+                idempotency(key, key.and_then(import_tag), &write.writer, fingerprint)?;
             Ok((self.content(write.kind)?, idempotency))
         });
         match prepared {
@@ -417,9 +417,10 @@ impl Preparer {
     pub(crate) fn transaction(
         &self,
         transaction: Transaction,
+        tag: Option<Tag>,
         reply: Reply,
     ) -> Result<Box<Unit>, (AppendError, Reply)> {
-        match self.transaction_operations(&transaction) {
+        match self.transaction_operations(&transaction, tag) {
             Ok((operations, idempotency)) => {
                 Ok(unit(operations.into(), transaction.writer, idempotency, reply))
             }
@@ -430,6 +431,7 @@ impl Preparer {
     fn transaction_operations(
         &self,
         transaction: &Transaction,
+        tag: Option<Tag>,
     ) -> Result<(Vec<Prepared>, Option<Idempotency>), AppendError> {
         let invalid = |rule: String, hint: Option<&str>| AppendError::Invalid {
             rule,
@@ -499,7 +501,7 @@ impl Preparer {
             ));
         }
         let idempotency =
-            idempotency(transaction.idempotency_key.as_deref(), &transaction.writer, || {
+            idempotency(transaction.idempotency_key.as_deref(), tag, &transaction.writer, || {
                 digest.finish()
             })?;
         Ok((operations, idempotency))
@@ -540,7 +542,7 @@ impl Preparer {
                 ..without_key(Content::System { subtype, body })
             }
         };
-        match idempotency(Some(&idempotency_key), &writer, || fingerprint) {
+        match idempotency(Some(&idempotency_key), None, &writer, || fingerprint) {
             Ok(idempotency) => {
                 let unit =
                     unit(entries.iter().map(operation).collect(), writer, idempotency, reply);
@@ -627,11 +629,12 @@ fn unit(
 
 /// The hash under which the ledger remembers a writer's idempotency key.
 pub(crate) fn key_hash(key: &str, writer: &Writer) -> Result<[u8; 16], AppendError> {
-    Ok(idempotency(Some(key), writer, || ZEROS)?.map_or(ZEROS, |found| found.key_hash))
+    Ok(idempotency(Some(key), None, writer, || ZEROS)?.map_or(ZEROS, |found| found.key_hash))
 }
 
 fn idempotency(
     key: Option<&str>,
+    tag: Option<Tag>,
     writer: &Writer,
     fingerprint: impl FnOnce() -> [u8; 16],
 ) -> Result<Option<Idempotency>, AppendError> {
@@ -646,7 +649,7 @@ fn idempotency(
             hint: None,
         });
     }
-    let (key, end) = key.strip_suffix(SHARED_KEY_END).map_or((key, DERIVED), |key| (key, SHARED));
+    let key = key.strip_suffix(SHARED_KEY_END).unwrap_or(key);
     let scoped = |author: &[u8]| {
         let mut scoped = Vec::with_capacity(1 + author.len() + key.len());
         scoped.push(author.len() as u8);
@@ -660,8 +663,8 @@ fn idempotency(
         Writer::Anyone | Writer::Ledger | Writer::Operator(_) => Bytes::new(),
     };
     let mut fingerprint = fingerprint();
-    if DERIVED_KEYS.iter().any(|start| key.starts_with(start)) {
-        fingerprint[12..].copy_from_slice(&end);
+    if let Some(tag) = tag {
+        fingerprint[TAG_OFFSET..].copy_from_slice(&tag);
     }
     Ok(Some(Idempotency {
         key_hash: scoped(&author),

@@ -4,6 +4,7 @@ mod ahead;
 mod converted;
 mod earlier;
 mod erased;
+mod erased_keys;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(super) mod fuzzing;
 mod known;
@@ -94,6 +95,9 @@ pub struct Arguments {
     /// Append all converted records, even if the ledger has them, or later ones for their keys
     #[arg(long, conflicts_with = "data_dir")]
     older: bool,
+    /// Also append lines that may bring an erased value back
+    #[arg(long, conflicts_with = "data_dir")]
+    allow_erased: bool,
     /// Check every line and show what would be appended; if a node answers, also which keys exist
     #[arg(long, conflicts_with = "data_dir")]
     dry_run: bool,
@@ -110,6 +114,13 @@ pub struct Arguments {
     client: ClientArgs,
     #[command(flatten)]
     directory: DirectoryArgs,
+}
+
+impl Arguments {
+    /// Whether plain lines are checked for erased versions: the ledger no longer knows such a line as a repetition.
+    fn holds_back(&self) -> bool {
+        self.idempotency_key.is_some() && !self.allow_erased
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -172,10 +183,13 @@ async fn dry_run(arguments: &Arguments) -> Result<(), Failure> {
     let client = arguments.client.connect();
     if preview.show(client.as_ref()).await
         && let Ok(client) = &client
-        && let Some((checker, copy)) = checker.zip(copy)
         && preview.refused == 0
     {
-        preview.compare(client, &checker, arguments.older, copy).await?;
+        if let Some((checker, copy)) = checker.zip(copy) {
+            preview.compare(client, &checker, arguments, copy).await?;
+        } else if arguments.holds_back() {
+            preview.warn_of_erased(client).await?;
+        }
     }
     if preview.known_entries > 0 {
         say(format_args!(
@@ -211,10 +225,9 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
     })?;
     let mut source = Source::open(arguments)?;
     let terminal = open_terminal(arguments);
-    let name = arguments.idempotency_key.clone();
     if source.checker.is_none() && terminal.is_none() {
         source = source.checked(arguments)?;
-        return online::run(&uploader, source.input, source.reader, name, source.bar, output).await;
+        return online::run(&uploader, source.input, source.reader, arguments, source.bar).await;
     }
     let Source { input, bar, reader, mut checker, .. } = source;
 
@@ -229,10 +242,10 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
     let lines = preview.entries;
     if let Some(checker) = &checker {
         preview.report_refused()?;
-        if name.is_some() {
+        if arguments.idempotency_key.is_some() {
             say("warning: --idempotency-key does not apply to the output of `scribe convert`");
         }
-        copy = preview.compare(&client, checker, arguments.older, copy).await?;
+        copy = preview.compare(&client, checker, arguments, copy).await?;
         let known = if preview.imported_as.is_some() { lines } else { preview.known_entries };
         if known > 0 && uploader.verifying.is_some() {
             return Err(Failure::user(format!(
@@ -261,7 +274,7 @@ async fn append(arguments: &Arguments) -> Result<(), Failure> {
             .report(output);
     }
     let bar = progress(Some(length), ProgressUnit::Bytes);
-    online::run(&uploader, Box::new(BufReader::new(bar.wrap_read(copy))), reader, name, bar, output)
+    online::run(&uploader, Box::new(BufReader::new(bar.wrap_read(copy))), reader, arguments, bar)
         .await
 }
 

@@ -240,13 +240,12 @@ async fn stream_loses_some_events_and_the_hash_of_their_idempotency_key() {
     let ledger = TestLedger::start().await;
     let operations =
         (0..6).map(|number| Operation::put("events", format!("event {number}"))).collect();
-    let events = Transaction {
-        operations,
-        idempotency_key: Some("stream 00ff at 0".into()),
-        writer: Writer::Anyone,
-    };
-    let written = ledger.node.append_transaction(events).await.unwrap().entries;
-    let hash = scribe_proof::sha256(b"\0stream 00ff at 0").as_bytes()[..16].to_vec();
+    let key = format!("stream {} at 0", "00ff".repeat(16));
+    let events =
+        Transaction { operations, idempotency_key: Some(key.clone()), writer: Writer::Anyone };
+    let appended = ledger.node.append_stream_part(|| Ok::<_, ()>(events.clone()), false).await;
+    let written = appended.unwrap().unwrap().entries;
+    let hash = scribe_proof::sha256(format!("\0{key}").as_bytes()).as_bytes()[..16].to_vec();
     let secrets = [hash, b"event 1".to_vec(), b"event 5".to_vec()];
     assert_eq!(files_with(&ledger.options.data_dir, &secrets[..1]).len(), 1);
 

@@ -91,6 +91,7 @@ mod processes;
 mod recovery;
 mod released_data;
 mod restore;
+mod retries;
 mod rotation;
 mod search;
 mod search_erasure;

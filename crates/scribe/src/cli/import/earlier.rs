@@ -27,7 +27,13 @@ impl Keys {
     pub(super) fn look_up(self, client: &Client) -> Result<Latest<'_>, Failure> {
         let mut file = self.0.into_inner().map_err(|error| copy_failed(error.into_error()))?;
         file.rewind().map_err(copy_failed)?;
-        Ok(Latest { client, file: BufReader::new(file), keys: Vec::new(), length: KEYS_GET_MAX })
+        Ok(Latest {
+            client,
+            file: BufReader::new(file),
+            keys: Vec::new(),
+            length: KEYS_GET_MAX,
+            is_forbidden: false,
+        })
     }
 
     /// Fails if a key of a snapshot got another version after the closing entry of the same snapshot.
@@ -65,6 +71,8 @@ pub(super) struct Latest<'a> {
     keys: Vec<Vec<u8>>,
     /// Of a batch.
     length: usize,
+    /// Whether it ended early, for lack of the right to read.
+    pub(super) is_forbidden: bool,
 }
 
 impl Latest<'_> {
@@ -91,6 +99,7 @@ impl Latest<'_> {
                     return batch.map(Some).map_err(|error| Failure::unexpected(error.to_string()));
                 }
                 Err(scribe_client::Error::Server(problem)) if problem.status == 403 => {
+                    self.is_forbidden = true;
                     say(format_args!(
                         "warning: not checked whether the ledger has these records, or newer ones: {}",
                         problem.detail

@@ -9,11 +9,12 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use scribe_client::Client;
 use scribe_client::wire::bulk::{BulkChange, BulkOperation};
 use scribe_client::wire::{BulkLine, EntryView, Kind, Text, Version};
-use scribe_convert::{KeyTable, Summary};
+use scribe_convert::{IMPORT_PREFIX, KeyTable, Summary};
 use sha2::{Digest as _, Sha256};
 
 use super::super::output::{Failure, show_key, show_time};
 use super::earlier::Keys;
+use super::erased_keys::ErasedKeys;
 use super::reading::read_line;
 use super::{copy_failed, copy_line};
 use crate::limits::PAGE_LIMIT_MAX;
@@ -45,6 +46,8 @@ pub(super) struct Known {
     /// By key: its records in the file so far, how many of them are to be appended, its flags, and [`History::erased_ms`].
     keys: KeyTable<4>,
     is_filled: bool,
+    /// Whether the token may not read all keys.
+    pub(super) is_partial: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -100,7 +103,21 @@ impl Known {
                 known.add(&history, is_newer).map_err(copy_failed)?;
             }
         }
-        Ok(known)
+        Ok(Known { is_partial: latest.is_forbidden, ..known })
+    }
+
+    /// Whether the ledger still serves this record to the token. Reads the versions of a key when it is first asked for.
+    async fn has(&mut self, client: &Client, key: &[u8], record: &Name) -> Result<bool, Failure> {
+        if self.keys.get(key).map_err(copy_failed)?.is_none() {
+            let latest = match client.get_many([key]).send().await {
+                Err(scribe_client::Error::Server(problem)) if problem.status == 403 => None,
+                response => response?.entries.into_iter().find_map(|found| found.entry),
+            };
+            let Some(latest) = latest else { return Ok(false) };
+            let history = History::read(client, key.to_vec(), latest, None).await?;
+            self.add(&history, false).map_err(copy_failed)?;
+        }
+        Ok(self.records.get(record).map_err(copy_failed)?.is_some())
     }
 
     fn add(&mut self, history: &History, is_newer: bool) -> io::Result<()> {
@@ -120,6 +137,7 @@ impl Known {
         mut self,
         file: File,
         summary: &mut Summary,
+        allow_erased: bool,
     ) -> Result<(File, u64), Failure> {
         if !self.is_filled {
             return Ok((file, 0));
@@ -140,12 +158,12 @@ impl Known {
                     ))
                     .hint(OLDER_HINT)
                 })?;
-                if fate == Fate::Append && self.may_be_erased(&operation).map_err(copy_failed)? {
-                    return Err(Failure::user(format!(
-                        "an import must not bring an erased value back, found a record of `{}` that may be one",
-                        show_key(&operation.key)
-                    ))
-                    .hint("nothing was written; remove the erased records from the source, or append all records anyway with --older"));
+                if fate == Fate::Append
+                    && !allow_erased
+                    && let Some([.., erased_ms @ 1..=u64::MAX]) =
+                        self.keys.get(&operation.key).map_err(copy_failed)?
+                {
+                    expect_newer(&operation, erased_ms)?;
                 }
             }
             match fate {
@@ -166,19 +184,6 @@ impl Known {
         let mut file = output.into_inner().map_err(|error| copy_failed(error.into_error()))?;
         file.rewind().map_err(copy_failed)?;
         Ok((file, left_out))
-    }
-
-    /// Nothing is left to compare with. So a record is new only if it was made after the erased versions were written.
-    fn may_be_erased(&mut self, operation: &BulkOperation<'_>) -> io::Result<bool> {
-        let (Some([.., erased_ms @ 1..=u64::MAX]), BulkChange::Put { metadata, .. }) =
-            (self.keys.get(&operation.key)?, &operation.change)
-        else {
-            return Ok(false);
-        };
-        let time = metadata.iter().find(|(name, _)| *name == SOURCE_TIME).unwrap_or_default().1;
-        let mut record = Summary::default();
-        record.add(&operation.key, false, time)?;
-        Ok(!record.begins_after(&show_time(erased_ms)))
     }
 
     /// Takes the file's next record. `None` if the file would bury a version that may be newer.
@@ -212,6 +217,46 @@ impl Known {
         self.keys.update(key, |_| [seen + 1, appended, flags, erased_ms])?;
         Ok(Some(fate))
     }
+}
+
+/// Nothing is left to compare with. So a record is new only if it was made after the erased versions were written.
+fn expect_newer(operation: &BulkOperation<'_>, erased_ms: u64) -> Result<(), Failure> {
+    let BulkChange::Put { metadata, .. } = &operation.change else { return Ok(()) };
+    let time = metadata.iter().find(|(name, _)| *name == SOURCE_TIME).unwrap_or_default().1;
+    let mut record = Summary::default();
+    record.add(&operation.key, false, time).map_err(copy_failed)?;
+    if record.begins_after(&show_time(erased_ms)) {
+        return Ok(());
+    }
+    Err(Failure::user(format!(
+        "an import must not bring an erased value back, found a record of `{}` that may be one",
+        show_key(&operation.key)
+    ))
+    .hint("nothing was written; remove the erased records from the source, or append them anyway with --allow-erased"))
+}
+
+/// Checks the lines that [`Known`] does not: those of a snapshot, and those of keys that the token may not read.
+pub(super) async fn expect_none_erased(client: &Client, mut lines: &File) -> Result<(), Failure> {
+    let (mut erased, mut known) = (ErasedKeys::all(client), Known::default());
+    let (mut input, mut line, mut number) = (BufReader::new(lines), Vec::new(), 0);
+    while read_line(&mut input, &mut line, number + 1)? {
+        number += 1;
+        if line.is_empty() {
+            continue;
+        }
+        let operation = BulkLine::read(&line).and_then(BulkLine::operation);
+        let operation =
+            operation.map_err(|error| Failure::unexpected(format!("line {number}: {error}")))?;
+        let key = &*operation.key;
+        if let BulkChange::Put { value, metadata, .. } = &operation.change
+            && !key.starts_with(IMPORT_PREFIX.as_bytes())
+            && let Some(erased_ms) = erased.written_ms(key).await?
+            && !known.has(client, key, &name(key, value, metadata.iter())).await?
+        {
+            expect_newer(&operation, erased_ms)?;
+        }
+    }
+    lines.rewind().map_err(copy_failed)
 }
 
 impl History {

@@ -1,22 +1,25 @@
 //! Import into a running node as one bulk upload.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use futures::StreamExt as _;
 use indicatif::ProgressBar;
 use scribe_client::Client;
+use scribe_client::wire::bytes::from_members;
 use scribe_client::wire::{BulkLine, BulkReply};
 use serde::Serialize;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::super::output::{Failure, Output, say};
+use super::super::output::{Failure, Output, say, show_key};
+use super::erased_keys::ErasedKeys;
 use super::lines::LineReader;
 use super::reading::read_line;
 use super::repeat::{Namer, Overtaken};
 use super::uploader::Uploader;
-use super::{Input, REPORTED_MAX};
+use super::{Arguments, Input, REPORTED_MAX};
 
 const LINES_AHEAD: usize = 4_096;
 
@@ -30,6 +33,9 @@ pub(super) struct Imported {
     /// Erased entries of an export, which were left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) erased: Option<u64>,
+    /// Those of the failed lines that were not sent, because they may have an erased value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) held_back: Option<u64>,
 }
 
 impl Imported {
@@ -58,10 +64,10 @@ pub(super) async fn run(
     client: &Uploader,
     input: Input,
     reader: LineReader,
-    name: Option<String>,
+    arguments: &Arguments,
     bar: ProgressBar,
-    output: Output,
 ) -> Result<(), Failure> {
+    let (name, holds_back) = (arguments.idempotency_key.clone(), arguments.holds_back());
     let (sender, lines) = mpsc::channel(LINES_AHEAD);
     let sent = Sent::default();
     let (is_named, erased) = (name.is_some(), Arc::clone(&reader.erased));
@@ -74,7 +80,7 @@ pub(super) async fn run(
         move || {
             // `read_all` asks the node about the import's name.
             let _entered = runtime.enter();
-            done.send(read_all(&client, input, &reader, name, &sender, &sent)).is_ok()
+            done.send(read_all(&client, input, &reader, name, holds_back, &sender, &sent)).is_ok()
         }
     };
     // Not on the blocking pool: after a failed upload, the program must not wait for a quiet pipe.
@@ -89,8 +95,20 @@ pub(super) async fn run(
         reading.await.map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?;
     append_again(client, overtaken.into_lines(), &mut imported).await?;
     imported.erased = Some(erased.take_skipped()).filter(|erased| *erased > 0);
-    imported.report(output)?;
+    let held_back = read.as_ref().map_or(0, |count| *count);
+    imported.lines += held_back;
+    imported.failed += held_back;
+    imported.held_back = (held_back > 0).then_some(held_back);
+    imported.report(client.output)?;
     read?;
+    if held_back > 0 {
+        return Err(Failure::user(format!(
+            "an import must not bring an erased value back, found {held_back} of {} lines that may have one; {} others were refused",
+            imported.lines,
+            imported.failed - held_back
+        ))
+        .hint("remove the erased lines from the file; if their values are new, repeat the import with --allow-erased"));
+    }
     match imported.failed {
         0 => Ok(()),
         failed => Err(Failure::user(format!("{failed} of {} lines were refused", imported.lines))),
@@ -122,15 +140,20 @@ async fn append_again(
     Ok(())
 }
 
+/// Returns the number of lines that were held back.
 fn read_all(
     client: &Client,
     mut input: Input,
     reader: &LineReader,
     mut name: Option<String>,
+    holds_back: bool,
     sender: &mpsc::Sender<BulkLine<'static>>,
     sent: &Sent,
-) -> Result<(), Failure> {
-    let (mut line, mut number, mut namer) = (Vec::new(), 1, None);
+) -> Result<u64, Failure> {
+    let runtime = tokio::runtime::Handle::current();
+    let mut erased =
+        holds_back.then(|| runtime.block_on(ErasedKeys::recent(client))).transpose()?;
+    let (mut line, mut number, mut namer, mut held_back) = (Vec::new(), 1, None, 0);
     while read_line(&mut input, &mut line, number)? {
         let read = reader.read(&line).map_err(|error| {
             let failure = Failure::user(format!("line {number}: {error}"));
@@ -141,20 +164,39 @@ fn read_all(
         })?;
         if let Some(mut read) = read {
             if let Some(name) = name.take() {
-                let runtime = tokio::runtime::Handle::current();
                 namer = Some(runtime.block_on(Namer::new(client, name, number, &read))?);
             }
             let named =
                 namer.as_mut().map(|namer| namer.name(number, &mut read).map(|()| read.clone()));
             let named = named.transpose().map_err(temporary_failed)?;
-            sent.lock().unwrap_or_else(PoisonError::into_inner).push_back((number, named));
-            if sender.blocking_send(read).is_err() {
-                return Ok(());
+            if let Some(erased) = &mut erased
+                && let Some(key) = key_of_put(&read)
+                && runtime.block_on(erased.written_ms(&key))?.is_some()
+            {
+                held_back += 1;
+                say(format_args!(
+                    "line {number}: held back: it may be an erased value of `{}`",
+                    show_key(&key)
+                ));
+            } else {
+                sent.lock().unwrap_or_else(PoisonError::into_inner).push_back((number, named));
+                if sender.blocking_send(read).is_err() {
+                    break;
+                }
             }
         }
         number += 1;
     }
-    Ok(())
+    Ok(held_back)
+}
+
+/// `None` also for a malformed key, which the node reports.
+fn key_of_put<'a>(line: &'a BulkLine<'_>) -> Option<Cow<'a, [u8]>> {
+    match (&line.key, &line.key_base64) {
+        _ if line.delete => None,
+        (Some(key), _) => Some(Cow::Borrowed(key.0.as_bytes())),
+        (None, key) => from_members("key", None, Some(&key.as_ref()?.0)).ok().map(Cow::Owned),
+    }
 }
 
 async fn upload(

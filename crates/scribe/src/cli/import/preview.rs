@@ -16,11 +16,12 @@ use serde::Serialize;
 use super::super::output::{Failure, say, show_key};
 use super::converted::find_earlier;
 use super::earlier::Keys;
-use super::known::{Known, SOURCE_DELETED, SOURCE_TIME};
+use super::erased_keys::ErasedKeys;
+use super::known::{Known, SOURCE_DELETED, SOURCE_TIME, expect_none_erased};
 use super::lines::{LineReader, parse_export};
 use super::reading::read_line;
 use super::whole::Export;
-use super::{Input, REPORTED_MAX, copy_failed, copy_line};
+use super::{Arguments, Input, REPORTED_MAX, copy_failed, copy_line};
 use crate::http::check_line;
 use crate::limits::PAGE_LIMIT_MAX;
 
@@ -161,17 +162,19 @@ impl Preview {
         }
     }
 
-    /// Compares a conversion with the ledger, and sets `imported_as`. `older` allows older records on top of newer ones.
+    /// Compares a conversion with the ledger, and sets `imported_as`.
     ///
     /// Takes the conversion's lines, and returns them with an empty line for each that the ledger has.
     pub(super) async fn compare(
         &mut self,
         client: &Client,
         checker: &Checker,
-        older: bool,
+        arguments: &Arguments,
         mut lines: File,
     ) -> Result<File, Failure> {
         let earlier = find_earlier(client, checker).await?;
+        let Arguments { older, allow_erased, .. } = *arguments;
+        let mut needs_check = earlier.is_none() && !older && !allow_erased;
         // Records with times are a history: a later version does not make their repetition a change.
         match (self.converted_keys.take(), &earlier, self.summary.times().is_some()) {
             (Some(keys), Some((closing, index)), false) => {
@@ -179,12 +182,31 @@ impl Preview {
             }
             (Some(keys), None, true) if !older => {
                 let known = Known::find(client, keys, &mut self.summary).await?;
-                (lines, self.known_entries) = known.leave_out(lines, &mut self.summary)?;
+                needs_check &= known.is_partial;
+                (lines, self.known_entries) =
+                    known.leave_out(lines, &mut self.summary, allow_erased)?;
             }
             _ => {}
         }
+        if needs_check {
+            expect_none_erased(client, &lines).await?;
+        }
         self.imported_as = earlier.map(|(closing, _)| closing);
         Ok(lines)
+    }
+
+    /// Names the keys whose values an import with `--idempotency-key` would hold back.
+    pub(super) async fn warn_of_erased(&self, client: &Client) -> Result<(), Failure> {
+        let mut erased = ErasedKeys::recent(client).await?;
+        for key in &self.keys {
+            if erased.written_ms(key).await?.is_some() {
+                say(format_args!(
+                    "warning: values of `{}` would be held back: they may be erased ones",
+                    show_key(key)
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Shows the entries and which of their keys exist. Returns whether the node answered.

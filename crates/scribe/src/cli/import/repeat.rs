@@ -12,7 +12,7 @@ use scribe_convert::KeyTable;
 use sha2::{Digest as _, Sha256};
 
 use super::super::output::{Failure, say};
-use crate::codec::Hex;
+use crate::sequencer::derived;
 
 /// An index that no ledger reaches.
 const NO_INDEX: u64 = 1 << 52;
@@ -41,13 +41,14 @@ impl Namer {
         let is_used = async |name: &str, index: u64| {
             match client.delete(&key).if_index(index).idempotency_key(name).send().await {
                 Err(error) if error.code() == Some(ErrorCode::IdempotencyMismatch) => Ok(true),
+                Err(error) if error.code() == Some(ErrorCode::Erased) => Ok(true),
                 // The upload reports what is wrong with the line itself.
                 Err(scribe_client::Error::Server(problem)) if problem.status < 429 => Ok(false),
                 Ok(_) | Err(scribe_client::Error::InvalidArgument(_)) => Ok(false),
                 Err(error) => Err(Failure::from(error)),
             }
         };
-        let mark = format!("import-{}-begun", Hex(&Sha256::digest(&import)[..16]));
+        let mark = derived::import_mark(&Sha256::digest(&import).into());
         let by_number = match is_used(&format!("{import}-{number}"), NO_INDEX).await? {
             true => !is_used(&mark, NO_INDEX).await?,
             false => is_used(&mark, NO_INDEX + 1).await.map(|_| false)?,
@@ -69,7 +70,7 @@ impl Namer {
         let hash = Sha256::digest(serde_json::to_vec(line)?);
         let earlier = self.counts.update(&hash, |count| [count.map_or(1, |[count]| count + 1)])?;
         let [count] = earlier.unwrap_or_default();
-        line.idempotency_key = Some(Text::from(format!("import-{}-{count}", Hex(&hash[..16]))));
+        line.idempotency_key = Some(Text::from(derived::import_line(&hash.into(), count)));
         Ok(())
     }
 }
@@ -93,7 +94,7 @@ impl Overtaken {
             Some([newest]) if newest > index => {
                 // The same in the next repetition, so the line is appended again only once.
                 let name = line.idempotency_key.take().map(|name| name.0).unwrap_or_default();
-                line.idempotency_key = Some(Text::from(format!("{name}-after-{newest}")));
+                line.idempotency_key = Some(Text::from(derived::import_line_after(&name, newest)));
                 self.last_lines.insert(key, line);
             }
             _ => drop(self.last_lines.remove(&key)),

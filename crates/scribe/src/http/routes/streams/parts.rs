@@ -8,7 +8,6 @@
 use bytes::Bytes;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::{MEDIA_JSON, StreamAppended, event_content_type};
-use scribe_proof::hash::Hash;
 use scribe_proof::leaf::Metadata;
 
 use super::events::Events;
@@ -18,7 +17,7 @@ use crate::http::request::caller::Caller;
 use crate::limits;
 use crate::sequencer::error::AppendError;
 use crate::sequencer::{
-    Condition, Operation, SHARED_KEY_END, Transaction, TransactionAppended, WriteKind,
+    Condition, Operation, Transaction, TransactionAppended, WriteKind, derived,
 };
 
 /// More than an entry takes beside key and value, also by the count of a principal's limit.
@@ -46,11 +45,12 @@ pub(super) struct Stream<'a> {
     caller: &'a Caller,
     key: Bytes,
     events: &'a Events,
-    /// The beginning of each idempotency key.
-    name: String,
+    /// What makes two requests the same one.
+    name: [u8; 32],
     /// Whether the name is a hash of all events.
     is_named_by_body: bool,
     piece_length: usize,
+    has_pieces: bool,
     /// The principal's limit, in bytes a day.
     limit: Option<u64>,
 }
@@ -68,22 +68,28 @@ impl<'a> Stream<'a> {
         whole: bool,
     ) -> Result<Stream<'a>, ApiError> {
         let piece_length = app.options.value_length_max.clamp(1, PIECE_LENGTH_MAX);
-        let mut name = format!("stream {}", scribe_client::wire::HexHash::from(Hash(name)));
-        if let Some((place, found)) = events.lengths().enumerate().find(|one| one.1 > piece_length)
-        {
-            if whole {
-                let number = place + 1;
-                let rule = format!(
-                    "an event has at most {piece_length} bytes, found {found} in event {number} of the request; nothing was appended"
-                );
-                return Err(ApiError::new(ErrorCode::ValueTooLarge, rule)
-                    .hint("raise the node's `value_length_max`"));
-            }
-            // A node with another limit makes other pieces. It must append them again, and not refuse them.
-            name += &format!(" {piece_length}");
+        let too_long = events.lengths().enumerate().find(|one| one.1 > piece_length);
+        if whole && let Some((place, found)) = too_long {
+            let number = place + 1;
+            let rule = format!(
+                "an event has at most {piece_length} bytes, found {found} in event {number} of the request; nothing was appended"
+            );
+            return Err(ApiError::new(ErrorCode::ValueTooLarge, rule)
+                .hint("raise the node's `value_length_max`"));
         }
+        let has_pieces = too_long.is_some();
         let limit = caller.principal().and_then(|(_, principal)| principal.write_bytes_per_day);
-        Ok(Stream { app, caller, key, events, name, is_named_by_body, piece_length, limit })
+        Ok(Stream {
+            app,
+            caller,
+            key,
+            events,
+            name,
+            is_named_by_body,
+            piece_length,
+            has_pieces,
+            limit,
+        })
     }
 
     /// # Errors
@@ -178,13 +184,23 @@ impl<'a> Stream<'a> {
             Ok(Operation::Write { key: self.key.clone(), kind, condition: Condition::None })
         };
         let is_all = part.len() == self.events.len() && part.iter().all(|one| one.piece.is_none());
-        let end = if self.is_named_by_body && !is_all { SHARED_KEY_END } else { "" };
-        let transaction = Transaction {
-            operations: part.iter().zip(types).map(operation).collect::<Result<_, ApiError>>()?,
-            idempotency_key: Some(format!("{} at {position}{end}", self.name)),
-            writer: caller.writer(app),
+        let is_shared = self.is_named_by_body && !is_all;
+        // A node with another limit makes other pieces. It must append them again, and not refuse them.
+        let pieces = self.has_pieces.then_some(self.piece_length);
+        let transaction = || {
+            Ok(Transaction {
+                operations: part
+                    .iter()
+                    .zip(types)
+                    .map(operation)
+                    .collect::<Result<_, ApiError>>()?,
+                idempotency_key: Some(derived::stream_part(
+                    &self.name, pieces, position, is_shared,
+                )),
+                writer: caller.writer(app),
+            })
         };
-        Ok(app.node.append_transaction(transaction).await)
+        app.node.append_stream_part(transaction, !self.is_named_by_body).await
     }
 
     fn cost(&self, versions: &[Version]) -> usize {
