@@ -61,7 +61,6 @@ use scribe_proof::policy::Policy;
 use scribe_proof::rotation::{LedgerKeys, Rotation};
 use scribe_proof::tree::{HashReader, ProveError};
 use tokio::sync::{oneshot, watch};
-use tokio::task::JoinHandle;
 
 pub use self::options::NodeOptions;
 use crate::archive::progress::Archive;
@@ -200,7 +199,7 @@ pub(crate) struct Inner {
     scrub: Arc<ScrubStats>,
     scrubber: Mutex<Option<Scrubber>>,
     repaired: Arc<RepairStats>,
-    tasks: Mutex<Vec<JoinHandle<()>>>,
+    tasks: duties::tasks::Tasks,
     /// Makes this node a member of a cluster; `None` on a node that runs alone.
     files: Option<ClusterFiles>,
     tls: Option<Arc<TlsIdentity>>,
@@ -225,13 +224,16 @@ impl Node {
         inner.upgrade().map(|inner| Node { inner })
     }
 
-    /// Resolves with the reason when the node must stop: a failed sync, a diverged tree, a contradicting signature.
+    /// Resolves with the reason when the node must stop: a failed sync, a diverged tree, a contradicting signature, a
+    /// background task that has panicked.
     pub fn fatal(&self) -> impl Future<Output = String> + Send + 'static {
         let consensus = self.inner.consensus.clone();
         let publisher = self.inner.publisher.clone();
         let sequencer = self.inner.sequencer.clone();
+        let panicked = self.inner.tasks.panicked();
         async move {
             tokio::select! {
+                Some(reason) = panicked => reason,
                 reason = consensus.fatal() => reason,
                 () = sequencer.ended() => "the sequencer has ended".to_owned(),
                 reason = publisher.failed() => reason,
@@ -536,6 +538,9 @@ impl Node {
     pub fn ready(&self) -> Result<(), String> {
         if self.inner.leaving.load(Ordering::Relaxed) {
             return Err("the node is stopping".to_owned());
+        }
+        if let Some(reason) = self.inner.tasks.panic() {
+            return Err(reason);
         }
         if self.follows_archive() {
             self.connected()?;

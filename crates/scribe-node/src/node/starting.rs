@@ -4,18 +4,18 @@
 //! first leader may need a majority ([`super::duties::upkeep`]).
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use scribe_proof::index::TreeSize;
-use tokio::task::JoinHandle;
 
 use super::beginning::{
     check_keys, check_not_older, identity, open_keys, refuse_unfinished_import,
 };
 use super::duties::background::{self, follow_seals, start_scrubber, watch_disk};
+use super::duties::tasks::Tasks;
 use super::duties::{self, clock, repair, rotation, upkeep};
 use super::opening::{OpenStore, open_store};
 use super::options::{NodeOptions, StartError};
@@ -186,15 +186,23 @@ impl Node {
             ArchiveRule::new(archive.clone(), options.importing),
             Sorting::new(store.clone(), background, options.disk_reserve_bytes),
         );
-        let disk_task = watch_disk(store.clone(), Arc::clone(&disk_room));
-        let purge_task = follow_seals(store.clone(), consensus.clone());
-        let mut tasks = vec![sequencer_task, publisher_task, disk_task, purge_task];
-        tasks.extend(archive.clone().map(|archive| {
-            tokio::spawn(duties::archive::run(archive, store.clone(), consensus.clone(), owner))
-        }));
+        let tasks = Tasks::default();
+        tasks.adopt("sequencer", sequencer_task);
+        tasks.adopt("publisher", publisher_task);
+        tasks.adopt("free space", watch_disk(store.clone(), Arc::clone(&disk_room)));
+        tasks.adopt("purge", follow_seals(store.clone(), consensus.clone()));
+        if let Some(archive) = archive.clone() {
+            tasks.spawn(
+                "archive",
+                duties::archive::run(archive, store.clone(), consensus.clone(), owner),
+            );
+        }
         if let (Some(archive), Some(remote)) = (archive.clone().or(followed), remote.clone()) {
             let reserve = options.disk_reserve_bytes;
-            tasks.push(duties::evict::start(archive, remote, store.clone(), &consensus, reserve));
+            tasks.adopt(
+                "evict",
+                duties::evict::start(archive, remote, store.clone(), &consensus, reserve),
+            );
         }
         let scrub = Arc::new(ScrubStats::default());
         let scrubber = start_scrubber(&store, options.scrub_bytes_per_second, Arc::clone(&scrub));
@@ -235,7 +243,7 @@ impl Node {
                 scrub,
                 scrubber: Mutex::new(scrubber),
                 repaired: Arc::default(),
-                tasks: Mutex::new(tasks),
+                tasks,
                 files,
                 tls,
                 raft_server: Mutex::new(None),
@@ -250,7 +258,7 @@ impl Node {
             }),
         };
         if let Err(error) = node.repeat_erasures().await {
-            node.inner.tasks.lock().iter().for_each(JoinHandle::abort);
+            node.inner.tasks.stop().await;
             return Err(error);
         }
         if let Some(port) = port {
@@ -260,37 +268,37 @@ impl Node {
                 .map_err(|error| listen_error(&node.inner.options.raft_addr, &error))?;
             *node.inner.raft_server.lock() = Some(server);
             node.believe_told_addresses().await?;
-            node.spawn(upkeep::bootstrap(Arc::downgrade(&node.inner)));
-            node.spawn(upkeep::tell_addresses(Arc::downgrade(&node.inner)));
-            node.spawn(waiting::report(Arc::downgrade(&node.inner)));
-            node.spawn(rotation::fetch_missing_keys(Arc::downgrade(&node.inner)));
-            node.spawn(upkeep::close_removed_peers(Arc::downgrade(&node.inner)));
+            node.spawn("bootstrap", upkeep::bootstrap);
+            node.spawn("tell addresses", upkeep::tell_addresses);
+            node.spawn("waiting report", waiting::report);
+            node.spawn("fetch missing keys", rotation::fetch_missing_keys);
+            node.spawn("close removed peers", upkeep::close_removed_peers);
         } else if follow.is_none() {
             clock::update(&node).await;
             upkeep::lead(&node).await?;
             node.keep_archive_facts().await;
         }
         match follow {
-            Some(follow) => node.spawn(duties::follow::run(Arc::downgrade(&node.inner), follow)),
-            None => node.spawn(upkeep::run(Arc::downgrade(&node.inner))),
+            Some(follow) => node.spawn("follow", |inner| duties::follow::run(inner, follow)),
+            None => node.spawn("upkeep", upkeep::run),
         }
         if let Some(archive) = archive.filter(|archive| archive.options.tiles) {
-            node.spawn(duties::mirror::run(Arc::downgrade(&node.inner), archive));
+            node.spawn("mirror", |inner| duties::mirror::run(inner, archive));
         }
-        node.spawn(admission::catch_up(Arc::downgrade(&node.inner)));
-        node.spawn(archive_facts::run(Arc::downgrade(&node.inner)));
-        node.spawn(super::archive_keys::run(Arc::downgrade(&node.inner)));
-        node.spawn(clock::run(Arc::downgrade(&node.inner)));
-        node.spawn(background::watch_writes(Arc::downgrade(&node.inner)));
-        node.spawn(duties::sort::run(Arc::downgrade(&node.inner)));
-        node.spawn(repair::run(Arc::downgrade(&node.inner)));
-        node.spawn(repair::keep_index(Arc::downgrade(&node.inner)));
-        node.spawn(repair::resync(Arc::downgrade(&node.inner)));
+        node.spawn("catch up", admission::catch_up);
+        node.spawn("archive facts", archive_facts::run);
+        node.spawn("archive keys", super::archive_keys::run);
+        node.spawn("clock", clock::run);
+        node.spawn("watch writes", background::watch_writes);
+        node.spawn("sort", duties::sort::run);
+        node.spawn("repair", repair::run);
+        node.spawn("keep index", repair::keep_index);
+        node.spawn("resync", repair::resync);
         if !node.inner.options.importing {
-            node.spawn(duties::erase::pass(Arc::downgrade(&node.inner)));
-            node.spawn(duties::erase::archive(Arc::downgrade(&node.inner)));
-            node.spawn(duties::erase::lead(Arc::downgrade(&node.inner)));
-            node.spawn(duties::retain::run(Arc::downgrade(&node.inner)));
+            node.spawn("erase pass", duties::erase::pass);
+            node.spawn("erase archive", duties::erase::archive);
+            node.spawn("erase lead", duties::erase::lead);
+            node.spawn("retain", duties::retain::run);
         }
         Ok(node)
     }
@@ -314,9 +322,11 @@ impl Node {
         Ok(())
     }
 
-    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let handle: JoinHandle<()> = tokio::spawn(task);
-        self.inner.tasks.lock().push(handle);
+    pub(super) fn spawn<F>(&self, name: &'static str, duty: impl FnOnce(Weak<Inner>) -> F)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.inner.tasks.spawn(name, duty(Arc::downgrade(&self.inner)));
     }
 
     /// Prepares a stop: this node hands leadership over, but still serves until [`Node::shutdown`].
@@ -330,7 +340,6 @@ impl Node {
     pub async fn shutdown(&self) {
         self.leave().await;
         self.archive_the_rest().await;
-        let tasks = std::mem::take(&mut *self.inner.tasks.lock());
         drop(self.inner.scrubber.lock().take());
         let server = self.inner.raft_server.lock().take();
         if let Err(error) = self.inner.consensus.shutdown().await {
@@ -339,13 +348,7 @@ impl Node {
         if let Some(server) = server {
             server.shutdown().await;
         }
-        for task in &tasks {
-            task.abort();
-        }
-        for task in tasks {
-            // A task that is writing the last signed head finishes first.
-            let _ = task.await;
-        }
+        self.inner.tasks.stop().await;
         drop(self.inner.key_lock.lock().take());
         let store = self.inner.store.clone();
         let _ = crate::world::blocking::run(move || store.shutdown()).await;

@@ -11,4 +11,5 @@ pub(crate) mod repair;
 pub(crate) mod retain;
 pub(crate) mod rotation;
 pub(crate) mod sort;
+pub(crate) mod tasks;
 pub(crate) mod upkeep;
