@@ -1,4 +1,4 @@
-"""The clients of a release know nothing of erasure. They must read, list a history and watch across one all the same."""
+"""The clients of 0.1.0 know nothing of erasure. They must read, list a history and watch across one all the same."""
 
 from collections.abc import Iterator
 from pathlib import Path

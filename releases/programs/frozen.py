@@ -43,8 +43,20 @@ def run(language: str, program: Path, clients: Path, directory: Path, variables:
     return output("go", "run", "-trimpath", ".", cwd=directory, **variables)
 
 
+def knows_erasure(release: Path) -> bool:
+    return "POST /v1/erasures" in (release / "http.txt").read_text().splitlines()
+
+
+def open_ledger(binary: Binary, work: Path) -> dict[str, str]:
+    """A ledger with a field index. It is open, so the program counts as its operator, and may set holds."""
+    node = Node(work / "open").start(binary)
+    node.ask(binary, "index", "add", "audit/", "user", "--time", "at")
+    node.publish()
+    return {"INDEXED_URL": node.url, "INDEXED_VKEY": node.ask(binary, "checkpoint", "--print", "vkey").strip()}
+
+
 def failures(release: Path, whose: str, clients: Path, binary: Binary) -> Iterator[str]:
-    """Each program gets a new closed ledger with an archive."""
+    """Each program gets a new closed ledger with an archive. One that can erase also gets an open ledger."""
     for language, program in PROGRAMS.items():
         what = f"the {language} program of {release.name}, with {whose} client"
         try:
@@ -59,6 +71,8 @@ def failures(release: Path, whose: str, clients: Path, binary: Binary) -> Iterat
                     "LEDGER_POLICY": node.ask(binary, "policy", "show"),
                     "LEDGER_TOKEN": node.ask(binary, "access", "add", "program", "--read-all", "--write-all").strip(),
                 }
+                if knows_erasure(release):
+                    variables |= open_ledger(binary, work)
                 run(language, release / program, clients, work / "program", variables)
         except Failed as error:
             yield f"{what}: {error}"

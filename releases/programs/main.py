@@ -72,7 +72,8 @@ def check(binary: Binary, work: Path) -> Iterator[str]:
             yield from frozen.uncalled(release)
             for whose, clients in (("today's", ROOT / "clients"), ("its own", own)):
                 yield from frozen.failures(release, whose, clients, binary)
-            yield from crossing.failures(release, own, binary)
+            if not frozen.knows_erasure(release):
+                yield from crossing.failures(release, own, binary)
 
 
 def freeze(binary: Binary, commit: str, work: Path) -> Iterator[str]:

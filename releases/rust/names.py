@@ -1,6 +1,7 @@
 """Finds the public names in rustdoc's JSON, and makes one line of Rust for each."""
 
 import json
+import re
 from collections import deque
 from collections.abc import Iterator
 from pathlib import Path
@@ -136,6 +137,10 @@ class Checks:
         except Unnameable:
             return check([], "", f"let _ = {path};")
         output = self.typed(function["sig"]["output"]) if function["sig"]["output"] else "()"
+        # The compiler cannot infer a constant that the signature does not use.
+        own = [parameter for parameter in function["generics"]["params"] if "const" in parameter["kind"]]
+        if any(not re.search(rf"\b{parameter['name']}\b", " ".join([*inputs, output])) for parameter in own):
+            path += f"::<{', '.join(parameter['name'] for parameter in own)}>"
         awaited = ".await" if function["header"]["is_async"] else ""
         arguments = ", ".join(f"a{at}" for at in range(len(inputs)))
         body = f"let _: {'_' if 'impl ' in output else output} = {path}({arguments}){awaited};"

@@ -5,14 +5,15 @@ from typing import Any
 
 Json = dict[str, Any]
 
-OWN_CRATES = ("scribe", "scribe_proof", "scribe_client", "scribe_convert")
+OWN_CRATES = ("scribe", "scribe_proof", "scribe_client", "scribe_convert", "scribe_store", "scribe_node", "scribe_audit")
 # rustdoc names the module that defines a type of another crate. That module is often private.
 PUBLIC_PLACES = [
     (r"^(core|alloc)::", "std::"),
     (r"^std::(\w+)::.*::(\w+)$", r"std::\1::\2"),
     (r"^std::sync::(Atomic\w+)$", r"std::sync::atomic::\1"),
     (r"^(bytes|http|toml|clap_builder|serde_core|object_store|reqwest|openraft|jiff|indicatif|axum)::.*::(\w+)$", r"\1::\2"),
-    (r"^(base64|prost|rustls|serde_json)::.*::(\w+)$", r"\1::\2"),
+    (r"^(base64|parking_lot|prost|rustls|serde_json)::.*::(\w+)$", r"\1::\2"),
+    (r"^rcgen::certificate::", "rcgen::"),
     (r"^axum_core::", "axum::"),
     (r"^openraft::(\w+Of)$", r"openraft::type_config::alias::\1"),
     (r"^serde_core::", "serde::"),
@@ -23,7 +24,8 @@ PUBLIC_PLACES = [
     (r"^futures::BoxStream", "futures::stream::BoxStream"),
     (r"^tokio::sync::mpsc::.*::(\w+)$", r"tokio::sync::mpsc::\1"),
     (r"^tokio::(net|time)::.*::(\w+)$", r"tokio::\1::\2"),
-    (r"^tokio::runtime::task::join::", "tokio::task::"),
+    (r"^tokio::runtime::task::(join|error)::", "tokio::task::"),
+    (r"^tokio::runtime::handle::", "tokio::runtime::"),
     (r"^tokio::sync::(notify|mutex|semaphore)::", "tokio::sync::"),
     (r"^tokio_util::sync::.*::", "tokio_util::sync::"),
 ]

@@ -1,4 +1,4 @@
-//! Programs written against a release still compile. Each file below uses every public name of one release; a name or
+//! Programs written against a release still compile. Together the files below use every public name of each release; a name or
 //! a signature that is gone is an error of the compiler. `releases/README.md` says how the files are made.
 
 #![expect(unused, clippy::all, reason = "generated code that is compiled and never run")]
@@ -9,4 +9,8 @@ mod e80232d {
 
 mod e116450 {
     include!("../../../releases/rust/e116450.rs");
+}
+
+mod r5683db7 {
+    include!("../../../releases/rust/5683db7.rs");
 }

@@ -1,5 +1,7 @@
 //! What each release stored opens, whole. `releases/data/` has one packed folder for each, written by its binary.
 
+mod from_level_4;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -7,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use scribe::archive::Bucket;
+use scribe::archive::keyring::Keyring;
 use scribe::archive::progress::ArchiveOptions;
 use scribe::node::options::{FollowOptions, NodeOptions};
 use scribe::node::restore::follow;
@@ -18,6 +21,9 @@ use scribe_proof::hash::sha256;
 use scribe_proof::{Leaf, LeafIndex, LeafKind, Policy, SignedCheckpoint, TreeSize};
 use tempfile::TempDir;
 
+use self::from_level_4::{
+    encrypted_archive, erasures_and_rules, field_indexes, followed_tables, unfinished_erasure,
+};
 use crate::processes::{command, ok};
 use crate::support::{Connection, TestServer, request};
 use crate::test_cluster::{eventually, free_address};
@@ -26,20 +32,24 @@ use crate::tidy::root;
 
 /// Declares the tests of each release. The list only grows.
 macro_rules! releases {
-    ($($commit:ident: [$($test:ident),*],)*) => {
-        const RELEASES: &[&str] = &[$(stringify!($commit)),*];
-        $(mod $commit {
+    ($($name:ident = $commit:literal: [$($test:ident),*],)*) => {
+        const RELEASES: &[&str] = &[$($commit),*];
+        $(mod $name {
             $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn $test() {
-                super::$test(stringify!($commit)).await;
+                super::$test($commit).await;
             })*
         })*
     };
 }
 
 releases! {
-    e80232d: [directory_and_proofs, export_and_tiles, witness_state, cluster],
-    e116450: [directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted],
+    e80232d = "e80232d": [directory_and_proofs, export_and_tiles, witness_state, cluster],
+    e116450 = "e116450": [directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted],
+    r5683db7 = "5683db7": [
+        directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted,
+        field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables
+    ],
 }
 
 fn data() -> PathBuf {
@@ -74,6 +84,11 @@ fn text(home: &Path, name: &str) -> String {
     fs::read_to_string(home.join(name)).unwrap()
 }
 
+/// The beginning of the manifest, which names the format level.
+fn magic(home: &Path) -> String {
+    String::from_utf8_lossy(&fs::read(home.join("data/MANIFEST")).unwrap()[..8]).into_owned()
+}
+
 fn options(home: &Path) -> NodeOptions {
     NodeOptions {
         data_dir: home.join("data"),
@@ -87,7 +102,11 @@ fn options(home: &Path) -> NodeOptions {
 }
 
 fn bucket(home: &Path) -> Bucket {
-    Bucket::open(&format!("file://{}/archive", home.display()), None, &World::real()).unwrap()
+    let keys = fs::read_to_string(home.join("archive.keys")).ok();
+    let keys = keys.map(|text| Keyring::parse(&text, &World::real()).unwrap());
+    Bucket::open(&format!("file://{}/archive", home.display()), None, &World::real())
+        .unwrap()
+        .with_keys(keys)
 }
 
 fn with_archive(home: &Path) -> NodeOptions {
@@ -115,16 +134,19 @@ async fn compare_entries(node: &Node, home: &Path) {
             assert_eq!(entry.leaf, from_base64("leaf", leaf).unwrap(), "entry {index}");
             assert_eq!(sha256(&entry.value()).to_hex(), value_hash, "entry {index}");
             let leaf = Leaf::parse(&entry.leaf).unwrap();
-            if leaf.kind != LeafKind::System {
+            if leaf.kind == LeafKind::System {
+                continue;
+            }
+            histories.entry(leaf.key.to_vec()).or_default().insert(0, index);
+            if entry.erased_by.is_none() {
                 let private = entry.private.as_ref().unwrap();
                 let opened =
                     scribe_proof::commitment(&private.salt, &private.metadata, &private.value);
                 assert_eq!(opened, leaf.commitment, "salt and metadata of entry {index}");
-                histories.entry(leaf.key.to_vec()).or_default().insert(0, index);
             }
         }
         for (key, indexes) in histories {
-            let history = node.history(&key, size, 100).unwrap();
+            let history = node.history(&key, size, indexes.len() + 1).unwrap();
             assert_eq!(history.iter().map(|version| version.index).collect::<Vec<_>>(), indexes);
         }
     };
@@ -135,6 +157,7 @@ async fn directory_and_proofs(commit: &str) {
     let top = unpack(commit, &["single"]);
     let home = &top.path().join("single");
     let run = |arguments: &[&str]| ok(&mut command(home, arguments));
+    let before = magic(home);
     fs::write(home.join("value"), "two").unwrap();
     run(&["verify", "first.receipt", "--policy", "first.policy", "--value", "value"]);
     run(&["verify", "last.receipt", "--policy", "policy", "--value", "value"]);
@@ -168,10 +191,9 @@ async fn directory_and_proofs(commit: &str) {
     assert!(client.checkpoint_verified().await.unwrap().size > pinned);
     drop(server);
     node.shutdown().await;
-    assert!(
-        fs::read(home.join("data/MANIFEST")).unwrap().starts_with(b"SCRMANI1"),
-        "an upgrade raises no level"
-    );
+    // From 0.1.1 on, a new ledger records its archive.
+    let released = if ["e80232d", "e116450"].contains(&commit) { "SCRMANI1" } else { "SCRMANI3" };
+    assert_eq!([before, magic(home)], [released; 2], "an upgrade raises no level");
 }
 
 async fn export_and_tiles(commit: &str) {
@@ -281,7 +303,11 @@ async fn answers_tokens_and_archive(commit: &str) {
     }
     assert_eq!(server.get("/v1/keys/open%2Fa").await.status, 401);
     let appended = node.append(by_operator()).await.unwrap();
-    node.wait_archived(appended.tree_size).await.unwrap();
+    // A ledger that records its archive first has to accept the new place.
+    eventually("the write is archived", async || {
+        node.wait_archived(appended.tree_size).await.is_ok()
+    })
+    .await;
     drop(server);
     node.shutdown().await;
 
