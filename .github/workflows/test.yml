@@ -17,6 +17,16 @@ jobs:
   checks:
     runs-on: ubuntu-latest
     timeout-minutes: 60
+    name: ${{ matrix.name }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { name: lints, steps: fmt lint clippy doc wasm deny }
+          - { name: tests, steps: walk commands packaging }
+          - { name: clients, steps: programs clients }
+          - { name: interop, steps: interop }
+          - { name: simulator, steps: sim }
     steps:
       - uses: actions/checkout@v4
         with:
@@ -30,28 +40,17 @@ jobs:
             target
             sim/target
             ~/.cache/scribe-interop
-          key: checks-${{ runner.os }}-${{ hashFiles('Cargo.lock', '**/requirements.txt', 'clients/python/pyproject.toml') }}
+          key: ${{ matrix.name }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', '**/requirements.txt', 'clients/python/pyproject.toml') }}
       - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy && rustup default stable
-      # The same file a developer runs; steps only split so that a failure says its name at a glance.
-      - run: .ci/run fmt
-      - run: .ci/run lint
-      - run: .ci/run clippy
-      - run: .ci/run doc
-      - run: .ci/run wasm
-      - run: .ci/run deny
-      - run: .ci/run walk
-      - run: .ci/run commands
-      - run: .ci/run programs
-      - run: .ci/run interop
-      - run: .ci/run clients
-      - run: .ci/run packaging
-      - run: .ci/run sim
+      - run: .ci/run ${{ matrix.steps }}
       # These make network namespaces and mount small disks. They come last, because they leave files of root.
-      - run: sudo -E env "PATH=$PATH" .ci/run test
-      - run: sudo -E env "PATH=$PATH" packaging/check alerts target/debug/scribe
-      - run: sudo -E env "PATH=$PATH" packaging/check pods target/debug/scribe
-      - name: Let the cache read those files
-        run: sudo chown -R "$USER" . ~/.cargo ~/.cache
+      - name: Tests that need root
+        if: matrix.name == 'tests'
+        run: |
+          sudo -E env "PATH=$PATH" .ci/run test
+          sudo -E env "PATH=$PATH" packaging/check alerts target/debug/scribe
+          sudo -E env "PATH=$PATH" packaging/check pods target/debug/scribe
+          sudo chown -R "$USER" . ~/.cargo ~/.cache
 
   releases:
     runs-on: ubuntu-latest

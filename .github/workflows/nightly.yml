@@ -1,0 +1,40 @@
+name: nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+# The long lanes of docs/testing.md. Each run takes seeds that no earlier run had.
+jobs:
+  lane:
+    runs-on: ubuntu-latest
+    timeout-minutes: 240
+    name: ${{ matrix.name }}
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: simulator
+            run: just sim --seeds 500 --seconds 20 --from $((GITHUB_RUN_NUMBER * 1000))
+          - name: lives
+            run: just life --lives 100 --seed $((GITHUB_RUN_NUMBER * 1000))
+          - name: planted bugs
+            run: just planted
+          - name: fuzzing
+            run: just fuzz all 60
+          - name: torture
+            run: sudo -E env "PATH=$PATH" just torture
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install stable --profile minimal && rustup default stable
+      - run: sudo apt-get update && sudo apt-get install -y just nftables e2fsprogs strace faketime eatmydata
+      - run: ${{ matrix.run }}
+      - uses: actions/upload-artifact@v4
+        if: failure() && matrix.name == 'fuzzing'
+        with:
+          name: fuzz-artifacts
+          path: fuzz/artifacts
