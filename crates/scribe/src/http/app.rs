@@ -20,6 +20,7 @@ use super::server::counters::HttpMetrics;
 use crate::limits;
 use crate::node::Node;
 use crate::node::error::ReadError;
+use crate::world::blocking;
 
 #[derive(Debug, Clone)]
 pub(crate) struct App(pub(crate) Arc<AppInner>);
@@ -59,7 +60,7 @@ impl App {
     ) -> Result<T, ApiError> {
         // The semaphore is never closed.
         let _reading = self.tile_readers.acquire().await;
-        tokio::task::spawn_blocking(read).await.map_err(ApiError::task_failed)
+        blocking::run(read).await.map_err(ApiError::task_failed)
     }
 
     /// Reads several values. Few requests do this at once, because each value may have megabytes.
@@ -68,7 +69,7 @@ impl App {
         read: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
     ) -> Result<T, ApiError> {
         let _reading = self.page_readers.acquire().await;
-        tokio::task::spawn_blocking(read).await.map_err(ApiError::task_failed)?
+        blocking::run(read).await.map_err(ApiError::task_failed)?
     }
 }
 

@@ -119,33 +119,24 @@ pub async fn serve(
     if options.http_addr.is_empty() {
         options.http_addr = listener.local_addr.to_string();
     }
-    let app = App(Arc::new(AppInner {
-        node,
-        options,
-        budget: Budget::of_requests(),
-        writes: Budget::new(limits::HTTP_WRITES_BYTES_MAX, "writes"),
-        answers: Budget::new(limits::HTTP_ANSWERS_BYTES_MAX, "answers"),
-        bulk_streams: Places::new(limits::BULK_STREAMS_MAX),
-        bulk_results: Arc::default(),
-        bulk_room: Arc::new(Semaphore::new(limits::BULK_ROOM_FRAMES)),
-        watchers: Places::new(limits::WATCHERS_MAX),
-        tile_readers: Semaphore::new(limits::TILE_READERS_MAX),
-        page_readers: Semaphore::new(limits::PAGE_READERS_MAX),
-        requests: Rates::new(),
-        wrong_tokens: Rates::new(),
-        failures: Rates::new(),
-        stopping: CancellationToken::new(),
-        metrics: HttpMetrics::default(),
-    }));
-    let operators = app.options.key_dir.as_deref().and_then(|key_dir| {
+    let server = Server::new(node, options);
+    let operators = server.app.options.key_dir.as_deref().and_then(|key_dir| {
         Operators::listen(key_dir)
             .inspect_err(|error| {
                 tracing::warn!(%error, "operators cannot reach this node: its key directory takes no socket");
             })
             .ok()
     });
-    let server = Server { router: table::router().with_state(app.clone()), app };
     server::connection::serve(listener.inner, operators, server, shutdown).await
+}
+
+/// Serves connections in memory until the channel closes. `true` marks an operator's connection.
+#[cfg(feature = "simulation")]
+pub async fn serve_in_memory(
+    accepted: tokio::sync::mpsc::UnboundedReceiver<(tokio::io::DuplexStream, bool)>,
+    node: Node,
+) {
+    server::connection::serve_in_memory(accepted, Server::new(node, HttpOptions::default())).await;
 }
 
 /// Answers the requests of a connection. The router holds the app, so the app cannot hold the router.
@@ -217,6 +208,28 @@ impl Site for Server {
 }
 
 impl Server {
+    fn new(node: Node, options: HttpOptions) -> Server {
+        let app = App(Arc::new(AppInner {
+            node,
+            options,
+            budget: Budget::of_requests(),
+            writes: Budget::new(limits::HTTP_WRITES_BYTES_MAX, "writes"),
+            answers: Budget::new(limits::HTTP_ANSWERS_BYTES_MAX, "answers"),
+            bulk_streams: Places::new(limits::BULK_STREAMS_MAX),
+            bulk_results: Arc::default(),
+            bulk_room: Arc::new(Semaphore::new(limits::BULK_ROOM_FRAMES)),
+            watchers: Places::new(limits::WATCHERS_MAX),
+            tile_readers: Semaphore::new(limits::TILE_READERS_MAX),
+            page_readers: Semaphore::new(limits::PAGE_READERS_MAX),
+            requests: Rates::new(),
+            wrong_tokens: Rates::new(),
+            failures: Rates::new(),
+            stopping: CancellationToken::new(),
+            metrics: HttpMetrics::default(),
+        }));
+        Server { router: table::router().with_state(app.clone()), app }
+    }
+
     async fn caller(
         &self,
         request: &Request<Incoming>,

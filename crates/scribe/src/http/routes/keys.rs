@@ -28,6 +28,7 @@ use crate::http::request::range::{self, ByteRange};
 use crate::limits;
 use crate::node::{Entry, ReadError};
 use crate::sequencer::{Appended, Write, WriteKind};
+use crate::world::blocking;
 
 /// A value up to this length is copied out of the buffer that it was read into, which has 8 KiB.
 const COPIED_LENGTH_MAX: usize = 2_048;
@@ -449,7 +450,7 @@ async fn history(
     let below = cursor.map_or(size, |cursor| cursor.below.min(size));
     let (mut versions, more) = caught_up!(app, {
         let (node, key) = (app.node.clone(), key.clone());
-        tokio::task::spawn_blocking(move || versions_below(&node, &key, below, limit))
+        blocking::run(move || versions_below(&node, &key, below, limit))
             .await
             .map_err(ApiError::task_failed)?
     })?;

@@ -10,6 +10,7 @@ use super::convert::{hex, hexes};
 use crate::http::app::App;
 use crate::http::reply::error::{ApiError, Reply, json_reply};
 use crate::http::request::query::{Parameters, Query};
+use crate::world::blocking;
 
 /// `GET /v1/proofs/inclusion?index=&tree_size=`
 pub(crate) async fn inclusion(State(app): State<App>, request: Request) -> Reply {
@@ -22,7 +23,7 @@ pub(crate) async fn inclusion(State(app): State<App>, request: Request) -> Reply
         )));
     }
     let node = app.node.clone();
-    let proof = tokio::task::spawn_blocking(move || -> Result<InclusionProof, ApiError> {
+    let proof = blocking::run(move || -> Result<InclusionProof, ApiError> {
         let (leaf_hash, hashes) = node.inclusion(index, size)?;
         Ok(InclusionProof {
             index: index.get(),
@@ -48,7 +49,7 @@ pub(crate) async fn consistency(State(app): State<App>, request: Request) -> Rep
         )));
     }
     let node = app.node.clone();
-    let proof = tokio::task::spawn_blocking(move || -> Result<ConsistencyProof, ApiError> {
+    let proof = blocking::run(move || -> Result<ConsistencyProof, ApiError> {
         // A tree always extends the empty tree and itself: the proof is empty (RFC 9162, 2.1.4).
         let hashes =
             if old.is_empty() || old == new { Vec::new() } else { node.consistency(old, new)? };

@@ -19,6 +19,7 @@ use crate::http::request::key_path;
 use crate::http::request::query::{self, Query};
 use crate::limits;
 use crate::node::{Node, Published};
+use crate::world::blocking;
 
 /// Memory reserved for each receipt; most are shorter.
 const RECEIPT_LENGTH: usize = 2_048;
@@ -85,7 +86,7 @@ pub(crate) async fn receipts(
     // The check of an author reads the entry with its value.
     let found = match reads_entries {
         true => app.read_page(find_all).await?,
-        false => tokio::task::spawn_blocking(find_all).await.map_err(ApiError::task_failed)??,
+        false => blocking::run(find_all).await.map_err(ApiError::task_failed)??,
     };
     let newest = found.iter().filter_map(|(_, index)| index.as_ref().ok()).max();
     let published = match newest.copied() {

@@ -31,6 +31,7 @@ use crate::http::request::query::{self, Query};
 use crate::limits;
 use crate::node::Node;
 use crate::sequencer::Transaction;
+use crate::world::blocking;
 
 /// Keys scanned for one page: deleted and newer keys are skipped, and a page must end even among very many of them.
 const SCAN_KEYS_MAX: usize = 20_000;
@@ -237,7 +238,7 @@ pub(crate) async fn list(
         // Details take a read of each entry with its value.
         match details {
             true => app.read_page(scan).await,
-            false => tokio::task::spawn_blocking(scan).await.map_err(ApiError::task_failed)?,
+            false => blocking::run(scan).await.map_err(ApiError::task_failed)?,
         }
     })?;
     if sight == Sight::Leaves {

@@ -166,6 +166,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Write for WatchedStream<S> {
     }
 }
 
+#[derive(Default)]
 struct Connections {
     clock: Arc<CoarseClock>,
     stopping: AtomicBool,
@@ -239,12 +240,7 @@ pub(crate) async fn serve(
     shutdown: impl Future<Output = ()>,
 ) -> io::Result<()> {
     let started = Instant::now();
-    let connections = Arc::new(Connections {
-        clock: Arc::default(),
-        stopping: AtomicBool::new(false),
-        open: Mutex::default(),
-        by_address: Mutex::default(),
-    });
+    let connections = Arc::new(Connections::default());
     let clients_max = Descriptors::of_process().clients;
     let permits = Arc::new(Semaphore::new(clients_max));
     // Each connection holds a sender: the channel closes with the last connection.
@@ -326,6 +322,29 @@ pub(crate) async fn serve(
                     tracing::warn!("requests still running at the end of the drain time were cut off");
                     return Ok(());
                 }
+            }
+        }
+    }
+}
+
+/// As [`serve`], without sockets.
+#[cfg(feature = "simulation")]
+pub(crate) async fn serve_in_memory(
+    mut accepted: mpsc::UnboundedReceiver<(tokio::io::DuplexStream, bool)>,
+    server: impl Site,
+) {
+    let (started, connections) = (Instant::now(), Arc::new(Connections::default()));
+    let mut sweep = tokio::time::interval(Duration::from_millis(SWEEP_INTERVAL_MS));
+    loop {
+        tokio::select! {
+            _ = sweep.tick() => connections.sweep(elapsed_ms(started), &server),
+            next = accepted.recv() => {
+                let Some((stream, is_operator)) = next else { return };
+                let watch = connections.watch(match is_operator {
+                    true => Peer::Operator { uid: 0 },
+                    false => Peer::Address(std::net::Ipv4Addr::LOCALHOST.into()),
+                });
+                tokio::spawn(drive(stream, server.clone(), watch, Arc::clone(&connections)));
             }
         }
     }

@@ -18,6 +18,7 @@ use crate::http::routes::convert;
 use crate::limits;
 use crate::node::Node;
 use crate::sequencer::Appended;
+use crate::world::blocking;
 
 /// Unread results up to here are kept as they are, further results as runs.
 const PLAIN_BYTES_MAX: usize = limits::MIB / 2;
@@ -373,7 +374,7 @@ impl ResultReader {
             });
             Ok(appended.collect())
         };
-        let entries = tokio::task::spawn_blocking(read).await.map_err(std::io::Error::other)??;
+        let entries = blocking::run(read).await.map_err(std::io::Error::other)??;
         match entries.is_empty() {
             true => Err(std::io::Error::other("an appended entry cannot be read")),
             false => Ok(entries),
