@@ -26,6 +26,7 @@ use tokio::time::{sleep, timeout};
 use crate::archive::store::Store;
 use crate::chance::Chance;
 use crate::court::{self, Court};
+use crate::http::{self, HttpClients};
 use crate::machine::Machine;
 use crate::options::Options;
 use crate::outsiders::Outsiders;
@@ -50,6 +51,7 @@ pub struct Clients {
     /// Every principal that was ever admitted. Clients go on writing as those that were removed.
     pub credentials: Mutex<Vec<Credential>>,
     pub searches: Searches,
+    pub http: HttpClients,
 }
 
 enum Reply<T> {
@@ -63,6 +65,8 @@ impl Clients {
         let mut tasks: Vec<_> = (0..self.options.clients)
             .map(|id| tokio::spawn(Client::new(Arc::clone(&self), id).run()))
             .collect();
+        self.running.fetch_add(1, Relaxed);
+        tasks.push(tokio::spawn(http::run(Arc::clone(&self))));
         if self.options.erases {
             self.running.fetch_add(1, Relaxed);
             tasks.push(tokio::spawn(Arc::clone(self.court.erasing()).run(Arc::clone(&self))));
@@ -269,7 +273,7 @@ impl Client {
                 false => Change::Put(sha256(&value)),
             },
             condition: match condition {
-                // No client here uses `Changes`.
+                // Only the HTTP clients use `Changes`.
                 Condition::None | Condition::Changes => scribe_oracle::Condition::None,
                 Condition::Absent => scribe_oracle::Condition::Absent,
                 Condition::Version(index) => scribe_oracle::Condition::Index(index),

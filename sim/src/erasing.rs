@@ -7,20 +7,20 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use memchr::memmem;
 use parking_lot::{Mutex, MutexGuard};
-use scribe::node::{Entry, ErasureOrder, Order, Writer};
+use scribe::node::Entry;
 use scribe_oracle::{ClientId, Erasures, Request as Asked, Served, Write as AskedWrite, segment};
-use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
+use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
-use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout};
+use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use crate::chance::Chance;
-use crate::clients::{self, Clients, PATIENCE};
+use crate::clients::{self, Clients};
 use crate::cluster::{Cluster, Counts};
+use crate::http;
 use crate::machine::{Machine, Presence};
 use crate::options::Fault;
-use crate::requests::Request;
 use crate::searches::{FIELD, PREFIX};
 
 /// Client id of the tombstones that an erasure writes.
@@ -270,23 +270,29 @@ impl Erasing {
     }
 
     /// One key, some of its versions, or the keys below a prefix; often only what is older than some entry.
-    fn draw(&self, chance: &mut Chance, clients: &Clients) -> Wish {
-        let key = clients::key(chance.below(clients.options.keys));
+    /// Also returns the body of the order.
+    fn draw(&self, chance: &mut Chance, clients: &Clients, key: &[u8]) -> (Wish, Value) {
         let reached = clients.court.reached();
         let below =
             chance.percent(50).then(|| TreeSize::new(chance.between(reached / 2..=reached)));
         let known = self.known();
         let versions = known.places.values().filter(|(other, _)| *other == key);
         let versions: Vec<_> = versions.map(|(_, index)| LeafIndex::new(*index)).collect();
-        match chance.below(10) {
-            0..=3 if !versions.is_empty() => Wish {
-                keys: Keys::one(&key),
-                indexes: Some(chance.some(&versions, 1, 4)),
-                below: None,
-            },
-            4..=5 => Wish { keys: Keys::prefix(&key[..=PREFIX.len()]), indexes: None, below },
-            _ => Wish { keys: Keys::one(&key), indexes: None, below },
+        let (field, name, indexes) = match chance.below(10) {
+            0..=3 if !versions.is_empty() => ("key", key, Some(chance.some(&versions, 1, 4))),
+            4..=5 => ("prefix", &key[..=PREFIX.len()], None),
+            _ => ("key", key, None),
+        };
+        let below = below.filter(|_| indexes.is_none());
+        let mut order = json!({ "action": "erase", field: String::from_utf8_lossy(name) });
+        if let Some(indexes) = &indexes {
+            order["indexes"] = indexes.iter().map(|index| index.get()).collect();
         }
+        if let Some(below) = below {
+            order["below"] = json!(below.get());
+        }
+        let keys = if field == "key" { Keys::one(name) } else { Keys::prefix(name) };
+        (Wish { keys, indexes, below }, order)
     }
 
     /// Orders erasures through any node, until the faults end.
@@ -302,7 +308,9 @@ impl Erasing {
             let present: Vec<&Arc<Machine>> =
                 clients.machines.iter().filter(|one| one.is_present()).collect();
             let (machine, victim) = (*chance.pick(&present), *chance.pick(&present));
-            let Some(inbox) = machine.inbox() else { continue };
+            if machine.inbox().is_none() {
+                continue;
+            }
             if options.faults.contains(&Fault::PowerCutInside)
                 && !victim.is_down()
                 && chance.percent(60)
@@ -310,8 +318,15 @@ impl Erasing {
                 let disk = victim.disk.lock();
                 disk.crash_at(disk.operations() + chance.between(1..=PASS_OPERATIONS));
             }
-            let (wish, reference) = (self.draw(&mut chance, &clients), format!("order-{number}"));
-            let tombstones = chance.percent(30);
+            let (key, tombstones) = match chance.percent(25) {
+                // Only the mix writes its keys, also their tombstones.
+                true => {
+                    (clients.http.mix.lock().key(&mut |bound| chance.below(bound)).into(), false)
+                }
+                false => (clients::key(chance.below(options.keys)), chance.percent(30)),
+            };
+            let (wish, mut order) = self.draw(&mut chance, &clients, &key);
+            let reference = format!("order-{number}");
             for key in
                 (0..options.keys).map(clients::key).filter(|key| tombstones && wish.keys.has(key))
             {
@@ -321,20 +336,15 @@ impl Erasing {
             }
             let acknowledged = wish.below.map_or(court.reached(), TreeSize::get);
             self.known().wishes.insert(reference.clone(), wish.clone());
-            let Wish { keys, indexes, below } = wish.clone();
-            let order = ErasureOrder {
-                what: Order::Erase { keys, indexes, ground: Ground::Request, below, tombstones },
-                reference,
-                dry_run: false,
-                idempotency_key: chance.percent(50).then(|| format!("order-{number}")),
-                writer: Writer::Operator(1),
-            };
-            let (sender, receiver) = oneshot::channel();
-            drop(inbox.send(Request::Erase(order, sender)));
-            let said = timeout(PATIENCE, receiver).await;
-            court.trace(format_args!("{} is told to erase {wish:?}: {said:?}", machine.name));
-            if let Ok(Ok(Ok(ordered))) = said {
-                ordered.entries.iter().for_each(|index| court.reach(index.tree_size()));
+            (order["reference"], order["tombstones"]) = (json!(reference), json!(tombstones));
+            let header = chance.percent(50).then(|| format!("Idempotency-Key: {reference}"));
+            let said = http::operate(machine, "POST /v1/erasures", header.as_slice(), &order).await;
+            court.trace(format_args!("{} is told to erase {wish:?}: {said}", machine.name));
+            if let Some(entries) = said.json["entries"].as_array() {
+                entries
+                    .iter()
+                    .filter_map(Value::as_u64)
+                    .for_each(|index| court.reach(TreeSize::new(index + 1)));
                 self.known().fulfilled.push((wish, acknowledged));
             }
         }

@@ -10,6 +10,7 @@ use turmoil::Sim;
 use crate::archive::{self, store::Trouble};
 use crate::chance::Chance;
 use crate::cluster::Cluster;
+use crate::links::SlowLinks;
 use crate::machine::{self, Machine, name};
 use crate::operator::Operator;
 use crate::options::{Fault, Options};
@@ -49,6 +50,8 @@ pub struct Faults {
     heals: Vec<(u64, Heal)>,
     /// Whether there is a partition. There is one at a time.
     partitioned: bool,
+    /// A partition ends them: both hold messages.
+    slow_links: Option<SlowLinks>,
     /// The machine whose clock has jumped, and how far. One at a time, so that most clocks are right.
     wrong_clock: Option<(u64, i64)>,
     operator: Operator,
@@ -64,6 +67,7 @@ impl Faults {
             next_ms: 4_000,
             heals: Vec::new(),
             partitioned: false,
+            slow_links: None,
             wrong_clock: None,
         }
     }
@@ -71,6 +75,10 @@ impl Faults {
     /// Ends and injects the faults that are due.
     pub fn tick(&mut self, sim: &mut Sim<'_>, cluster: &mut Cluster) {
         let now = self.trace.now_ms();
+        match &mut self.slow_links {
+            Some(links) if now < links.until_ms => links.deliver(sim),
+            _ => self.end_slow_links(sim),
+        }
         let (due, later) =
             std::mem::take(&mut self.heals).into_iter().partition(|(at, _)| *at <= now);
         self.heals = later;
@@ -86,6 +94,7 @@ impl Faults {
     }
 
     pub fn end(&mut self, sim: &mut Sim<'_>, cluster: &mut Cluster) {
+        self.end_slow_links(sim);
         for (_, heal) in std::mem::take(&mut self.heals) {
             self.heal(sim, cluster, heal);
         }
@@ -208,6 +217,17 @@ impl Faults {
                 cluster.count("delays");
                 self.later(500..=8_000, Heal::NoDelay);
             }
+            Fault::SlowSync => {
+                let slow = if self.chance.percent(50) { running } else { vec![victim] };
+                let most = self.chance.ms(1_500..=4_000);
+                self.trace.line(format_args!("syncs of {slow:?} take up to {most:?}"));
+                for id in slow {
+                    cluster.machine(id).disk.lock().set_latency(most / 2, most, self.chance.next());
+                    self.later(300..=3_000, Heal::Speed(id));
+                }
+                cluster.count("slow_syncs");
+            }
+            Fault::ThinLink | Fault::DistantVoter => self.slow_down(sim, cluster, fault, victim),
             Fault::Transfer => {
                 let leader = cluster.leader().map(|leader| cluster.machine(leader));
                 if let Some(inbox) = leader.and_then(|leader| leader.inbox()) {
@@ -277,6 +297,30 @@ impl Faults {
         }
     }
 
+    fn slow_down(&mut self, sim: &Sim<'_>, cluster: &mut Cluster, fault: Fault, victim: u64) {
+        if self.partitioned || self.slow_links.is_some() || !cluster.machine(victim).is_voter() {
+            return;
+        }
+        let (count, delay_ms, rate) = match fault {
+            Fault::ThinLink => ("thin_links", 1, *self.chance.pick(&[4_000, 20_000, 100_000])),
+            _ => ("distant_voters", self.chance.between(50..=400), 100_000_000),
+        };
+        self.trace.line(format_args!(
+            "the links of n{victim} take {delay_ms} ms, and {rate} bytes a second"
+        ));
+        cluster.count(count);
+        let until_ms = self.trace.now_ms() + self.chance.between(2_000..=15_000);
+        self.slow_links =
+            Some(SlowLinks::begin(sim, victim, &cluster.ids(), delay_ms, rate, until_ms));
+    }
+
+    fn end_slow_links(&mut self, sim: &Sim<'_>) {
+        if let Some(links) = self.slow_links.take() {
+            self.trace.line("all links are fast again");
+            links.end(sim);
+        }
+    }
+
     fn trouble_store(&mut self, cluster: &Cluster, trouble: Trouble) {
         if cluster.store.as_ref().is_some_and(|store| store.trouble(trouble)) {
             // Sometimes for longer than a request waits.
@@ -290,6 +334,7 @@ impl Faults {
             return;
         }
         self.partitioned = true;
+        self.end_slow_links(sim);
         let side: BTreeSet<u64> = side.iter().copied().collect();
         let pairs: Vec<(u64, u64)> = side
             .iter()
@@ -321,6 +366,7 @@ impl Faults {
             return;
         }
         self.partitioned = true;
+        self.end_slow_links(sim);
         let pair = self.chance.some(&cluster.ids(), 2, 2);
         let (from, to) = (pair[0], pair[1]);
         self.trace.line(format_args!("{} does not hear {}", name(to), name(from)));

@@ -221,6 +221,21 @@ impl Feature {
     }
 }
 
+/// Simulated minutes from which on even the rarest form of request must have been judged.
+const FORMS_MINUTES_MIN: u64 = 30;
+
+/// The forms of requests and the slow faults that a run lacks.
+fn never_happened(totals: &BTreeMap<String, u64>) -> Vec<String> {
+    let mut forms = scribe_oracle::mix::forms();
+    forms.retain(|form| count(totals, "archives") > 0 || !form.ends_with("=archived"));
+    let others = ["requests_to_deposed_leaders", "slow_syncs", "thin_links", "distant_voters"];
+    let names = forms.iter().map(|form| format!("judged {form}")).chain(others.map(str::to_owned));
+    names
+        .filter(|name| count(totals, name) == 0)
+        .map(|name| format!("{name}: 0, at least 1"))
+        .collect()
+}
+
 /// Compares a run with the floors. `asked` are the faults named on the command line: `None` means all kinds. The error
 /// lists everything below its floor.
 pub fn check(
@@ -247,6 +262,9 @@ pub fn check(
         }
     }
     below.extend(FEATURES.iter().flat_map(|feature| feature.below(totals, asked.is_none())));
+    if asked.is_none() && busy_ms >= FORMS_MINUTES_MIN * 60_000 {
+        below.extend(never_happened(totals));
+    }
     match below.is_empty() {
         true => Ok(()),
         false => Err(below.join("; ")),

@@ -252,13 +252,15 @@ impl Machine {
         *self.process.lock() = Process::Up(Box::new(node.clone()), sender);
         // Now, before other nodes can make up for a loss.
         self.check_disk();
+        let (http, accepted) = mpsc::unbounded_channel();
+        tokio::spawn(scribe::http::serve_in_memory(accepted, node.clone()));
         let mut fatal = std::pin::pin!(node.fatal());
         loop {
             tokio::select! {
                 biased;
                 reason = &mut fatal => return self.end(format!("stops: {reason}")).await,
                 request = receiver.recv() => match request {
-                    Some(request) => drop(tokio::spawn(requests::serve(node.clone(), request))),
+                    Some(request) => drop(tokio::spawn(requests::serve(node.clone(), http.clone(), request))),
                     None => return Ok(()),
                 },
             }

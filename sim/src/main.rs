@@ -4,7 +4,7 @@
 //! network code. Sockets ([turmoil]), disks ([`scribe::world::disk::simulated`]), clocks and randomness (also libc's
 //! `getrandom`, by [mad_turmoil]) are simulated. A failure replays with one command.
 //!
-//! Not simulated: TLS between nodes, HTTP, the index database, and power cuts of the key directories and of restored
+//! Not simulated: TLS, the index database, and power cuts of the key directories and of restored
 //! directories, which are real files.
 
 #[cfg(not(tokio_unstable))]
@@ -20,7 +20,9 @@ mod court;
 mod erasing;
 mod faults;
 mod floor;
+mod http;
 mod kept;
+mod links;
 mod machine;
 mod many;
 mod operator;
@@ -265,11 +267,17 @@ fn run_one(args: &RunArgs) -> Outcome {
             report.lines,
             report.hash,
         );
-        for (name, count) in &report.counts {
-            println!("  {name} {count}");
-        }
+        print_counts(&report.counts);
     }
     Ok(report.violation.is_none())
+}
+
+fn print_counts(counts: &BTreeMap<String, u64>) {
+    // Only the forms of requests have spaces.
+    for (name, count) in counts.iter().filter(|(name, _)| !name.contains(' ')) {
+        println!("  {name} {count}");
+    }
+    print!("{}", scribe_oracle::mix::table(counts));
 }
 
 fn failed(options: &Options, trace: &Trace, violation: String) -> Report {
@@ -336,9 +344,7 @@ fn run_many(args: &ManyArgs) -> Outcome {
     for feature in &floor::FEATURES {
         println!("{}", feature.sums(&totals));
     }
-    for (name, count) in &totals {
-        println!("  {name} {count}");
-    }
+    print_counts(&totals);
     if broken.is_empty() {
         let asked = args.shape.kinds()?;
         let asked = (!args.shape.faults.is_empty()).then_some(&asked[..]);

@@ -53,6 +53,12 @@ pub enum Fault {
     /// Files of the entries sorted by key are deleted or damaged, on any node, also while it runs. They are derived: the
     /// node must go on as if nothing had happened.
     Sorted,
+    /// Syncs take several seconds: on one node, or on all, so that commits do.
+    SlowSync,
+    /// The links of one node carry 4 to 100 kB a second.
+    ThinLink,
+    /// One voter is 50 to 400 ms away from all others.
+    DistantVoter,
     /// The object store answers some or all requests with 5xx or 429.
     StoreRefuses,
     /// The object store answers nothing. Some puts arrive when it is back, also those of processes that have ended.
@@ -68,7 +74,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 30] = [
         Self::PowerCut,
         Self::PowerCutMany,
         Self::PowerCutInside,
@@ -90,6 +96,9 @@ impl Fault {
         Self::Membership,
         Self::Unreadable,
         Self::Sorted,
+        Self::SlowSync,
+        Self::ThinLink,
+        Self::DistantVoter,
         Self::StoreRefuses,
         Self::StoreSilent,
         Self::StoreLosesAnswers,
@@ -141,6 +150,9 @@ impl Fault {
             Self::Transfer => "transfer",
             Self::Membership => "membership",
             Self::Sorted => "sorted",
+            Self::SlowSync => "slow-sync",
+            Self::ThinLink => "thin-link",
+            Self::DistantVoter => "distant-voter",
             Self::StoreRefuses => "store-refuses",
             Self::StoreSilent => "store-silent",
             Self::StoreLosesAnswers => "store-loses-answers",

@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use scribe::cluster::peer::JoinToken;
 use scribe::node::{
-    AccessError, AdminError, AppendError, Appended, ArchiveError, Change, Entry, ErasureOrder,
-    Node, OrderError, Ordered, Purpose, ReadError, Write,
+    AccessError, AdminError, AppendError, Appended, ArchiveError, Change, Entry, Node, Purpose,
+    ReadError, Write,
 };
 use scribe_client::wire::{AccessChange, AccessRequest};
 use scribe_proof::answer::Found;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::{AsOf, Question};
-use tokio::sync::oneshot;
+use scribe_proof::{AsOf, Question, VerifierKey};
+use tokio::io::DuplexStream;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::searches::{self, FIELD, NoResults, PREFIX, Results, Wanted};
 
@@ -23,6 +24,9 @@ const ENTRIES_MAX: usize = 64;
 /// A request with a channel for its answer. A node that goes away drops the channel.
 #[derive(Debug)]
 pub enum Request {
+    /// Opens a connection to the HTTP server; `true` for an operator's.
+    Connect(DuplexStream, bool),
+    Key(oneshot::Sender<Result<VerifierKey, ReadError>>),
     Write(Write, oneshot::Sender<Result<Appended, AppendError>>),
     /// Reads a key, linearizable: the tree size of the read, and the version.
     Read(Vec<u8>, oneshot::Sender<Result<(TreeSize, Option<Entry>), ReadError>>),
@@ -35,7 +39,6 @@ pub enum Request {
     Search(Wanted, oneshot::Sender<Result<Results, NoResults>>),
     /// Adds the index of the clients' values, or drops it.
     Index(bool, oneshot::Sender<()>),
-    Erase(ErasureOrder, oneshot::Sender<Result<Ordered, OrderError>>),
     /// Waits for a checkpoint of at least this size.
     Publish(TreeSize, oneshot::Sender<Result<(), String>>),
     /// Waits until the archive holds so many entries.
@@ -68,9 +71,15 @@ async fn change_access(node: &Node, changes: Vec<AccessChange>) -> Result<u64, A
 
 const TOKEN_VALIDITY: Duration = Duration::from_secs(3_600);
 
-pub async fn serve(node: Node, request: Request) {
+pub async fn serve(
+    node: Node,
+    http: mpsc::UnboundedSender<(DuplexStream, bool)>,
+    request: Request,
+) {
     // The sender of the request may be gone.
     match request {
+        Request::Connect(stream, is_operator) => drop(http.send((stream, is_operator))),
+        Request::Key(reply) => drop(reply.send(node.verifier_key().await)),
         Request::Write(write, reply) => drop(reply.send(node.append(write).await)),
         Request::Read(key, reply) => {
             let read = async {
@@ -108,7 +117,6 @@ pub async fn serve(node: Node, request: Request) {
             }
             let _ = reply.send(());
         }
-        Request::Erase(order, reply) => drop(reply.send(node.order_erasure(order).await)),
         Request::Publish(size, reply) => {
             drop(reply.send(node.publish(size).await.map(drop).map_err(|error| error.to_string())));
         }

@@ -137,6 +137,7 @@ impl World {
             running: AtomicU64::new(options.clients),
             credentials: Mutex::default(),
             searches: Default::default(),
+            http: Default::default(),
         });
         let operator = Operator::new(cluster.machines.clone(), trace.clone());
         let archive = Archive::new(options, home, &cluster, trace, &court)?;
@@ -208,6 +209,7 @@ impl World {
         let term = node.map_or(0, |node| node.health().current_term);
         if (leader, term) != self.led {
             self.led = (leader, term);
+            self.clients.http.saw_leader(leader);
             self.trace.line(format_args!("n{leader} leads in term {term}"));
             self.cluster.count("leaders");
         }
@@ -399,6 +401,7 @@ impl World {
             self.judge(Erasing::search_files);
             self.judge(Erasing::compare_files);
         }
+        let mut longest = Vec::new();
         for machine in &self.cluster.machines {
             let damaged = machine.damaged.load(Relaxed);
             let Some(node) = machine.node() else { continue };
@@ -441,6 +444,9 @@ impl World {
             if let Some(wrong) = wrong {
                 self.court.violated(wrong);
             }
+            if whole && read.len() > longest.len() {
+                longest = read;
+            }
             // A damaged node may lag, or refuse damaged entries.
             if whole && (!damaged || self.court.violation().is_some()) {
                 let id = NodeId(machine.id);
@@ -452,6 +458,7 @@ impl World {
                 }
             }
         }
+        self.judge(|_, _| self.clients.http.judge(&longest));
     }
 
     fn report(&self, seed: u64, checked: Checked) -> Report {
@@ -464,7 +471,8 @@ impl World {
         let of_store = self.cluster.store.as_ref().map(|store| store.counts()).unwrap_or_default();
         let outsiders = self.clients.outsiders.as_ref();
         let of_outsiders = outsiders.map(|outsiders| outsiders.counts()).unwrap_or_default();
-        let counts: [Counts; 6] = [
+        let counts: [Counts; 7] = [
+            self.clients.http.counts.lock().clone(),
             self.cluster.counts.clone(),
             self.operator.counts(),
             of_store,
@@ -478,6 +486,7 @@ impl World {
             counts.insert(format!("checked_{name}"), count);
         }
         self.trace.line(format_args!("{counts:?}"));
+        counts.extend(self.clients.http.mix.lock().counts().clone());
         let (lines, hash) = self.trace.digest();
         Report {
             seed,
@@ -510,8 +519,8 @@ impl Authors {
         }
         let id = std::str::from_utf8(leaf.author).ok()?.strip_prefix('p')?.parse::<u64>().ok()?;
         let key = String::from_utf8_lossy(leaf.key);
-        let allowed =
-            self.0.get(&id).is_some_and(|principal| principal.write.contains(&key.into()));
+        let covers = |name: &String| *name == key || (name.ends_with('/') && key.starts_with(name));
+        let allowed = self.0.get(&id).is_some_and(|principal| principal.write.iter().any(covers));
         (!allowed).then(|| format!("entry {} is by p{id}, which may not write it", entry.index))
     }
 }

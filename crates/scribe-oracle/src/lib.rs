@@ -11,14 +11,14 @@
 //! `finish`, and [`Checked::at_least`]: a run in which nothing was checked has not passed. An operation takes 1 kB.
 //!
 //! A [`Chronicle`] judges the whole life of a ledger, across the loss of all disks and restores. [`Erasures`] judges
-//! which values may be gone, and which must be.
+//! which values may be gone, and which must be. [`mix`] draws and judges HTTP requests of each form.
 //!
 //! # What it must be told, and in which order
 //!
 //! Events come in the order in which they were observed; moments never go back.
 //!
 //! - **All writes of a run**, also those that set it up: an entry without a write is a violation. Reads are optional.
-//!   Each write has its own value, so that an entry belongs to one write.
+//!   Each write has its own value, so that an entry belongs to one write. Keys below [`mix::PREFIX`] are left to the mix.
 //! - [`Outcome::Refused`] only if the ledger promised that the write will never be appended. A lost connection, a
 //!   timeout or a killed client is [`Outcome::Unknown`], and so is an operation that never returns.
 //! - States, checkpoints and signed heads of one node in the order in which it gave them: ask each node one at a time.
@@ -58,6 +58,7 @@ mod heads;
 pub mod history;
 mod invariants;
 mod judge;
+pub mod mix;
 mod places;
 pub mod segment;
 mod violation;

@@ -370,6 +370,20 @@ mod tests {
     }
 
     #[test]
+    fn each_route_parameter_and_header_meets_faults_or_is_excused() {
+        let row = |route: &RouteSpec| {
+            let parameters = route.query.iter().map(|name| format!("?{name}"));
+            let headers = route.headers.iter().map(|name| (*name).to_owned());
+            (format!("{} {}", route.method_name(), route.path), parameters.chain(headers).collect())
+        };
+        let gaps = scribe_oracle::mix::gaps(&ROUTES.iter().map(row).collect::<Vec<_>>());
+        assert!(
+            gaps.is_empty(),
+            "{gaps:#?}\nhint: see draw.rs and forms.rs in scribe-oracle/src/mix"
+        );
+    }
+
+    #[test]
     fn a_request_finds_its_row() {
         let id = |path| route_of(&Method::HEAD, path).map(|route| route.id);
         assert_eq!(id("/tile/entries/x001/067.p/5"), Some("entry_bundle"));
