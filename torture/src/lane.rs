@@ -38,6 +38,7 @@ pub fn short() -> Vec<Episode> {
         (PowerCutOne, 6),
         (Partition, 30),
         (Slow, 6),
+        (SlowSync, 4),
         (SyncError, 20),
         (Pause, 6),
         (Rolling, 3),
@@ -54,8 +55,19 @@ pub fn short() -> Vec<Episode> {
 /// An episode of the long lane: a few short phases in random order, so that each meets what the others left.
 fn random(rng: &mut StdRng) -> Episode {
     use Kind::*;
-    let under_load =
-        [Kill, PowerCut, PowerCutOne, Partition, Slow, SyncError, Pause, Rolling, Churn, Clock];
+    let under_load = [
+        Kill,
+        PowerCut,
+        PowerCutOne,
+        Partition,
+        Slow,
+        SlowSync,
+        SyncError,
+        Pause,
+        Rolling,
+        Churn,
+        Clock,
+    ];
     let damage = [DiskFull, Flip, Flip, Helical];
     let kinds: Vec<Kind> = match rng.random_bool(0.75) {
         true => (0..6).filter_map(|_| under_load.choose(rng).copied()).collect(),
@@ -137,6 +149,12 @@ impl Bench {
                     );
                 }
             }
+        }
+        // Torture has no archive.
+        for form in scribe_oracle::mix::forms().iter().filter(|form| !form.ends_with("=archived")) {
+            let name = format!("judged {form}");
+            let judged = summary.requests.get(&name).copied().unwrap_or(0);
+            summary.at_least(&name, judged as f64, 1.0);
         }
         if began.elapsed() > SHORT_MAX {
             summary.missed(format!(

@@ -16,6 +16,7 @@ use scribe_client::{Client, ErrorCode};
 use scribe_proof::VerifierKey;
 use tokio::task::JoinHandle;
 
+use crate::mix::{self, MixedLoad};
 use crate::node::client;
 use crate::record::{Operation, Record, SLOTS};
 use crate::trouble::{Result, harness, violation};
@@ -37,6 +38,7 @@ const READ_EVERY: Duration = Duration::from_millis(15);
 #[derive(Debug)]
 pub struct Shared {
     pub record: Record,
+    pub mixed: MixedLoad,
     /// Unique name of this run, for idempotency keys.
     name: String,
     urls: RwLock<Vec<String>>,
@@ -57,7 +59,7 @@ pub struct Shared {
 }
 
 impl Shared {
-    fn urls(&self) -> Vec<String> {
+    pub fn urls(&self) -> Vec<String> {
         let urls = self.urls.read();
         urls.unwrap_or_else(std::sync::PoisonError::into_inner).clone()
     }
@@ -72,6 +74,10 @@ impl Shared {
         let mut clients = self.clients.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         let made = clients.entry(url.to_owned());
         made.or_insert_with(|| client(url, ATTEMPT).unwrap_or_else(|why| panic!("{why}"))).clone()
+    }
+
+    pub fn is_paused(&self) -> bool {
+        self.pause.load(Ordering::Relaxed)
     }
 
     fn stopped(&self) -> bool {
@@ -104,6 +110,7 @@ impl Load {
     ) -> Load {
         let shared = Arc::new(Shared {
             record: Record::new(clients.writers),
+            mixed: MixedLoad::default(),
             name,
             urls: RwLock::new(urls),
             clients: Mutex::default(),
@@ -126,6 +133,7 @@ impl Load {
         }
         tasks.push(tokio::spawn(collect(Arc::clone(&shared), key, notes)));
         tasks.push(tokio::spawn(watch(Arc::clone(&shared))));
+        tasks.push(tokio::spawn(mix::run(Arc::clone(&shared))));
         Load { shared, writers: clients.writers, tasks }
     }
 
@@ -171,6 +179,7 @@ impl Load {
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
+        self.shared.mixed.drain().await;
         Ok(())
     }
 

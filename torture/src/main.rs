@@ -10,6 +10,7 @@ mod disk;
 mod host;
 mod lane;
 mod load;
+mod mix;
 mod network;
 mod node;
 mod phases;

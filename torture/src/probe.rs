@@ -31,7 +31,7 @@ pub fn missing(kind: Kind, workshop: &Path) -> Option<String> {
         Kind::Slow => program("python3"),
         Kind::PowerCut | Kind::PowerCutOne => power(workshop),
         Kind::DiskFull => full(workshop),
-        Kind::SyncError => sync_error(workshop),
+        Kind::SyncError | Kind::SlowSync => sync_error(workshop),
         Kind::Clock => wall_clock(workshop),
     };
     tried.err()

@@ -116,7 +116,7 @@ fn fingerprint(entry: &EntryView) -> u64 {
 }
 
 /// After a panic in another task the record is still valid.
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+pub fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
@@ -140,6 +140,11 @@ impl Record {
 
     pub fn acknowledged(&self) -> u64 {
         self.acknowledged.load(Ordering::Relaxed)
+    }
+
+    /// The least tree size with all acknowledged writes.
+    pub fn reached(&self) -> u64 {
+        lock(&self.promises).len() as u64
     }
 
     pub fn violated(&self, text: String) {
@@ -332,6 +337,8 @@ impl Record {
                     entry.value.as_deref().map(|value| value.chars().take(30).collect::<String>())
                 )),
                 false if entry.kind == Kind::System => Ok(()),
+                // The mix judges its own entries.
+                false if key.starts_with(scribe_oracle::mix::PREFIX) => Ok(()),
                 false => violation(format!(
                     "{through}: entry {index} (`{key}`) was written by no client"
                 )),

@@ -23,6 +23,8 @@ pub struct Summary {
     pub reads_refused: u64,
     pub entries_watched: u64,
     pub checkpoints: u64,
+    /// Requests of the mix, by form.
+    pub requests: BTreeMap<String, u64>,
     pub violations: Vec<String>,
     /// Missed floors, which make the run invalid.
     pub floors_missed: Vec<String>,
@@ -54,6 +56,9 @@ impl Summary {
         self.reads_refused += shared.reads_refused.load(Ordering::Relaxed);
         self.entries_watched += shared.record.watched_size();
         self.checkpoints += shared.record.checkpoints() as u64;
+        for (form, count) in shared.mixed.counts() {
+            *self.requests.entry(form).or_default() += count;
+        }
         self.violations.extend(shared.record.violations());
     }
 
@@ -89,7 +94,7 @@ impl Summary {
     }
 
     pub fn text(&self) -> String {
-        let mut text = String::new();
+        let mut text = scribe_oracle::mix::table(&self.requests) + "\n";
         let head = ["phase", "faults", "ack/s", "p50 s", "p99 s", "took s", "what"];
         let _ = writeln!(
             text,

@@ -10,6 +10,7 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use scribe_client::wire::HexHash;
 use scribe_client::{Client, RetryPolicy};
+use scribe_oracle::mix;
 use scribe_proof::VerifierKey;
 
 use crate::cluster::{Cluster, Options, PATIENCE};
@@ -52,6 +53,7 @@ impl World {
         let key: VerifierKey = ledger.verifier_keys[0]
             .parse()
             .map_err(|error| Trouble::Harness(format!("the ledger's key: {error}")))?;
+        cluster.operate_until_done(1, &["index", "add", mix::PREFIX, mix::FIELD]).await?;
         let file = File::create(directory.join("checkpoints"))?;
         let load = Load::start(format!("{seed:x}"), clients, cluster.urls(), key.clone(), file);
         Ok(World {
@@ -160,6 +162,7 @@ impl World {
             }
         });
         let mut read = futures::future::try_join_all(each).await?;
+        self.load.shared.mixed.judge(&self.key)?;
         read.pop().ok_or(Trouble::Harness("no node runs".into()))
     }
 
@@ -190,6 +193,7 @@ impl World {
             }
             for entry in &page.entries {
                 self.record().hold(&mut progress, &name, entry)?;
+                self.load.shared.mixed.learn(entry);
             }
         }
         self.record().all_held(&progress, &name)?;

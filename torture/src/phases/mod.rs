@@ -10,6 +10,7 @@ mod pause;
 mod power;
 mod rolling;
 mod slow;
+mod slow_sync;
 pub mod sync_error;
 
 use std::collections::BTreeMap;
@@ -35,6 +36,8 @@ pub enum Kind {
     Partition,
     /// Packets that are late and overtake each other
     Slow,
+    /// Syncs that take seconds, on the leader or on all nodes
+    SlowSync,
     /// SIGSTOP of the leader or a follower for some seconds
     Pause,
     /// Jumps of one node's wall clock while it runs
@@ -110,6 +113,7 @@ pub async fn run(world: &mut World, kind: Kind, count: u64) -> Result<Report> {
         Kind::PowerCutOne => power::one(world, count, &mut outcome).await?,
         Kind::Partition => partition::run(world, count, &mut outcome).await?,
         Kind::Slow => slow::run(world, count, &mut outcome).await?,
+        Kind::SlowSync => slow_sync::run(world, count, &mut outcome).await?,
         Kind::Pause => pause::run(world, count, &mut outcome).await?,
         Kind::Clock => clock::run(world, count, &mut outcome).await?,
         Kind::SyncError => sync_error::run(world, count, &mut outcome).await?,
