@@ -117,6 +117,10 @@ impl Node {
                 self.whole_transactions(size).await
             }
             Some(At::Time { timestamp_ms }) => {
+                if self.too_far_ahead_ms(timestamp_ms).is_some() {
+                    // This node's clock may be behind, and it may lack a later entry.
+                    self.newest_size(consistency).await?;
+                }
                 if let Some(ahead_ms) = self.too_far_ahead_ms(timestamp_ms) {
                     return Err(ReadError::Invalid(format!(
                         "at is {timestamp_ms} ms after 1970, which is {ahead_ms} ms ahead of the ledger's time"

@@ -122,7 +122,7 @@ pub(crate) async fn read_size(
     })
 }
 
-async fn wait_applied(app: &App, index: LeafIndex) -> Result<(), ApiError> {
+pub(crate) async fn wait_applied(app: &App, index: LeafIndex) -> Result<(), ApiError> {
     let wait = Duration::from_millis(limits::MIN_INDEX_WAIT_MS);
     match app.node.wait_size(index.tree_size(), wait).await {
         Err(ReadError::BeyondTree { size, .. }) => Err(ApiError::not_applied(index, size)),

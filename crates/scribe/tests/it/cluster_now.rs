@@ -60,13 +60,14 @@ async fn leader_without_a_majority_says_nothing_about_now() {
     let document = server.get("/openapi.json").await.json();
     let paths = document["paths"].as_object().unwrap().iter();
     let reads = paths.filter(|(_, methods)| methods.get("get").is_some());
-    let (put, delete, ledger, reads) = tokio::join!(
+    let (put, delete, ledger, future, reads) = tokio::join!(
         server.put("/v1/keys/switch", b"on"),
         server.send("DELETE", "/v1/keys/gone", &[], None),
         server.get("/v1/ledger?consistency=linearizable"),
+        server.get("/v1/keys/switch?at=2200-01-01T00:00:00Z"),
         join_all(reads.map(async |(path, _)| (path, server.get(&target_of(path)).await.status))),
     );
-    for refused in [put, delete, ledger] {
+    for refused in [put, delete, ledger, future] {
         assert!(matches!(refused.status, 503 | 504), "{}", refused.text());
     }
     let served = reads.iter().filter(|(_, status)| *status != 503).map(|(path, _)| path.as_str());
@@ -83,6 +84,26 @@ async fn equal_writes_in_flight_are_one_version() {
     assert_eq!(outcomes.iter().filter(|outcome| !outcome.replayed).count(), 1);
     let first = (outcomes[0].index, outcomes[0].leaf_hash);
     assert!(outcomes.iter().all(|outcome| (outcome.index, outcome.leaf_hash) == first));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stale_page_of_a_history_skips_no_version_at_a_node_that_lags() {
+    let mut cluster = TestCluster::new(3).await;
+    let (leader, behind) = (cluster.leader().await, cluster.follower().await);
+    cluster.stop_and_release(behind).await;
+    let server = TestServer::over(cluster.node(leader)).await;
+    server.must_put("switch", b"on").await;
+    server.must_put("switch", b"off").await;
+    let first = "/v1/keys/switch/history?consistency=stale&limit=1";
+    let page = server.get(first).await.json();
+    let second = format!("{first}&cursor={}", page["next"].as_str().unwrap());
+    assert_eq!(server.get(&second).await.json()["versions"][0]["value_length"], 2);
+    for other in cluster.all_but(behind) {
+        cluster.stop(other).await;
+    }
+    cluster.start(behind).await;
+    let server = TestServer::over(cluster.node(behind)).await;
+    server.get(&second).await.problem(503, "not_applied");
 }
 
 async fn balance_at(node: &Node, timestamp_ms: u64) -> bytes::Bytes {

@@ -14,7 +14,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
 use super::{convert, prove};
-use crate::http::app::{App, caught_up, read_size};
+use crate::http::app::{App, caught_up, read_size, wait_applied};
 use crate::http::patience::Watch;
 use crate::http::reply::body::{Portion, ReplyBody};
 use crate::http::reply::error::{ApiError, Reply, json_reply};
@@ -23,7 +23,7 @@ use crate::http::request::body::{read_body, within};
 use crate::http::request::caller::{Caller, Sight};
 use crate::http::request::cursor::{self, HistoryCursor};
 use crate::http::request::key_path::{self, KeyResource};
-use crate::http::request::query::{self, Query, Wait, WriteHeaders};
+use crate::http::request::query::{self, Consistency, Query, Wait, WriteHeaders};
 use crate::http::request::range::{self, ByteRange};
 use crate::limits;
 use crate::node::{Entry, ReadError};
@@ -438,6 +438,10 @@ async fn history(
     let sight = caller.or_audits(caller.reads(&key))?;
     let limit = query.limit()?;
     let cursor = query.text("cursor")?.map(HistoryCursor::parse).transpose()?;
+    if let (Some(cursor), Consistency::Stale) = (cursor, query.consistency()?) {
+        // The cursor may be from a node that is further. This one would skip the versions that it lacks.
+        wait_applied(app, cursor.below.next_index()).await?;
+    }
     let size = read_size(app, query.at()?, query.consistency()?, fields).await?;
     // A cursor is the index of the last version that was shown.
     let applied = app.node.applied_size();
