@@ -8,7 +8,7 @@ use crate::real_time::RealTime;
 use crate::{Outcome, PlantedArgs};
 
 /// Name and effect of each bug in `planted/bugs.patch`.
-const BUGS: [(&str, &str); 63] = [
+const BUGS: [(&str, &str); 67] = [
     ("vote-not-synced", "a vote is given before it is on disk"),
     ("ack-before-sync", "entries are acknowledged before they are on disk"),
     ("directory-not-synced", "the name of a new segment is not made durable"),
@@ -75,9 +75,22 @@ const BUGS: [(&str, &str); 63] = [
     ("filtered-frame-sent", "a frame with marks travels as a log entry"),
     ("done-without-a-member", "an erasure is done although a member does not answer"),
     ("done-before-the-archive", "an erasure is done before the archive is rewritten"),
+    (
+        "repeat-without-barrier",
+        "a deposed leader acknowledges a plain write that equals its own newest version",
+    ),
+    (
+        "time-settles-in-a-second",
+        "a read at a time assumes that each commit takes less than a second",
+    ),
+    ("time-marks-forgotten", "a new leader gives entries a time that readers have seen as final"),
+    ("future-without-barrier", "a node that lags calls the time of an acknowledged entry future"),
 ];
 /// Faults for bugs that few kinds bring out. They replace what seeds draw, unless the command names some.
-const FAULTS: [(&str, &[Fault]); 11] = [
+const FAULTS: [(&str, &[Fault]); 14] = [
+    ("repeat-without-barrier", &[Fault::IsolateLeader]),
+    ("time-settles-in-a-second", &[Fault::SlowSync]),
+    ("time-marks-forgotten", &[Fault::KillMany, Fault::IsolateLeader]),
     ("vote-not-synced", &[Fault::PowerCut, Fault::PowerCutMany, Fault::IsolateLeader]),
     ("directory-not-synced", CUTS),
     ("wall-clock-believed", &[Fault::ClockJump, Fault::IsolateLeader]),
@@ -131,7 +144,7 @@ const TESTS: [(&str, &str); 24] = [
         "repair-not-filtered",
         "store::tests::erasing::repair_filters_an_old_copy_and_refuses_a_changed_one",
     ),
-    // The simulation has no HTTP.
+    // The simulation's HTTP clients stay within their rights.
     ("checks-not-judged", "it access::writer_without_the_right_to_read_cannot_guess_values"),
     ("open-ranges-covered", "access::reach::tests::a_range_must_fit_into_one_name"),
     (
