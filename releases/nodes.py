@@ -1,6 +1,7 @@
 """Real nodes of any release, on loopback, for the checks in this folder."""
 
 import contextlib
+import functools
 import http.client
 import json
 import os
@@ -61,9 +62,21 @@ def workplace() -> Iterator[Path]:
                 process.wait()
 
 
+@functools.cache
+def has_command(path: Path, verb: str) -> bool:
+    return subprocess.run([path, verb, "--help"], capture_output=True).returncode == 0
+
+
 @dataclass(frozen=True)
 class Binary:
     path: Path
+
+    def has(self, verb: str) -> bool:
+        return has_command(self.path, verb)
+
+    def is_first_release(self) -> bool:
+        """The first two releases have the same version number."""
+        return not self.has("access")
 
     def run(self, *arguments: str | Path, cwd: Path, stdin: str = "", **variables: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
@@ -174,6 +187,18 @@ class Node(Server):
         """A checkpoint that covers all entries so far."""
         self.require("PUT", "/v1/keys/published?wait=published", str(time.time_ns()))
         return self.require("GET", "/checkpoint").body
+
+
+def make_leader(nodes: list[Node], leader: Node) -> None:
+    number = nodes.index(leader) + 1
+
+    def leads() -> bool:
+        if all(node.request("GET", "/v1/cluster/leader").json().get("node_id") == number for node in nodes):
+            return True
+        leader.request("POST", "/v1/cluster/leader", {"node_id": number})
+        return False
+
+    wait_for(f"node {number} leads", leads)
 
 
 def start_cluster(binary: Binary, work: Path) -> list[Node]:

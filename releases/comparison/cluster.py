@@ -3,11 +3,14 @@
 import contextlib
 import itertools
 import threading
+import time
+from datetime import UTC, datetime
 from pathlib import Path
 
-from nodes import NO_RESPONSE, Binary, Node, start_cluster, wait_for
+from nodes import NO_RESPONSE, Binary, Node, make_leader, start_cluster, wait_for
 
-from comparison.ledger import fill, path_of, seal
+from comparison.ledger import entries_of, fill, path_of, seal
+from comparison.retries import Retries
 from comparison.trial import Trial
 
 
@@ -17,6 +20,7 @@ class Load(threading.Thread):
     def __init__(self, nodes: list[Node]) -> None:
         super().__init__(daemon=True)
         self.nodes, self.ending = nodes, threading.Event()
+        self.pause = threading.Lock()
         self.indexes: list[int] = []
         self.refusals: list[bytes] = []
 
@@ -25,7 +29,7 @@ class Load(threading.Thread):
             if self.ending.wait(0.02):
                 return
             key = f"load/{len(self.indexes)}"
-            with contextlib.suppress(*NO_RESPONSE):
+            with self.pause, contextlib.suppress(*NO_RESPONSE):
                 response = node.request("PUT", path_of(key), key, {"Idempotency-Key": key})
                 if response.status == 201:
                     self.indexes.append(response.json()["index"])
@@ -38,13 +42,7 @@ class Load(threading.Thread):
 
     def fault_at(self, node: Node) -> str | None:
         """Each acknowledged write must be there once, at its index, with its value."""
-        found: list[tuple[int, str, str]] = []
-        start = 0
-        while start is not None:
-            page = node.require("GET", f"/v1/entries?from={start}&limit=1000").json()
-            entries = [entry for entry in page["entries"] if (entry.get("key") or "").startswith("load/")]
-            found += [(entry["index"], entry["key"], entry["value"]) for entry in entries]
-            start = page.get("next")
+        found = [(entry["index"], entry["key"], entry["value"]) for entry in entries_of(node, "load/")]
         wanted = [(index, f"load/{number}", f"load/{number}") for number, index in enumerate(self.indexes)]
         # The outcome of one last write may be unknown.
         if found[: len(wanted)] == wanted and len(found) <= len(wanted) + 1:
@@ -55,7 +53,7 @@ class Load(threading.Thread):
 def lead(trial: Trial, nodes: list[Node], leader: Node, stage: str) -> None:
     """Under this leader each node must take each kind of write, and sign what the old policy demands."""
     number = nodes.index(leader) + 1
-    wait_for(f"node {number} leads", lambda: leader.request("POST", "/v1/cluster/leader", {"node_id": number}).status == 200)
+    make_leader(nodes, leader)
     name = f"cluster: {stage}, node {number} leads"
     for node in nodes:
         prefix = f"{stage.replace(' ', '-')}-{number}-{node.directory.name}"
@@ -68,7 +66,19 @@ def lead(trial: Trial, nodes: list[Node], leader: Node, stage: str) -> None:
         trial.expect(f"{name}: a condition", wait_for("a condition is judged", refusal), 412)
         node.publish()
         trial.succeeds(f"{name}: the old policy", trial.old, node, "policy", "check", "../policy")
-    trial.succeeds(f"{name}: an answer", trial.old, leader, "prove", "first/text", "--latest", "--out", f"{stage}.answer")
+    if not trial.old.is_first_release():
+        trial.succeeds(f"{name}: an answer", trial.old, leader, "prove", "first/text", "--latest", "--out", f"{stage}.answer")
+
+
+def read_at_now(trial: Trial, nodes: list[Node], stage: str) -> None:
+    """On an idle ledger, a new leader appends a time mark for this read. Old members and old audits must skip it."""
+    nodes[0].require("PUT", path_of("stage"), stage)
+    for node in nodes:
+        # The time must be later than the newest entry's.
+        time.sleep(0.01)
+        now = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+        found = node.require("GET", f"{path_of('stage')}?at={now}").body.decode()
+        trial.expect(f"cluster: {stage}: a read at the present time", found, stage)
 
 
 def compare(trial: Trial, work: Path) -> None:
@@ -79,6 +89,8 @@ def compare(trial: Trial, work: Path) -> None:
     (work / "vkey").write_text(nodes[0].ask(old, "cluster", "rotate-key"))
     (work / "first.checkpoint").write_bytes(nodes[0].publish())
     (work / "policy").write_text(nodes[0].ask(old, "policy", "show"))
+    retries = Retries(trial, nodes)
+    retries.under(nodes[0])
     load = Load(nodes)
     load.start()
 
@@ -95,6 +107,9 @@ def compare(trial: Trial, work: Path) -> None:
                 # Node 1 has changed its version, and node 3 changes last.
                 for leader in (nodes[2], nodes[0]) if count < 3 else (nodes[1],):
                     lead(trial, nodes, leader, f"{count} {direction}")
+                    with load.pause:
+                        retries.under(leader)
+                        read_at_now(trial, nodes, f"{count} {direction}, {leader.directory.name} leads")
                 if count == 2:
                     seal(nodes[0], direction)
     finally:
@@ -109,13 +124,16 @@ def compare(trial: Trial, work: Path) -> None:
         trial.check(f"{name} has each acknowledged write", load.fault_at(node))
         audit = ("audit", node.url, "--policy", "../policy", "--checkpoint", "../first.checkpoint")
         trial.succeeds(f"{name} passes the old audit", old, node, *audit)
-        # Raft logs each message that arrives while the node stops.
-        errors = [line for line in node.log().splitlines() if " ERROR " in line and "raft stopped" not in line]
+        # Raft logs each message that arrives while the node stops. The second line follows one that names the cause.
+        harmless = ("raft stopped", "failed to receive from RaftCore")
+        errors = [line for line in node.log().splitlines() if " ERROR " in line and not any(text in line for text in harmless)]
         trial.expect(f"{name} logs no error", errors[:1], [])
     for node in nodes:
         node.stop()
+        trial.succeeds(f"cluster: the directory of {node.directory.name} passes the old check", old, node, "repair", "--check")
     for node, (age, binary) in itertools.product(nodes, (("old", old), ("new", new))):
         name = f"cluster: the directory of {node.directory.name} passes the {age} audit"
         trust = ("--vkey", "../vkey", "--checkpoint", "../last.checkpoint")
         trial.succeeds(name, binary, node, "audit", "scribe-data", "--key-dir", "scribe-keys", *trust)
     print(f"cluster: {len(load.indexes)} writes were acknowledged during 6 restarts")
+    print(f"cluster: {retries.count} retries crossed a change of leader")

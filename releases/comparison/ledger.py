@@ -3,7 +3,9 @@
 import json
 import shutil
 import signal
+from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 from urllib.parse import quote
 
 from nodes import Binary, Node, wait_for
@@ -13,6 +15,19 @@ ODD_KEYS = (b"\xff\x00", b"two words", b"line\nbreak", b'"quotes"', b"base64:eA=
 
 def path_of(key: str | bytes) -> str:
     return f"/v1/keys/{quote(key, safe='')}"
+
+
+def entries_of(node: Node, prefix: str, start: int | None = 0) -> Iterator[Any]:
+    while start is not None:
+        page = node.require("GET", f"/v1/entries?from={start}&limit=1000").json()
+        yield from (entry for entry in page["entries"] if (entry.get("key") or "").startswith(prefix))
+        start = page.get("next")
+
+
+def versions_of(node: Node, key: str) -> list[Any]:
+    path = f"{path_of(key)}/history"
+    response = wait_for(f"GET {path}", lambda: found if (found := node.request("GET", path)).status in (200, 404) else None)
+    return list(response.json().get("versions", []))
 
 
 def fill(node: Node, prefix: str) -> None:

@@ -313,7 +313,7 @@ impl Drop for Member {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the binary of the last release in SCRIBE_RELEASE_BIN: `just releases` runs it"]
+#[ignore = "needs the binary of release e116450 in SCRIBE_RELEASE_BIN: `just releases` runs it"]
 async fn released_binary_holds_the_level_back_and_then_refuses_the_ledger() {
     let released = PathBuf::from(std::env::var_os("SCRIBE_RELEASE_BIN").unwrap());
     let folder = tempfile::tempdir().unwrap();
