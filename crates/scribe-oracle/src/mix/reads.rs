@@ -63,7 +63,8 @@ impl View<'_> {
         let request = self.request;
         let index = request.number("?index").or(request.number("Last-Event-ID"));
         let needed = match (request.earlier.tree_size, self.at(), request.get("?from")) {
-            (Some(size), ..) => Some(size),
+            // The cursor of a history has no tree size: each node reads `at` again, by its own clock.
+            (Some(size), ..) if !request.route.ends_with("/history") => Some(size),
             (_, Some(Argument::Time(ms)), _) => Some(self.ledger.size_at(*ms) + 1),
             _ if index.is_some() => index.map(|index| index + 1),
             (_, Some(Argument::Number(size)), _) | (_, _, Some(Argument::Number(size))) => {
