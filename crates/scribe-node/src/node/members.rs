@@ -1,6 +1,7 @@
 //! The members of the cluster, and changes to them. Any node takes a request and forwards it to the leader.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -515,7 +516,8 @@ impl Node {
             .issue(
                 admitted.node_id,
                 &request.certificate_request,
-                &self.inner.options.world,
+                // The other members would refuse a certificate that a fast clock has dated.
+                &self.inner.options.world.with_clock(Arc::new(self.inner.time.clone())),
                 CERTIFICATE_VALIDITY,
             )
             .map_err(FilesError::from)?;

@@ -9,7 +9,7 @@ use crate::limits;
 use crate::world::{Clock, World};
 
 /// Differences up to this are normal between clocks: the correction applies at once.
-const SMALL_MS: u64 = 1_000;
+pub(crate) const SMALL_MS: u64 = 1_000;
 /// How long a larger difference must last before it is taken for a correction.
 const LASTING_MS: u64 = 10 * 60 * 1_000;
 
@@ -106,6 +106,11 @@ impl LedgerTime {
             State::Runs(clock) => clock.hear(time_ms, steady_ms),
             _ => *state = State::Runs(LedgerClock::begin(time_ms, steady_ms)),
         });
+    }
+
+    /// Sets the clock at once, whatever it showed.
+    pub(crate) fn set(&self, time_ms: u64, steady_ms: u64) {
+        self.state.send_replace(State::Runs(LedgerClock::begin(time_ms, steady_ms)));
     }
 
     /// Refuses writes until a time is heard.

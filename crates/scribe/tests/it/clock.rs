@@ -153,3 +153,21 @@ async fn state_as_of_a_time_stays_the_same() {
     assert!(ledger.node.wait_time(far_ms).await.unwrap_err() > 50_000);
     writing.abort();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_slow_clock_does_not_set_the_time_of_a_restarted_node() {
+    let mut cluster = TestCluster::new(3).await;
+    let slow = Arc::new(Off::default());
+    slow.set(-60 * MINUTE);
+    cluster.change(3, |options| options.world = world(&slow));
+    cluster.stop_and_release(2).await;
+    cluster.stop_and_release(3).await;
+    // Of two clocks that differ, either may be the right one.
+    cluster.start(3).await;
+    cluster.node(1).append(put("a", "1")).await.unwrap();
+    cluster.start(2).await;
+    eventually("the third clock decides", async || {
+        cluster.ids().into_iter().all(|id| is_now(cluster.node(id).ledger_time_ms()))
+    })
+    .await;
+}

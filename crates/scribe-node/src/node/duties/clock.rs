@@ -14,12 +14,14 @@ use futures::stream::FuturesUnordered;
 use crate::keys::{put_private, read_private};
 use crate::limits;
 use crate::node::{Inner, Node};
-use crate::sequencer::clock::offset;
+use crate::sequencer::clock::{SMALL_MS, offset};
 
 /// Pause between two questions to the voters.
 const INTERVAL: Duration = Duration::from_secs(30);
 /// The same pause while the time is not known.
 const FIRST_INTERVAL: Duration = Duration::from_millis(100);
+/// The same pause while the time depends on a voter that is silent.
+const PROVISIONAL_INTERVAL: Duration = Duration::from_secs(1);
 /// Difference between clocks from which the operator is warned.
 const DIFFERS_MS: u64 = 10_000;
 /// File in the key directory with the newest time the node has seen, in milliseconds since 1970.
@@ -35,6 +37,8 @@ pub(crate) struct Clocks {
     /// What [`SEEN_FILE`] says.
     seen_ms: AtomicU64,
     differs: AtomicBool,
+    /// Whether the ledger's clock was set by clocks that disagree, while another voter was silent.
+    is_provisional: AtomicBool,
     /// Whether the newest entry's time is ahead of the ledger's clock.
     entry_ahead: AtomicBool,
 }
@@ -47,9 +51,10 @@ pub(crate) async fn run(inner: Weak<Inner>) {
         let Some(node) = Node::of(&inner) else { return };
         update(&node).await;
         let known = node.inner.time.now_ms().is_some();
+        let is_provisional = node.inner.clocks.is_provisional.load(Ordering::Relaxed);
         drop(node);
         if known {
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(if is_provisional { PROVISIONAL_INTERVAL } else { INTERVAL }).await;
             continue;
         }
         tokio::select! {
@@ -65,16 +70,26 @@ pub(crate) async fn update(node: &Node) {
     let voters = inner.consensus.voters();
     if node.is_alone() || voters.iter().eq([&own]) {
         use_own_clock(node).await;
-    } else if let Some(offset_ms) = ask_voters(node).await {
+    } else if let Some((offset_ms, is_firm)) = ask_voters(node).await {
         let steady_ms = inner.options.world.steady_ms();
         let time_ms = steady_ms.saturating_add_signed(offset_ms);
-        inner.time.hear(time_ms, steady_ms);
+        let is_provisional = &inner.clocks.is_provisional;
+        if inner.time.now_ms().is_none() || is_provisional.load(Ordering::Relaxed) {
+            inner.time.set(time_ms, steady_ms);
+            if !is_provisional.swap(!is_firm, Ordering::Relaxed) && !is_firm {
+                tracing::warn!(
+                    "the voters' clocks differ: this node takes the earlier time until more voters answer"
+                );
+            }
+        } else if is_firm {
+            inner.time.hear(time_ms, steady_ms);
+        }
     }
     compare(node);
 }
 
-/// The time by the voters' clocks, as an offset to this node's steady clock. `None` without a majority.
-async fn ask_voters(node: &Node) -> Option<i64> {
+/// The time by the voters' clocks, as an offset to this node's steady clock, and whether it is firm. `None` without a majority.
+async fn ask_voters(node: &Node) -> Option<(i64, bool)> {
     let inner = &node.inner;
     let world = &inner.options.world;
     let own = inner.consensus.node_id();
@@ -90,7 +105,7 @@ async fn ask_voters(node: &Node) -> Option<i64> {
     if voters.contains(&own) {
         offsets.push(offset(world.now_ms(), world.steady_ms()));
     }
-    // The first time, a majority is enough: a leader must not wait for a voter that is off.
+    // The first time, a majority that agrees is enough: a leader must not wait for a voter that is off.
     let hurry = inner.time.now_ms().is_none();
     while let Some(answer) = asked.next().await {
         match answer {
@@ -99,11 +114,20 @@ async fn ask_voters(node: &Node) -> Option<i64> {
             Some(None) => counted -= 1,
             None => {}
         }
-        if hurry && offsets.len() > counted / 2 {
+        if hurry && is_firm(&offsets, counted) {
             break;
         }
     }
-    agreed(offsets, counted)
+    let is_firm = is_firm(&offsets, counted);
+    Some((agreed(offsets, counted)?, is_firm))
+}
+
+/// Whether the clocks of the silent voters could hardly change the agreed time.
+fn is_firm(offsets: &[i64], voters: usize) -> bool {
+    let mut with_latest = offsets.to_vec();
+    with_latest.resize(voters, i64::MAX);
+    let bounds = agreed(offsets.to_vec(), voters).zip(agreed(with_latest, voters));
+    bounds.is_some_and(|(earliest, latest)| earliest.abs_diff(latest) <= SMALL_MS)
 }
 
 /// The lower median of the voters' clocks, or `None` without a majority. A silent voter counts as the earliest clock,
