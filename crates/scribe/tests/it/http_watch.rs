@@ -11,6 +11,7 @@ struct Watch {
     pending: String,
     /// Id of the last event.
     id: String,
+    start_id: Option<String>,
 }
 
 /// Leaf index from the id, name, data.
@@ -24,7 +25,7 @@ impl Watch {
         assert_eq!(head.status, 200);
         assert_eq!(head.header("content-type"), Some("text/event-stream"));
         assert_eq!(head.header("cache-control"), Some("no-store"));
-        Watch { connection, pending: String::new(), id: String::new() }
+        Watch { connection, pending: String::new(), id: String::new(), start_id: None }
     }
 
     /// The next event, without comments and reconnection times. `None` at the end of the stream.
@@ -35,6 +36,9 @@ impl Watch {
                 let field = |name: &str| {
                     block.lines().find_map(|line| line.strip_prefix(name)).map(str::to_owned)
                 };
+                if field("event: ").as_deref() == Some("start") {
+                    self.start_id = field("id: ");
+                }
                 if let Some(data) = field("data: ") {
                     self.id = field("id: ").unwrap_or_default();
                     let id = self.id.split('-').next().unwrap().parse().ok();
@@ -204,4 +208,16 @@ async fn invalid_watch_is_refused() {
         .send("GET", "/v1/watch", &[("Last-Event-ID", "abc")], None)
         .await
         .problem(400, "invalid_argument");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn watch_from_now_can_resume_before_its_first_entry() {
+    let server = TestServer::start().await;
+    server.must_put("old", b"1").await;
+    let mut watch = Watch::open(&server, "", &[]).await;
+    let new = server.must_put("new", b"2").await;
+    assert_eq!(watch.entry().await["index"], new);
+    let mut resumed =
+        Watch::open(&server, "", &[("Last-Event-ID", &watch.start_id.unwrap())]).await;
+    assert_eq!(resumed.entry().await["index"], new);
 }

@@ -61,6 +61,7 @@ pub(crate) async fn watch(
         Some(last) => Some(last.index.next()),
         None => query.number("from")?.map(LeafIndex::new),
     };
+    let is_from_now = from.is_none();
     let from = match from {
         None => app.node.barrier().await?.next_index(),
         Some(from) if from.get() <= app.node.applied_size().get() => from,
@@ -100,7 +101,7 @@ pub(crate) async fn watch(
         backlog_end,
         unpaid: 0,
         last_event: Instant::now(),
-        begun: false,
+        opening: Some(opening(from, is_from_now)),
         ended: false,
         page: Arc::new(Semaphore::new(1)),
         _place: place,
@@ -116,6 +117,15 @@ pub(crate) async fn watch(
     // Clients that read the socket directly see the end of the stream, too.
     fields.insert(CONNECTION, HeaderValue::from_static("close"));
     Ok(reply)
+}
+
+/// The browser's pause before it reconnects. A watch from now also gets an id: without one, it would begin at a later "now".
+fn opening(from: LeafIndex, is_from_now: bool) -> String {
+    match from.get().checked_sub(1).filter(|_| is_from_now) {
+        // Some libraries keep an id only with data. Without a colon, scripts that look for `data:` skip the line.
+        Some(last) => format!("retry: 1000\nid: {last}\nevent: start\ndata\n\n"),
+        None => "retry: 1000\n\n".to_owned(),
+    }
 }
 
 /// An entry and its identity: another ledger may have another entry at this index.
@@ -200,7 +210,8 @@ struct Watcher {
     /// How much of them was read and not yet counted as a request, in bytes.
     unpaid: usize,
     last_event: Instant,
-    begun: bool,
+    /// The first piece, until it is sent. It also sends the reply's head.
+    opening: Option<String>,
     ended: bool,
     /// Held by a page until it is written to the connection: otherwise hyper would ask for more and keep it.
     page: Arc<Semaphore>,
@@ -225,10 +236,8 @@ impl Watcher {
         if self.ended {
             return None;
         }
-        if !self.begun {
-            self.begun = true;
-            // The browser's pause before it reconnects. This first piece also sends the reply's head.
-            return Some((b"retry: 1000\n\n".to_vec(), None));
+        if let Some(opening) = self.opening.take() {
+            return Some((opening.into_bytes(), None));
         }
         loop {
             if self.app.stopping.is_cancelled() {
