@@ -283,6 +283,11 @@ Try it:
         keys = config.key_dir.display(),
         cluster = cluster_facts(node),
     ));
+    if cfg!(debug_assertions) {
+        say(
+            "note: this is a slow debug build; for production use `cargo run --release` or `cargo install`",
+        );
+    }
 }
 
 /// The node's id, address and fellow members. Empty for a node that runs alone.
