@@ -33,7 +33,7 @@ bench *arguments:
     cargo bench --workspace {{arguments}}
 
 # PUT and GET of the working tree beside a release, in alternating runs (builds that release once)
-speed release="e116450" *arguments:
+speed release="5683db7" *arguments:
     cargo build --release
     benches/speed "$(releases/build {{release}})" target/release/scribe {{arguments}}
 
@@ -183,7 +183,7 @@ alerts *binary:
 pods *binary:
     packaging/check pods {{binary}}
 
-# Compare with the last release: responses, a rolling upgrade, the way back, the Rust API (builds it once)
+# Compare with the last release: responses, the Rust API; a rolling upgrade from each release, and back (builds them once)
 releases:
     .ci/run releases
 
