@@ -224,7 +224,10 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
         Err(AppendError::Overloaded { retry_after_ms: 9 }),
         Err(AppendError::TooLarge { part: Part::Key, found: 2_000, allowed: 1_024 }),
     ];
-    let answer = ForwardAnswer { outcomes: outcomes.iter().map(OutcomeMessage::new).collect() };
+    let answer = ForwardAnswer {
+        outcomes: outcomes.iter().map(OutcomeMessage::new).collect(),
+        ..Default::default()
+    };
     add("forwarded", 10, answer.encode_to_vec());
     let key = Bytes::from_static(b"key");
     let put = WriteKind::Put {
@@ -260,6 +263,8 @@ pub fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
         },
     ];
     let request = ForwardRequest {
+        sent_ms: 0,
+        lifetime_ms: 0,
         jobs: jobs.iter().map(|job| JobMessage::new(job).expect("a good job")).collect(),
     };
     add("forward", 11, request.encode_to_vec());

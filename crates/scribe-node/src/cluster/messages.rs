@@ -30,6 +30,8 @@ pub mod kind {
     pub const LEDGER_KEYS: u8 = 0x26;
     /// Asks the leader how far the archive is.
     pub const ARCHIVE: u8 = 0x27;
+    /// Asks a node which voters it cannot reach.
+    pub(crate) const LINKS: u8 = 0x28;
     /// A new node asks to join.
     pub const JOIN: u8 = 0x30;
 }
@@ -191,6 +193,16 @@ pub struct StatusAnswer {
     /// The ids of the keys in its `archive_key_file`.
     #[prost(fixed32, repeated, tag = "24")]
     pub archive_keys: Vec<u32>,
+    /// Whether its disk has less free space than the reserve.
+    #[prost(bool, tag = "25")]
+    pub disk_full: bool,
+}
+
+/// The voters that a node has just failed to reach.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct LinksAnswer {
+    #[prost(fixed64, repeated, tag = "1")]
+    pub(crate) unreachable: Vec<u64>,
 }
 
 impl StatusAnswer {

@@ -34,8 +34,7 @@ impl Node {
     }
 
     /// As [`Self::cluster_status`], with the ids of the members that have caught up. No other member counts as ready.
-    #[doc(hidden)]
-    pub async fn caught_up_members(&self) -> (Vec<MemberStatus>, BTreeSet<NodeId>) {
+    pub(super) async fn caught_up_members(&self) -> (Vec<MemberStatus>, BTreeSet<NodeId>) {
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         let (committed, mut members) =
             tokio::join!(self.committed_index(deadline), self.cluster_status());

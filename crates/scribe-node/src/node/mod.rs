@@ -12,6 +12,7 @@ mod archive_keys;
 mod archive_settings;
 mod beginning;
 mod caught_up;
+mod dependable;
 pub mod duties;
 mod embedding;
 mod erasing;

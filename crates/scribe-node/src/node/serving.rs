@@ -17,7 +17,7 @@ use super::status::status;
 use super::{AdminError, Inner, Node, REQUEST_TIMEOUT};
 use crate::cluster::messages::{
     AdminRequest, ArchiveMessage, CheckpointMessage, CosignAnswer, CosignRequest, JoinRequest,
-    LedgerKeysMessage, MalformedMessage, PublishRequest, code, kind, parts,
+    LedgerKeysMessage, LinksAnswer, MalformedMessage, PublishRequest, code, kind, parts,
 };
 use crate::cluster::peer::{Handler, Lane, RefusalCode, RemoteError, Request, Response};
 use crate::consensus::{ConsensusNode, Leadership, NodeId};
@@ -154,6 +154,7 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
             Ok(reply(&answer.map_err(|reason| refused(&reason))?))
         }
         kind::STATUS => Ok(reply(&status(node).await)),
+        kind::LINKS => Ok(reply(&LinksAnswer { unreachable: node.unreachable_voters().await })),
         kind::ADMIN => {
             let request = AdminRequest::decode(body).map_err(|error| malformed(&error))?;
             Ok(reply(&node.administer_here(sender, request).await))
@@ -182,6 +183,14 @@ fn may_forward(sender: NodeId, job: &Job) -> Result<(), MalformedMessage> {
 /// Appends the writes of another node's clients, if this node leads.
 async fn forward(node: &Node, sender: NodeId, body: Bytes) -> Result<Response, RemoteError> {
     let request = ForwardRequest::read(body).map_err(|error| malformed(&error))?;
+    let steady_ms = || node.inner.options.world.steady_ms();
+    if request.has_expired(steady_ms()) {
+        return Ok(reply(&ForwardAnswer {
+            outcomes: Vec::new(),
+            steady_ms: steady_ms(),
+            expired: true,
+        }));
+    }
     let jobs = request
         .jobs
         .into_iter()
@@ -198,7 +207,8 @@ async fn forward(node: &Node, sender: NodeId, body: Bytes) -> Result<Response, R
         // Forwarded once only: the sender looks for the leader again.
         vec![Err(AppendError::NotLeader { leader: None }); jobs.len()]
     };
-    Ok(reply(&ForwardAnswer { outcomes: outcomes.iter().map(OutcomeMessage::new).collect() }))
+    let outcomes = outcomes.iter().map(OutcomeMessage::new).collect();
+    Ok(reply(&ForwardAnswer { outcomes, steady_ms: steady_ms(), expired: false }))
 }
 
 async fn join(node: &Node, body: Bytes) -> Result<Response, RemoteError> {

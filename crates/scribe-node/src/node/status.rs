@@ -34,6 +34,7 @@ pub(crate) async fn status(node: &Node) -> StatusAnswer {
         catch_up_total,
         mending_done,
         mending_total,
+        disk_full: node.disk_full(),
         wants_vote: node.wants_vote(),
         system_kind_max: SystemKind::Access as u32,
         level_max: FormatLevel::KNOWN.get(),

@@ -2,13 +2,18 @@
 //!
 //! The leader never forwards a forwarded write, so there are no loops. If a message certainly was not sent, the error
 //! says that nothing was written. If the answer is lost, the outcome is unknown.
+//!
+//! A message expires soon. Otherwise one that a stalled link delivers late could undo the writes that its client has made
+//! since. An expired write is sent again only if its client still waits.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message as _;
 use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::Instant;
 
 use super::UnitOutcome;
 use super::error::AppendError;
@@ -17,6 +22,34 @@ use crate::cluster::messages::{code, kind};
 use crate::cluster::peer::{CallError, Lane, Wait};
 use crate::consensus::{ConsensusNode, NodeId};
 use crate::limits;
+
+/// Lifetime of a short message. It doubles with each further attempt, so that a slow link still works.
+const LIFETIME_MS: u64 = 1_000;
+/// A long message lives as much longer as a link of this speed needs for it.
+const SLOW_LINK_BYTES_PER_MS: u64 = 256;
+
+/// An estimate of the leader's steady clock, from its last response. No wall clock has a part in it. After a change of
+/// leader the estimate is wrong, the first message expires, and that response corrects it.
+#[derive(Debug)]
+struct LeaderClock {
+    started: Instant,
+    /// The leader's clock at `started`, modulo 2⁶⁴.
+    offset_ms: AtomicU64,
+}
+
+impl LeaderClock {
+    fn now_ms(&self) -> u64 {
+        self.offset_ms.load(Ordering::Relaxed).wrapping_add(self.elapsed_ms())
+    }
+
+    fn hear(&self, steady_ms: u64) {
+        self.offset_ms.store(steady_ms.wrapping_sub(self.elapsed_ms()), Ordering::Relaxed);
+    }
+
+    fn elapsed_ms(&self) -> u64 {
+        self.started.elapsed().as_millis() as u64
+    }
+}
 
 struct Item {
     leader: NodeId,
@@ -29,13 +62,15 @@ struct Item {
 pub struct Forwarder {
     sender: mpsc::Sender<Item>,
     consensus: ConsensusNode,
+    clock: Arc<LeaderClock>,
 }
 
 impl Forwarder {
     /// Starts the task; it ends when every handle is dropped.
     pub fn start(consensus: ConsensusNode) -> Self {
         let (sender, mut receiver) = mpsc::channel::<Item>(limits::FORWARD_WAITING_MAX);
-        let caller = consensus.clone();
+        let clock = Arc::new(LeaderClock { started: Instant::now(), offset_ms: AtomicU64::new(0) });
+        let caller = (consensus.clone(), Arc::clone(&clock));
         tokio::spawn(async move {
             let room = Arc::new(Semaphore::new(limits::FORWARDS_IN_FLIGHT_MAX));
             let mut taken: Vec<Item> = Vec::new();
@@ -63,14 +98,14 @@ impl Forwarder {
                     taken.push(item);
                 }
                 let batch = std::mem::take(&mut taken);
-                let consensus = caller.clone();
+                let (consensus, clock) = caller.clone();
                 tokio::spawn(async move {
-                    send(&consensus, batch).await;
+                    send(&consensus, &clock, batch).await;
                     drop(permit);
                 });
             }
         });
-        Self { sender, consensus }
+        Self { sender, consensus, clock }
     }
 
     pub(crate) async fn append_all(&self, leader: NodeId, jobs: Vec<Job>) -> Vec<UnitOutcome> {
@@ -81,7 +116,7 @@ impl Forwarder {
             batch.push(Item { leader, job, reply });
             outcomes.push(outcome);
         }
-        send(&self.consensus, batch).await;
+        send(&self.consensus, &self.clock, batch).await;
         let mut results = Vec::with_capacity(outcomes.len());
         for outcome in outcomes {
             results.push(outcome.await.unwrap_or(Err(AppendError::UnknownOutcome)));
@@ -99,22 +134,39 @@ impl Forwarder {
     }
 }
 
-async fn send(consensus: &ConsensusNode, batch: Vec<Item>) {
-    let Some(leader) = batch.first().map(|item| item.leader) else {
-        return;
-    };
+async fn send(consensus: &ConsensusNode, clock: &LeaderClock, mut batch: Vec<Item>) {
+    let bytes: usize = batch.iter().map(|item| item.job.byte_length()).sum();
+    let mut lifetime_ms = LIFETIME_MS + bytes as u64 / SLOW_LINK_BYTES_PER_MS;
+    loop {
+        batch.retain(|item| !item.reply.is_closed());
+        let Some(leader) = batch.first().map(|item| item.leader) else { return };
+        lifetime_ms = lifetime_ms.min(limits::REQUEST_TIMEOUT_MS);
+        batch = send_once(consensus, clock, leader, batch, lifetime_ms).await;
+        lifetime_ms *= 2;
+    }
+}
+
+/// Responds to the writes, or returns them if the message has expired.
+async fn send_once(
+    consensus: &ConsensusNode,
+    clock: &LeaderClock,
+    leader: NodeId,
+    batch: Vec<Item>,
+    lifetime_ms: u64,
+) -> Vec<Item> {
     let mut jobs = Vec::with_capacity(batch.len());
-    let mut replies = Vec::with_capacity(batch.len());
+    let mut sent = Vec::with_capacity(batch.len());
     for item in batch {
         match JobMessage::new(&item.job) {
             Ok(message) => {
                 jobs.push(message);
-                replies.push(item.reply);
+                sent.push(item);
             }
             Err(error) => drop(item.reply.send(Err(error))),
         }
     }
-    let body: Bytes = ForwardRequest { jobs }.encode_to_vec().into();
+    let body: Bytes =
+        ForwardRequest { jobs, sent_ms: clock.now_ms(), lifetime_ms }.encode_to_vec().into();
     let wait = Wait::Deadline(Duration::from_millis(limits::REQUEST_TIMEOUT_MS));
     let call = consensus.call(leader, Lane::Forward, kind::FORWARD, vec![body], wait);
     let grace = Duration::from_millis(limits::FORMER_LEADER_GRACE_MS);
@@ -123,12 +175,15 @@ async fn send(consensus: &ConsensusNode, batch: Vec<Item>) {
         () = consensus.superseded(leader, grace) => Err(CallError::TimedOut),
     };
     let failed = match answer {
-        Ok(body) => match ForwardAnswer::read(body, replies.len()) {
-            Ok(answer) if answer.outcomes.len() == replies.len() => {
-                for (reply, outcome) in replies.into_iter().zip(answer.outcomes) {
-                    let _ = reply.send(outcome.outcome());
+        Ok(body) => match ForwardAnswer::read(body, sent.len())
+            .inspect(|answer| clock.hear(answer.steady_ms))
+        {
+            Ok(answer) if answer.expired => return sent,
+            Ok(answer) if answer.outcomes.len() == sent.len() => {
+                for (item, outcome) in sent.into_iter().zip(answer.outcomes) {
+                    let _ = item.reply.send(outcome.outcome());
                 }
-                return;
+                return Vec::new();
             }
             _ => AppendError::UnknownOutcome,
         },
@@ -145,7 +200,8 @@ async fn send(consensus: &ConsensusNode, batch: Vec<Item>) {
         }
         Err(CallError::Lost { .. } | CallError::TimedOut) => AppendError::UnknownOutcome,
     };
-    for reply in replies {
-        let _ = reply.send(Err(failed.clone()));
+    for item in sent {
+        let _ = item.reply.send(Err(failed.clone()));
     }
+    Vec::new()
 }

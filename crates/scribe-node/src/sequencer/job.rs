@@ -98,6 +98,12 @@ pub struct ForwardRequest {
     /// In the order they were asked for.
     #[prost(message, repeated, tag = "1")]
     pub jobs: Vec<JobMessage>,
+    /// When the message was sent, by the sender's estimate of the leader's steady clock.
+    #[prost(uint64, tag = "2")]
+    pub sent_ms: u64,
+    /// How long after that the leader may begin the jobs. 0, as from older versions: at any time.
+    #[prost(uint64, tag = "3")]
+    pub lifetime_ms: u64,
 }
 
 /// One [`Job`].
@@ -162,6 +168,12 @@ pub struct ForwardAnswer {
     /// One for each job.
     #[prost(message, repeated, tag = "1")]
     pub outcomes: Vec<OutcomeMessage>,
+    /// The leader's steady clock. Older versions do not send it.
+    #[prost(uint64, tag = "2")]
+    pub steady_ms: u64,
+    /// The request has expired: no job was begun, and there are no outcomes.
+    #[prost(bool, tag = "3")]
+    pub expired: bool,
 }
 
 /// One outcome.
@@ -531,6 +543,11 @@ impl ErrorMessage {
 }
 
 impl ForwardRequest {
+    /// Whether the leader must refuse it. A time far ahead is an estimate of another leader's clock.
+    pub(crate) fn has_expired(&self, steady_ms: u64) -> bool {
+        self.lifetime_ms > 0 && steady_ms.abs_diff(self.sent_ms) > self.lifetime_ms
+    }
+
     /// Decodes the message, after counting the jobs and the operations of each.
     ///
     /// # Errors

@@ -2,10 +2,11 @@
 
 use std::future::poll_fn;
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
+use std::sync::{Arc, OnceLock};
 use std::task::{Poll, Waker};
+use std::time::{Duration, Instant};
 
 use scribe_proof::hash::Hash;
 
@@ -27,11 +28,43 @@ pub(crate) const SWEEP_INTERVAL_MS: u64 = 250;
 
 /// Milliseconds since the server started, as of the last sweep.
 #[derive(Debug, Default)]
-pub(crate) struct CoarseClock(pub(crate) AtomicU64);
+pub(crate) struct CoarseClock(pub(crate) AtomicU64, Pauses);
+
+/// A longer time without a sweep means that the process stood still.
+const PAUSE_MS: u64 = 1_000;
+/// After such a pause, a request waits this long for the news that its client is gone.
+const HANG_UP_WAIT: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Default)]
+struct Pauses {
+    started: OnceLock<Instant>,
+    /// Until then, a request may have waited in its socket during the last pause.
+    backlog_end_ms: AtomicU64,
+}
 
 impl CoarseClock {
     pub(crate) fn now(&self) -> u64 {
         self.0.load(Relaxed)
+    }
+
+    /// Sets the clock at a sweep.
+    pub(crate) fn advance(&self, now: u64) {
+        let Self(last_sweep_ms, pauses) = self;
+        pauses.started.get_or_init(|| Instant::now() - Duration::from_millis(now));
+        if now > self.now() + PAUSE_MS {
+            pauses.backlog_end_ms.store(now + PAUSE_MS, Relaxed);
+        }
+        last_sweep_ms.store(now, Release);
+    }
+
+    /// How long a request that was just read must wait. A balancer may have given up on it during a pause of this process,
+    /// and repeated it elsewhere. Meanwhile hyper finds the connection closed, and drops the request.
+    pub(crate) fn wait_after_pause(&self) -> Option<Duration> {
+        let Self(last_sweep_ms, pauses) = self;
+        let now = pauses.started.get()?.elapsed().as_millis() as u64;
+        let was_paused = now > last_sweep_ms.load(Acquire) + PAUSE_MS
+            || now < pauses.backlog_end_ms.load(Relaxed);
+        was_paused.then_some(HANG_UP_WAIT)
     }
 }
 

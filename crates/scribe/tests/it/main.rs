@@ -42,6 +42,7 @@ mod cluster;
 mod cluster_checkpoint;
 mod cluster_damage;
 mod cluster_full_disk;
+mod cluster_late;
 mod cluster_network;
 mod cluster_now;
 mod cluster_process;

@@ -254,7 +254,8 @@ async fn member_cannot_announce_keys_of_others() {
         (SystemKind::Restore, bytes::Bytes::new()),
     ] {
         let job = Job::System { subtype: subtype as u16, body };
-        let request = ForwardRequest { jobs: vec![JobMessage::new(&job).unwrap()] };
+        let request =
+            ForwardRequest { jobs: vec![JobMessage::new(&job).unwrap()], ..Default::default() };
         let wait = Wait::Deadline(std::time::Duration::from_secs(10));
         let told = node
             .consensus()

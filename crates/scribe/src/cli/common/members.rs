@@ -21,10 +21,11 @@ pub(crate) fn unserved(cluster: &Cluster) -> Option<String> {
             "nothing can be written: {up} of {all} voters answer, a majority is {needed}"
         ));
     }
-    let lags = |member: &&Member| member.not_ready.is_some() && lacks(member, committed(cluster));
-    let in_step = up - voters().filter(|member| member.reachable).filter(lags).count();
-    if in_step * 2 <= all {
-        return Some(format!("writes must wait: only {in_step} of {all} voters have caught up"));
+    if cluster.failures_tolerated == 0
+        && let Some(leader) = voters().find(|member| Some(member.node_id) == cluster.leader)
+        && let Some(reason) = &leader.not_ready
+    {
+        return Some(format!("writes may fail, because the leader is not ready: {reason}"));
     }
     let no_leader = cluster.leader.is_none();
     no_leader.then(|| "nothing can be written: no leader is known".to_owned())
@@ -35,10 +36,6 @@ pub(crate) fn committed(cluster: &Cluster) -> u64 {
     cluster.members.iter().filter_map(|member| member.last_applied).max().unwrap_or(0)
 }
 
-fn lacks(member: &Member, log_index: u64) -> bool {
-    member.last_applied.unwrap_or(0) < log_index
-}
-
 /// Why the next node must not be stopped yet. `committed` is from this response or the one before it: a node of 0.1.1 calls
 /// members ready that have not caught up.
 pub(crate) fn unsettled(cluster: &Cluster, committed: u64) -> Vec<String> {
@@ -47,7 +44,8 @@ pub(crate) fn unsettled(cluster: &Cluster, committed: u64) -> Vec<String> {
         match &member.not_ready {
             _ if !member.reachable => Some(format!("node {id} does not answer")),
             Some(reason) => Some(format!("node {id} is not ready: {reason}")),
-            None => lacks(member, committed).then(|| format!("node {id} has not caught up")),
+            None => (member.last_applied.unwrap_or(0) < committed)
+                .then(|| format!("node {id} has not caught up")),
         }
     });
     unserved(cluster).into_iter().chain(members).collect()
@@ -263,8 +261,9 @@ failures tolerated: 1
         let mut lags = with(vec![up(1), member(2, Some(11), Some(&root))], Some(1));
         assert_eq!(unsettled(&lags, committed(&lags)), ["node 2 has not caught up"]);
         assert_eq!(unsettled(&lags, 11), [""; 0]);
-        lags.members[1].not_ready = Some("it has not caught up".to_owned());
-        assert!(unserved(&lags).unwrap().contains("only 1 of 2 voters have caught up"));
+        lags.members[0].not_ready = Some("its disk is nearly full".to_owned());
+        lags.failures_tolerated = 0;
+        assert!(unserved(&lags).unwrap().contains("nearly full"));
     }
 
     #[test]

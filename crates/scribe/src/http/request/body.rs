@@ -60,6 +60,20 @@ pub(crate) async fn read_body<B>(
 where
     B: Body<Data = Bytes> + Unpin,
 {
+    let read = collect(body, limit, budget, watch, too_large).await?;
+    if let Some(wait) = watch.clock.wait_after_pause() {
+        Box::pin(tokio::time::sleep(wait)).await;
+    }
+    Ok(read)
+}
+
+async fn collect(
+    body: &mut (impl Body<Data = Bytes> + Unpin),
+    limit: usize,
+    budget: Account<'_>,
+    watch: &Watch,
+    too_large: impl Fn(Option<u64>) -> ApiError,
+) -> Result<ReadBody, ApiError> {
     if body.is_end_stream() {
         return Ok(ReadBody { bytes: Bytes::new(), _share: None });
     }

@@ -31,7 +31,7 @@ const MEMBERS_PREFIX: &str = "/v1/cluster/members/";
 
 /// `GET /v1/cluster`
 pub(crate) async fn cluster(State(app): State<App>) -> Reply {
-    let (statuses, caught_up) = app.node.caught_up_members().await;
+    let (statuses, dependable) = app.node.dependable_members().await;
     let formats = statuses.iter().filter_map(|status| {
         let known = status.status.as_ref().ok()?.level_known();
         Some(MemberFormat::new(status.member.node_id, known.get()))
@@ -49,7 +49,7 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
     let cluster = Cluster {
         leader: node.current_leader,
         node,
-        failures_tolerated: failures_tolerated(voters, in_step(&members, &caught_up)),
+        failures_tolerated: failures_tolerated(voters, in_step(&members, &dependable)),
         warning: match removed {
             true => Some(REMOVED.to_owned()),
             false => {
@@ -64,7 +64,7 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
 
 /// `GET /v1/cluster/members`
 pub(crate) async fn members(State(app): State<App>) -> Reply {
-    let (members, _) = members_of(&app, app.node.caught_up_members().await.0);
+    let (members, _) = members_of(&app, app.node.dependable_members().await.0);
     Ok(fresh(json_reply(&Members { members })))
 }
 
@@ -299,10 +299,10 @@ fn answering(members: &[Member]) -> usize {
     members.iter().filter(|member| is_answering_voter(member)).count()
 }
 
-/// Number of such voters that have caught up. A write cannot count on the others.
-fn in_step(members: &[Member], caught_up: &BTreeSet<u64>) -> usize {
+/// Number of such voters that writes can count on.
+fn in_step(members: &[Member], dependable: &BTreeSet<u64>) -> usize {
     let answering = members.iter().filter(|member| is_answering_voter(member));
-    answering.filter(|member| caught_up.contains(&member.node_id)).count()
+    answering.filter(|member| dependable.contains(&member.node_id)).count()
 }
 
 fn is_answering_voter(member: &Member) -> bool {

@@ -26,7 +26,7 @@ use crate::http::request::key_path::{self, KeyResource};
 use crate::http::request::query::{self, Consistency, Query, Wait, WriteHeaders};
 use crate::http::request::range::{self, ByteRange};
 use crate::limits;
-use crate::node::{Entry, ReadError};
+use crate::node::{AppendError, Entry, ReadError};
 use crate::sequencer::{Appended, Write, WriteKind};
 use crate::world::blocking;
 
@@ -84,19 +84,31 @@ pub(crate) async fn put(
 ) -> Reply {
     // The request is freed before the wait, and the write is moved on: with many connections, each byte that a waiting
     // future holds is a miss of the processor's cache.
-    let (appending, wait, proof, memory) = {
+    let (has_key, appending, wait, proof, memory) = {
         let Put { write, wait, proof, memory } =
             read_put(app, caller, watch, request, parameters).await?;
         let late = watch.sleep(limits::REQUEST_TIMEOUT_MS);
-        (app.node.append_until(write, late), wait, proof, memory)
+        (write.idempotency_key.is_some(), app.node.append_until(write, late), wait, proof, memory)
     };
     let appended = appending.await;
     drop(memory);
-    let appended = appended.map_err(|error| ApiError::from_append(error, false))?;
+    let appended = appended.map_err(|error| refusal(error, has_key))?;
     if wait != Wait::Appended {
         wait_for(app, wait, appended.tree_size, appended.index).await?;
     }
     Ok(appended_reply(app, caller, &appended, proof).await)
+}
+
+/// Without an idempotency key, the node cannot tell a proxy's second attempt from another client's write.
+fn refusal(error: AppendError, has_key: bool) -> ApiError {
+    match error {
+        AppendError::ConditionFailed { current_index: Some(_), .. } if !has_key => {
+            ApiError::from_append(error, false).hint(
+                "if a proxy or library has repeated this request, that version may be yours; an Idempotency-Key tells",
+            )
+        }
+        _ => ApiError::from_append(error, false),
+    }
 }
 
 /// A PUT that is read. It shares no memory with a short request.
@@ -163,6 +175,7 @@ async fn delete(
         ApiError::invalid_argument(format!("a delete takes no body, found {found}"))
     })
     .await?;
+    let has_key = write.idempotency_key.is_some();
     let appended = app
         .node
         .append(Write {
@@ -173,7 +186,7 @@ async fn delete(
             writer: caller.writer(app),
         })
         .await
-        .map_err(|error| ApiError::from_append(error, false))?;
+        .map_err(|error| refusal(error, has_key))?;
     wait_for(app, wait, appended.tree_size, appended.index).await?;
     Ok(appended_reply(app, caller, &appended, prove::wanted(fields)).await)
 }

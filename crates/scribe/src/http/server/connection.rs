@@ -216,7 +216,7 @@ impl Connections {
     fn sweep(&self, now: u64, server: &impl Site) {
         let metrics = server.metrics();
         let wanted = server.waits_for_memory();
-        self.clock.0.store(now, Relaxed);
+        self.clock.advance(now);
         let mut open = self.open.lock();
         open.retain(|watch| {
             watch.count_sweep();

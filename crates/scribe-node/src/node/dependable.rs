@@ -1,0 +1,90 @@
+//! Which members an operator can count on before another one stops.
+//!
+//! To have caught up is not enough. The others must be able to elect a leader among themselves, and to write.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::future::join_all;
+use prost::Message as _;
+
+use super::caught_up::CATCH_UP_TIMEOUT;
+use super::{MemberStatus, Node};
+use crate::cluster::messages::{LinksAnswer, kind};
+use crate::cluster::peer::{Lane, Wait};
+use crate::consensus::NodeId;
+
+impl Node {
+    /// As [`Self::cluster_status`], with the ids of the members that writes can count on. No other member is shown as ready.
+    #[doc(hidden)]
+    pub async fn dependable_members(&self) -> (Vec<MemberStatus>, BTreeSet<NodeId>) {
+        let (mut members, caught_up) = self.caught_up_members().await;
+        let mut others = self.other_voters();
+        others.retain(|id| caught_up.contains(id));
+        let mut unreachable = BTreeMap::new();
+        // This node has just tried its own links.
+        if others.len() > 1 {
+            let asked = others.into_iter().map(|id| async move { (id, self.ask_links(id).await) });
+            unreachable.extend(join_all(asked).await);
+        }
+        let dependable = dependable(&mut members, &caught_up, &unreachable);
+        (members, dependable)
+    }
+
+    /// Calls each other voter, and returns those that do not answer.
+    pub(super) async fn unreachable_voters(&self) -> Vec<NodeId> {
+        let asked = self.other_voters().into_iter().map(|id| async move {
+            self.inner.consensus.retry_now(id);
+            self.ask_status(id).await.is_err().then_some(id)
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    fn other_voters(&self) -> BTreeSet<NodeId> {
+        let mut voters = self.inner.consensus.voters();
+        voters.remove(&self.inner.consensus.node_id());
+        voters
+    }
+
+    /// Empty if the member does not say, as one of 0.1.1 or before. The other end of each link is asked, too.
+    async fn ask_links(&self, id: NodeId) -> Vec<NodeId> {
+        let wait = Wait::Deadline(CATCH_UP_TIMEOUT);
+        let body =
+            self.inner.consensus.call(id, Lane::Control, kind::LINKS, Vec::new(), wait).await;
+        body.ok().and_then(|body| LinksAnswer::decode(body).ok()).unwrap_or_default().unreachable
+    }
+}
+
+/// The members that writes can count on. Gives each other member, and a leader that can commit nothing, a reason.
+fn dependable(
+    members: &mut [MemberStatus],
+    caught_up: &BTreeSet<NodeId>,
+    unreachable: &BTreeMap<NodeId, Vec<NodeId>>,
+) -> BTreeSet<NodeId> {
+    let takes_entries = |member: &MemberStatus| {
+        caught_up.contains(&member.member.node_id)
+            && member.status.as_ref().is_ok_and(|said| !said.leaving)
+    };
+    let voters = || members.iter().filter(|member| member.member.voter);
+    let (all, writing) = (voters().count(), voters().filter(|voter| takes_entries(voter)).count());
+    let (mut dependable, mut is_writable) = (BTreeSet::new(), true);
+    for member in members {
+        let (id, takes_entries) = (member.member.node_id, takes_entries(member));
+        let Ok(said) = &mut member.status else { continue };
+        let cut = unreachable.get(&id).into_iter().flatten().find(|id| caught_up.contains(id));
+        let leads = said.state == "leader" && caught_up.contains(&id);
+        let problem = if leads && said.disk_full {
+            is_writable = false;
+            Some("its disk is nearly full: free space, or run `scribe cluster transfer`".to_owned())
+        } else if leads && writing * 2 <= all {
+            Some(format!("only {writing} of {all} voters have caught up and take new entries"))
+        } else {
+            cut.map(|other| format!("it cannot reach node {other}"))
+        };
+        if takes_entries && problem.is_none() {
+            dependable.insert(id);
+        }
+        said.not_ready = said.not_ready.take().or(problem);
+    }
+    dependable.retain(|_| is_writable);
+    dependable
+}
