@@ -23,6 +23,8 @@ def compare(trial: Trial, work: Path) -> None:
     node.start(new)
     fill(node, "new")
     (node.directory / "vkey").write_text(node.ask(new, "cluster", "rotate-key"))
+    # Until the next checkpoint, a receipt has only the old key's signature.
+    node.publish()
     refused = ("PUT", path_of("new/text"), "refused", {"If-None-Match": "*", "Idempotency-Key": "refused"})
     node.request(*refused)
     node.ask(new, "prove", "new/text", "--out", "receipt")

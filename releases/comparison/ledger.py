@@ -63,8 +63,9 @@ def seal(node: Node, prefix: str) -> None:
     """Writes until the node seals a segment, which its manifest then lists."""
     manifest = node.directory / "scribe-data/MANIFEST"
     before = manifest.stat().st_size
+    # Letters: a control character takes six bytes in the JSON that an audit reads.
     for number in range(17):
-        node.require("PUT", path_of(f"zz/{prefix}/{number}"), bytes([number]) * (4 << 20))
+        node.require("PUT", path_of(f"zz/{prefix}/{number}"), bytes([65 + number]) * (4 << 20))
     node.publish()
     # A manifest also has a header, which may grow by a few bytes.
     wait_for("the node seals a segment", lambda: manifest.stat().st_size > before + 16)
