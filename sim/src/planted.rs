@@ -8,7 +8,7 @@ use crate::real_time::RealTime;
 use crate::{Outcome, PlantedArgs};
 
 /// Name and effect of each bug in `planted/bugs.patch`.
-const BUGS: [(&str, &str); 67] = [
+const BUGS: [(&str, &str); 65] = [
     ("vote-not-synced", "a vote is given before it is on disk"),
     ("ack-before-sync", "entries are acknowledged before they are on disk"),
     ("directory-not-synced", "the name of a new segment is not made durable"),
@@ -83,14 +83,11 @@ const BUGS: [(&str, &str); 67] = [
         "time-settles-in-a-second",
         "a read at a time assumes that each commit takes less than a second",
     ),
-    ("time-marks-forgotten", "a new leader gives entries a time that readers have seen as final"),
-    ("future-without-barrier", "a node that lags calls the time of an acknowledged entry future"),
 ];
 /// Faults for bugs that few kinds bring out. They replace what seeds draw, unless the command names some.
-const FAULTS: [(&str, &[Fault]); 14] = [
+const FAULTS: [(&str, &[Fault]); 13] = [
     ("repeat-without-barrier", &[Fault::IsolateLeader]),
     ("time-settles-in-a-second", &[Fault::SlowSync]),
-    ("time-marks-forgotten", &[Fault::KillMany, Fault::IsolateLeader]),
     ("vote-not-synced", &[Fault::PowerCut, Fault::PowerCutMany, Fault::IsolateLeader]),
     ("directory-not-synced", CUTS),
     ("wall-clock-believed", &[Fault::ClockJump, Fault::IsolateLeader]),
