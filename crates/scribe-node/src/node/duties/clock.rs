@@ -78,7 +78,7 @@ pub(crate) async fn update(node: &Node) {
             inner.time.set(time_ms, steady_ms);
             if !is_provisional.swap(!is_firm, Ordering::Relaxed) && !is_firm {
                 tracing::warn!(
-                    "the voters' clocks differ: this node takes the earlier time until more voters answer"
+                    "the voters' clocks differ: entries may get too early a time until more voters answer"
                 );
             }
         } else if is_firm {
@@ -118,8 +118,19 @@ async fn ask_voters(node: &Node) -> Option<(i64, bool)> {
             break;
         }
     }
-    let is_firm = is_firm(&offsets, counted);
-    Some((agreed(offsets, counted)?, is_firm))
+    let agreed = agreed(offsets.clone(), counted)?;
+    if is_firm(&offsets, counted) {
+        return Some((agreed, true));
+    }
+    let newest_entry = offset(inner.store.applied().last_timestamp_ms, world.steady_ms());
+    Some((provisional(&offsets, agreed, newest_entry), false))
+}
+
+/// Chooses among clocks that differ: the earliest from `agreed` on that fits the time of the newest entry.
+fn provisional(offsets: &[i64], agreed: i64, newest_entry: i64) -> i64 {
+    let earliest = agreed.max(newest_entry - DIFFERS_MS as i64);
+    let possible = earliest..=newest_entry.saturating_add(limits::CLOCK_LEAP_MAX_MS as i64);
+    offsets.iter().copied().filter(|offset| possible.contains(offset)).min().unwrap_or(agreed)
 }
 
 /// Whether the clocks of the silent voters could hardly change the agreed time.
@@ -258,6 +269,15 @@ impl Node {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn newest_entry_rules_out_a_slow_clock_but_never_favours_a_fast_one() {
+        const HOUR: i64 = 3_600_000;
+        assert_eq!(provisional(&[0, -HOUR], -HOUR, -30_000), 0);
+        assert_eq!(provisional(&[0, HOUR], 0, -30_000), 0);
+        assert_eq!(provisional(&[0, -HOUR], -HOUR, -2 * HOUR), -HOUR, "either may be right");
+        assert_eq!(provisional(&[9_000 * HOUR, -HOUR], -HOUR, 0), -HOUR);
+    }
 
     #[test]
     fn minority_of_wrong_clocks_never_sets_the_time_ahead() {
