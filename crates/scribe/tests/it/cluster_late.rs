@@ -47,6 +47,11 @@ async fn node_that_was_paused_drops_the_writes_of_clients_that_are_gone() {
     // The length of the pause is what the node notices.
     tokio::time::sleep(Duration::from_secs(2)).await;
     drop(send("PUT", "gone", Some(b"pending")).await);
+    let mut upload = Connection::open(address).await;
+    upload
+        .write(&request("POST", "/v1/entries", &[], Some(br#"{"key":"gone","value":"1"}"#)))
+        .await;
+    drop(upload);
     let mut patient = send("PUT", "waits", Some(b"paid")).await;
     signal(node.pid(), "CONT");
     assert_eq!(patient.reply(false).await.status, 201);

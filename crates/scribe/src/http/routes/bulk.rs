@@ -151,7 +151,7 @@ enum End {
 
 impl Upload {
     async fn run(mut self, connection: Option<Arc<Watch>>) {
-        let end = self.pump().await;
+        let end = self.pump(connection.as_deref()).await;
         if self.stopped
             && let Some(connection) = connection
         {
@@ -185,7 +185,7 @@ impl Upload {
         let _ = tokio::time::timeout(DISCARD_TIMEOUT, self.lines.discard()).await;
     }
 
-    async fn pump(&mut self) -> End {
+    async fn pump(&mut self, connection: Option<&Watch>) -> End {
         let app = self.app.clone();
         let mut group = Group::default();
         let mut in_flight = FuturesOrdered::new();
@@ -206,6 +206,12 @@ impl Upload {
             // While other groups are with the node, an unfinished group waits for more lines.
             let ready = group.is_full() || no_more || in_flight.is_empty();
             if !group.is_empty() && ready && in_flight.len() < in_flight_max {
+                if let Some(wait) = connection.and_then(|watch| watch.clock.wait_after_pause()) {
+                    tokio::time::sleep(wait).await;
+                    if self.begin.as_ref().is_some_and(oneshot::Sender::is_closed) {
+                        return End::CutOff;
+                    }
+                }
                 // Here and not in `submit`: a group that waits there would be overtaken.
                 app.node.let_sorter_keep_up().await;
                 let permit = match admit(&app, group.admission_units(), in_flight.is_empty()).await
