@@ -253,6 +253,10 @@ impl Server {
             return routes::ui::answer(&self.app, &request);
         }
         let reads = purpose != Purpose::Other || request.method().is_safe();
+        if let Some(spec) = spec.filter(|_| !reads) {
+            spec.check_write_headers(request.headers())
+                .map_err(ApiError::leaving_request_unread)?;
+        }
         let parameters = spec.map_or(&[][..], |spec| spec.query);
         let mut answer = if spec.is_some_and(|spec| spec.label == Route::Put) {
             routes::keys::put(&self.app, caller, watch, request, parameters).await

@@ -96,3 +96,22 @@ async fn tag_that_a_compressing_proxy_changed_names_the_same_version() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn write_ignores_no_range_and_no_condition() {
+    let server = TestServer::start().await;
+    let transaction = r#"{"operations":[{"put":{"key":"a","value":"1"}}]}"#;
+    for (method, target, header, body) in [
+        ("PUT", "/v1/keys/a", ("Content-Range", "bytes 6-9/10"), "tail"),
+        ("PUT", "/v1/keys/a", ("Content-Range", "bytes 0-3/10"), "head"),
+        ("POST", "/v1/streams/a", ("If-Match", "\"1\""), "event"),
+        ("POST", "/v1/transactions", ("If-Match", "\"1\""), transaction),
+        ("POST", "/v1/entries", ("If-None-Match", "*"), r#"{"key":"a","value":"1"}"#),
+    ] {
+        let reply = server.send(method, target, &[header], Some(body.as_bytes())).await;
+        reply.problem(400, "invalid_argument");
+    }
+    assert_eq!(server.get("/v1/keys/a").await.status, 404);
+    let whole = [("Content-Range", "bytes 0-2/3")];
+    assert_eq!(server.send("PUT", "/v1/keys/a", &whole, Some(b"all")).await.status, 201);
+}

@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 use axum::Router;
 use axum::routing::{MethodRouter, delete, get, post};
 use bytes::Bytes;
-use http::{Method, StatusCode, Uri};
+use http::header::{CONTENT_RANGE, IF_MATCH, IF_NONE_MATCH};
+use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use scribe_client::wire;
 use utoipa::openapi::HttpMethod;
 
@@ -299,11 +300,38 @@ async fn description() -> Reply {
     Ok(json_bytes(StatusCode::OK, DOCUMENT.clone()))
 }
 
+/// Whether a range is `bytes 0-LAST/LENGTH` and ends with the last byte.
+fn is_whole(range: &HeaderValue) -> bool {
+    let ends = range.to_str().ok().and_then(|text| text.strip_prefix("bytes 0-")?.split_once('/'));
+    ends.is_some_and(|(last, length)| {
+        last.parse::<u32>().is_ok_and(|last| length.parse() == Ok(u64::from(last) + 1))
+    })
+}
+
 impl RouteSpec {
     /// Refuses all parameters on a route that has none. The other handlers call [`Query::of`].
     pub(crate) fn check_query(&self, query: Option<&str>) -> Result<(), ApiError> {
         if self.query.is_empty() {
             Query::parse(query, &[])?;
+        }
+        Ok(())
+    }
+
+    /// Refuses a write with a header that limits what is written, and that this route would ignore.
+    pub(crate) fn check_write_headers(&self, fields: &HeaderMap) -> Result<(), ApiError> {
+        if let Some(range) = fields.get(CONTENT_RANGE).filter(|range| !is_whole(range)) {
+            let rule = format!("Content-Range is {range:?}, allowed is only the whole body");
+            return Err(ApiError::invalid_argument(rule)
+                .hint("an upload cannot be resumed: send all of it"));
+        }
+        if !self.headers.contains(&"If-Match")
+            && let Some(name) =
+                [IF_MATCH, IF_NONE_MATCH].iter().find(|name| fields.contains_key(*name))
+        {
+            let rule =
+                format!("header {name} is given, but only the PUT or DELETE of a key takes it");
+            return Err(ApiError::invalid_argument(rule)
+                .hint("a transaction takes conditions in its operations"));
         }
         Ok(())
     }
