@@ -459,7 +459,9 @@ impl View {
         let held = self.index_readers.read_recursive();
         // Read with the lock held: the rebuild sets the flag, and clears the index only after it got the lock.
         if self.index_rebuilding.load(Ordering::Acquire) {
-            return Err(io::Error::other(
+            return Err(io::Error::new(
+                // No damage: a reader gets 503, and the publisher tries again.
+                io::ErrorKind::HostUnreachable,
                 "the key index is being rebuilt\nhint: try again when it is done",
             ));
         }
