@@ -302,7 +302,8 @@ fn an_index_is_not_cleared_under_a_reader() {
         while !store.0.index_rebuilding.load(Ordering::Acquire) && !rebuild.is_finished() {
             std::thread::yield_now();
         }
-        assert!(store.0.index().is_err(), "new readers are turned away");
+        let refusal = store.0.index().err().map(|error| error.kind());
+        assert_eq!(refusal, Some(std::io::ErrorKind::HostUnreachable), "new readers must wait");
         for _ in 0..10_000 {
             assert_eq!(index.segments().unwrap(), segments);
         }
