@@ -21,12 +21,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - { name: lints, steps: fmt lint clippy doc wasm deny }
-          - { name: tests, steps: walk commands packaging }
-          - { name: clients, steps: programs clients }
-          - { name: interop, steps: interop }
-          - { name: simulator, steps: sim }
+        name: [lints, tests, clients, interop, simulator]
     steps:
       - uses: actions/checkout@v4
         with:
@@ -42,15 +37,25 @@ jobs:
             ~/.cache/scribe-interop
           key: ${{ matrix.name }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', '**/requirements.txt', 'clients/python/pyproject.toml') }}
       - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy && rustup default stable
-      - run: .ci/run ${{ matrix.steps }}
-      # These make network namespaces and mount small disks. They come last, because they leave files of root.
-      - name: Tests that need root
+      - run: .ci/run fmt lint clippy doc wasm deny
+        if: matrix.name == 'lints'
+      - run: .ci/run programs clients
+        if: matrix.name == 'clients'
+      - run: .ci/run interop
+        if: matrix.name == 'interop'
+      - run: .ci/run sim
+        if: matrix.name == 'simulator'
+      - run: .ci/run unit walk commands packaging
         if: matrix.name == 'tests'
-        run: |
-          sudo -E env "PATH=$PATH" .ci/run test
-          sudo -E env "PATH=$PATH" packaging/check alerts target/debug/scribe
-          sudo -E env "PATH=$PATH" packaging/check pods target/debug/scribe
-          sudo chown -R "$USER" . ~/.cargo ~/.cache
+      # These make network namespaces and mount small disks. They come last, because they leave files of root.
+      - run: sudo -E env "PATH=$PATH" .ci/run test
+        if: matrix.name == 'tests'
+      - run: sudo -E env "PATH=$PATH" packaging/check alerts target/debug/scribe
+        if: matrix.name == 'tests'
+      - run: sudo -E env "PATH=$PATH" packaging/check pods target/debug/scribe
+        if: matrix.name == 'tests'
+      - run: sudo chown -R "$USER" . ~/.cargo ~/.cache
+        if: matrix.name == 'tests'
 
   releases:
     runs-on: ubuntu-latest
