@@ -210,3 +210,13 @@ async fn watch_from_now_at_a_voter_that_lags_repeats_nothing() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stale_evidence_file_reaches_what_the_client_knows_or_is_refused() {
+    let server = TestServer::start().await;
+    let size = server.must_put("a", b"1").await + 1;
+    let target =
+        |known| format!("/v1/evidence?proves=history&key=a&consistency=stale&known={known}");
+    assert_eq!(server.get(&target(size)).await.status, 200);
+    server.get(&target(size + 100)).await.problem(503, "not_applied");
+}

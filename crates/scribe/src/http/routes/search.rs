@@ -17,14 +17,14 @@ use scribe_proof::{Question, Search};
 use super::cluster::fresh;
 use super::convert::{self, View};
 use super::indexes::{check_names, no_index};
-use crate::http::app::{App, read_size};
+use crate::http::app::{App, read_size, wait_applied};
 use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::{ApiError, Reply, json_reply};
 use crate::http::reply::headers;
 use crate::http::request::caller::{Caller, Needs};
 use crate::http::request::query::Query;
 use crate::http::request::{cursor, key_path};
-use crate::node::{Chart, EvidenceRequest, Found, Paging, ReadError, SearchError};
+use crate::node::{Chart, Consistency, EvidenceRequest, Found, Paging, ReadError, SearchError};
 
 /// Most bars of a chart. Each is a search in every run.
 const BUCKETS_MAX: u64 = 500;
@@ -183,12 +183,16 @@ pub(crate) async fn evidence(
 ) -> Reply {
     let query = Query::of(&request)?;
     let (asked, at) = (asked_of(&query, &caller)?, query.at()?);
-    let mut wanted = EvidenceRequest::new(
-        asked,
-        read_size(&app, at, query.consistency()?, request.headers()).await?,
-    );
+    let (known, consistency) =
+        (TreeSize::new(query.number("known")?.unwrap_or(0)), query.consistency()?);
+    // Without a read barrier, this node may lack entries that the client knows.
+    if let (Some(last), None, Consistency::Stale) = (known.last_index(), at, consistency) {
+        wait_applied(&app, last).await?;
+    }
+    let mut wanted =
+        EvidenceRequest::new(asked, read_size(&app, at, consistency, request.headers()).await?);
     (wanted.is_exact, wanted.cursor) = (at.is_some(), cursor_of(&query)?);
-    wanted.known = TreeSize::new(query.number("known")?.unwrap_or(0));
+    wanted.known = known;
     wanted.sees_names = caller.check(Needs::Names).is_ok();
     let search = if let Asked::Find { search, .. } = &wanted.asked { Some(search) } else { None };
     match app.node.evidence(&wanted).await {
