@@ -55,9 +55,24 @@ def demo(scribe: str) -> Iterator[dict[str, str]]:
             line = running.stdout.readline() if running.stdout else ""
             if not line:
                 fail("scribe demo printed nothing")
-            yield json.loads(line)
+            told = json.loads(line)
+            wait_for_index(told)
+            yield told
         finally:
             running.terminate()
+
+
+def wait_for_index(told: dict[str, str]) -> None:
+    """The demo builds its index at low priority. On a busy machine, the browser would log a 503 meanwhile."""
+    port, deadline = urllib.parse.urlsplit(told["server"]).port, time.monotonic() + 300
+    query = urllib.parse.urlencode({name: told[name] for name in ("prefix", "field", "value")})
+    while True:
+        answer, text = ask(port, "GET", f"/v1/find?{query}")
+        if answer.status == 200:
+            return
+        if "being built" not in str(text) or time.monotonic() > deadline:
+            fail(f"the demo's index cannot be searched: {text}")
+        time.sleep(0.2)
 
 
 def expect(what: str, found: object, wanted: object) -> None:
