@@ -42,10 +42,11 @@ pub use cluster::{
 };
 pub use erasure::{
     ArchiveErasure, ERASURE_INDEXES_MAX, EVENT_ERASED, EVENT_ERASURE, EntryPageWithErasures,
-    ErasedProblem, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, KeyEntryWithErasure,
-    KeyListWithErasures, KeysGetWithErasures, NodeErasure, WatchEventWithErasures, WithErasure,
+    ErasedProblem, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, HeldValues,
+    KeyEntryWithErasure, KeyListWithErasures, KeysGetWithErasures, NodeErasure,
+    WatchEventWithErasures, WithErasure,
 };
-pub use format::{Format, MemberFormat, WithFormat};
+pub use format::{Format, LevelRequest, MemberFormat, WithFormat};
 pub use history::{AuthoredHistory, AuthoredVersion};
 pub use not_ready::{NotReady, NotReadyCause};
 pub(crate) use proof::WithProof;

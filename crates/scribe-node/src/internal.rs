@@ -7,8 +7,10 @@ use scribe_client::wire::MemberLink;
 use scribe_proof::index::TreeSize;
 
 use crate::consensus::NodeId;
+use crate::ledger::level::{Feature, FormatLevel};
 use crate::node::{
-    AppendError, Appended, MemberStatus, Node, Published, Transaction, TransactionAppended, Write,
+    AdminError, AppendError, Appended, MemberStatus, Node, Published, Transaction,
+    TransactionAppended, Write,
 };
 use crate::sequencer::order::Order;
 
@@ -39,6 +41,22 @@ pub mod unsearched {
     pub async fn lost(node: &Node, search: &Search, at: TreeSize) -> Option<u64> {
         node.lost_versions(search, at).await.ok().flatten()
     }
+}
+
+/// Raises the ledger's format level for an operator. With `dry_run`, only checks that each member knows it.
+pub async fn raise_level(node: &Node, level: u32, dry_run: bool) -> Result<(), AdminError> {
+    let feature = Feature::new("`raise-level`", FormatLevel::new(level));
+    node.barrier().await.map_err(|error| AdminError::Unavailable(error.to_string()))?;
+    match dry_run {
+        _ if node.format_level() >= feature.level => Ok(()),
+        true => node.expect_all_know(feature).await,
+        false => node.require_level(feature).await,
+    }
+}
+
+/// How many requests one confirmation of the erasure entry at `index` carries out.
+pub fn requests_with(node: &Node, index: scribe_proof::LeafIndex) -> usize {
+    node.requests_with(index).map_or(0, |requests| requests.len())
 }
 
 /// Why the node has not applied what was committed before this call, if so.

@@ -9,6 +9,8 @@ pub mod access;
 mod aliases;
 pub mod archive;
 pub mod codec;
+#[doc(hidden)]
+pub mod internal;
 pub mod keys;
 pub mod ledger;
 pub mod limits;

@@ -10,7 +10,8 @@ use crate::error::Error;
 use crate::retry::Safety;
 use crate::wire::{
     ArchiveRecord, ArchiveReport, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest,
-    Diagnosis, KeyRotated, Leader, LeaderRequest, Member, Members, ReplaceRequest, WithFormat,
+    Diagnosis, Format, KeyRotated, Leader, LeaderRequest, LevelRequest, Member, Members,
+    ReplaceRequest, WithFormat,
 };
 
 /// How long the client waits for a change, which may need an election. The node gives up after 30 s.
@@ -144,6 +145,18 @@ impl Client {
         let mut call = Call::new(Method::POST, "/v1/archive/record");
         call.timeout = Some(CHANGE_TIMEOUT);
         call.json(&serde_json::Map::new())?;
+        self.call_json(&call, Safety::Write(None)).await
+    }
+
+    /// Raises the ledger's format level, for good, and returns the level that it has then. With `dry_run`, only checks
+    /// that each member knows the level.
+    ///
+    /// # Errors
+    /// See [`Error`]. The code is `cluster_refused` if a member is too old, or does not answer.
+    pub async fn raise_level(&self, level: u32, dry_run: bool) -> Result<Format, Error> {
+        let mut call = Call::new(Method::POST, "/v1/cluster/level");
+        call.timeout = Some(CHANGE_TIMEOUT);
+        call.json(&LevelRequest { level, dry_run })?;
         self.call_json(&call, Safety::Write(None)).await
     }
 

@@ -1,5 +1,7 @@
 //! Erasures and their rules. Nothing here is verified.
 
+use std::time::Duration;
+
 use reqwest::Method;
 use scribe_proof::Receipt;
 use scribe_proof::erasure::Keys;
@@ -34,7 +36,12 @@ impl Client {
 
     /// Sends any request about erasures: also a hold, a rule of retention, a guard or a right.
     pub fn order_erasure(&self, request: &ErasureRequest) -> OrderErasure<'_> {
-        OrderErasure { client: self, request: request.clone(), idempotency_key: None }
+        OrderErasure {
+            client: self,
+            request: request.clone(),
+            idempotency_key: None,
+            timeout: None,
+        }
     }
 
     /// Reads a page of the erasure entries that this client may see, beginning at index `from`.
@@ -71,6 +78,7 @@ pub struct OrderErasure<'a> {
     client: &'a Client,
     request: ErasureRequest,
     idempotency_key: Option<String>,
+    timeout: Option<Duration>,
 }
 
 impl OrderErasure<'_> {
@@ -104,9 +112,27 @@ impl OrderErasure<'_> {
         self
     }
 
+    /// Erases what no hold covers; [`ErasureOutcome::held`] names the rest. Without it, a hold refuses the whole request.
+    pub fn except_held(mut self) -> Self {
+        self.request.except_held = true;
+        self
+    }
+
+    /// Erases all versions of the keys of [`Self::indexes`].
+    pub fn all_versions(mut self) -> Self {
+        self.request.all_versions = true;
+        self
+    }
+
     /// Counts, and writes nothing.
     pub fn dry_run(mut self) -> Self {
         self.request.dry_run = true;
+        self
+    }
+
+    /// Waits this long for the response. The node counts each value and deletes each key first.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = Some(timeout);
         self
     }
 
@@ -123,6 +149,7 @@ impl OrderErasure<'_> {
     /// See [`Error`]. The code is `held` under a hold, and `cluster_refused` if a member is too old for erasures.
     pub async fn send(self) -> Result<ErasureOutcome, Error> {
         let mut call = Call::new(Method::POST, ERASURES);
+        call.timeout = self.timeout;
         call.json(&self.request)?;
         if self.request.dry_run {
             return self.client.call_json(&call, Safety::Read).await;

@@ -252,7 +252,13 @@ with_keys! {
         /// `end`: the request, hold, rule or right that ends. `confirm`: the request.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub basis: Option<u64>,
-        /// `erase`, `retain`, `run`: count, and write nothing.
+        /// `erase`: erase what no hold covers, and name what stays. Without it, a hold refuses the whole request.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub except_held: bool,
+        /// `erase` with `index` or `indexes`: erase all versions of their keys.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub all_versions: bool,
+        /// Count what the request covers, and write nothing.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub dry_run: bool,
     }
@@ -345,6 +351,37 @@ pub struct ErasureOutcome {
     pub requested: bool,
     /// Whether this call wrote the entries.
     pub written: bool,
+    /// The first few of the keys, as `scribe list` prints them. Only those whose names the caller may see.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub first_keys: Vec<String>,
+    /// In a dry run: the keys that would get a tombstone.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub would_delete: u64,
+    /// With `index` or `indexes`: the keys that keep other values, as in `first_keys`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub partly: Vec<String>,
+    /// With `except_held`: what stays.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held: Vec<HeldValues>,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
+}
+
+/// Values that an erasure leaves out because of one hold. Several holds may keep the same value.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct HeldValues {
+    /// Leaf index of the hold.
+    pub hold: u64,
+    /// How many there are.
+    pub values: u64,
+    /// Their keys.
+    pub keys: u64,
+    /// The first few of those, as in [`ErasureOutcome::first_keys`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub first_keys: Vec<String>,
 }
 
 with_keys! {
@@ -399,6 +436,12 @@ with_keys! {
         /// Likewise the archive, if the ledger has one.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub archive: Option<ArchiveErasure>,
+        /// Likewise what it waits for, unless a member or the archive names a problem.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub waits_for: Option<String>,
+        /// In `GET /v1/erasures/{index}` of a request that waits: how many requests its confirmation carries out.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub together: Option<u64>,
     }
 }
 

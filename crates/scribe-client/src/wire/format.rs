@@ -30,6 +30,18 @@ impl<T> WithFormat<T> {
     }
 }
 
+/// Body of `POST /v1/cluster/level`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct LevelRequest {
+    /// The format level that the ledger is to have at least.
+    pub level: u32,
+    /// Only check that each member knows it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}
+
 /// The field `format` of `GET /v1/ledger` and `GET /v1/cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]

@@ -1,29 +1,32 @@
 //! Orders erasures, and sets their rules. This node plans the entries; the leader judges them again, and writes them.
 //!
-//! `erase.rs` carries erasures out, and `retain.rs` orders those of retention.
+//! `erase.rs` and `finish.rs` carry erasures out, and `retain.rs` orders those of retention.
 
 pub(super) mod erase;
+pub(super) mod finish;
 mod order;
+mod plan;
 pub(super) mod progress;
 pub(super) mod retain;
 mod survey;
+mod tombstones;
 
-use bytes::Bytes;
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::LeafKind;
+use scribe_store::internal::CompactErasures as _;
 
 pub use self::order::{ErasureOrder, Order, OrderError, Ordered};
+use self::plan::Plan;
 pub use self::progress::{ErasureProgress, ErasureStats, Holder};
 use self::survey::Survey;
-use super::{AppendError, Condition, Feature, Node, Operation, ReadError, Transaction, Writer};
+use super::{AppendError, Feature, Node, ReadError, Writer};
+use crate::access::rules::NotAllowed;
 use crate::codec::hex;
 use crate::ledger::erasures::{Broken, Erasures, Facts, Logged, State};
 use crate::limits;
 use crate::sequencer::derived::is_same_request;
 use crate::sequencer::job::Job;
 use crate::sequencer::{ErasureWrite, Planned, key_hash};
-use crate::store::ScanRange;
 use crate::world::blocking;
 
 fn invalid(rule: impl ToString, hint: Option<&str>) -> OrderError {
@@ -43,8 +46,8 @@ impl Node {
     /// guard they are requests. [`Node::erasure_progress`] tells when the bytes are gone.
     ///
     /// # Errors
-    /// The order breaks a rule, a member is too old for erasure, or there is no leader. No value is erased then, unless
-    /// the outcome is unknown; keys may be deleted.
+    /// The order breaks a rule, a member is too old for erasure, or there is no leader. Nothing has changed then,
+    /// unless the outcome is unknown, or the error is [`OrderError::Unfinished`].
     pub async fn order_erasure(&self, order: ErasureOrder) -> Result<Ordered, OrderError> {
         if order.writer == Writer::Anyone {
             let rule = "only an operator, or a principal with the right to erase, may do this";
@@ -59,7 +62,7 @@ impl Node {
             erasure.reference.clone_from(&order.reference);
             erasure
         };
-        let (entries, found, tombstones) = match order.what.clone() {
+        let (plan, tombstones) = match order.what.clone() {
             Order::Erase { keys, indexes, ground, below, tombstones } => {
                 let below = below.unwrap_or(size);
                 if below > size {
@@ -70,8 +73,7 @@ impl Node {
                 let whole = template(whole, keys);
                 // First: without the right, a principal may not learn how many values there are.
                 self.expect_allowed(&whole, &order.writer)?;
-                let (entries, found) = self.plan_erasure(whole, indexes, below).await?;
-                (entries, found, tombstones)
+                (self.plan_erasure(&order, whole, indexes, below).await?, tombstones)
             }
             Order::Rule(action, keys) => {
                 let rule = template(action, keys);
@@ -85,17 +87,13 @@ impl Node {
                     return Err(invalid("a rule is a hold, retention, a guard or a right", None));
                 }
                 self.expect_allowed(&rule, &order.writer)?;
-                let mut found = Survey::default();
-                match action {
-                    Action::Retain { age_ms } => found = self.due(&rule.keys, age_ms).await?.1,
-                    Action::Allow { principal }
-                        if !self.access().await?.principals().contains_key(&principal) =>
-                    {
-                        return Err(invalid(format!("there is no principal p{principal}"), None));
-                    }
-                    _ => {}
+                if let Action::Allow { principal } = action
+                    && !self.access().await?.principals().contains_key(&principal)
+                {
+                    return Err(invalid(format!("there is no principal p{principal}"), None));
                 }
-                (vec![rule], found, false)
+                let counts = order.dry_run || matches!(action, Action::Retain { .. });
+                (self.plan_rules(vec![rule], counts).await?, false)
             }
             Order::End(index) => {
                 let end = |of| template(Action::End { of }, Keys::default());
@@ -104,19 +102,25 @@ impl Node {
                 if entries.is_empty() {
                     entries.push(end(index));
                 }
-                (entries, Survey::default(), false)
+                entries.iter().try_for_each(|end| self.expect_allowed(end, &order.writer))?;
+                (self.plan_rules(entries, order.dry_run).await?, false)
             }
             Order::Confirm { request, tombstones } => {
-                let (entries, found) = self.plan_confirmation(request, &order.writer).await?;
-                // A request does not say whether its key is a stream, which must get no tombstone.
-                let is_version =
-                    |it: &Erasure| matches!(it.action, Action::Erase { only_last: true, .. });
-                let tombstones = tombstones && !entries.iter().any(is_version);
-                (entries, found, tombstones)
+                let plan = self.plan_confirmation(request, &order).await?;
+                let tombstones = tombstones && !plan.entries.iter().any(is_of_one_version);
+                (plan, tombstones)
             }
-            Order::RunRetention => return self.run_retention(&order, None).await,
+            Order::RunRetention => {
+                let _running = self.inner.erasing.retaining.lock().await;
+                return self.run_retention(&order, None).await;
+            }
         };
-        let mut ordered = self.write_order(&order, entries, &found, tombstones).await?;
+        // The duty would run a new rule at the same time.
+        let is_retention =
+            matches!(order.what, Order::Rule(Action::Retain { .. }, _)) && !order.dry_run;
+        let _running =
+            if is_retention { Some(self.inner.erasing.retaining.lock().await) } else { None };
+        let mut ordered = self.write_order(&order, plan, tombstones).await?;
         let is_rule = |all: &Erasures, index: &LeafIndex| {
             all.retentions().any(|(rule, _)| rule.index == *index)
         };
@@ -210,22 +214,30 @@ impl Node {
     }
 
     /// The request at `index`, and the others of its transaction, as far as they wait.
-    fn requests_with(&self, index: LeafIndex) -> Result<Vec<Logged>, ReadError> {
+    pub(crate) fn requests_with(&self, index: LeafIndex) -> Result<Vec<Logged>, ReadError> {
         self.with_erasures(|all| {
-            let Some(first) = all.get(index).map(|entry| entry.transaction) else {
+            let Some(first) = all.entry(index).map(|entry| entry.transaction) else {
                 return Vec::new();
             };
-            let together = all.since(first).iter().take_while(|entry| entry.transaction == first);
-            let waits = |entry: &&Logged| all.state(entry.index) == Some((State::Requested, None));
-            together.filter(waits).cloned().collect()
+            let together = all.entries_from(first).take_while(|entry| entry.transaction == first);
+            let waiting =
+                together.filter(|entry| all.state(entry.index) == Some((State::Requested, None)));
+            waiting.map(|entry| entry.into_owned()).collect()
         })
+    }
+
+    /// A count of all values of a ledger takes long, and must not hold up a hold. So only some orders count.
+    async fn plan_rules(&self, entries: Vec<Erasure>, counts: bool) -> Result<Plan, ReadError> {
+        let found =
+            if counts { self.survey_entries(entries.clone()).await? } else { Survey::default() };
+        Ok(Plan::of(entries, found))
     }
 
     async fn plan_confirmation(
         &self,
         index: LeafIndex,
-        writer: &Writer,
-    ) -> Result<(Vec<Erasure>, Survey), OrderError> {
+        order: &ErasureOrder,
+    ) -> Result<Plan, OrderError> {
         let confirm = |Logged { index, mut erasure, .. }| {
             (erasure.requested, erasure.basis) = (false, Some(index));
             erasure
@@ -235,21 +247,20 @@ impl Node {
             let hint = "`scribe erasure list` shows the requests";
             return Err(invalid(format!("entry {index} is no request that waits"), Some(hint)));
         }
-        entries.iter().try_for_each(|erasure| self.expect_allowed(erasure, writer))?;
-        let found = self.survey_entries(entries.clone()).await?;
-        Ok((entries, found))
+        entries.iter().try_for_each(|erasure| self.expect_allowed(erasure, &order.writer))?;
+        let counts = order.dry_run || entries.iter().any(Erasure::erases);
+        Ok(self.plan_rules(entries, counts).await?)
     }
 
-    /// Judges the planned entries as the leader will, deletes the keys whose current values they erase, and writes them.
+    /// Judges the planned entries as the leader will, writes them, and deletes the keys whose current values they erase.
     async fn write_order(
         &self,
         order: &ErasureOrder,
-        mut entries: Vec<Erasure>,
-        found: &Survey,
+        plan: Plan,
         tombstones: bool,
     ) -> Result<Ordered, OrderError> {
-        let mut ordered = found.shown();
-        let (author, now_ms) = (order.writer.author(), self.ledger_time_ms());
+        let Plan { mut entries, found, covers, partly, held } = plan;
+        let mut ordered = Ordered { partly, held, ..found.shown() };
         let same = self.with_erasures(|all| {
             for erasure in entries.iter_mut().filter(|erasure| erasure.basis.is_none()) {
                 erasure.requested = all.needs_request(erasure);
@@ -257,32 +268,52 @@ impl Node {
             same_entries(all, &entries)
         })?;
         ordered.requested = entries.first().is_some_and(|erasure| erasure.requested);
-        if let Some(same) = same {
-            let earlier = || found.earlier.iter().copied().collect();
-            return Ok(Ordered {
-                entries: if entries.is_empty() { earlier() } else { same },
-                ..ordered
-            });
+        // The confirmation of single versions deletes no key.
+        let deletes = tombstones && !(ordered.requested && entries.iter().any(is_of_one_version));
+        if order.dry_run && deletes {
+            ordered.would_delete = found.deletable;
         }
-        let planned = self.with_times(entries).await?;
+        match same {
+            Some(_) if entries.is_empty() => ordered.entries = found.earlier.into_iter().collect(),
+            Some(same) => ordered.entries = same,
+            None => {
+                let planned = self.with_times(entries).await?;
+                self.judge_planned(order, &planned)?;
+                if !order.dry_run {
+                    let idempotency =
+                        order.idempotency_key.clone().map(|key| (key, order.fingerprint()));
+                    ordered.entries =
+                        self.append_erasures(planned, order.writer, idempotency).await?;
+                    ordered.written = true;
+                }
+            }
+        }
+        let deletes = deletes && found.deletable > 0 && !order.dry_run && !ordered.requested;
+        if let Some(last) = ordered.entries.last().filter(|_| deletes) {
+            ordered.deleted = self.delete_erased(covers, *last, order.writer).await?;
+        }
+        Ok(ordered)
+    }
+
+    fn judge_planned(&self, order: &ErasureOrder, planned: &[Planned]) -> Result<(), OrderError> {
+        let (author, now_ms) = (order.writer.author(), self.ledger_time_ms());
         let judge = |all: &Erasures, Planned { erasure, newest_ms }: &Planned| {
             all.judge(erasure, &Facts { author: &author, now_ms, newest_ms: *newest_ms })
         };
         let judged =
             self.with_erasures(|all| planned.iter().try_for_each(|one| judge(all, one)))?;
-        judged.map_err(AppendError::from)?;
-        if order.dry_run {
-            return Ok(ordered);
-        }
-        self.require_level(Feature::ERASURE).await?;
-        if tombstones && found.current > 0 {
-            let erasures: Vec<_> =
-                planned.iter().map(|one| &one.erasure).filter(|it| it.erases()).collect();
-            ordered.deleted = self.delete_current(&erasures, order.writer).await?;
-        }
-        let idempotency = order.idempotency_key.clone().map(|key| (key, order.fingerprint()));
-        let entries = self.append_erasures(planned, order.writer, idempotency).await?;
-        Ok(Ordered { entries, written: true, ..ordered })
+        Ok(judged.map_err(|broken| match (broken, &order.what) {
+            // The right to confirm is checked by now, so the author is the request's own.
+            (Broken::Forbidden(rule), Order::Confirm { .. }) => {
+                let hint = match planned.iter().all(|one| one.erasure.erases()) {
+                    true => "another principal with the right to erase these keys confirms it, or the operator of another node",
+                    false => "only the operator of another node confirms a rule; if this node is alone, \
+                              add a second node first (`scribe cluster --help`)",
+                };
+                NotAllowed { hint: Some(hint.to_owned()), ..NotAllowed::forbidden(rule) }.into()
+            }
+            (broken, _) => AppendError::from(broken),
+        })?)
     }
 
     /// Adds the time of the newest leaf that each erasure reaches.
@@ -308,66 +339,6 @@ impl Node {
         let beyond =
             || ReadError::BeyondTree { asked: index.tree_size(), size: self.applied_size() };
         Ok(entry.ok_or_else(beyond)?.parsed()?.timestamp_ms)
-    }
-
-    /// Deletes each key whose newest version the erasures cover, so that programs see an ordinary delete.
-    async fn delete_current(
-        &self,
-        erasures: &[&Erasure],
-        writer: Writer,
-    ) -> Result<u64, OrderError> {
-        let (mut deleted, mut waiting) = (0, Vec::new());
-        for erasure in erasures {
-            let mut start = Some(erasure.keys.start.clone());
-            while let Some(from) = start {
-                let (store, range) = (
-                    self.inner.store.clone(),
-                    ScanRange { start: from, end: erasure.keys.end.clone() },
-                );
-                let most = limits::ERASURES_AT_ONCE_MAX;
-                let page = blocking::io(move || {
-                    store.scan_steps(&range, store.applied_size(), most, most)
-                });
-                let page = page.await.map_err(ReadError::from)?;
-                start = page.next;
-                for (key, version) in page.keys {
-                    if version.kind == LeafKind::Put && erasure.covers_put(&key, version.index) {
-                        waiting.push((key, version.index));
-                    }
-                    if waiting.len() == limits::TRANSACTION_OPERATIONS_MAX {
-                        deleted +=
-                            self.delete_versions(std::mem::take(&mut waiting), writer).await?;
-                    }
-                }
-            }
-        }
-        Ok(deleted + self.delete_versions(waiting, writer).await?)
-    }
-
-    /// A key that has got a newer version meanwhile stays.
-    async fn delete_versions(
-        &self,
-        mut versions: Vec<(Bytes, LeafIndex)>,
-        writer: Writer,
-    ) -> Result<u64, AppendError> {
-        while !versions.is_empty() {
-            let delete = |(key, index): &(Bytes, LeafIndex)| {
-                Operation::delete(key.clone()).only_if(Condition::Version(*index))
-            };
-            let (operations, idempotency_key) =
-                (versions.iter().map(delete).collect(), Some(self.random_key()));
-            match self.append_transaction(Transaction { operations, idempotency_key, writer }).await
-            {
-                Ok(_) => break,
-                Err(AppendError::ConditionFailed { operation, .. })
-                    if operation < versions.len() =>
-                {
-                    versions.remove(operation);
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(versions.len() as u64)
     }
 
     /// With an idempotency key, a write is repeated after an unknown outcome.
@@ -398,7 +369,8 @@ impl Node {
         Ok(appended.entries().map(|entry| entry.index).collect())
     }
 
-    /// The entries of an earlier order with the same idempotency key. Planning it again would find newer values.
+    /// The entries of an earlier order with the same idempotency key. Planning it again would find newer values. Deletes
+    /// the keys that it has left.
     async fn earlier_outcome(&self, order: &ErasureOrder) -> Result<Option<Ordered>, OrderError> {
         let Some(key) = order.idempotency_key.as_deref().filter(|_| !order.dry_run) else {
             return Ok(None);
@@ -414,16 +386,37 @@ impl Node {
         }
         let entries: Vec<_> =
             (earlier.first.get()..).take(earlier.count.into()).map(LeafIndex::new).collect();
-        let first =
-            self.with_erasures(|all| all.get(earlier.first).map(|it| it.erasure.clone()))?;
-        let requested = first.is_some_and(|erasure| erasure.requested);
-        Ok(Some(Ordered { entries, requested, ..Ordered::default() }))
+        let written: Vec<Erasure> = self.with_erasures(|all| {
+            all.entries_from(earlier.first)
+                .take(entries.len())
+                .map(|it| it.erasure.clone())
+                .collect()
+        })?;
+        let requested = written.first().is_some_and(|erasure| erasure.requested);
+        let deletes = match order.what {
+            Order::Erase { tombstones, .. } => tombstones,
+            Order::Confirm { tombstones, .. } => {
+                tombstones && !written.iter().any(is_of_one_version)
+            }
+            _ => false,
+        };
+        let covers: Vec<_> = written.into_iter().filter(|it| deletes && it.erases()).collect();
+        let deleted = match entries.last().filter(|_| !covers.is_empty()) {
+            Some(last) => self.delete_erased(covers, *last, order.writer).await?,
+            None => 0,
+        };
+        Ok(Some(Ordered { entries, requested, deleted, ..Ordered::default() }))
     }
+}
+
+/// A request for such an entry does not say whether its key is a stream, which must get no tombstone.
+fn is_of_one_version(erasure: &Erasure) -> bool {
+    matches!(erasure.action, Action::Erase { only_last: true, .. })
 }
 
 /// The entries that say all this already, as rules in force or as requests that wait.
 fn same_entries(all: &Erasures, entries: &[Erasure]) -> Option<Vec<LeafIndex>> {
-    let stands = |entry: &&Logged| {
+    let stands = |entry: &Logged| {
         !entry.erasure.erases()
             && !matches!(entry.erasure.action, Action::End { .. } if !entry.erasure.requested)
             && all
@@ -431,12 +424,11 @@ fn same_entries(all: &Erasures, entries: &[Erasure]) -> Option<Vec<LeafIndex>> {
                 .is_some_and(|(state, _)| matches!(state, State::Requested | State::InForce))
     };
     let Some(first) = entries.first() else { return Some(Vec::new()) };
-    let mut candidates =
-        all.since(LeafIndex::FIRST).iter().filter(|entry| entry.erasure == *first).filter(stands);
-    candidates.find_map(|found| {
-        let following = all.since(found.index).get(..entries.len())?;
-        let is_same =
-            following.iter().zip(entries).all(|(one, other)| one.erasure == *other && stands(&one));
-        is_same.then(|| following.iter().map(|entry| entry.index).collect())
+    let orders = all.orders_from(LeafIndex::FIRST).iter();
+    orders.filter(|order| order.erasure == *first).find_map(|order| {
+        let following = all.entries_from(order.index).zip(entries);
+        let same = following.take_while(|(one, other)| one.erasure == **other && stands(one));
+        Some(same.map(|(one, _)| one.index).collect::<Vec<_>>())
+            .filter(|same| same.len() == entries.len())
     })
 }

@@ -96,7 +96,7 @@ impl Node {
         }
     }
 
-    async fn expect_all_know(&self, feature: Feature<'_>) -> Result<(), AdminError> {
+    pub(crate) async fn expect_all_know(&self, feature: Feature<'_>) -> Result<(), AdminError> {
         let members = self.cluster_status().await;
         let obstacles = members.iter().filter_map(|member| {
             let id = member.member.node_id;

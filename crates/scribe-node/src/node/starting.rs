@@ -293,7 +293,7 @@ impl Node {
         if !node.inner.options.importing {
             node.start_duty(erase::EraseInFiles);
             node.start_duty(erase::EraseInArchive);
-            node.start_duty(erase::FinishErasures);
+            node.start_duty(super::erasing::finish::FinishErasures);
             node.start_duty(retain::Retain::default());
         }
         Ok(node)

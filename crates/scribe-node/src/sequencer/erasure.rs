@@ -7,7 +7,7 @@ use scribe_proof::erasure::{Action, Erasure, Ground};
 use scribe_proof::index::LeafIndex;
 
 use super::error::AppendError;
-use super::submission::Unit;
+use super::submission::{Condition, Content, Unit};
 use crate::access::rules::{NotAllowed, Writer};
 use crate::ledger::erasures::{Broken, Facts};
 use crate::ledger::level::Feature;
@@ -20,6 +20,19 @@ impl From<Broken> for AppendError {
             Broken::Held { hold, rule } => Self::Held { hold, rule },
             Broken::Invalid(rule) => Self::Invalid { rule, hint: None },
         }
+    }
+}
+
+impl Unit {
+    /// Whether it only deletes keys whose current values are erased. Each erased value allows that once, so no limit of
+    /// a principal needs to stop it.
+    pub(super) fn deletes_erased(&self, store: &Store) -> bool {
+        self.operations.iter().all(|one| match (&one.content, one.condition) {
+            (Content::Delete { .. }, Condition::Version(index)) => {
+                store.with_erasures(|all| all.erased_by(&one.key, index).is_some()).unwrap_or(false)
+            }
+            _ => false,
+        })
     }
 }
 

@@ -486,7 +486,9 @@ impl Task {
                     unconfirmed.push((saw, Unconfirmed { unit, finding: Finding::Refused(error) }));
                 }
                 Verdict::Accept(_) | Verdict::RefuseForGood(_)
-                    if self.disk_room.is_full() && !unit.changes_rules() =>
+                    if self.disk_room.is_full()
+                        && !unit.changes_rules()
+                        && !(self.disk_room.has_half() && unit.deletes_erased(&self.store)) =>
                 {
                     decline(unit, self.disk_room.refusal());
                 }
@@ -513,7 +515,9 @@ impl Task {
                     unconfirmed.push((Some(refusals_frame), Unconfirmed { unit, finding }));
                 }
                 Verdict::Accept(prevs) => {
-                    if let Err(error) = self.written.count(&mut unit, &rules, now_ms) {
+                    if !unit.deletes_erased(&self.store)
+                        && let Err(error) = self.written.count(&mut unit, &rules, now_ms)
+                    {
                         decline(unit, error);
                         continue;
                     }

@@ -27,6 +27,11 @@ impl DiskRoom {
         self.free_bytes.load(Ordering::Relaxed) < self.reserve_bytes
     }
 
+    /// Whether half of the reserve is left. The tombstones of an erasure may use the other half.
+    pub(super) fn has_half(&self) -> bool {
+        self.free_bytes.load(Ordering::Relaxed) >= self.reserve_bytes / 2
+    }
+
     /// The error for a refused write.
     pub fn refusal(&self) -> AppendError {
         AppendError::DiskFull {

@@ -649,6 +649,9 @@ impl Bucket {
     pub async fn raise(&self, level: FormatLevel) -> Result<(), BucketError> {
         match self.owner_and_level().await? {
             Some((owner, found)) if found < level => {
+                if level >= FormatLevel::SWEEPS {
+                    super::notes::ErasedNote::begin(self).await?;
+                }
                 self.replace(OWNER_NAME, owner.to_text(level, self.keys.is_some()).into()).await
             }
             _ => Ok(()),

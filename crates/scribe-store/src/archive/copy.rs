@@ -16,9 +16,11 @@ use super::check::{CheckedArchive, expect_same, read_on, survey};
 use super::cursor::{Cursor, Place};
 use super::erase::{Eraser, erase_segment};
 use super::fetch::{FetchError, Pieces};
+use super::notes::ErasedNote;
 use super::walk::{Orders, Seen, Walk, stopped};
 use crate::ledger::level::Feature;
 use crate::limits;
+use crate::store::pass::Pass;
 use crate::world::blocking;
 
 /// Small objects that are copied at once.
@@ -288,6 +290,10 @@ pub async fn erase(
         may_keep_versions |= outcome == InArchive::MayKeepVersions;
         done += footer.file_length;
         progress(Stage::Erase, done, total);
+    }
+    if segments > 0 {
+        // A leader that may not overwrite the note would check all segments again.
+        ErasedNote { pass: Pass::behind(size), may_keep_versions }.write(bucket).await?;
     }
     Ok(Erased { erasures, waiting, replaced: eraser.replaced.load(Relaxed), may_keep_versions })
 }

@@ -4,7 +4,6 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use scribe_proof::index::TreeSize;
 
 use super::cursor::{Cursor, Place};
 use crate::ledger::filter::Filter;
@@ -100,7 +99,7 @@ impl Source for Store {
         }
         self.with_erasures(|erasures| {
             // The other side may have sealed an erasure that is only applied here.
-            let filter = Filter { erasures, size: TreeSize::new(u64::MAX), strays: true };
+            let filter = Filter::widest(erasures);
             let filtered = |piece: &Bytes| {
                 let new = filter_piece(piece, from.place.offset, from.tree_size, &filter).ok()?;
                 Some(new.unwrap_or_else(|| piece.clone()))

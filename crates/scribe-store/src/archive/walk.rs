@@ -21,7 +21,7 @@ use crate::ledger::batch::Batch;
 use crate::ledger::erasures::Erasures;
 use crate::ledger::filter::Filter;
 use crate::store::damage::corrupt;
-use crate::store::segment::erased::{check_records, filter_piece, is_filtered};
+use crate::store::segment::erased::{check_records, filter_piece, is_filtered, sealed_filter};
 use crate::store::segment::format::SealedSegment;
 use crate::store::segment::frame::Frame;
 use crate::world::blocking;
@@ -59,8 +59,11 @@ pub struct ErasedValues {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Orders {
     pub(super) erasures: Erasures,
-    /// The newest sealed segment with an erase entry, and the tree size at its end.
+    /// The newest sealed segment with an erase entry or a sweep, and the tree size at its end.
     pub(super) sealed: Option<(u32, TreeSize)>,
+    /// As in [`Filter`], at that segment.
+    shared_below: TreeSize,
+    swept_ms: u64,
 }
 
 impl Orders {
@@ -70,7 +73,8 @@ impl Orders {
         else {
             return Ok(None);
         };
-        let filter = Filter { erasures: &self.erasures, size, strays: true };
+        let Orders { ref erasures, shared_below, swept_ms, .. } = *self;
+        let filter = Filter { erasures, size, strays: true, shared_below, swept_ms };
         filter_piece(piece, from.place.offset, from.tree_size, &filter).map_err(corrupt)
     }
 }
@@ -139,11 +143,13 @@ impl Seen {
             return Err("the segment's hash or root is not the one in its footer".to_owned());
         }
         if self.judge.is_none() {
-            let newest = self.orders.erasures.newest_erase();
-            if newest.is_some_and(|newest| !footer.footer.start_size.contains(newest)) {
-                self.orders.sealed = Some((footer.number, footer.footer.end_size));
-            }
             self.footers.push(SealedSegment { sparse: Arc::from([]), ..footer.clone() });
+            let Filter { size, shared_below, swept_ms, .. } =
+                sealed_filter(&self.orders.erasures, &self.footers, footer.footer.end_size);
+            if size > footer.footer.start_size {
+                self.orders.sealed = Some((footer.number, size));
+                (self.orders.shared_below, self.orders.swept_ms) = (shared_below, swept_ms);
+            }
         }
         Ok(())
     }

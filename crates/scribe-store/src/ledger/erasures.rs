@@ -2,19 +2,24 @@
 //!
 //! `docs/format-erasure.md` has the rules. The leader and the audit both use this one copy of them.
 
+mod closed;
+pub(crate) mod compact;
+mod entries;
 mod judge;
 mod reach;
 mod retention;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Leaf;
 
+use self::closed::Closed;
+use self::entries::Entries;
 pub use self::judge::{Broken, Facts};
 use self::reach::Reach;
 
@@ -66,7 +71,7 @@ pub enum State {
 /// The fold.
 #[derive(Debug, Clone, Default)]
 pub struct Erasures {
-    log: Vec<Logged>,
+    entries: Entries,
     /// The entries that erase, ascending.
     erases: Vec<LeafIndex>,
     /// Erasures of one version: that version, and the entry.
@@ -77,25 +82,26 @@ pub struct Erasures {
     /// Holds, rules of retention and rights that are in force.
     rules: BTreeSet<LeafIndex>,
     guard: Option<LeafIndex>,
-    /// Requests and rules, each with the entry that confirmed, ended or replaced it.
-    closed: BTreeMap<LeafIndex, LeafIndex>,
+    closed: Closed,
     /// What each done entry reaches, and that entry; both ascending.
     dones: Vec<(TreeSize, LeafIndex)>,
+    /// The done entries that reach no further, ascending. From format level 6 on, these are sweeps.
+    sweeps: Vec<LeafIndex>,
 }
 
 impl Erasures {
     /// Adds the next leaf. Only a well-formed erasure entry changes anything.
     pub fn fold(&mut self, index: LeafIndex, leaf: &Leaf<'_>) {
-        let is_next = self.log.last().is_none_or(|last| last.index < index);
+        let is_next = self.entries.last_index().is_none_or(|last| last < index);
         let (true, Ok(erasure)) = (is_next, Erasure::of_leaf(leaf, index)) else { return };
         let is_request =
-            |basis: &LeafIndex| self.get(*basis).is_some_and(|it| it.erasure.requested);
+            |basis: &LeafIndex| self.head(*basis).is_some_and(|it| it.erasure.requested);
         if let Some(request) = erasure.basis.filter(is_request) {
             self.close(request, index);
         }
         let newly = if erasure.requested { 0..0 } else { self.obey(index, &erasure) };
         let first = index.get().saturating_sub(leaf.transaction_position.into());
-        self.log.push(Logged {
+        self.entries.push(Logged {
             index,
             timestamp_ms: leaf.timestamp_ms,
             author: leaf.author.into(),
@@ -135,6 +141,7 @@ impl Erasures {
             }
             Action::End { of } if self.can_end(of).is_some() => self.close(of, index),
             Action::Done { below, .. } if below > self.done() => self.dones.push((below, index)),
+            Action::Done { .. } => self.sweeps.push(index),
             _ => {}
         }
         0..0
@@ -142,18 +149,54 @@ impl Erasures {
 
     fn close(&mut self, entry: LeafIndex, by: LeafIndex) {
         self.rules.remove(&entry);
-        self.closed.entry(entry).or_insert(by);
+        self.closed.insert(entry, by);
     }
 
     /// The request that waits, or the rule in force, at this index.
     fn can_end(&self, index: LeafIndex) -> Option<&Logged> {
-        let waits = |entry: &Logged| entry.erasure.requested && !self.closed.contains_key(&index);
-        self.get(index).filter(|entry| waits(entry) || self.rules.contains(&index))
+        let waits = |entry: &Logged| entry.erasure.requested && self.closed.by(index).is_none();
+        self.head(index).filter(|entry| waits(entry) || self.rules.contains(&index))
+    }
+
+    /// The entry at this index, or the first of its run. They differ only in index, version, key and basis.
+    fn head(&self, index: LeafIndex) -> Option<&Logged> {
+        self.entries.find(index).map(|found| found.head)
+    }
+
+    pub(crate) fn time_of(&self, index: LeafIndex) -> Option<u64> {
+        self.head(index).map(|head| head.timestamp_ms)
+    }
+
+    /// The first entry that is not older than a time.
+    pub(crate) fn first_since(&self, since_ms: u64) -> Option<LeafIndex> {
+        let heads = self.entries.heads_from(LeafIndex::FIRST);
+        heads.get(heads.partition_point(|head| head.timestamp_ms < since_ms)).map(|head| head.index)
+    }
+
+    /// Whether an erase entry behind leaf `after`, and among the first `size` leaves, has this key in its range.
+    pub(crate) fn erases_key(&self, key: &[u8], after: LeafIndex, size: TreeSize) -> bool {
+        let heads = self.entries.heads_from(after).iter().take_while(|it| size.contains(it.index));
+        heads.filter(|head| head.erasure.erases()).any(|head| self.entries.run_has(head, key))
+    }
+
+    /// The newest erase entry among the first `size` leaves that has all these keys, or the first of its transaction.
+    pub(crate) fn newest_erase_of(&self, keys: &Keys, size: TreeSize) -> Option<LeafIndex> {
+        let heads = self.entries.heads_from(LeafIndex::FIRST);
+        let mut before = heads[..heads.partition_point(|head| size.contains(head.index))].iter();
+        let has_all = |head: &&Logged| head.erasure.erases() && head.erasure.keys.contains(keys);
+        before.rfind(has_all).map(|head| head.index)
+    }
+
+    /// The newest erase entry or sweep among the first `below` leaves, but not among the first `from`.
+    pub(crate) fn newest_sweeping(&self, from: TreeSize, below: TreeSize) -> Option<LeafIndex> {
+        let sweeps = &self.sweeps[..self.sweeps.partition_point(|sweep| below.contains(*sweep))];
+        let sweep = sweeps.last().filter(|sweep| !from.contains(**sweep));
+        sweep.max(self.erases_between(from, below).last()).copied()
     }
 
     /// The first entry that covers a put of `key` at `index`.
     pub fn erased_by(&self, key: &[u8], index: LeafIndex) -> Option<LeafIndex> {
-        let covers = |by: &LeafIndex| self.get(*by).is_some_and(|by| by.erasure.keys.has(key));
+        let covers = |by: &LeafIndex| self.entries.find(*by).is_some_and(|by| by.has(key));
         let of_version = self.versions.range((index, index)..(index.next(), index));
         let of_version = of_version.map(|(_, by)| *by).find(covers);
         let found = [of_version, self.ranges.by(key, index), self.retention.by(key, index)];
@@ -162,25 +205,29 @@ impl Erasures {
 
     /// The erasure entry at this index.
     pub fn get(&self, index: LeafIndex) -> Option<&Logged> {
-        self.since(index).first().filter(|entry| entry.index == index)
+        match self.head(index)? {
+            head if head.index == index => Some(head),
+            _ => self.since(index).first(),
+        }
     }
 
     /// The erasure entries from this index on, oldest first.
     pub fn since(&self, index: LeafIndex) -> &[Logged] {
-        &self.log[self.log.partition_point(|entry| entry.index < index)..]
+        let all = self.entries.whole();
+        &all[all.partition_point(|entry| entry.index < index)..]
     }
 
     /// The state of an erasure entry, and the entry that confirmed it, ended it or reported it done.
     pub fn state(&self, index: LeafIndex) -> Option<(State, Option<LeafIndex>)> {
-        let erasure = &self.get(index)?.erasure;
+        let erasure = &self.head(index)?.erasure;
         if erasure.erases() {
             let done = self.dones.partition_point(|(below, _)| !below.contains(index));
             let by = self.dones.get(done).map(|(_, by)| *by);
             return Some((if by.is_some() { State::Done } else { State::InForce }, by));
         }
-        let by = self.closed.get(&index).copied();
-        let state = match by.and_then(|by| self.get(by)) {
-            Some(by) if by.erasure.basis == Some(index) => State::Confirmed,
+        let by = self.closed.by(index);
+        let state = match by.and_then(|by| self.entries.find(by)) {
+            Some(by) if by.logged().erasure.basis == Some(index) => State::Confirmed,
             Some(_) => State::Ended,
             None if erasure.requested => State::Requested,
             None => State::InForce,
@@ -204,9 +251,9 @@ impl Erasures {
         self.dones.last().map_or(TreeSize::EMPTY, |(below, _)| *below)
     }
 
-    /// The oldest erasure that is not reported done.
+    /// The oldest erasure that is not reported done. A done entry never ends within a transaction.
     pub fn oldest_pending(&self) -> Option<&Logged> {
-        self.get(*self.erases_between(self.done(), TreeSize::new(u64::MAX)).first()?)
+        self.head(*self.erases_between(self.done(), TreeSize::new(u64::MAX)).first()?)
     }
 
     /// The holds, rules of retention and rights that are in force, oldest first.

@@ -15,8 +15,8 @@ use crate::limits::IDEMPOTENCY_WINDOW_MS;
 
 /// Ends the fingerprint of a write whose idempotency key is derived from its values.
 pub const DERIVED: [u8; 4] = *b"drvd";
-/// The same, where the key is derived from the values of other writes, too. Nothing names those, so each erasure
-/// removes the key.
+/// The same, where the key is derived from the values of other writes to its stream, too. Nothing names those, so each
+/// erasure in that stream removes the key. Before format level 6, each erasure at all does.
 pub const SHARED: [u8; 4] = *b"shrd";
 
 /// Whether the hash of a write's idempotency key confirms a guess of values.
@@ -34,6 +34,10 @@ pub struct Filter<'a> {
     /// Whether void frames, refusals and [`SHARED`] keys lose what they have, too. They name no version, so any of them may be of
     /// an erased value.
     pub strays: bool,
+    /// Writes among so many leaves lose a [`SHARED`] key to any erasure, as before format level 6.
+    pub shared_below: TreeSize,
+    /// The time of the newest erase entry or sweep of format level 6; 0 without one.
+    pub swept_ms: u64,
 }
 
 /// Whether an erasure also removes the hash of a write's idempotency key. The hash lets a retry find its outcome, but
@@ -42,25 +46,34 @@ pub fn forgets_key(fingerprint: &[u8; 16], written_ms: u64, erased_ms: u64) -> b
     is_derived(fingerprint) || erased_ms.saturating_sub(written_ms) > IDEMPOTENCY_WINDOW_MS
 }
 
-impl Filter<'_> {
+impl<'a> Filter<'a> {
+    /// Removes all that these erasures may remove at any level, now or later.
+    pub(crate) fn widest(erasures: &'a Erasures) -> Self {
+        let all = TreeSize::new(u64::MAX);
+        Self { erasures, size: all, strays: true, shared_below: all, swept_ms: u64::MAX }
+    }
+
     /// The new private part of a frame whose leaves the tree took from `first` on; `None` if nothing changes.
     pub fn entries(&self, batch: &Batch, first: LeafIndex) -> Option<Bytes> {
         let mut part = Part { old: batch.private_part(), new: None };
         for (place, digest) in batch.digests().enumerate() {
-            if self.strays && digest.fingerprint.ends_with(&SHARED) {
+            let is_shared = self.strays && digest.fingerprint.ends_with(&SHARED);
+            if is_shared
+                && (self.shared_below.contains(first) || self.erases_stream(batch, first, &digest))
+            {
                 part.clear_digest(place, true);
             }
         }
-        // For each covered slot: the times of its leaf and of its erasure.
+        // For each covered slot: the times of its leaf and of its erasure or a later sweep.
         let mut covered = Vec::new();
         for slot in 0..batch.count() {
             let leaf = batch.leaf_bytes(slot).and_then(|leaf| Leaf::parse(leaf).ok());
             let Some(leaf) = leaf.filter(|leaf| leaf.kind == LeafKind::Put) else { continue };
             let by = self.erasures.erased_by(leaf.key, LeafIndex::new(first.get() + slot as u64));
-            let by = by.filter(|by| self.size.contains(*by)).and_then(|by| self.erasures.get(by));
-            if let Some(by) = by {
+            let by = by.filter(|by| self.size.contains(*by));
+            if let Some(erased_ms) = by.and_then(|by| self.erasures.time_of(by)) {
                 part.mark(batch.record_range(slot).unwrap_or_default());
-                covered.push((slot, leaf.timestamp_ms, by.timestamp_ms));
+                covered.push((slot, leaf.timestamp_ms, erased_ms.max(self.swept_ms)));
             }
         }
         for (place, digest) in batch.digests().enumerate().filter(|_| !covered.is_empty()) {
@@ -72,6 +85,11 @@ impl Filter<'_> {
             }
         }
         part.finish()
+    }
+
+    fn erases_stream(&self, batch: &Batch, first: LeafIndex, write: &IdempotencyDigest) -> bool {
+        let leaf = batch.leaf_bytes(write.first.into()).and_then(|leaf| Leaf::parse(leaf).ok());
+        leaf.is_some_and(|leaf| self.erasures.erases_key(leaf.key, first, self.size))
     }
 
     /// The same for a void frame.

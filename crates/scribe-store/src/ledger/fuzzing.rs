@@ -43,7 +43,8 @@ pub fn batch(data: &[u8]) {
     }
     assert_eq!(batch.leaf(batch.count()), None);
     assert_eq!(batch.private(batch.count()), None);
-    let filter = Filter { erasures: &Erasures::default(), size: TreeSize::EMPTY, strays: true };
+    let none = Erasures::default();
+    let filter = Filter::widest(&none);
     if let Some(filtered) = filter.void(&batch) {
         let again = Batch::parse(batch.count(), public.clone(), filtered).expect("the tables stay");
         assert!((0..again.count()).all(|position| again.private(position).is_none()));

@@ -24,8 +24,10 @@ impl FormatLevel {
     pub const FIELD_INDEXES: Self = Self(4);
     /// Adds erasure entries, marks, rolls and the encrypted archive.
     pub const ERASURE: Self = Self(5);
+    /// Changes which idempotency keys an erasure removes, and adds sweeps.
+    pub(crate) const SWEEPS: Self = Self(6);
     /// The highest level that this program knows.
-    pub const KNOWN: Self = Self::ERASURE;
+    pub const KNOWN: Self = Self::SWEEPS;
 
     /// The level with this number.
     pub const fn new(number: u32) -> Self {

@@ -15,13 +15,18 @@ use std::sync::atomic::Ordering;
 use scribe_proof::index::TreeSize;
 
 use super::damage::CheckError;
-use super::paths::{DAMAGED_DIR, ERASED_NAME, ERASING_NAME, INCOMING_DIR, LOG_DIR, file_path};
+use super::paths::{
+    DAMAGED_DIR, ERASED_NAME, ERASING_NAME, INCOMING_DIR, LOG_DIR, PASS_NAME, file_path,
+};
 use super::segment::check::{check_footer, check_frames, header_of};
-use super::segment::erased::{filter_frame, overwrite};
+use super::segment::erased::{
+    check_records, filter_frame, first_damaged, overwrite, sealed_filter,
+};
 use super::segment::format::SealedSegment;
 use super::segment::reader::{Frames, PlacedFrame};
 use super::view::index::Forgotten;
 use super::view::{Store, View};
+use crate::ledger::filter::Filter;
 use crate::limits;
 use crate::world::disk::{DiskFile, Open};
 
@@ -38,12 +43,17 @@ impl Store {
     }
 
     /// The sealed segments that the erasures from leaf `from` up to `below` may change: those with newly covered puts,
-    /// and those that no pass has read for void frames and refusals. Both sizes come from [`Store::sealed_erasures`].
+    /// those with idempotency keys that go, and those that no pass has read for void frames and refusals. Both sizes come from [`Store::sealed_erasures`].
     ///
     /// # Errors
     /// What the key index cannot read.
     pub fn segments_to_erase(&self, from: TreeSize, below: TreeSize) -> io::Result<Vec<u32>> {
-        let covered = self.covered(from, below)?;
+        let mut covered = self.covered(from, below)?;
+        // Without an earlier pass, all segments are read.
+        if !from.is_empty() {
+            covered.add(&self.of_erased_streams(from, below)?);
+            covered.add(&self.swept(from, below)?);
+        }
         let number = |size: TreeSize| Some(self.0.sealed_segment_of(size.last_index()?)?.number);
         let (read, last) = (number(from), number(below));
         let sealed = self.log().sealed();
@@ -69,8 +79,8 @@ impl Store {
         };
         let Some(segment) = segment else { return Ok((0, false)) };
         let mut frames = inner.log.frames_of(segment)?;
-        while let Some(placed) = frames.next_frame()? {
-            if inner.filtered(&placed, below)?.is_some() {
+        while let Some((_, new)) = inner.next_filtered(&mut frames, below)? {
+            if new.is_some() {
                 drop(frames);
                 let replaced = inner.replace_filtered(segment, segment.before(&sealed), below);
                 if let Err(CheckError::Damage(_)) = &replaced {
@@ -126,9 +136,32 @@ impl Store {
         let covered = self.covered(from, below)?;
         let erased_ms = self.with_erasures(|all| {
             let newest = all.erases_between(from, below).last();
-            newest.and_then(|newest| all.get(*newest)).map_or(0, |newest| newest.timestamp_ms)
+            newest.and_then(|newest| all.time_of(*newest)).unwrap_or(0)
         })?;
-        index.erase(Arc::new(Forgotten { covered, below, erased_ms }))
+        let (sealed, of_erased_streams) =
+            (inner.log.sealed(), self.of_erased_streams(from, below)?);
+        let (shared_below, swept_ms) = self.with_erasures(|all| {
+            let Filter { shared_below, swept_ms, .. } = sealed_filter(all, &sealed, below);
+            (shared_below, swept_ms)
+        })?;
+        let erased_ms = erased_ms.max(swept_ms);
+        index.erase(Arc::new(Forgotten {
+            covered,
+            below,
+            erased_ms,
+            shared_below,
+            swept_ms,
+            of_erased_streams,
+        }))
+    }
+
+    /// Writes the record of a [`Pass`](super::pass::Pass).
+    pub(super) fn note_pass(&self, record: &[u8]) -> io::Result<()> {
+        let (inner, disk) = (&*self.0, self.0.log.disk());
+        let _held = inner.working()?;
+        // A crash must not bring the old file of a finished segment back.
+        disk.sync_dir(&inner.directory.join(LOG_DIR))?;
+        disk.open(&inner.directory.join(PASS_NAME), Open::CREATE)?.write_all_at(record, 0)
     }
 }
 
@@ -141,6 +174,47 @@ impl View {
             overwrite(&mut raw, &placed.frame, &private);
             Some(raw)
         })
+    }
+
+    /// The next frame, and its new bytes if the filter changes it. Damage counts as none if it is confined to values that
+    /// go anyway: each other record then opens its commitment.
+    fn next_filtered(
+        &self,
+        frames: &mut Frames<'_>,
+        below: TreeSize,
+    ) -> Result<Option<(PlacedFrame, Option<Vec<u8>>)>, CheckError> {
+        let damage = match frames.next_frame() {
+            Ok(None) => return Ok(None),
+            Ok(Some(placed)) => {
+                let new = self.filtered(&placed, below)?;
+                return Ok(Some((placed, new)));
+            }
+            Err(CheckError::Damage(damage)) => damage,
+            Err(error) => return Err(error),
+        };
+        let Some(placed) = frames.next_with_damaged_values()? else { return Err(damage.into()) };
+        let (frame, size) = (&placed.frame, placed.tree_size);
+        let stays = |key: &[u8], index| {
+            let by = self.mask.read(|all| all.erased_by(key, index));
+            !by.is_ok_and(|by| by.is_some_and(|by| below.contains(by)))
+        };
+        if let Some((key, index)) = first_damaged(frame, size, stays) {
+            let key = scribe_proof::readable::show_key(&key);
+            return Err(placed
+                .damage(format!(
+                    "the value of entry {index} of the key `{key}` has changed; if no member and no archive has a good \
+                     copy, accept its loss: `scribe erase KEY --index {index} --ground lost --no-delete --yes`"
+                ))
+                .into());
+        }
+        // Without a damaged value, the damage is in bytes that only the CRC guards.
+        let is_explained = first_damaged(frame, size, |_, _| true).is_some();
+        let new = self.filtered(&placed, below)?.filter(|new| {
+            let parsed = super::segment::frame::parse(&new.clone().into());
+            is_explained
+                && parsed.is_ok_and(|it| check_records(&it.frame, size, |_, _| Ok(())).is_ok())
+        });
+        Ok(Some((placed, Some(new.ok_or(damage)?))))
     }
 
     /// Filters a checked copy of a segment that does not count yet. Returns whether it has changed. The caller holds
@@ -188,10 +262,8 @@ impl View {
         let file = self.working().and_then(|_held| disk.open(&path, Open::CREATE))?;
         let (mut step, mut written) = (header_of(segment, previous).encode().to_vec(), 0);
         let mut frames = self.log.frames_of(segment)?;
-        while let Some(placed) = frames.next_frame()? {
-            step.extend_from_slice(
-                self.filtered(&placed, below)?.as_deref().unwrap_or(&placed.raw),
-            );
+        while let Some((placed, new)) = self.next_filtered(&mut frames, below)? {
+            step.extend_from_slice(new.as_deref().unwrap_or(&placed.raw));
             if step.len() >= STEP_BYTES {
                 file.write_all_at(&step, written)?;
                 file.sync_data()?;
@@ -238,7 +310,12 @@ impl View {
 
     /// The caller holds `working`.
     fn save_carried_out(&self, below: TreeSize) -> io::Result<()> {
-        super::progress::write(self.log.disk(), &self.directory.join(ERASED_NAME), below)?;
+        let (disk, pass) = (self.log.disk(), self.directory.join(PASS_NAME));
+        // The next step syncs the directory.
+        if disk.exists(&pass)? {
+            disk.remove(&pass)?;
+        }
+        super::progress::write(disk, &self.directory.join(ERASED_NAME), below)?;
         self.mask.carried_out.store(below.get(), Ordering::Release);
         Ok(())
     }

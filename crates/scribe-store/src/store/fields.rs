@@ -20,6 +20,7 @@ use super::system_entries::system_entries;
 use super::view::Store;
 use super::view::types::{Covered, Entry};
 use crate::codec::Hex;
+use crate::ledger::erasures::compact::CompactErasures as _;
 use crate::ledger::level::Feature;
 
 /// Most entries, and bytes of them, that are read at once.
@@ -79,7 +80,7 @@ impl FieldIndex {
     pub fn edition(&self, store: &Store, size: TreeSize) -> io::Result<TreeSize> {
         let mut editions = self.editions.lock();
         store.with_erasures(|erasures| {
-            for logged in erasures.since(editions.next) {
+            for logged in erasures.entries_from(editions.next) {
                 if logged.erasure.erases() && logged.erasure.keys.overlaps(&self.rule.keys()) {
                     editions.sizes.push(logged.index.tree_size());
                 }

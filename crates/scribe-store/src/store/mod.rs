@@ -33,6 +33,7 @@ pub mod incoming;
 mod key_start;
 pub mod log;
 pub mod order;
+pub(crate) mod pass;
 pub mod paths;
 pub mod progress;
 pub mod segment;

@@ -43,6 +43,9 @@ pub const FIELDS_DIR: &str = "fields";
 /// How far erasures are carried out: in the data directory for its files, and in `index/` for the key index.
 pub const ERASED_NAME: &str = "erased";
 
+/// How far a running pass of erasure has come, in the data directory.
+pub(crate) const PASS_NAME: &str = "erasing.pass";
+
 /// The copy of a segment that an erasure is writing, in the data directory.
 pub const ERASING_NAME: &str = "erasing.part";
 

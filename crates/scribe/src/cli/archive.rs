@@ -97,7 +97,7 @@ Example: a new key; then give the file to each node, and send each SIGHUP
     },
     /// Copy an archive to an empty place: to move it, to encrypt it, or to retire a key
     ///
-    /// Needs no node, and only reads FROM. Checks every byte, leaves erased values out, and reads each new object back.
+    /// Needs no node, and changes no entry in FROM. Checks every byte, leaves erased values out, and reads each new object back.
     /// With `archive_key_file`, the copy is encrypted under the file's first key. If the command is interrupted, or FROM
     /// has grown, repeat it: it writes only what is missing.
     #[command(
@@ -114,6 +114,10 @@ Example: a new key; then give the file to each node, and send each SIGHUP
         /// Do not encrypt the copy: use `archive_key_file` only to read FROM
         #[arg(long)]
         plain: bool,
+        /// The ledger moves to TO. Leaves a note in FROM, so that its read replicas stop being ready: they would miss
+        /// later erasures. Give it with the last copy, when no node writes to FROM any more
+        #[arg(long = "move")]
+        moves: bool,
         #[command(flatten)]
         settings: Box<SettingArgs>,
         #[command(flatten)]
@@ -191,8 +195,14 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Keygen { file, rotate, output } => {
             change::keygen(&file, rotate, Output::new(output.output))
         }
-        Verb::Copy { from, to, plain, settings, output } => {
-            change::copy([&from, &to], plain, &settings.load()?, Output::new(output.output)).await
+        Verb::Copy { from, to, plain, moves, settings, output } => {
+            change::copy(
+                [&from, &to],
+                (plain, moves),
+                &settings.load()?,
+                Output::new(output.output),
+            )
+            .await
         }
         Verb::Erase { url, settings, output } => {
             let config = settings.load()?;

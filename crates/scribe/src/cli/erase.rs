@@ -2,15 +2,17 @@
 
 mod again;
 mod found;
+mod pieces;
 
 use std::path::PathBuf;
 
 use scribe_client::wire::{ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, Keys};
 
-use super::common::erasing::FollowArgs;
+use super::common::covers::{check_name, count, note_wide_prefix, tell_held, tell_keys};
+use super::common::erasing::{FollowArgs, nothing_to_erase};
 use super::common::erasures::{
-    NodeArgs, RangeArgs, ReferenceArgs, expect_start, note_wide_prefix, send, show_counts,
+    NodeArgs, RangeArgs, ReferenceArgs, expect_start, send, show_counts,
 };
 use super::common::search::{Condition, counted, parse_condition};
 use super::output::{Failure, say};
@@ -30,6 +32,9 @@ use super::output::{Failure, say};
   $ scribe erase --prefix customers/1042/
   $ scribe erase --prefix customers/1042/ --reference T-17 --yes --wait 10m --out-dir T-17
 
+Example: forget a customer, but keep the invoices that a hold covers
+  $ scribe erase --prefix customers/1042/ --except-held --yes
+
 Example: one version had a password
   $ scribe erase config/database --index 41 --ground mistake --yes
 
@@ -42,9 +47,16 @@ pub struct Arguments {
     /// Only the version of KEY with this index; `scribe history` lists them
     #[arg(long, value_name = "INDEX", conflicts_with_all = ["prefix", "again", "condition"])]
     index: Option<u64>,
-    /// Only the versions that `scribe find --all` finds. KEY or --prefix is that of the index; a stream is not deleted
+    /// Only the versions that `scribe find --all` finds. KEY or --prefix is that of the index. A key that keeps other
+    /// versions, such as a stream, is not deleted
     #[arg(long = "where", value_name = "FIELD=VALUE", value_parser = parse_condition, conflicts_with = "again")]
     condition: Option<Condition>,
+    /// With --where and --prefix: erase all versions of each key that is found. For rows, not for streams
+    #[arg(long, requires = "condition")]
+    all_versions: bool,
+    /// Erase what no hold covers, and list what stays and why. Without it, a hold refuses the whole erasure
+    #[arg(long)]
+    except_held: bool,
     /// Repeat the erasures of this file on an older copy of the ledger; `scribe erasure list --out` writes it.
     /// --below must be the size of the copy when it was made: its later entries are its own, and stay
     #[arg(long, value_name = "FILE", conflicts_with = "ground", requires = "below")]
@@ -88,6 +100,7 @@ impl Arguments {
         let mut request = self.reference.add_to(ErasureRequest::erase(keys));
         request.ground = self.ground.map(|ground| format!("{ground:?}").to_lowercase());
         (request.below, request.tombstones) = (self.below, self.no_delete.then_some(false));
+        (request.except_held, request.all_versions) = (self.except_held, self.all_versions);
         request
     }
 }
@@ -117,16 +130,17 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut shown = ErasureOutcome::default();
     for request in &mut requests {
         let outcome = count(&client, request).await?;
-        request.below = Some(outcome.below).filter(|_| outcome.values > 0).or(request.below);
+        request.below = Some(outcome.below).filter(|_| has_work(&outcome)).or(request.below);
         add(&mut shown, outcome);
     }
     if !arguments.yes {
-        return dry_run(&arguments, keys.as_ref(), &shown);
+        return dry_run(&client, &arguments, keys.as_ref(), &shown).await;
     }
+    tell_cover(&client, &arguments, keys.as_ref(), &shown).await;
     arguments.follow.prepare()?;
     // What came after a count of 0 was not shown.
-    let mut done = if shown.values == 0 { shown.clone() } else { ErasureOutcome::default() };
-    for request in requests.iter().filter(|_| shown.values > 0) {
+    let mut done = if has_work(&shown) { ErasureOutcome::default() } else { shown.clone() };
+    for request in requests.iter().filter(|_| has_work(&shown)) {
         let outcome = send(&client, request).await.map_err(|failure| match done.written {
             true => failure
                 .after(format!("{} erased, but not all", counted(done.values, "value")))
@@ -150,33 +164,83 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     arguments.follow.report(&client, output, &done, if keeps { " --no-delete" } else { "" }).await
 }
 
-async fn count(client: &Client, request: &ErasureRequest) -> Result<ErasureOutcome, Failure> {
-    let mut request = request.clone();
-    request.dry_run = true;
-    send(client, &request).await
+/// An earlier run may have erased the values, and not deleted all keys.
+fn has_work(counted: &ErasureOutcome) -> bool {
+    counted.values > 0 || counted.would_delete > 0
 }
 
-/// A key that several requests name counts for each.
 fn add(sum: &mut ErasureOutcome, part: ErasureOutcome) {
     (sum.values, sum.keys) = (sum.values + part.values, sum.keys + part.keys);
     (sum.current, sum.deleted) = (sum.current + part.current, sum.deleted + part.deleted);
     (sum.requested, sum.written) = (sum.requested || part.requested, sum.written || part.written);
     sum.below = sum.below.max(part.below);
     sum.entries.extend(part.entries);
+    sum.would_delete += part.would_delete;
+    sum.partly.extend(part.partly);
+    // The requests for one stream all name the same key.
+    if !part.first_keys.is_empty() && sum.first_keys == part.first_keys {
+        sum.keys -= part.first_keys.len() as u64;
+    } else if sum.first_keys.is_empty() {
+        sum.first_keys = part.first_keys;
+    }
+    for held in part.held {
+        match sum.held.iter_mut().find(|same| same.hold == held.hold) {
+            Some(same) if same.first_keys == held.first_keys => same.values += held.values,
+            Some(same) => {
+                (same.values, same.keys) = (same.values + held.values, same.keys + held.keys)
+            }
+            None => sum.held.push(held),
+        }
+    }
 }
 
-fn dry_run(
+/// Says which keys the erasure has, what stays, and whether its name may be wrong.
+async fn tell_cover(
+    client: &Client,
+    arguments: &Arguments,
+    keys: Option<&Keys>,
+    shown: &ErasureOutcome,
+) {
+    tell_keys(shown);
+    tell_held(client, shown).await;
+    let is_empty = shown.values == 0 && shown.entries.is_empty() && shown.held.is_empty();
+    match (keys, &arguments.condition) {
+        (Some(_), Some(Condition { field, value })) if is_empty => {
+            let value = scribe_proof::readable::line(value);
+            say(format_args!(
+                "warning: no version that is not erased has {field}={value}; is it spelled right?"
+            ));
+        }
+        (Some(keys), None) if arguments.index.is_none() => {
+            note_wide_prefix(keys);
+            check_name(client, keys, is_empty && arguments.below.is_none(), ErasureRequest::erase)
+                .await;
+        }
+        _ => {}
+    }
+}
+
+async fn dry_run(
+    client: &Client,
     arguments: &Arguments,
     keys: Option<&Keys>,
     shown: &ErasureOutcome,
 ) -> Result<(), Failure> {
-    let output = arguments.node.output();
-    if shown.values == 0 {
-        return output.print("there is nothing to erase", shown);
+    let text = match shown.values {
+        0 => nothing_to_erase(shown).to_owned(),
+        _ => format!("would erase {}. Names, times and authors stay", show_counts(shown)),
+    };
+    arguments.node.output().print(text, shown)?;
+    tell_cover(client, arguments, keys, shown).await;
+    if shown.would_delete > 0 {
+        say(format_args!(
+            "would delete {}; --no-delete leaves that out, for a stream",
+            counted(shown.would_delete, "key")
+        ));
     }
-    let text = format!("would erase {}. Names, times and authors stay", show_counts(shown));
-    output.print(text, shown)?;
-    keys.into_iter().filter(|_| arguments.condition.is_none()).for_each(note_wide_prefix);
+    if !has_work(shown) {
+        return Ok(());
+    }
     let below = arguments.below.filter(|_| keys.is_none()).unwrap_or(shown.below);
     say(format_args!("nothing was erased: --below {below} --yes erases exactly these"));
     Ok(())
@@ -188,7 +252,9 @@ async fn warn_of_newer(client: &Client, arguments: &Arguments, keys: &Keys, done
         return;
     }
     // Only the message depends on this request.
-    let left = count(client, &ErasureRequest::erase(keys)).await.map_or(0, |left| left.values);
+    let mut all = ErasureRequest::erase(keys);
+    all.except_held = arguments.except_held;
+    let left = count(client, &all).await.map_or(0, |left| left.values);
     if left > 0 {
         say(format_args!(
             "warning: {} came after the dry run, and {} not erased; is a program still writing?",

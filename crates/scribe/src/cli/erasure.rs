@@ -2,15 +2,21 @@
 
 use std::path::PathBuf;
 
-use scribe_client::wire::ErasureRequest;
+use scribe_client::Client;
+use scribe_client::wire::{ErasureRequest, ErasureView};
 
+use super::common::covers::{tell_entry, tell_keys};
 use super::common::erasing::{FollowArgs, show_progress, write_list};
 use super::common::erasures::{
-    NodeArgs, ReferenceArgs, author, end_rule, entries, in_words, parse_age, print, send, set_rule,
-    show_state,
+    NodeArgs, ReferenceArgs, author, entries, expect_in_force, in_words, parse_age, print, send,
+    show_age, show_state,
 };
+use super::common::rules::{DryRunArgs, dry_run, end_rule, write_rule};
 use super::common::search::counted;
 use super::output::{Failure, say, show_time};
+
+/// The GDPR gives a month to act on a request.
+const USUAL_DELAY_MAX_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
 
 /// List erasures, see who still has their bytes, or guard them
 ///
@@ -71,6 +77,8 @@ enum Verb {
         #[command(flatten)]
         reference: ReferenceArgs,
         #[command(flatten)]
+        dry: DryRunArgs,
+        #[command(flatten)]
         node: NodeArgs,
     },
     /// Carry out a request that has waited long enough
@@ -85,6 +93,8 @@ enum Verb {
         #[arg(long)]
         no_delete: bool,
         #[command(flatten)]
+        dry: DryRunArgs,
+        #[command(flatten)]
         follow: FollowArgs,
         #[command(flatten)]
         node: NodeArgs,
@@ -98,6 +108,8 @@ enum Verb {
         index: u64,
         #[command(flatten)]
         reference: ReferenceArgs,
+        #[command(flatten)]
+        dry: DryRunArgs,
         #[command(flatten)]
         node: NodeArgs,
     },
@@ -123,21 +135,54 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             all.iter().try_for_each(|view| print(node.output(), view))
         }
         Verb::Status { index, follow, node } => status(index, &follow, &node).await,
-        Verb::Guard { delay, second_author, reference, node } => {
-            set_rule(&node, &reference.add_to(ErasureRequest::guard(delay, second_author))).await
+        Verb::Guard { delay, second_author, reference, dry, node } => {
+            let (client, request) =
+                (node.connect()?, reference.add_to(ErasureRequest::guard(delay, second_author)));
+            let outcome = match dry.dry_run {
+                true => dry_run(&client, &node, &request, "").await.map(|_| None)?,
+                false => Some(write_rule(&client, &node, &request).await?),
+            };
+            warn_of_guard(&client, delay, second_author).await;
+            outcome.map_or(Ok(()), |outcome| expect_in_force(&outcome, ""))
         }
-        Verb::Confirm { index, no_delete, follow, node } => {
+        Verb::Confirm { index, no_delete, dry, follow, node } => {
             let (client, mut request) = (node.connect()?, ErasureRequest::confirm(index));
             request.tombstones = no_delete.then_some(false);
+            if dry.dry_run {
+                return dry_run(&client, &node, &request, "the request covers").await.map(drop);
+            }
             follow.prepare()?;
-            follow.report(&client, node.output(), &send(&client, &request).await?, "").await
+            // The node counts an erasure by itself.
+            let is_rule = |view: &ErasureView| view.state == "requested" && view.action != "erase";
+            if let Some(view) = client.erasure(index).await.ok().filter(is_rule) {
+                tell_entry(&client, "the request covers", &view).await;
+            }
+            let outcome = send(&client, &request).await?;
+            tell_keys(&outcome);
+            follow.report(&client, node.output(), &outcome, "").await
         }
-        Verb::Cancel { index, reference, node } => {
-            end_rule(&node, &reference, index, "request that waits", |view| {
+        Verb::Cancel { index, reference, dry, node } => {
+            end_rule(&node, (&reference, &dry), index, "request that waits", |view| {
                 view.state == "requested"
             })
             .await
         }
+    }
+}
+
+/// The guard also guards its own end, so a mistake in it lasts.
+async fn warn_of_guard(client: &Client, delay_ms: u64, second_author: bool) {
+    if second_author && client.members().await.is_ok_and(|members| members.len() < 2) {
+        say(
+            "warning: this ledger has one node. Only the operator of a second node can confirm the end of a hold, a rule \
+             of retention, or the end of this guard; `scribe cluster --help` shows how a node joins",
+        );
+    }
+    if delay_ms > USUAL_DELAY_MAX_MS {
+        say(format_args!(
+            "warning: each erasure waits {}, and so does each change of this guard",
+            show_age(delay_ms)
+        ));
     }
 }
 
@@ -161,7 +206,14 @@ async fn status(index: Option<u64>, follow: &FollowArgs, node: &NodeArgs) -> Res
     let (time, state) = (show_time(view.timestamp_ms), show_state(&view));
     let mut text = format!("entry {index}, by {} at {time}: {}\n", author(&view), in_words(&view));
     text += &if is_erasure { show_progress(&client, &view).await? } else { state.clone() };
+    if let Some(together) = view.together.filter(|together| *together > 1) {
+        text +=
+            &format!(", as one of {together} requests that are confirmed or cancelled together");
+    }
     node.output().print(text, &view)?;
+    if view.state == "requested" {
+        tell_entry(&client, "the request covers", &view).await;
+    }
     match !is_erasure && follow.is_given() {
         true => Err(Failure::user(format!(
             "--wait and --out-dir go with an erasure that is in force, and entry {index} is none"

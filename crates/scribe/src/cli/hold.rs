@@ -2,14 +2,17 @@
 
 use scribe_client::wire::ErasureRequest;
 
+use super::common::covers::{check_name, count, note_wide_prefix, tell};
 use super::common::erasures::{
-    NodeArgs, RangeArgs, ReferenceArgs, end_rule, entries, is_open, parse_age, print, set_rule,
+    NodeArgs, RangeArgs, ReferenceArgs, entries, is_open, parse_age, print,
 };
+use super::common::rules::{DryRunArgs, dry_run, end_rule, write_rule};
 use super::output::{Failure, say};
 
 /// Forbid erasures of some keys: a legal hold, or a duty to keep
 ///
-/// The ledger refuses each erasure that overlaps a hold, and retention leaves held values alone. Writes and deletes go on.
+/// The ledger refuses each erasure that overlaps a hold; `scribe erase --except-held` erases around it. Retention leaves
+/// held values alone. Writes and deletes go on.
 /// Only operators add and end holds. An operator can end each hold, but not in secret: both are entries of the ledger.
 #[derive(Debug, clap::Args)]
 #[command(
@@ -37,6 +40,8 @@ enum Verb {
         #[command(flatten)]
         reference: ReferenceArgs,
         #[command(flatten)]
+        dry: DryRunArgs,
+        #[command(flatten)]
         node: NodeArgs,
     },
     /// End a hold. Retention then erases what is due
@@ -48,6 +53,8 @@ enum Verb {
         index: u64,
         #[command(flatten)]
         reference: ReferenceArgs,
+        #[command(flatten)]
+        dry: DryRunArgs,
         #[command(flatten)]
         node: NodeArgs,
     },
@@ -67,12 +74,35 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         Verb::Add { younger_than: Some(0), .. } => {
             Err(Failure::user("--younger-than must be above 0").hint("leave it out to hold all"))
         }
-        Verb::Add { range, younger_than, reference, node } => {
-            let request = ErasureRequest::hold(&range.keys()?, younger_than);
-            set_rule(&node, &reference.add_to(request)).await
+        Verb::Add { range, younger_than, reference, dry, node } => {
+            let (keys, client) = (range.keys()?, node.connect()?);
+            let request = reference.add_to(ErasureRequest::hold(&keys, younger_than));
+            let found = match dry.dry_run {
+                true => Ok(dry_run(&client, &node, &request, "the hold would keep").await?),
+                false => {
+                    // First: the count of a large prefix must not delay the hold.
+                    write_rule(&client, &node, &request).await?;
+                    count(&client, &request).await.inspect(|found| tell("the hold keeps", found))
+                }
+            };
+            let probe = |keys: &_| ErasureRequest::hold(keys, None);
+            let is_empty = match found {
+                Ok(found) if younger_than.is_none() || found.values > 0 => found.values == 0,
+                Ok(_) => count(&client, &probe(&keys)).await.is_ok_and(|all| all.values == 0),
+                Err(failure) => {
+                    say(format_args!(
+                        "note: the hold is in force, but its values are not counted: {}",
+                        failure.message
+                    ));
+                    false
+                }
+            };
+            note_wide_prefix(&keys);
+            check_name(&client, &keys, is_empty, probe).await;
+            Ok(())
         }
-        Verb::End { index, reference, node } => {
-            end_rule(&node, &reference, index, "hold", |view| view.action == "hold").await
+        Verb::End { index, reference, dry, node } => {
+            end_rule(&node, (&reference, &dry), index, "hold", |view| view.action == "hold").await
         }
         Verb::List { node } => {
             let (mut holds, _) = entries(&node.connect()?, Some("hold")).await?;

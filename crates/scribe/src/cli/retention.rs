@@ -3,14 +3,16 @@
 use std::ffi::OsString;
 
 use scribe_client::Keys;
-use scribe_client::wire::ErasureRequest;
+use scribe_client::wire::{ErasureOutcome, ErasureRequest};
 
 use super::args::read_key;
+use super::common::covers::{check_name, count, note_wide_prefix, tell, tell_keys};
 use super::common::erasing::FollowArgs;
 use super::common::erasures::{
-    NodeArgs, ReferenceArgs, end_rule, entries, expect_start, is_open, note_wide_prefix, parse_age,
-    print, send, set_rule, show_age, show_counts,
+    NodeArgs, ReferenceArgs, entries, expect_in_force, expect_start, is_open, parse_age, print,
+    send, show_age, show_counts,
 };
+use super::common::rules::{DryRunArgs, end_rule, write_rule};
 use super::output::{Failure, say};
 
 /// Have the ledger erase values at an age
@@ -60,6 +62,8 @@ enum Verb {
         #[command(flatten)]
         reference: ReferenceArgs,
         #[command(flatten)]
+        dry: DryRunArgs,
+        #[command(flatten)]
         node: NodeArgs,
     },
     /// Erase all that is due now, also after retention has stopped. Without --yes it only counts
@@ -92,19 +96,31 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             let keys = expect_start(Keys::prefix(&read_key(&prefix)?))?;
             let request = reference.add_to(ErasureRequest::retain(&keys, after));
             note_wide_prefix(&keys);
-            if yes {
-                return set_rule(&node, &request).await;
+            let client = node.connect()?;
+            let due = match yes {
+                true => write_rule(&client, &node, &request).await?,
+                false => dry_run(&node, request).await?,
+            };
+            let probe = |keys: &_| ErasureRequest::hold(keys, None);
+            if due.values == 0 {
+                let is_empty = count(&client, &probe(&keys)).await.is_ok_and(|all| all.values == 0);
+                check_name(&client, &keys, is_empty, probe).await;
             }
-            dry_run(&node, request).await?;
+            if yes {
+                tell("due now:", &due);
+                return expect_in_force(&due, "");
+            }
             let age = show_age(after);
             say(format_args!(
                 "nothing was changed: with --yes, {keys} lose each value after {age}"
             ));
             Ok(())
         }
-        Verb::End { index, reference, node } => {
-            end_rule(&node, &reference, index, "rule of retention", |view| view.action == "retain")
-                .await
+        Verb::End { index, reference, dry, node } => {
+            end_rule(&node, (&reference, &dry), index, "rule of retention", |view| {
+                view.action == "retain"
+            })
+            .await
         }
         Verb::Run { yes: false, node, .. } => {
             dry_run(&node, ErasureRequest::run()).await?;
@@ -115,6 +131,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             let client = node.connect()?;
             follow.prepare()?;
             let outcome = send(&client, &ErasureRequest::run()).await?;
+            tell_keys(&outcome);
             follow.report(&client, node.output(), &outcome, "").await
         }
         Verb::List { node } => {
@@ -131,8 +148,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
 }
 
-async fn dry_run(node: &NodeArgs, mut request: ErasureRequest) -> Result<(), Failure> {
-    request.dry_run = true;
-    let due = send(&node.connect()?, &request).await?;
-    node.output().print(format_args!("would erase now: {}", show_counts(&due)), &due)
+async fn dry_run(node: &NodeArgs, request: ErasureRequest) -> Result<ErasureOutcome, Failure> {
+    let due = count(&node.connect()?, &request).await?;
+    node.output().print(format_args!("would erase now: {}", show_counts(&due)), &due)?;
+    tell_keys(&due);
+    Ok(due)
 }

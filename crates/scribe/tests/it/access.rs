@@ -227,6 +227,7 @@ async fn every_client_may_do_exactly_what_its_rights_say() {
                 ("POST", "/v1/cluster/leader", false),
                 ("POST", "/v1/cluster/tokens", false),
                 ("POST", "/v1/cluster/ledger-key", false),
+                ("POST", "/v1/cluster/level", false),
                 ("POST", "/v1/archive/record", false),
                 ("POST", "/v1/cluster/members/1/promote", false),
                 ("POST", "/v1/cluster/members/1/replace", false),

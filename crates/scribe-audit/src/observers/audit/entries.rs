@@ -18,6 +18,8 @@ pub(crate) struct EntryRules {
     /// Puts without an opening. [`super::lineage::Lineage`] checks that they are erased.
     pub(crate) missing: u64,
     pub(crate) system_entries: u64,
+    /// Whether an entry says that those before it are from another copy of the ledger.
+    pub(crate) has_restore: bool,
     pub(crate) announced: Announced,
     pub(crate) authors: Authors,
 }
@@ -61,6 +63,7 @@ impl EntryRules {
             )));
         }
         self.transaction = (place.0 + 1 < place.1).then_some((place.0 + 1, place.1));
+        self.has_restore |= leaf.system_kind() == Some(scribe_proof::SystemKind::Restore);
         self.announced.take(&leaf);
         self.authors.follow(&leaf).map_err(broken)?;
         Ok(leaf)

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use scribe_store::internal::SWEEPS;
+
 use crate::archive::settings::Settings;
 use crate::cluster::messages::{AdminAnswer, AdminRequest, admin};
 use crate::consensus::{Leadership, Proposal, ProposalResult};
@@ -187,6 +189,10 @@ impl Node {
             &voters().map(settings_of).collect::<Vec<_>>(),
             inner.archiving.was_restored,
         ) {
+            // A new ledger has no older program to go back to. If a member knows less, it starts lower.
+            if recorded.is_none() && inner.archiving.began_ledger.load(Ordering::Relaxed) {
+                let _ = self.require_level(SWEEPS).await;
+            }
             // After a failure, the next round is the next attempt.
             if self.require_level(Feature::ARCHIVE_FACTS).await.is_ok() {
                 self.propose_facts(first).await;

@@ -47,11 +47,16 @@ impl Duty for Follow {
     }
 }
 
-/// What shows that the archive is gone, or has had more than this copy has read; `None` if nothing does.
+/// What shows that the archive is gone, has moved, or has had more than this copy has read; `None` if nothing does.
 async fn sign_of_loss(follow: &FollowOptions) -> Result<Option<String>, BucketError> {
     let (bucket, cursor) = (&follow.bucket, &follow.cursor);
     if bucket.owner().await?.is_none() {
         return Ok(Some(format!("{} holds no archive", bucket.url())));
+    }
+    if let Some(url) = scribe_store::internal::moved_to(bucket, cursor.tree_size).await? {
+        return Ok(Some(format!(
+            "the archive has moved to {url}, so this read replica misses later entries and erasures: start it with that URL for `follow`"
+        )));
     }
     let shown = bucket.checkpoint().await?.and_then(Result::ok);
     let had_more = shown.is_some_and(|shown| shown.checkpoint().size > cursor.tree_size)

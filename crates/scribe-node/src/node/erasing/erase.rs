@@ -1,4 +1,4 @@
-//! Carries erasures out.
+//! Carries erasures out in a node's files and in the archive.
 //!
 //! ```text
 //! erase entry -> the leader rolls: its segment is sealed -> each node's pass, and the leader's over the archive -> done entry
@@ -12,8 +12,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use scribe_proof::erasure::{Action, Erasure, Ground, InArchive, Keys};
+use parking_lot::Mutex;
+use scribe_proof::erasure::InArchive;
 use scribe_proof::index::TreeSize;
+use scribe_store::internal::{ErasedNote, Pass};
 use tokio::time::Instant;
 
 use crate::archive::BucketError;
@@ -22,37 +24,27 @@ use crate::archive::erase::{Eraser, erase_segment};
 use crate::archive::fetch::FetchError;
 use crate::archive::progress::Archive;
 use crate::archive::source::Source as _;
-use crate::consensus::{Leadership, Proposal};
-use crate::ledger::erasures::Logged;
+use crate::consensus::Leadership;
 use crate::node::Node;
 use crate::node::duties::duty::{Backoff, Duty, Step, Wake};
-use crate::node::erasing::progress::{IN_ARCHIVE, IN_FILES, Pass};
+use crate::node::erasing::progress::{ArchiveState, Finished, IN_ARCHIVE, IN_FILES};
 use crate::store::segment::format::SealedSegment;
 use crate::world::blocking;
-use parking_lot::Mutex;
 
 /// How often a duty looks while it has nothing to do.
-const IDLE_PAUSE: Duration = Duration::from_millis(250);
-const BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(15));
+pub(super) const IDLE_PAUSE: Duration = Duration::from_millis(250);
+pub(super) const BACKOFF: Backoff =
+    Backoff::new(Duration::from_millis(500), Duration::from_secs(15));
 /// So many segments may fail before an attempt ends: then the disk or the store is the cause.
 const FAILURES_MAX: usize = 8;
-/// Each roll costs a segment, and a ledger has at most 200,000. So only an operator's erasure has one at once.
-const ROLL_INTERVAL_MS: u64 = 60 * 60 * 1_000;
+/// How often an idle leader looks whether the archive has gone back to an earlier state.
+const NOTE_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
-fn text(error: impl ToString) -> String {
+pub(super) fn text(error: impl ToString) -> String {
     error.to_string()
 }
 
-/// The ledger writes *again* and *lost* only after an operator's restore or import.
-fn is_by_operator(entry: &Logged) -> bool {
-    entry.author.starts_with(b"n")
-        || matches!(
-            entry.erasure.action,
-            Action::Erase { ground: Ground::Again | Ground::Lost, .. }
-        )
-}
-
-fn first_erasure(node: &Node) -> Wake {
+pub(super) fn first_erasure(node: &Node) -> Wake {
     let store = node.inner.store.clone();
     Wake::when(async move {
         let mut changes = store.watch_erasures();
@@ -105,38 +97,25 @@ impl Duty for EraseInArchive {
     }
 }
 
-/// The leader's roll, and its done entry.
-pub(crate) struct FinishErasures;
-
-impl Duty for FinishErasures {
-    const NAME: &'static str = "finish erasures";
-    const BACKOFF: Backoff = BACKOFF;
-
-    fn first(&self, node: &Node) -> Wake {
-        first_erasure(node)
-    }
-
-    async fn step(&mut self, node: &Node) -> Step {
-        node.lead_erasures().await?;
-        Ok(Wake::after(IDLE_PAUSE))
-    }
-
-    fn log(problem: &str) {
-        tracing::debug!(problem, "an erasure is not done yet");
-    }
-}
-
 impl Node {
     async fn erase_in_files(&self) -> io::Result<()> {
         let store = &self.inner.store;
         let (below, (from, in_index)) = (store.sealed_erasures()?, store.carried_out());
         if from < below {
-            let pass = &self.inner.erasing.in_files;
+            let finished = &self.inner.erasing.in_files;
+            let pass = self.slowly(|node| Ok(Pass::of_files(&node.inner.store))).await?;
             let erase = |number| self.erase_on_disk(number, below);
-            self.each_segment(pass, (from, below), erase).await.map_err(io::Error::other)?;
+            let note = |pass: Pass, _| async move {
+                // Without the record, a restart only reads more.
+                let _ = self.slowly(move |node| pass.save(&node.inner.store)).await;
+                true
+            };
+            self.each_segment(finished, pass, below, erase, note)
+                .await
+                .map_err(io::Error::other)?;
             self.erase_in_indexes(below).await?;
             self.slowly(move |node| node.inner.store.files_erased(below)).await?;
-            *pass.lock() = Pass::default();
+            *finished.lock() = Finished::default();
         }
         if in_index < below {
             self.slowly(move |node| node.inner.store.erase_in_key_index(below)).await?;
@@ -157,27 +136,45 @@ impl Node {
     }
 
     /// Erases in each segment that the pass has not finished. One that is damaged does not keep the values of the others.
-    async fn each_segment<F: Future<Output = Result<InArchive, String>>>(
+    /// `note` gets each step up to the first such segment, and the outcome so far. If it returns `false`, the attempt ends.
+    async fn each_segment<
+        F: Future<Output = Result<InArchive, String>>,
+        N: Future<Output = bool>,
+    >(
         &self,
-        pass: &Mutex<Pass>,
-        (from, below): (TreeSize, TreeSize),
+        finished: &Mutex<Finished>,
+        pass: Pass,
+        below: TreeSize,
         erase: impl Fn(u32) -> F,
+        note: impl Fn(Pass, InArchive) -> N,
     ) -> Result<InArchive, String> {
-        if pass.lock().erasures != (from, below) {
-            *pass.lock() = Pass { erasures: (from, below), ..Pass::default() };
+        if finished.lock().erasures != (pass.from, below) {
+            *finished.lock() = Finished { erasures: (pass.from, below), ..Finished::default() };
         }
-        let listed = self.slowly(move |node| node.inner.store.segments_to_erase(from, below));
+        let left =
+            self.slowly(move |node| pass.left(&node.inner.store, below)).await.map_err(text)?;
+        let outcome =
+            || finished.lock().segments.values().copied().max().unwrap_or(InArchive::NoArchive);
         let mut problems = Vec::new();
-        for number in listed.await.map_err(text)? {
-            if problems.len() < FAILURES_MAX && !pass.lock().finished.contains_key(&number) {
-                match erase(number).await {
-                    Ok(outcome) => drop(pass.lock().finished.insert(number, outcome)),
-                    Err(problem) => problems.push(problem),
-                }
+        for (place, number) in left.iter().copied().enumerate() {
+            if problems.len() == FAILURES_MAX || finished.lock().segments.contains_key(&number) {
+                continue;
+            }
+            finished.lock().left = left.len() - place;
+            match erase(number).await {
+                Ok(outcome) => drop(finished.lock().segments.insert(number, outcome)),
+                Err(problem) => problems.push(problem),
+            }
+            if let Some(next) = left.get(place + 1).filter(|_| problems.is_empty())
+                && !note(Pass { below, next: *next, ..pass }, outcome()).await
+            {
+                return Err(
+                    "the archive has changed during the pass, which begins again".to_owned()
+                );
             }
         }
-        let outcome = pass.lock().finished.values().copied().max();
-        problems.into_iter().next().map_or(Ok(outcome.unwrap_or(InArchive::NoArchive)), Err)
+        finished.lock().left = 0;
+        problems.into_iter().next().map_or(Ok(outcome()), Err)
     }
 
     /// Runs work that waits for the disk, with less priority than requests.
@@ -201,7 +198,7 @@ impl Node {
         }
     }
 
-    fn leading_term(&self) -> Option<u64> {
+    pub(super) fn leading_term(&self) -> Option<u64> {
         match *self.inner.leadership.borrow() {
             Leadership::Leading { term } => Some(term),
             _ => None,
@@ -214,28 +211,108 @@ impl Node {
             *state.lock() = None;
             return Ok(());
         };
-        let done = store.with_erasures(|all| all.done()).map_err(text)?;
-        // What the store may keep counts until a done entry has said it.
-        let (from, mut outcome) =
-            state.lock().filter(|(size, _)| *size > done).unwrap_or((done, InArchive::Replaced));
         let (below, sealed) = (store.sealed_erasures().map_err(text)?, store.log().sealed());
-        if from >= below {
+        let known = state.lock().filter(|known| known.term == term);
+        let is_fresh = |known: ArchiveState| known.read_at.elapsed() < NOTE_INTERVAL;
+        if below.is_empty()
+            || known.is_some_and(|known| known.note.pass.from >= below && is_fresh(known))
+        {
             return Ok(());
         }
         let archive =
             self.inner.archiving.archive.as_ref().ok_or("this node does not keep the archive")?;
         let needed = sealed.partition_point(|segment| segment.footer.start_size < below);
         if (archive.whole_segments.load(Ordering::Acquire) as usize) < needed {
+            // A sweep, unlike an erasure, does not keep the upload awake.
+            archive.asked.notify_waiters();
             return archive.problem().map_or(Ok(()), Err);
         }
+        let ErasedNote { pass, may_keep_versions } =
+            self.read_note(archive, term).await.map_err(text)?.note;
+        if pass.from >= below {
+            return Ok(());
+        }
+        // What the store may keep counts until a done entry has said it.
+        let done = store.with_erasures(|all| all.done()).map_err(text)?;
+        let kept_before = may_keep_versions && pass.below > done;
         let erase = |number: u32| {
             self.erase_archived(archive, sealed[number as usize].before(&sealed).cloned(), term)
         };
-        let pass = &self.inner.erasing.in_archive;
-        outcome = outcome.max(self.each_segment(pass, (from, below), erase).await?);
-        *state.lock() = Some((below, outcome));
-        tracing::info!(%below, "erasures are carried out in the archive");
+        let note = |pass, outcome| {
+            let may_keep_versions = kept_before || outcome == InArchive::MayKeepVersions;
+            self.write_note(archive, term, ErasedNote { pass, may_keep_versions })
+        };
+        let outcome =
+            self.each_segment(&self.inner.erasing.in_archive, pass, below, erase, note).await?;
+        if note(Pass::behind(below), outcome).await {
+            tracing::info!(%below, "erasures are carried out in the archive");
+        }
         Ok(())
+    }
+
+    /// Reads how far the archive says it is. If that is not what this leader has left there, the archive's word counts.
+    async fn read_note(&self, archive: &Archive, term: u64) -> Result<ArchiveState, BucketError> {
+        let stored = ErasedNote::read(&archive.options.bucket).await?;
+        let (erasing, size) = (&self.inner.erasing, self.applied_size());
+        let mut state = erasing.archive.lock();
+        let known = state.filter(|known| known.term == term);
+        let note = match known {
+            Some(known) if stored == known.stored || stored == known.note => known.note,
+            _ => {
+                if known.is_some_and(|known| stored.pass.from < known.stored.pass.from) {
+                    tracing::warn!(
+                        erased_below = %stored.pass.from,
+                        "the archive has gone back to an earlier state: its later erasures are carried out again"
+                    );
+                }
+                *erasing.in_archive.lock() = Finished::default();
+                // A note beyond this ledger says nothing about it.
+                Some(stored).filter(|note| note.pass.below <= size).unwrap_or_default()
+            }
+        };
+        Ok(*state.insert(ArchiveState { term, note, stored, read_at: Instant::now() }))
+    }
+
+    /// Records a step of the pass in the archive. Returns `false` if the archive has changed under the pass.
+    async fn write_note(&self, archive: &Archive, term: u64, note: ErasedNote) -> bool {
+        let before = self.inner.erasing.archive.lock().map(|known| known.note);
+        // If it cannot be read now, the check before the done entry decides.
+        if self.read_note(archive, term).await.is_ok_and(|found| Some(found.note) != before) {
+            return false;
+        }
+        let written = note.write(&archive.options.bucket).await;
+        if let Some(known) = self.inner.erasing.archive.lock().as_mut() {
+            known.note = note;
+            match written {
+                Ok(()) => known.stored = note,
+                Err(error) => {
+                    tracing::warn!(%error, "the archive has no note of this erasure, so the next leader checks it again")
+                }
+            }
+        }
+        true
+    }
+
+    /// As leader: how far erasures are carried out in the archive, and what the store does with old objects.
+    pub(super) fn erased_in_archive(&self) -> Option<(TreeSize, InArchive)> {
+        let known =
+            self.inner.erasing.archive.lock().filter(|it| Some(it.term) == self.leading_term())?;
+        Some((known.note.pass.from, known.note.outcome()))
+    }
+
+    /// Whether the archive, if there is one, still says what this leader has left there.
+    pub(super) async fn is_archive_as_left(&self) -> io::Result<bool> {
+        let known = *self.inner.erasing.archive.lock();
+        let (Some(archive), Some(known)) = (&self.inner.archiving.archive, known) else {
+            return Ok(!self.has_archive());
+        };
+        let stored = ErasedNote::read(&archive.options.bucket).await.map_err(io::Error::other)?;
+        let is_as_left = stored.pass.from >= known.stored.pass.from;
+        if !is_as_left {
+            // The pass reads the note again.
+            *self.inner.erasing.archive.lock() = None;
+        }
+        Ok(is_as_left)
     }
 
     async fn erase_archived(
@@ -254,61 +331,6 @@ impl Node {
                 format!("{message}; {hint}")
             }
             error => error.to_string(),
-        })
-    }
-
-    async fn lead_erasures(&self) -> Result<(), String> {
-        let Some(term) = self.leading_term() else { return Ok(()) };
-        let store = &self.inner.store;
-        let (done, is_pending) = store
-            .with_erasures(|all| (all.done(), all.oldest_pending().is_some()))
-            .map_err(text)?;
-        if !is_pending {
-            return Ok(());
-        }
-        if self.is_roll_due().map_err(text)? {
-            // A second roll, after an unknown outcome, only costs a short segment.
-            self.inner.consensus.propose(Proposal::Roll, term).await.result().await;
-        }
-        let own = match self.has_archive() {
-            true => *self.inner.erasing.archive.lock(),
-            false => Some((TreeSize::new(u64::MAX), InArchive::NoArchive)),
-        };
-        let (files, index) = store.carried_out();
-        let own = own.map(|(size, archive)| (size.min(files).min(index), archive));
-        let Some((mut below, archive)) = own.filter(|(size, _)| *size > done) else {
-            return Ok(());
-        };
-        // After the archive: a member that has rebuilt its index from old objects says so now.
-        for member in self.cluster_status().await {
-            let id = member.member.node_id;
-            let said =
-                member.status.map_err(|error| format!("node {id} does not answer: {error}"))?;
-            below = below.min(TreeSize::new(said.erased));
-        }
-        if below > done {
-            let entry = Erasure::new(Action::Done { below, archive }, Keys::default());
-            self.append_as_ledger(vec![entry]).await.map_err(text)?;
-            tracing::info!(%below, "erasures are done");
-        }
-        Ok(())
-    }
-
-    /// Whether the segment that takes new frames has an erasure that should not wait any longer.
-    fn is_roll_due(&self) -> io::Result<bool> {
-        let (store, now_ms) = (&self.inner.store, self.ledger_time_ms());
-        let open_from = store.open_segment_start();
-        store.with_erasures(|all| {
-            let waiting = all.erases_between(open_from, TreeSize::new(u64::MAX));
-            let mut waiting = waiting.iter().filter_map(|index| all.get(*index)).peekable();
-            let before = all
-                .erases_between(TreeSize::EMPTY, open_from)
-                .last()
-                .and_then(|last| all.get(*last));
-            let is_rested = before.is_none_or(|before| {
-                now_ms.saturating_sub(before.timestamp_ms) >= ROLL_INTERVAL_MS
-            });
-            waiting.peek().is_some() && (is_rested || waiting.any(is_by_operator))
         })
     }
 }

@@ -22,7 +22,7 @@ pub enum Order {
         ground: Ground,
         /// Only versions among so many entries, such as [`Ordered::below`] of a dry run.
         below: Option<TreeSize>,
-        /// Whether a key is deleted first if its current value is erased.
+        /// Whether a key is deleted if its current value is erased.
         tombstones: bool,
     },
     /// Sets a hold, a rule of retention, the guard or a right. A new rule of retention runs at once.
@@ -53,12 +53,25 @@ pub struct ErasureOrder {
     pub idempotency_key: Option<String>,
     /// An operator or a principal.
     pub writer: Writer,
+    /// Of [`Order::Erase`]: erases what no hold covers. Without it, a hold refuses the whole order.
+    pub except_held: bool,
+    /// Of [`Order::Erase`] with indexes: erases all versions of their keys.
+    pub all_versions: bool,
 }
 
 impl ErasureOrder {
     /// An order without reference and idempotency key.
     pub fn new(what: Order, writer: Writer) -> Self {
-        Self { what, reference: String::new(), dry_run: false, idempotency_key: None, writer }
+        let (reference, idempotency_key) = Default::default();
+        Self {
+            what,
+            reference,
+            dry_run: false,
+            idempotency_key,
+            writer,
+            except_held: false,
+            all_versions: false,
+        }
     }
 
     pub(super) fn fingerprint(&self) -> [u8; 16] {
@@ -78,6 +91,9 @@ impl ErasureOrder {
         let mut bytes =
             [&[0xe0 + kind][..], &erasure.to_body(), sha256(&keys.start).as_bytes()].concat();
         bytes.extend(indexes.into_iter().flatten().flat_map(|index| index.get().to_be_bytes()));
+        // Only if set, so that a retry across an upgrade is the same request.
+        let flags = u8::from(self.except_held) | u8::from(self.all_versions) << 1;
+        bytes.extend(Some(flags).filter(|flags| *flags != 0));
         sha256(&bytes).as_bytes().first_chunk().copied().unwrap_or_default()
     }
 }
@@ -92,8 +108,16 @@ pub struct Ordered {
     pub keys: u64,
     /// How many of the values are the newest version of their key.
     pub current: u64,
+    /// The first few of their keys.
+    pub first_keys: Vec<Vec<u8>>,
     /// Keys that it has deleted.
     pub deleted: u64,
+    /// Of a dry run: keys that it would delete.
+    pub would_delete: u64,
+    /// Of an order by indexes: the keys that keep other values.
+    pub partly: Vec<Vec<u8>>,
+    /// With [`ErasureOrder::except_held`]: what stays.
+    pub held: Vec<Kept>,
     /// The values are among so many entries.
     pub below: TreeSize,
     /// Its entries. If it has written none: earlier ones that say the same, at most 1,024.
@@ -102,6 +126,26 @@ pub struct Ordered {
     pub requested: bool,
     /// Whether this call has written them.
     pub written: bool,
+}
+
+/// Values that an order leaves out because of one hold. Several holds may keep the same value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Kept {
+    /// The hold's entry.
+    pub hold: LeafIndex,
+    /// How many there are.
+    pub values: u64,
+    /// Their keys.
+    pub keys: u64,
+    /// The first few of those.
+    pub first_keys: Vec<Vec<u8>>,
+}
+
+impl Kept {
+    pub(super) fn of(hold: LeafIndex, Ordered { values, keys, first_keys, .. }: Ordered) -> Kept {
+        Kept { hold, values, keys, first_keys }
+    }
 }
 
 /// Why an order failed.
@@ -116,4 +160,14 @@ pub enum OrderError {
     /// The ledger cannot get the format level of erasure.
     #[error(transparent)]
     Admin(#[from] AdminError),
+    /// The erasure is in force, but some of its keys are not deleted. The same order deletes the rest.
+    #[error("erasure {entry} is in force, but only {deleted} of its keys are deleted: {cause}")]
+    Unfinished {
+        /// Its last entry.
+        entry: LeafIndex,
+        /// The keys that this call is sure to have deleted.
+        deleted: u64,
+        /// What has stopped it.
+        cause: Box<OrderError>,
+    },
 }

@@ -7,6 +7,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use scribe_proof::erasure::InArchive;
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_store::internal::ErasedNote;
+use tokio::time::Instant;
 
 use crate::cluster::messages::StatusAnswer;
 use crate::consensus::NodeId;
@@ -20,19 +22,33 @@ pub(super) const IN_ARCHIVE: &str = "erase in archive";
 #[derive(Debug, Default)]
 pub(in crate::node) struct Erasing {
     pub(super) stats: ErasureStats,
-    /// While this node leads: how far it has erased in the archive, and what the store does with old objects.
-    pub(super) archive: Mutex<Option<(TreeSize, InArchive)>>,
-    pub(super) in_files: Mutex<Pass>,
-    pub(super) in_archive: Mutex<Pass>,
+    /// Only while this node leads.
+    pub(super) archive: Mutex<Option<ArchiveState>>,
+    pub(super) in_files: Mutex<Finished>,
+    pub(super) in_archive: Mutex<Finished>,
     pub(super) retention_problem: Mutex<Option<String>>,
+    /// Held while a rule of retention runs on this node.
+    pub(super) retaining: tokio::sync::Mutex<()>,
+}
+
+/// What the leader of a term knows about erasures in the archive.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::node) struct ArchiveState {
+    pub(super) term: u64,
+    pub(super) note: ErasedNote,
+    /// What the archive has. It is older if the leader may not overwrite it.
+    pub(super) stored: ErasedNote,
+    pub(super) read_at: Instant,
 }
 
 /// The segments that a pass has finished, so that its next attempt does not read them again.
 #[derive(Debug, Default)]
-pub(in crate::node) struct Pass {
+pub(in crate::node) struct Finished {
     /// The tree sizes between which its erasures are.
     pub(super) erasures: (TreeSize, TreeSize),
-    pub(super) finished: BTreeMap<u32, InArchive>,
+    pub(super) segments: BTreeMap<u32, InArchive>,
+    /// How many segments the running attempt still has to read.
+    pub(super) left: usize,
 }
 
 /// Counters since the start.
@@ -53,6 +69,8 @@ pub struct ErasureProgress {
     pub nodes: Vec<Holder>,
     /// The archive, if the ledger has one. Its id is the leader's, or 0 without a leader.
     pub archive: Option<Holder>,
+    /// What the erasure waits for, unless it is done or a holder has a problem. It names no file.
+    pub reason: Option<String>,
 }
 
 /// One holder of the bytes.
@@ -98,7 +116,29 @@ impl Node {
                 ),
             });
         }
-        ErasureProgress { nodes, archive: self.has_archive().then_some(archive) }
+        let archive = self.has_archive().then_some(archive);
+        let is_held_up = nodes.iter().chain(&archive).any(|holder| holder.problem.is_some());
+        let reason = match self.roll_wait().ok().flatten() {
+            _ if is_done || is_held_up => None,
+            Some(wait)
+                if !wait.is_zero() && !self.inner.store.open_segment_start().contains(index) =>
+            {
+                Some(super::finish::roll_reason(wait))
+            }
+            _ if nodes.iter().chain(&archive).all(|holder| holder.done) => None,
+            _ => Some(self.pass_reason()),
+        };
+        ErasureProgress { nodes, archive, reason }
+    }
+
+    /// How much this node still has to rewrite.
+    fn pass_reason(&self) -> String {
+        let (erasing, own) = (&self.inner.erasing, self.health().node_id);
+        let (on_disk, in_archive) = (erasing.in_files.lock().left, erasing.in_archive.lock().left);
+        let mut reason = "the segments are being rewritten, at the pace of `erase_rate`".to_owned();
+        reason.extend((on_disk > 1).then(|| format!("; node {own} has {on_disk} left")));
+        reason.extend((in_archive > 1).then(|| format!("; the archive has {in_archive} left")));
+        reason
     }
 
     /// How long the oldest erasure that is not done has waited; zero if there is none.
@@ -127,11 +167,11 @@ impl Node {
 
     /// Adds what this node tells other members about erasures.
     pub(in crate::node) fn with_erasure_status(&self, status: StatusAnswer) -> StatusAnswer {
-        let (erasing, (files, index)) = (&self.inner.erasing, self.inner.store.carried_out());
+        let (files, index) = self.inner.store.carried_out();
         StatusAnswer {
             erased: files.min(index).get(),
             erase_problem: self.inner.tasks.problem(IN_FILES),
-            archive_erased: erasing.archive.lock().map_or(0, |(size, _)| size.get()),
+            archive_erased: self.erased_in_archive().map_or(0, |(size, _)| size.get()),
             archive_erase_problem: self.inner.tasks.problem(IN_ARCHIVE),
             ..status
         }

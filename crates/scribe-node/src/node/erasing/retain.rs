@@ -12,7 +12,7 @@ use crate::node::duties::duty::{Duty, Step, Wake};
 use crate::node::{Node, OrderError, Writer};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
-/// A value that is overdue for longer stops its rule. So a clock that jumps ahead cannot empty a ledger.
+/// A value that is overdue for longer stops its rule. So a clock that jumps further ahead erases nothing.
 const OVERDUE_MAX_MS: u64 = 7 * DAY_MS;
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause of a rule that has failed or stopped.
@@ -79,15 +79,18 @@ impl Node {
         keys: &Keys,
         age_ms: u64,
     ) -> Result<Option<String>, OrderError> {
+        let _running = self.inner.erasing.retaining.lock().await;
         self.barrier().await?;
         let (due, _) = self.due(keys, age_ms).await?;
         for part in &due {
-            let due_ms = self.time_of(part.oldest).await?.saturating_add(part.age_ms);
+            // What a hold has kept is due from the end of that hold on.
+            let since_ms = self.ledger_time_ms().saturating_sub(OVERDUE_MAX_MS);
+            let Some(oldest) = self.oldest_unkept(part, since_ms).await? else { continue };
+            let due_ms = self.time_of(oldest).await?.saturating_add(part.age_ms);
             let overdue_ms = self.ledger_time_ms().saturating_sub(due_ms);
             if overdue_ms > OVERDUE_MAX_MS {
                 return Ok(Some(format!(
-                    "by rule {rule}, entry {} is overdue for {} days, allowed are {}; if the clocks are right, run `scribe retention run`",
-                    part.oldest,
+                    "by rule {rule}, entry {oldest} is overdue for {} days, allowed are {}; if the clocks are right, run `scribe retention run`",
                     overdue_ms / DAY_MS,
                     OVERDUE_MAX_MS / DAY_MS
                 )));

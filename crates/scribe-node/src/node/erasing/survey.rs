@@ -1,4 +1,4 @@
-//! Counts what an erasure would cover, from the key index.
+//! Counts what an erasure or a rule covers, from the key index.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -6,32 +6,48 @@ use std::io;
 use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
+use scribe_store::internal::{CompactErasures as _, Put, fold_puts};
 
-use super::order::{OrderError, Ordered};
+use super::order::Ordered;
 use crate::limits;
 use crate::node::Node;
 use crate::node::error::ReadError;
-use crate::sequencer::error::AppendError;
 use crate::store::Store;
 use crate::world::blocking;
 
+/// Keys that a count names.
+const FIRST_KEYS_MAX: usize = 5;
+
 /// Puts, each with its key.
-type Versions = Vec<(Vec<u8>, LeafIndex)>;
+pub(super) type Versions = Vec<(Vec<u8>, LeafIndex)>;
 
 /// The values of some keys that are not erased yet.
 #[derive(Debug, Default)]
 pub(in crate::node) struct Survey {
-    values: u64,
+    pub(super) values: u64,
     keys: u64,
-    pub(super) current: u64,
-    /// The oldest and the newest one.
-    span: Option<(LeafIndex, LeafIndex)>,
+    current: u64,
+    /// Keys whose newest version is covered, also if it was erased before.
+    pub(super) deletable: u64,
+    /// The oldest and the newest value.
+    pub(super) span: Option<(LeafIndex, LeafIndex)>,
     /// Some entries that have erased other values there.
     pub(super) earlier: BTreeSet<LeafIndex>,
     /// How many entries were looked at.
-    below: TreeSize,
+    pub(super) below: TreeSize,
+    first_keys: Vec<Vec<u8>>,
     /// The key of the last value that was counted.
     last_key: Vec<u8>,
+}
+
+/// What a survey finds out about values that are erased already. Each costs more than the one before.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Erased {
+    Skip,
+    /// Which of them are current.
+    Current,
+    /// Which entries have erased them.
+    All,
 }
 
 /// A part of a rule's range with values that are due.
@@ -39,47 +55,62 @@ pub(in crate::node) struct Survey {
 pub(in crate::node) struct Due {
     pub(super) keys: Keys,
     pub(super) below: TreeSize,
-    pub(in crate::node) oldest: LeafIndex,
-    pub(in crate::node) age_ms: u64,
+    pub(super) oldest: LeafIndex,
+    pub(super) age_ms: u64,
 }
 
 impl Survey {
-    fn of_range(store: &Store, keys: &Keys, below: TreeSize) -> io::Result<Survey> {
-        let (mut survey, mut seen) = (Survey { below, ..Survey::default() }, Vec::new());
-        store.visit_versions(keys, &mut |key, version| {
-            let is_current = seen != key;
-            if is_current {
-                key.clone_into(&mut seen);
-            }
-            if version.kind == LeafKind::Put && below.contains(version.index) {
-                survey.count(store, key, version.index, is_current)?;
-            }
-            Ok(())
-        })?;
-        Ok(survey)
+    /// The values of some keys among the first `below` entries, but not among the first `from`.
+    pub(super) fn of_range(
+        store: &Store,
+        keys: &Keys,
+        (from, below): (TreeSize, TreeSize),
+        erased: Erased,
+    ) -> io::Result<Survey> {
+        let from = match erased {
+            Erased::All => from,
+            _ => from.max(store.with_erasures(|all| all.reached(keys))?),
+        };
+        let count = |sum: &mut Survey, put: Put<'_>| sum.count(store, put).map(drop);
+        let found =
+            fold_puts(store, keys, from.get()..below.get(), erased == Erased::Current, count)?;
+        Ok(Survey { below, ..found })
     }
 
     /// The versions must be sorted by key. Returns those that are not erased yet.
-    fn of_versions(store: &Store, versions: Versions) -> io::Result<(Survey, Versions)> {
+    pub(super) fn of_versions(
+        store: &Store,
+        versions: &Versions,
+    ) -> io::Result<(Survey, Versions)> {
         let (mut survey, size) = (Survey::default(), store.applied_size());
         let mut left = Vec::new();
         for (key, index) in versions {
-            let is_current = store.latest(&key, size)?.is_some_and(|newest| newest.index == index);
+            let is_current = store.latest(key, size)?.is_some_and(|newest| newest.index == *index);
             survey.below = survey.below.max(index.tree_size());
-            if survey.count(store, &key, index, is_current)? {
-                left.push((key, index));
+            if survey.count(store, Put { key, index: *index, is_current })? {
+                left.push((key.clone(), *index));
             }
         }
         Ok((survey, left))
     }
 
+    /// The values that a hold with this age keeps now.
+    pub(super) fn of_hold(
+        store: &Store,
+        keys: &Keys,
+        age_ms: u64,
+        now_ms: u64,
+    ) -> io::Result<Survey> {
+        let from = if age_ms == 0 { TreeSize::EMPTY } else { size_at_age(store, age_ms, now_ms)? };
+        Survey::of_range(store, keys, (from, store.applied_size()), Erased::Skip)
+    }
+
     fn count(
         &mut self,
         store: &Store,
-        key: &[u8],
-        index: LeafIndex,
-        is_current: bool,
+        Put { key, index, is_current }: Put<'_>,
     ) -> io::Result<bool> {
+        self.deletable += u64::from(is_current);
         if let Some(by) = store.with_erasures(|all| all.erased_by(key, index))? {
             self.earlier.insert(by);
             if self.earlier.len() > limits::ERASURES_AT_ONCE_MAX {
@@ -90,6 +121,9 @@ impl Survey {
         if self.last_key != key {
             key.clone_into(&mut self.last_key);
             self.keys += 1;
+            if self.first_keys.len() < FIRST_KEYS_MAX {
+                self.first_keys.push(key.to_vec());
+            }
         }
         self.values += 1;
         self.current += u64::from(is_current);
@@ -103,83 +137,72 @@ impl Survey {
         self.values += other.values;
         self.keys += other.keys;
         self.current += other.current;
+        self.deletable += other.deletable;
         self.below = self.below.max(other.below);
+        self.first_keys.extend(other.first_keys);
+        self.first_keys.truncate(FIRST_KEYS_MAX);
+        self.earlier.extend(other.earlier);
+        while self.earlier.len() > limits::ERASURES_AT_ONCE_MAX {
+            self.earlier.pop_first();
+        }
     }
 
     pub(super) fn shown(&self) -> Ordered {
         let Survey { values, keys, current, below, .. } = *self;
-        Ordered { values, keys, current, below, ..Ordered::default() }
+        Ordered {
+            values,
+            keys,
+            current,
+            below,
+            first_keys: self.first_keys.clone(),
+            ..Ordered::default()
+        }
     }
 }
 
-fn refused(rule: String) -> OrderError {
-    AppendError::Invalid { rule, hint: None }.into()
+/// How many entries have this age.
+pub(super) fn size_at_age(store: &Store, age_ms: u64, now_ms: u64) -> io::Result<TreeSize> {
+    now_ms.checked_sub(age_ms).map_or(Ok(TreeSize::EMPTY), |until_ms| store.size_at_time(until_ms))
 }
 
 impl Node {
-    /// The entries that erase what is left of `whole` among the first `below` entries, or of some of its versions.
-    pub(super) async fn plan_erasure(
-        &self,
-        whole: Erasure,
-        indexes: Option<Vec<LeafIndex>>,
-        below: TreeSize,
-    ) -> Result<(Vec<Erasure>, Survey), OrderError> {
-        let (store, keys) = (self.inner.store.clone(), whole.keys.clone());
-        let Action::Erase { ground, .. } = whole.action else { return Ok(Default::default()) };
-        let entry = |keys, last: LeafIndex, only_last| {
-            let mut erasure = whole.clone();
-            (erasure.action, erasure.keys) =
-                (Action::Erase { ground, below: last.tree_size(), only_last }, keys);
-            erasure
-        };
-        let Some(indexes) = indexes else {
-            let found = blocking::io(move || Survey::of_range(&store, &keys, below));
-            let found = found.await.map_err(ReadError::from)?;
-            // No further than needed: a hold with an age looks at the last leaf.
-            let needed = found.span.map(|(_, newest)| entry(whole.keys.clone(), newest, false));
-            return Ok((needed.into_iter().collect(), found));
-        };
-        if !(1..=limits::ERASURES_AT_ONCE_MAX).contains(&indexes.len()) {
-            let (most, found) = (limits::ERASURES_AT_ONCE_MAX, indexes.len());
-            return Err(refused(format!("1 to {most} versions are erased at once, found {found}")));
-        }
-        let found = blocking::io(move || {
-            let mut versions = Vec::new();
-            for index in indexes.into_iter().collect::<BTreeSet<_>>() {
-                match key_of_put(&store, &keys, index)?.filter(|_| below.contains(index)) {
-                    Some(key) => versions.push((key, index)),
-                    None => {
-                        return Ok(Err(format!(
-                            "entry {index} is no value of {keys} below entry {below}"
-                        )));
-                    }
-                }
-            }
-            versions.sort();
-            Survey::of_versions(&store, versions).map(Ok)
-        });
-        let (mut found, left) = found.await.map_err(ReadError::from)?.map_err(refused)?;
-        found.below = below;
-        Ok((left.iter().map(|(key, index)| entry(Keys::one(key), *index, true)).collect(), found))
-    }
-
-    /// What the entries of one order cover.
+    /// What the entries of one order erase, protect, or stop protecting.
     pub(super) async fn survey_entries(&self, entries: Vec<Erasure>) -> Result<Survey, ReadError> {
-        let store = self.inner.store.clone();
+        let (store, now_ms) = (self.inner.store.clone(), self.ledger_time_ms());
         let found = blocking::io(move || {
             let (mut total, mut versions) = (Survey::default(), Vec::new());
-            for Erasure { action, keys, .. } in entries {
+            for mut erasure in entries {
+                let mut has_ended = false;
+                // The end of a request for the end of a hold is about that hold's keys.
+                while let Action::End { of } = erasure.action {
+                    let ended = store.with_erasures(|all| Some(all.entry(of)?.erasure.clone()))?;
+                    let Some(ended) = ended else { break };
+                    (has_ended, erasure) = (!ended.requested, ended);
+                }
+                let Erasure { action, keys, .. } = erasure;
                 match action {
                     Action::Erase { below, only_last: true, .. } => {
                         versions.extend(below.last_index().map(|index| (keys.start, index)));
                     }
-                    Action::Erase { below, .. } => {
-                        total.add(Survey::of_range(&store, &keys, below)?)
+                    Action::Erase { below, .. } => total.add(Survey::of_range(
+                        &store,
+                        &keys,
+                        (TreeSize::EMPTY, below),
+                        Erased::Current,
+                    )?),
+                    Action::Retain { age_ms } if !has_ended => {
+                        total.add(due(&store, &keys, age_ms, now_ms)?.1)
+                    }
+                    Action::Hold { age_ms } => {
+                        total.add(Survey::of_hold(&store, &keys, age_ms, now_ms)?)
+                    }
+                    Action::Retain { .. } | Action::Allow { .. } => {
+                        total.add(Survey::of_hold(&store, &keys, 0, now_ms)?)
                     }
                     _ => {}
                 }
             }
-            total.add(Survey::of_versions(&store, versions)?.0);
+            total.add(Survey::of_versions(&store, &versions)?.0);
             Ok(total)
         });
         Ok(found.await?)
@@ -191,29 +214,53 @@ impl Node {
         keys: &Keys,
         age_ms: u64,
     ) -> Result<(Vec<Due>, Survey), ReadError> {
-        let ranges = self.with_erasures(|all| all.retention_ranges(keys, age_ms))?;
-        let (store, now_ms) = (self.inner.store.clone(), self.ledger_time_ms());
-        let found = blocking::io(move || {
-            let (mut due, mut total) = (Vec::new(), Survey::default());
-            for (keys, age_ms) in ranges {
-                let Some(until_ms) = now_ms.checked_sub(age_ms) else { continue };
-                let found = Survey::of_range(&store, &keys, store.size_at_time(until_ms)?)?;
-                due.extend(found.span.map(|(oldest, newest)| Due {
-                    keys,
-                    below: newest.tree_size(),
-                    oldest,
-                    age_ms,
-                }));
-                total.add(found);
-            }
-            Ok((due, total))
+        let (store, keys, now_ms) = (self.inner.store.clone(), keys.clone(), self.ledger_time_ms());
+        Ok(blocking::io(move || due(&store, &keys, age_ms, now_ms)).await?)
+    }
+
+    /// The oldest value of a part that no hold and no narrower rule has kept until after `since_ms`.
+    pub(super) async fn oldest_unkept(
+        &self,
+        part: &Due,
+        since_ms: u64,
+    ) -> Result<Option<LeafIndex>, ReadError> {
+        let parts = self.with_erasures(|all| all.unkept_since(&part.keys, since_ms))?;
+        if parts == [part.keys.clone()] {
+            return Ok(Some(part.oldest));
+        }
+        let (store, leaves) = (self.inner.store.clone(), (TreeSize::EMPTY, part.below));
+        let oldest = blocking::io(move || {
+            let oldest = |keys| Ok(Survey::of_range(&store, keys, leaves, Erased::Skip)?.span);
+            let spans = parts.iter().map(oldest).collect::<io::Result<Vec<_>>>()?;
+            Ok(spans.into_iter().flatten().map(|(oldest, _)| oldest).min())
         });
-        Ok(found.await?)
+        Ok(oldest.await?)
     }
 }
 
+fn due(store: &Store, keys: &Keys, age_ms: u64, now_ms: u64) -> io::Result<(Vec<Due>, Survey)> {
+    let (mut due, mut total) = (Vec::new(), Survey::default());
+    for (keys, age_ms) in store.with_erasures(|all| all.retention_ranges(keys, age_ms))? {
+        let leaves = (TreeSize::EMPTY, size_at_age(store, age_ms, now_ms)?);
+        let found = Survey::of_range(store, &keys, leaves, Erased::Skip)?;
+        let part = |(oldest, newest): (_, LeafIndex)| Due {
+            keys,
+            below: newest.tree_size(),
+            oldest,
+            age_ms,
+        };
+        due.extend(found.span.map(part));
+        total.add(found);
+    }
+    Ok((due, total))
+}
+
 /// The key of the entry at `index`, if it is a put of one of these keys.
-fn key_of_put(store: &Store, keys: &Keys, index: LeafIndex) -> io::Result<Option<Vec<u8>>> {
+pub(super) fn key_of_put(
+    store: &Store,
+    keys: &Keys,
+    index: LeafIndex,
+) -> io::Result<Option<Vec<u8>>> {
     // The key index saves a request to the archive for each event of a stream.
     if let Some(key) = keys.as_one() {
         let version = store.is_version(key, index)?;

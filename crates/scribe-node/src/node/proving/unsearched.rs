@@ -7,9 +7,11 @@ use scribe_proof::Search;
 use scribe_proof::erasure::{Action, Ground};
 use scribe_proof::field_index::{ERASED, Place, TIME_END, UNREADABLE};
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_store::internal::CompactErasures as _;
 
 use super::answers::twice;
 use super::search::{Found, Loaded, Paging, SearchError, Searching};
+use crate::ledger::erasures::Logged;
 use crate::limits;
 use crate::node::{Entry, Node, ReadError};
 use crate::store::order::Sorted;
@@ -97,7 +99,14 @@ impl Node {
         let keys = searching.index.rule.keys();
         self.with_erasures(|erasures| {
             let mut losses = Losses::default();
-            for logged in erasures.since(LeafIndex::FIRST) {
+            let is_loss = |order: &&Logged| {
+                matches!(order.erasure.action, Action::Erase { ground: Ground::Lost, .. })
+            };
+            let orders = erasures.orders_from(LeafIndex::FIRST).iter().filter(is_loss);
+            let transactions: BTreeSet<_> = orders.map(|order| order.transaction).collect();
+            let of =
+                |first| erasures.entries_from(first).take_while(move |it| it.transaction == first);
+            for logged in transactions.into_iter().flat_map(of) {
                 if let Action::Erase { ground: Ground::Lost, below, only_last } =
                     logged.erasure.action
                     && logged.erasure.erases()

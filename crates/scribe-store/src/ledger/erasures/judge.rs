@@ -3,6 +3,7 @@
 use scribe_proof::erasure::{Action, Erasure, Ground};
 use scribe_proof::index::LeafIndex;
 
+use super::compact::CompactErasures as _;
 use super::{Erasures, Logged, State};
 
 /// What the rules need to know beside the entry.
@@ -59,8 +60,14 @@ fn records_a_loss(erasure: &Erasure, author: &[u8]) -> bool {
         && matches!(erasure.action, Action::Erase { ground: Ground::Again | Ground::Lost, .. })
 }
 
-fn seconds(ms: u64) -> String {
-    format!("{} s", ms.div_ceil(1_000))
+/// In seconds, or from two hours on in the largest unit of which it has two.
+fn span(ms: u64) -> String {
+    let units = [(31_557_600_000, "years"), (86_400_000, "days"), (3_600_000, "hours")];
+    match units.into_iter().find(|(unit, _)| ms >= 2 * unit) {
+        Some((unit, name)) if ms.is_multiple_of(unit) => format!("{} {name}", ms / unit),
+        Some((unit, name)) => format!("{:.1} {name}", ms as f64 / unit as f64),
+        None => format!("{} s", ms.div_ceil(1_000)),
+    }
 }
 
 impl Erasures {
@@ -124,7 +131,7 @@ impl Erasures {
             }
             (Some(Author::Principal(id)), Action::End { of })
                 if self
-                    .get(of)
+                    .entry(of)
                     .is_some_and(|it| it.erasure.requested && may_erase(id, &it.erasure)) =>
             {
                 return Ok(());
@@ -166,7 +173,7 @@ impl Erasures {
         };
         let mut rule = format!("hold {} keeps {}", hold.index, hold.erasure.keys);
         if held_ms > 0 {
-            let (held, found) = (seconds(held_ms), seconds(age_ms));
+            let (held, found) = (span(held_ms), span(age_ms));
             rule += &format!(" for {held}, and the newest value to erase is {found} old");
         }
         Err(Broken::Held { hold: hold.index, rule })
@@ -185,7 +192,7 @@ impl Erasures {
         } else if let Some(inner) = inner {
             format!("rule {index} does not count for {inner}, which have their own rule")
         } else if found_ms < age_ms {
-            let (wanted, found) = (seconds(age_ms), seconds(found_ms));
+            let (wanted, found) = (span(age_ms), span(found_ms));
             format!("rule {index} erases after {wanted}, and the newest value is {found} old")
         } else {
             return Ok(());
@@ -199,7 +206,7 @@ impl Erasures {
         facts: &Facts<'_>,
     ) -> Result<(), Broken> {
         let waits = self.state(index).is_some_and(|(state, _)| state == State::Requested);
-        let Some(request) = self.get(index).filter(|_| waits) else {
+        let Some(request) = self.entry(index).filter(|_| waits) else {
             return Err(Broken::Invalid(format!("entry {index} is no request that waits")));
         };
         let asked = &request.erasure;
@@ -211,7 +218,7 @@ impl Erasures {
             return Err(Broken::Invalid(format!("request {index} asks for something else")));
         }
         if waited_ms < delay_ms {
-            let (delay, left) = (seconds(delay_ms), seconds(delay_ms - waited_ms));
+            let (delay, left) = (span(delay_ms), span(delay_ms - waited_ms));
             return Err(Broken::Invalid(format!(
                 "the guard delays a request by {delay}, and request {index} must wait {left} more"
             )));

@@ -32,6 +32,15 @@ impl Reach {
         least
     }
 
+    /// The least that erasures reach in a range.
+    pub(super) fn least(&self, keys: &Keys) -> TreeSize {
+        let end = keys.end.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        let within = self.0.range::<[u8], _>((Bound::Included(&keys.start[..]), end));
+        let all = within.map(|(_, steps)| &steps[..]).chain([self.steps(&keys.start)]);
+        let reached = |steps: &[(TreeSize, LeafIndex)]| steps.last().map(|(below, _)| *below);
+        all.map(reached).min().flatten().unwrap_or_default()
+    }
+
     /// The first erasure that covers this version.
     pub(super) fn by(&self, key: &[u8], index: LeafIndex) -> Option<LeafIndex> {
         let steps = self.steps(key);

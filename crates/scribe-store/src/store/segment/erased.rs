@@ -4,11 +4,45 @@ use bytes::Bytes;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind};
 
-use super::format::{SEGMENT_HEADER_LENGTH, is_footer};
+use super::format::{SEGMENT_HEADER_LENGTH, SealedSegment, is_footer};
 use super::frame::{self, Frame, FrameError, FrameKind, HEADER_LENGTH, private_crc};
 use crate::ledger::batch::{Batch, IdempotencyDigest, ZEROS, parse_refusals};
+use crate::ledger::erasures::Erasures;
 use crate::ledger::filter::Filter;
+use crate::ledger::level::FormatLevel;
 use crate::ledger::opening::Opened;
+
+/// Where format level 6 begins for erasures: with the first segment that is sealed at that level.
+pub(crate) fn sweeps_from(sealed: &[SealedSegment]) -> TreeSize {
+    let first = sealed.partition_point(|segment| segment.footer.level < FormatLevel::SWEEPS);
+    sealed.get(first).map_or(TreeSize::new(u64::MAX), |segment| segment.footer.start_size)
+}
+
+/// The filter of the sealed segments among the first `size` leaves. Its own size is the end of the newest segment with
+/// an erase entry or a sweep. Footers and leaves decide all of it, so it is the same on each member and in the archive.
+pub(crate) fn sealed_filter<'a>(
+    erasures: &'a Erasures,
+    sealed: &[SealedSegment],
+    size: TreeSize,
+) -> Filter<'a> {
+    let end_of = |index: Option<LeafIndex>| {
+        let place = |index| sealed.partition_point(|it| !it.footer.end_size.contains(index));
+        index
+            .and_then(|index| sealed.get(place(index)))
+            .map_or(TreeSize::EMPTY, |it| it.footer.end_size)
+    };
+    let from = sweeps_from(sealed).min(size);
+    let shared_below = end_of(erasures.erases_between(TreeSize::EMPTY, from).last().copied());
+    let newest = erasures.newest_sweeping(from, size);
+    let swept_ms = newest.and_then(|newest| erasures.time_of(newest)).unwrap_or(0);
+    Filter {
+        erasures,
+        size: end_of(newest).max(shared_below),
+        strays: true,
+        shared_below,
+        swept_ms,
+    }
+}
 
 fn batch_of(frame: &Frame) -> Option<Batch> {
     let parse = || Batch::parse(frame.count as usize, frame.public.clone(), frame.private.clone());
@@ -40,6 +74,26 @@ pub fn filter_frame(frame: &Frame, tree_size: TreeSize, filter: &Filter<'_>) -> 
         Some(batch) => filter.void(&batch),
         None => filter.refusals(&frame.private, &refusals_of(frame)),
     }
+}
+
+/// The first put of a frame whose record is neither its opening nor a mark, and of which `counts` holds.
+pub(crate) fn first_damaged(
+    frame: &Frame,
+    tree_size: TreeSize,
+    counts: impl Fn(&[u8], LeafIndex) -> bool,
+) -> Option<(Vec<u8>, LeafIndex)> {
+    let batch = batch_of(frame).filter(|_| frame.takes_leaves(tree_size))?;
+    (0..batch.count()).find_map(|slot| {
+        let (leaf, index) = (
+            Leaf::parse(batch.leaf_bytes(slot)?).ok()?,
+            tree_size.grown_by(slot as u64).next_index(),
+        );
+        let is_damaged = leaf.kind == LeafKind::Put
+            && !batch.is_marked(slot)
+            && !batch.record_range(slot)?.is_empty()
+            && Opened::of_borrowed(&leaf, batch.opening(slot)).expect_good(index).is_err();
+        (is_damaged && counts(leaf.key, index)).then(|| (leaf.key.to_vec(), index))
+    })
 }
 
 /// Writes a new private part, and its CRC, over the bytes of a frame.

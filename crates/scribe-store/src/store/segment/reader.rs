@@ -312,6 +312,22 @@ impl<'a> Frames<'a> {
         }
         let found = self.scanner.frame(self.offset)?;
         let found = found.map_err(|error| self.damage(error))?;
+        self.take(found).map(Some)
+    }
+
+    /// After [`Self::next_frame`] has failed: that frame, if only its private CRC is wrong.
+    pub(crate) fn next_with_damaged_values(&mut self) -> Result<Option<PlacedFrame>, CheckError> {
+        let (Err(FrameError::Private { computed, .. }), Ok(header)) =
+            (self.scanner.frame(self.offset)?, self.scanner.header(self.offset)?)
+        else {
+            return Ok(None);
+        };
+        let mut raw = self.scanner.bytes(self.offset, header.total_length())?.to_vec();
+        raw[56..60].copy_from_slice(&computed.to_be_bytes());
+        frame::parse(&raw.into()).ok().map(|found| self.take(found)).transpose()
+    }
+
+    fn take(&mut self, found: ParsedFrame) -> Result<PlacedFrame, CheckError> {
         if let Some(expected) = &self.expected {
             expected.check(&found).map_err(|rule| self.damage(rule))?;
         }
@@ -323,7 +339,7 @@ impl<'a> Frames<'a> {
         }
         let position = self.step(found.length);
         self.expected = Some(Expected::after(frame.log_id, found.chain));
-        Ok(Some(PlacedFrame {
+        Ok(PlacedFrame {
             position,
             raw,
             frame,
@@ -331,7 +347,7 @@ impl<'a> Frames<'a> {
             tree_size,
             takes_leaves,
             path: Arc::clone(&self.path),
-        }))
+        })
     }
 
     /// The next header. Checks no CRC. `None` at the end.

@@ -17,7 +17,7 @@ use crate::ledger::erasures::Erasures;
 use crate::ledger::filter::Filter;
 use crate::ledger::level::Feature;
 use crate::store::damage::CheckError;
-use crate::store::segment::erased::filter_frame;
+use crate::store::segment::erased::{filter_frame, sealed_filter};
 use crate::store::segment::reader::PlacedFrame;
 
 impl View {
@@ -98,7 +98,8 @@ impl View {
         if newest.is_none_or(|newest| newest.number < segment) {
             return Ok(None);
         }
-        self.mask.read(|erasures| work(&Filter { erasures, size, strays: true }))
+        let sealed = self.log.sealed();
+        self.mask.read(|erasures| work(&sealed_filter(erasures, &sealed, size)))
     }
 
     /// Refuses a frame of a sealed segment with a mark that no erasure covers, if the erasures are known.
@@ -133,11 +134,9 @@ impl View {
         if self.mask.is_idle() {
             return Ok(TreeSize::EMPTY);
         }
-        let sealed = self.view.read().sealed.tree_size;
-        let newest =
-            self.mask.read(|all| all.erases_between(TreeSize::EMPTY, sealed).last().copied())?;
-        let segment = newest.and_then(|newest| self.sealed_segment_of(newest));
-        Ok(segment.map_or(TreeSize::EMPTY, |segment| segment.footer.end_size))
+        let size = self.view.read().sealed.tree_size;
+        let sealed = self.log.sealed();
+        self.mask.read(|all| sealed_filter(all, &sealed, size).size)
     }
 }
 
@@ -155,7 +154,7 @@ impl Store {
         self.0.mask.changed.subscribe()
     }
 
-    /// The tree size at the end of the newest sealed segment with an erase entry; 0 if there is none.
+    /// The tree size at the end of the newest sealed segment with an erase entry or a sweep; 0 if there is none.
     ///
     /// # Errors
     /// As [`Store::with_erasures`].

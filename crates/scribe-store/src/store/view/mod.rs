@@ -19,6 +19,7 @@ mod read;
 pub mod rebuild;
 pub(crate) mod sealer;
 pub mod since;
+mod sweeps;
 mod tiles;
 pub mod tree;
 pub mod types;

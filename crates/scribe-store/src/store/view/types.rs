@@ -1,5 +1,6 @@
 //! Plain data that goes into the view and comes out of it.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -205,33 +206,33 @@ impl Entry {
     }
 }
 
-/// A set of leaves: one bit for each, up to the largest.
+/// A set of leaves: a word of bits for each 64 leaves of which it has one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Covered(Vec<u64>);
+pub struct Covered(BTreeMap<u64, u64>);
 
 impl Covered {
     /// Adds a leaf.
     pub fn insert(&mut self, index: LeafIndex) {
-        let word = (index.get() / 64) as usize;
-        self.0.resize(self.0.len().max(word + 1), 0);
-        self.0[word] |= 1 << (index.get() % 64);
+        *self.0.entry(index.get() / 64).or_default() |= 1 << (index.get() % 64);
+    }
+
+    pub(crate) fn add(&mut self, other: &Covered) {
+        other.0.iter().for_each(|(word, bits)| *self.0.entry(*word).or_default() |= bits);
     }
 
     /// Whether it has this leaf.
     pub fn contains(&self, index: LeafIndex) -> bool {
-        self.0
-            .get((index.get() / 64) as usize)
-            .is_some_and(|word| word >> (index.get() % 64) & 1 == 1)
+        self.0.get(&(index.get() / 64)).is_some_and(|bits| bits >> (index.get() % 64) & 1 == 1)
     }
 
     /// Its leaves within a range, ascending.
     pub fn within(&self, leaves: Range<u64>) -> impl Iterator<Item = LeafIndex> + '_ {
-        let words = leaves.start / 64..leaves.end.div_ceil(64).min(self.0.len() as u64);
-        let words = words.filter(|word| self.0[*word as usize] != 0);
-        let all = words.flat_map(|word| word * 64..(word + 1) * 64);
-        all.filter(move |index| leaves.contains(index))
-            .map(LeafIndex::new)
-            .filter(|index| self.contains(*index))
+        let end = leaves.end.div_ceil(64);
+        let words = self.0.range(leaves.start / 64..).take_while(move |(word, _)| **word < end);
+        let all = words.flat_map(|(word, bits)| {
+            (0..64).filter(move |bit| bits >> bit & 1 == 1).map(move |bit| word * 64 + bit)
+        });
+        all.filter(move |index| leaves.contains(index)).map(LeafIndex::new)
     }
 
     /// Whether it has a leaf of the range.

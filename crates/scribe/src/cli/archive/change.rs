@@ -94,7 +94,7 @@ struct ShownCopy {
 
 pub(super) async fn copy(
     [from, to]: [&str; 2],
-    plain: bool,
+    (plain, moves): (bool, bool),
     config: &Config,
     output: Output,
 ) -> Result<(), Failure> {
@@ -120,6 +120,17 @@ pub(super) async fn copy(
             .hint("TO names an empty place; once nodes write there, `scribe archive erase` brings its erasures up to date"),
     })?;
     let (url, archive) = (to.url().to_owned(), copied.archive);
+    if moves {
+        let marked = scribe_store::internal::mark_moved(&from, archive.size, &url).await;
+        let done = format!("{url} holds the copy, but {} has no note of the move", from.url());
+        marked.map_err(|error| Failure::from(error).after(done))?;
+    }
+    say(format_args!(
+        "note: once the nodes write to {url}, later erasures reach neither {} nor its read replicas. Start each replica \
+         with `--follow {url}`{}",
+        from.url(),
+        if moves { "" } else { "; --move makes them report the move" }
+    ));
     let text = format!(
         "{url} holds {} entries of {}, {} bytes; root hash {}\n{} objects written, {} were there; {}\nnext: set `archive` \
          to it on each node and restart them, then check it (docs/archive.md, Copy an archive)",

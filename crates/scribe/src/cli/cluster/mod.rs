@@ -6,6 +6,7 @@
 mod change;
 mod children;
 mod init;
+mod raise_level;
 mod renew;
 mod rotate_key;
 mod seeds;
@@ -66,6 +67,7 @@ enum Verb {
     #[command(flatten)]
     Change(change::Change),
     RotateKey(rotate_key::Arguments),
+    RaiseLevel(raise_level::Arguments),
     Renew(renew::Arguments),
 }
 
@@ -79,6 +81,7 @@ pub async fn run(arguments: Arguments, program: clap::Command) -> Result<(), Fai
         Verb::Token(arguments) => token::run(arguments).await,
         Verb::Change(change) => change::run(change).await,
         Verb::RotateKey(arguments) => rotate_key::run(arguments).await,
+        Verb::RaiseLevel(arguments) => raise_level::run(arguments).await,
         Verb::Renew(arguments) => renew::run(&arguments),
     }
 }

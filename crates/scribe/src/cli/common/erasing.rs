@@ -100,7 +100,7 @@ impl FollowArgs {
         let tell = |text: String| if output.is_json() { Ok(()) } else { output.print(text, &()) };
         expect_in_force(outcome, flags)?;
         let Some(last) = outcome.entries.iter().max() else {
-            return tell("there is nothing to erase".to_owned());
+            return tell(nothing_to_erase(outcome).to_owned());
         };
         let view = client.erasure(*last).await;
         let view =
@@ -108,13 +108,14 @@ impl FollowArgs {
         if view.action != "erase" {
             return tell(format!("entry {last} is in force"));
         }
-        let erased = match outcome.written {
+        let erased = match outcome.written || outcome.deleted > 0 {
             true => format!(
                 "{} erased, {} deleted",
                 counted(outcome.values, "value"),
                 counted(outcome.deleted, "key")
             ),
-            false => "nothing is left to erase".to_owned(),
+            false if outcome.held.is_empty() => "nothing is left to erase".to_owned(),
+            false => "nothing is left to erase that no hold covers".to_owned(),
         };
         let which = match outcome.entries.len() {
             1 => format!("erasure {last} is"),
@@ -202,6 +203,13 @@ impl FollowArgs {
     }
 }
 
+pub(crate) fn nothing_to_erase(outcome: &ErasureOutcome) -> &'static str {
+    match outcome.held.is_empty() {
+        true => "there is nothing to erase",
+        false => "there is nothing to erase that no hold covers",
+    }
+}
+
 /// Waits until an erasure is done, and says who holds it up whenever that changes.
 async fn wait(
     client: &Client,
@@ -246,9 +254,11 @@ fn holders(view: &ErasureView) -> String {
     let nodes = nodes.map(|node| named(format!("node {}", node.node_id), &node.problem));
     let archive = view.archive.iter().filter(|archive| !archive.done);
     let archive = archive.map(|archive| named("the archive".to_owned(), &archive.problem));
+    let reason =
+        view.waits_for.as_ref().map(|reason| format!(": {}", scribe_proof::readable::line(reason)));
     match nodes.chain(archive).collect::<Vec<_>>().as_slice() {
         [] => "the leader's report".to_owned(),
-        holders => holders.join(", "),
+        holders => holders.join(", ") + &reason.unwrap_or_default(),
     }
 }
 
@@ -266,5 +276,10 @@ pub(crate) async fn show_progress(client: &Client, view: &ErasureView) -> Result
         Some("replaced") => " and the archive",
         _ => " and the archive, whose store may keep older versions of its objects",
     };
+    if !archive.is_empty() {
+        say(
+            "note: done does not cover read replicas. One that is ready, and follows this archive, erases by itself",
+        );
+    }
     Ok(format!("done at {done}: gone from {}{archive}", nodes(view)))
 }

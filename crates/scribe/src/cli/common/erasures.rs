@@ -2,19 +2,24 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, Error, Keys};
 
 use super::search::counted;
 use crate::cli::args::{ClientArgs, key_bytes, read_key, socket_client};
-use crate::cli::output::{Failure, Format, Output, say, show_key, show_time};
+use crate::cli::output::{Failure, Format, Output, say, show_time};
 use crate::cli::settings::units::{format_duration_ms, parse_count, parse_duration_ms};
 use crate::http::server::operators::SOCKET_FILE;
 use crate::limits::PAGE_LIMIT_MAX;
 
 /// 365.25 days.
 const YEAR_MS: u64 = 31_557_600_000;
+/// A node counts each value and deletes each key before it responds.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(60 * 60);
+/// After this time, a command says that it waits.
+const SILENCE_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct NodeArgs {
@@ -94,16 +99,6 @@ pub(crate) fn expect_start(keys: Keys) -> Result<Keys, Failure> {
     }
 }
 
-/// Says so if a prefix takes more keys than its name suggests.
-pub(crate) fn note_wide_prefix(keys: &Keys) {
-    if let Some(prefix) = keys.as_prefix().filter(|prefix| !prefix.ends_with(b"/")) {
-        let wider = show_key(&[prefix, b"0"].concat());
-        say(format_args!(
-            "note: the prefix does not end in /, so it also takes a key like {wider}"
-        ));
-    }
-}
-
 /// Milliseconds of a duration, which may be in years.
 pub(crate) fn parse_age(text: &str) -> Result<u64, String> {
     let age_ms = match text.strip_suffix('y') {
@@ -126,7 +121,23 @@ pub(crate) async fn send(
     client: &Client,
     request: &ErasureRequest,
 ) -> Result<ErasureOutcome, Failure> {
-    client.order_erasure(request).send().await.map_err(|error| match error {
+    let mut sent = std::pin::pin!(client.order_erasure(request).timeout(ORDER_TIMEOUT).send());
+    let outcome = match tokio::time::timeout(SILENCE_MAX, &mut sent).await {
+        Ok(outcome) => outcome,
+        Err(_) => {
+            say(
+                "waiting for the node, for up to an hour: it counts each value, and deletes each key",
+            );
+            sent.await
+        }
+    };
+    outcome.map_err(|error| match error {
+        // The node knows which erasure is in force, and says so.
+        Error::OutcomeUnknown { last, .. }
+            if last.problem().is_some_and(|it| it.current_index.is_some()) =>
+        {
+            Failure::from(*last)
+        }
         Error::OutcomeUnknown { last, .. } => Failure::unexpected(format!(
             "the outcome is unknown, the entry may be appended: {last}"
         ))
@@ -136,36 +147,6 @@ pub(crate) async fn send(
         }
         error => error.into(),
     })
-}
-
-/// Sends a request that sets or ends a rule, and prints its entry.
-pub(crate) async fn set_rule(node: &NodeArgs, request: &ErasureRequest) -> Result<(), Failure> {
-    let client = node.connect()?;
-    let outcome = send(&client, request).await?;
-    for index in &outcome.entries {
-        let view = client.erasure(*index).await;
-        let done = |error: Error| Failure::from(error).after(format!("entry {index} is appended"));
-        print(node.output(), &view.map_err(done)?)?;
-    }
-    expect_in_force(&outcome, "")
-}
-
-/// Ends an entry of one kind. A mistyped index must not end a hold in the place of a request.
-pub(crate) async fn end_rule(
-    node: &NodeArgs,
-    reference: &ReferenceArgs,
-    index: u64,
-    what: &str,
-    is_such: fn(&ErasureView) -> bool,
-) -> Result<(), Failure> {
-    let found = node.connect()?.erasure(index).await?;
-    if !is_such(&found) {
-        let (says, state) = (in_words(&found), show_state(&found));
-        return Err(Failure::user(format!(
-            "entry {index} is no {what}; it says: {says} ({state})"
-        )));
-    }
-    set_rule(node, &reference.add_to(ErasureRequest::end(index))).await
 }
 
 /// Fails after a request, so that no script takes it for the act. `flags` are those that its confirmation needs.

@@ -3,6 +3,7 @@
 pub(super) mod advice;
 pub(super) mod archive;
 pub(super) mod certificates;
+pub(super) mod covers;
 pub(super) mod draft;
 pub(super) mod erasing;
 pub(super) mod erasures;
@@ -12,6 +13,7 @@ pub(super) mod in_order;
 pub(super) mod members;
 pub(super) mod node;
 pub(super) mod proved;
+pub(super) mod rules;
 pub(super) mod search;
 pub(super) mod signals;
 pub(super) mod summary;

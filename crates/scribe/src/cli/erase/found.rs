@@ -1,16 +1,26 @@
 //! `scribe erase --where`: the versions that a search finds.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureRequest};
+use scribe_client::wire::{ERASURE_INDEXES_MAX, EntryView, ErasureRequest, Unsearched};
 use scribe_client::{Client, Keys};
+use scribe_proof::Search;
+use scribe_proof::field::FieldPath;
 
 use super::Arguments;
+use super::pieces::{Pieces, Version};
 use crate::access::reach::keys_of;
 use crate::cli::common::advice::unsearched_command;
+use crate::cli::common::covers::{count, show_keys};
 use crate::cli::common::search::{Condition, Waiting, counted, search_of};
-use crate::cli::output::{Failure, say};
+use crate::cli::output::{Failure, say, show_key};
 use crate::limits::PAGE_LIMIT_MAX;
+
+/// Keys or entries that a message names.
+const NAMED_MAX: usize = 5;
+
+/// The indexes of each key.
+type Found = BTreeMap<Vec<u8>, Vec<u64>>;
 
 pub(super) async fn requests(
     client: &Client,
@@ -20,38 +30,167 @@ pub(super) async fn requests(
 ) -> Result<Vec<ErasureRequest>, Failure> {
     let prefix = std::str::from_utf8(&keys.start)
         .map_err(|_| Failure::user("the prefix of an index is UTF-8, found other bytes"))?;
-    let search = search_of(prefix, condition, None, None)?;
-    let mut find = client.find(&search).all(true).limit(PAGE_LIMIT_MAX as u64);
-    let (mut indexes, mut waiting) = (BTreeSet::new(), Waiting::default());
-    let unreadable = loop {
-        let page = waiting.page(client, &search, &find).await?;
-        indexes.extend(page.entries.iter().map(|found| found.entry.index));
-        match page.next {
-            Some(next) => find = find.cursor(next),
-            None => break page.unreadable,
-        }
-    };
-    if unreadable > 0 {
-        let (versions, field) = (counted(unreadable, "version"), &condition.field);
-        say(format_args!(
-            "note: not searched, and not erased: {versions} without a readable {field}"
-        ));
-        let command = unsearched_command(&search, true);
-        say(format_args!("hint: `{command}` lists them, and --index erases one"));
-    }
-    let newer = indexes.split_off(&arguments.below.unwrap_or(u64::MAX));
-    if !newer.is_empty() {
-        let results = counted(newer.len() as u64, "result");
-        say(format_args!("warning: not erased, because --below leaves them out: {results}"));
-    }
     // An index covers the keys that a right of the same name does.
     let keys = keys_of(prefix);
-    let indexes: Vec<u64> = indexes.into_iter().collect();
-    let request = |indexes: &[u64]| {
-        let mut request = arguments.request(&keys);
-        request.indexes = Some(indexes.to_vec());
-        request.tombstones = request.tombstones.or(keys.as_one().map(|_| false));
+    if arguments.all_versions && keys.as_one().is_some() {
+        return Err(Failure::user(format!(
+            "--all-versions needs an index of many keys, found one of {keys}"
+        ))
+        .hint(
+            "it would erase the events of everyone in that stream; `scribe erase KEY` does that",
+        ));
+    }
+    let search = search_of(prefix, condition, None, None)?;
+    let mut versions = BTreeSet::new();
+    let unreadable =
+        each_page(client, &search, None, |page| versions.extend(page.iter().map(version_of)))
+            .await?;
+    if unreadable > 0 {
+        versions.extend(in_pieces(client, &search).await?);
+    }
+    let (mut found, mut newer) = (Found::new(), 0);
+    for (key, index) in versions {
+        match index < arguments.below.unwrap_or(u64::MAX) {
+            true => found.entry(key).or_default().push(index),
+            false => newer += 1,
+        }
+    }
+    if newer > 0 {
+        let results = counted(newer, "result");
+        say(format_args!("warning: not erased, because --below leaves them out: {results}"));
+    }
+    let request = arguments.request(&keys);
+    if arguments.all_versions {
+        let results = counted(found.values().map(|indexes| indexes.len() as u64).sum(), "version");
+        say(format_args!("the search finds {results} of {}", counted(found.len() as u64, "key")));
+        found.values_mut().for_each(|indexes| indexes.truncate(1));
+        return Ok(in_requests(&request, &found));
+    }
+    // A key that keeps values may be a stream with other people's events, so it is not deleted.
+    let partly = match keys.as_one() {
+        Some(_) => std::mem::take(&mut found),
+        None => take_partly(client, &request, &mut found).await?,
+    };
+    let mut keeping = request.clone();
+    keeping.tombstones = Some(false);
+    Ok([in_requests(&request, &found), in_requests(&keeping, &partly)].concat())
+}
+
+fn version_of(entry: &EntryView) -> Version {
+    (entry.key_bytes().unwrap_or_default(), entry.index)
+}
+
+/// Passes all results of a search to `take`, or the versions that it has left out for a reason. Returns how many are
+/// not readable.
+async fn each_page(
+    client: &Client,
+    search: &Search,
+    reason: Option<Unsearched>,
+    mut take: impl FnMut(&[EntryView]),
+) -> Result<u64, Failure> {
+    let find = client.find(search).all(true).limit(PAGE_LIMIT_MAX as u64);
+    let (mut find, mut waiting) =
+        (reason.into_iter().fold(find, |find, reason| find.unsearched(reason)), Waiting::default());
+    loop {
+        let page = waiting.page(client, search, &find).await?;
+        take(&page.entries.into_iter().map(|found| found.entry).collect::<Vec<_>>());
+        match page.next {
+            Some(next) => find = find.cursor(next),
+            None => return Ok(page.unreadable),
+        }
+    }
+}
+
+/// The pieces of the events that the search would find if they were whole. Names what stays unsearched.
+async fn in_pieces(client: &Client, search: &Search) -> Result<Vec<Version>, Failure> {
+    let path = FieldPath::parse(&search.field).map_err(|error| Failure::user(error.to_string()))?;
+    let (mut pieces, mut events) = (Pieces::default(), Vec::new());
+    // The others, and those among them with the text that is sought.
+    let (mut unsearched, mut alike) = (BTreeSet::new(), BTreeSet::new());
+    let take = |page: &[EntryView]| {
+        for entry in page.iter().filter(|entry| !pieces.take(&version_of(entry).0, entry)) {
+            unsearched.insert(entry.index);
+            alike.extend(
+                entry
+                    .value
+                    .as_ref()
+                    .filter(|text| text.contains(&search.value))
+                    .map(|_| entry.index),
+            );
+        }
+        events.extend(pieces.join(&path, false));
+    };
+    each_page(client, search, Some(Unsearched::Unreadable), take).await?;
+    events.extend(pieces.join(&path, true));
+    let (mut found, mut count) = (Vec::new(), 0);
+    for (versions, text) in events {
+        match text {
+            Some(text) if text == search.value => (count, ()) = (count + 1, found.extend(versions)),
+            Some(_) => {}
+            None => unsearched.extend(versions.into_iter().map(|(_, index)| index)),
+        }
+    }
+    unsearched.extend(pieces.left().map(|(_, index)| index));
+    if count > 0 {
+        let (events, versions) = (counted(count, "event"), counted(found.len() as u64, "piece"));
+        say(format_args!(
+            "note: among the results: {events} that the node has stored in {versions}"
+        ));
+    }
+    let name = |indexes: &BTreeSet<u64>| {
+        let first: Vec<_> = indexes.iter().take(NAMED_MAX).map(u64::to_string).collect();
+        show_keys(&first, indexes.len() as u64)
+    };
+    if let Some(entries) = name(&unsearched) {
+        let (versions, field) = (counted(unsearched.len() as u64, "version"), &search.field);
+        say(format_args!(
+            "note: not searched, and not erased: {versions} without a readable {field}; entries {entries}"
+        ));
+        if let Some(entries) = name(&alike) {
+            say(format_args!(
+                "warning: these of them have the text that you search, and stay: entries {entries}"
+            ));
+        }
+        let command = unsearched_command(search, true);
+        say(format_args!("hint: `{command}` lists them, and --index erases one"));
+    }
+    Ok(found)
+}
+
+/// Moves out the keys that have values beside those that were found, and names them.
+async fn take_partly(
+    client: &Client,
+    request: &ErasureRequest,
+    found: &mut Found,
+) -> Result<Found, Failure> {
+    let mut names = BTreeSet::new();
+    for request in in_requests(request, found) {
+        names.extend(count(client, &request).await?.partly);
+    }
+    let partly: Found = found.extract_if(.., |key, _| names.contains(&show_key(key))).collect();
+    let first: Vec<_> = partly.keys().take(NAMED_MAX).map(|key| show_key(key)).collect();
+    if let Some(keys) = show_keys(&first, partly.len() as u64) {
+        say(format_args!("note: these keys keep other versions, and are not deleted: {keys}"));
+        say(
+            "hint: if each key is one person's row, and no stream, --all-versions erases those versions, too",
+        );
+    }
+    Ok(partly)
+}
+
+/// As few requests as hold all indexes. Those of one key stay together if they fit.
+fn in_requests(template: &ErasureRequest, found: &Found) -> Vec<ErasureRequest> {
+    let mut groups = Vec::<Vec<u64>>::new();
+    for indexes in found.values().flat_map(|indexes| indexes.chunks(ERASURE_INDEXES_MAX)) {
+        match groups.last_mut().filter(|last| last.len() + indexes.len() <= ERASURE_INDEXES_MAX) {
+            Some(last) => last.extend(indexes),
+            None => groups.push(indexes.to_vec()),
+        }
+    }
+    let request = |indexes| {
+        let mut request = template.clone();
+        request.indexes = Some(indexes);
         request
     };
-    Ok(indexes.chunks(ERASURE_INDEXES_MAX).map(request).collect())
+    groups.into_iter().map(request).collect()
 }

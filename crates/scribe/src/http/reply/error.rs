@@ -586,6 +586,18 @@ impl From<OrderError> for ApiError {
             OrderError::Append(error) => ApiError::from_append(error, false),
             OrderError::Read(error) => error.into(),
             OrderError::Admin(error) => error.into(),
+            OrderError::Unfinished { entry, ref cause, .. } => {
+                // The codes of most causes say that nothing was done.
+                let mut unfinished = ApiError::new(ErrorCode::UnknownOutcome, error.to_string());
+                unfinished.0.problem.current_index = Some(entry.get());
+                let first = match **cause {
+                    OrderError::Append(AppendError::DiskFull { .. }) => "free disk space first; ",
+                    _ => "",
+                };
+                unfinished.hint(format!(
+                    "{first}the same request, or an erasure of the same keys, deletes the rest"
+                ))
+            }
         }
     }
 }

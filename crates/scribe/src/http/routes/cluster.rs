@@ -11,7 +11,8 @@ use http::header::CACHE_CONTROL;
 use http::{Response, StatusCode};
 use scribe_client::wire::{
     CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, HexHash, KeyRotated,
-    Leader, LeaderRequest, Member, MemberFormat, Members, ReplaceRequest, WithFormat, json,
+    Leader, LeaderRequest, LevelRequest, Member, MemberFormat, Members, ReplaceRequest, WithFormat,
+    json,
 };
 use scribe_node::internal::{dependable_members, links};
 use serde::Deserialize;
@@ -168,6 +169,18 @@ pub(crate) async fn record_archive(
     operator.confirm(&app).await?;
     let facts = app.node.record_archive().await?;
     Ok(fresh(json_reply(&super::ledger::record_of(facts.as_deref()))))
+}
+
+/// `POST /v1/cluster/level`
+pub(crate) async fn raise_level(
+    State(app): State<App>,
+    operator: Operator,
+    request: Request,
+) -> Reply {
+    let LevelRequest { level, dry_run, .. } = parse_json(&app, request).await?;
+    operator.confirm(&app).await?;
+    scribe_node::internal::raise_level(&app.node, level, dry_run).await?;
+    Ok(fresh(json_reply(&WithFormat::new((), app.node.format_level().get(), Vec::new()).format)))
 }
 
 /// An empty JSON object.

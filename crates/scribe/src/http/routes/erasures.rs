@@ -6,10 +6,13 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use http::StatusCode;
 use scribe_client::wire::{
-    ArchiveErasure, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, NodeErasure, json,
+    ArchiveErasure, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, HeldValues,
+    NodeErasure, json,
 };
 use scribe_proof::erasure::Erasure;
 use scribe_proof::index::LeafIndex;
+use scribe_proof::readable::show_key;
+use scribe_store::internal::CompactErasures as _;
 
 use super::cluster::fresh;
 use super::keys::receipt_of;
@@ -85,13 +88,37 @@ pub(crate) async fn order(
         }
     };
     let (reference, dry_run) = (asked.reference.unwrap_or_default(), asked.dry_run);
-    let order = ErasureOrder { what, reference, dry_run, idempotency_key, writer };
+    let (except_held, all_versions) = (asked.except_held, asked.all_versions);
+    let order = ErasureOrder {
+        what,
+        reference,
+        dry_run,
+        idempotency_key,
+        writer,
+        except_held,
+        all_versions,
+    };
     let ordered = app.node.order_erasure(order).await?;
     let mut told = ErasureOutcome::default();
     (told.values, told.keys, told.current) = (ordered.values, ordered.keys, ordered.current);
     (told.deleted, told.below) = (ordered.deleted, ordered.below.get());
     told.entries = ordered.entries.into_iter().map(LeafIndex::get).collect();
     (told.requested, told.written) = (ordered.requested, ordered.written);
+    let sees_all = caller.principal().is_none() || caller.check(Needs::Names).is_ok();
+    let named = |keys: &[Vec<u8>]| -> Vec<String> {
+        keys.iter()
+            .filter(|key| sees_all || caller.reads(key).is_ok())
+            .map(|key| show_key(key))
+            .collect()
+    };
+    (told.first_keys, told.partly) = (named(&ordered.first_keys), named(&ordered.partly));
+    told.would_delete = ordered.would_delete;
+    for kept in &ordered.held {
+        let mut held = HeldValues::default();
+        (held.hold, held.values, held.keys) = (kept.hold.get(), kept.values, kept.keys);
+        held.first_keys = named(&kept.first_keys);
+        told.held.push(held);
+    }
     let mut reply = json_reply(&told);
     *reply.status_mut() = if told.written { StatusCode::CREATED } else { StatusCode::OK };
     Ok(fresh(reply))
@@ -107,8 +134,8 @@ async fn check_principal(app: &App, caller: &Caller, what: &Order) -> Result<(),
         _ => return caller.check(Needs::Operator),
     };
     let is_allowed = app.node.with_erasures(|erasures| {
-        let named = index.and_then(|index| erasures.get(index));
-        let keys = keys.or(named.map(|logged| &logged.erasure.keys));
+        let named = index.and_then(|index| erasures.entry(index));
+        let keys = keys.or(named.as_ref().map(|logged| &logged.erasure.keys));
         keys.is_some_and(|keys| erasures.may_erase(id, keys))
     })?;
     if is_allowed {
@@ -138,7 +165,7 @@ pub(crate) async fn list(
     let mut page = ErasureList::default();
     page.tree_size = size.get();
     app.node.with_erasures(|erasures| {
-        let all = erasures.since(from).iter().take_while(|logged| size.contains(logged.index));
+        let all = erasures.entries_from(from).take_while(|logged| size.contains(logged.index));
         for (looked_at, logged) in all.enumerate() {
             if page.erasures.len() == limit || looked_at == SCAN_MAX {
                 page.next = Some(logged.index.get());
@@ -147,7 +174,7 @@ pub(crate) async fn list(
             if action.is_none_or(|action| action == ErasureView::name_of(&logged.erasure.action))
                 && sees(&caller, erasures, &logged.erasure)
             {
-                page.erasures.push(view(erasures, logged));
+                page.erasures.push(view(erasures, &logged));
             }
         }
     })?;
@@ -165,11 +192,11 @@ async fn find(
     let index = query::parse_index(request.uri().path().split('/').nth(3).unwrap_or_default())?;
     let consistency = Query::of(request)?.consistency()?;
     read_size(app, None, consistency, request.headers()).await?;
-    app.node.with_erasures(|erasures| match erasures.get(index) {
+    app.node.with_erasures(|erasures| match erasures.entry(index) {
         None => Err(ApiError::not_found(format!("there is no erasure entry at index {index}"))
             .hint("`scribe erasure list` shows them")),
         Some(logged) if sees(caller, erasures, &logged.erasure) => {
-            Ok((view(erasures, logged), logged.erasure.erases()))
+            Ok((view(erasures, &logged), logged.erasure.erases()))
         }
         Some(_) => {
             Err(ApiError::forbidden(format!("the entry at index {index} is outside your rights")))
@@ -184,6 +211,10 @@ pub(crate) async fn one(
     request: Request,
 ) -> Reply {
     let (mut view, erases) = find(&app, &caller, &request.map(drop)).await?;
+    if view.state == "requested" {
+        let together = scribe_node::internal::requests_with(&app.node, LeafIndex::new(view.index));
+        view.together = Some(together as u64);
+    }
     if erases {
         let progress = app.node.erasure_progress(LeafIndex::new(view.index)).await;
         // A problem may name paths and buckets.
@@ -192,6 +223,7 @@ pub(crate) async fn one(
             Some(_) if !tells => Some("it is held up; an operator sees why".to_owned()),
             problem => problem,
         };
+        view.waits_for = progress.reason;
         for holder in progress.nodes {
             let mut node = NodeErasure::default();
             (node.node_id, node.in_force) = (holder.node_id, holder.in_force);

@@ -21,6 +21,7 @@ use scribe_client::wire::{
     EVENT_ENTRY, EVENT_ERASED, EVENT_ERASURE, EVENT_ERROR, EVENT_PROGRESS, WatchProgress,
 };
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_store::internal::CompactErasures as _;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
@@ -406,7 +407,7 @@ fn page_of(app: &App, mut entries: &[Entry], filter: &Filter) -> Result<Page, Ap
             (name, serde_json::to_vec(&convert::shown(entry, view)))
         } else if filter.is_erasure(entry) {
             let view = app.node.with_erasures(|all| {
-                all.get(entry.index).map(|logged| erasures::view(all, logged))
+                all.entry(entry.index).map(|logged| erasures::view(all, &logged))
             })?;
             let unread = || ApiError::unavailable(format!("entry {} is not applied", entry.index));
             (EVENT_ERASURE, serde_json::to_vec(&view.ok_or_else(unread)?))

@@ -148,6 +148,9 @@ impl Inventory {
                     "`{ERASED_NAME}` is damaged, so the node will carry out all erasures again"
                 )),
                 ERASED_NAME => self.files += 1,
+                scribe_store::internal::PASS_NAME => self.notes.push(format!(
+                    "`{name}` says how far a running erasure has come, and was not read"
+                )),
                 ERASING_NAME => self.notes.push(format!(
                     "`{ERASING_NAME}` is a segment that an erasure has not finished, and was not read"
                 )),

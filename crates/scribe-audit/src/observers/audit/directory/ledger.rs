@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use scribe_proof::LeafIndex;
 use scribe_proof::TreeSize;
 use scribe_proof::hash::{Hash, empty_root};
 use scribe_proof::tree::{LEVEL_MAX, TreeBuilder, level_length, root_at};
 
 use super::derived::TreeReader;
-use super::segment::{Head, Job, Shared};
+use super::segment::{Cleared, Head, Job, Shared};
 use crate::export::announced::Announced;
 use crate::ledger::archive::ArchiveFacts;
 use crate::ledger::erasures::Erasures;
@@ -37,6 +38,10 @@ pub(crate) struct Ledger {
     pub(crate) missing: u64,
     /// The first void frame or refusal that no erasure has rewritten, and the tree size before its sealed segment.
     stray: Option<(TreeSize, Finding)>,
+    /// Writes with a digest of zeros and no erased value: the start of their segment, their key and their entry.
+    cleared: Vec<(TreeSize, Vec<u8>, LeafIndex, Finding)>,
+    /// The tree size behind the last sealed segment below format level 6.
+    before_sweeps: TreeSize,
     pub(crate) system_entries: u64,
     pub(crate) heads: u64,
     pub(crate) index_sum: u64,
@@ -63,6 +68,8 @@ impl Ledger {
             values: 0,
             missing: 0,
             stray: None,
+            cleared: Vec::new(),
+            before_sweeps: TreeSize::EMPTY,
             system_entries: 0,
             heads: 0,
             index_sum: 0,
@@ -97,6 +104,41 @@ impl Ledger {
             true => Err(finding),
             false => Ok(()),
         }
+    }
+
+    /// Takes the writes of one segment file whose digests are zeros.
+    pub(crate) fn note_cleared(
+        &mut self,
+        name: &str,
+        start: TreeSize,
+        cleared: Cleared,
+        has_restore: bool,
+    ) {
+        if has_restore {
+            // The ledger that these entries came from may have had later erasures.
+            self.cleared.clear();
+            return;
+        }
+        let reason = "the digest of its write is zeros, but no erasure can have cleared it";
+        self.cleared.extend(cleared.into_iter().map(|(key, (index, offset))| {
+            let finding = Finding::new(name, reason).at(offset).entry(index.get()).key(&key);
+            (start, key, index, finding)
+        }));
+    }
+
+    /// A digest of zeros turns the check of its segment's hash off, so an erasure must explain it.
+    pub(crate) fn check_cleared(&mut self) -> Result<(), Finding> {
+        let (erasures, before_sweeps) = (self.erasures(), self.before_sweeps);
+        let is_explained = |start: TreeSize, key: &[u8], index: LeafIndex| {
+            let mut later = erasures.since(index).iter();
+            !erasures.erases_between(start, before_sweeps).is_empty()
+                || later.any(|one| one.erasure.erases() && one.erasure.keys.has(key))
+        };
+        let unexplained = self
+            .cleared
+            .drain(..)
+            .find(|(start, key, index, _)| !is_explained(*start, key, *index));
+        unexplained.map_or(Ok(()), |(.., finding)| Err(finding))
     }
 
     /// See [`Lineage::conclude`].
@@ -195,6 +237,10 @@ impl Ledger {
         if let Some(archive) = facts.archive {
             self.archive = archive;
         }
+        if self.level < scribe_store::internal::SWEEPS.level {
+            self.before_sweeps = self.builder.size();
+        }
+        self.note_cleared(name, start_size, facts.cleared, facts.entries.has_restore);
         self.values += facts.entries.values;
         self.missing += facts.entries.missing;
         if let (None, Some(offset)) = (&self.stray, facts.stray) {

@@ -141,6 +141,14 @@ fn check(
     tail::audit(directory, inventory, first_open, &mut tree, ledger, &read)?;
 
     ledger.check_strays()?;
+    match ledger.check_cleared() {
+        // Its first start appends the entry that says where these entries are from.
+        Err(_) if directory.join("RESTORED").exists() => report.notes.push(
+            "an erasure after the restored entries has cleared idempotency keys of streams"
+                .to_owned(),
+        ),
+        checked => checked?,
+    }
     let size = ledger.builder.size();
     ledger.expected.finish(size, "log")?;
     report.tree_size = size.get();

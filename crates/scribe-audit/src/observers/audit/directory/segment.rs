@@ -1,8 +1,10 @@
 //! Checks one sealed segment by its own file. Segments are checked in parallel; the ledger then compares each with the
 //! one before it.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::hash::RandomState;
+use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -69,6 +71,20 @@ pub(crate) struct FrameRules<'a> {
     pub(crate) versions: u64,
     pub(crate) index_key: Vec<u8>,
     pub(crate) gathered: Gathered,
+    pub(crate) cleared: Cleared,
+}
+
+/// For each stream, its last write that has no erased value and a digest of zeros: the entry, and where its frame is.
+pub(crate) type Cleared = BTreeMap<Vec<u8>, (LeafIndex, u64)>;
+
+/// The one key of a write, if it is all puts, as a part of a stream's request is.
+fn stream_of(batch: &Batch, mut slots: Range<usize>) -> Option<&[u8]> {
+    let key_of = |slot| {
+        let leaf = scribe_proof::Leaf::parse(batch.leaf_bytes(slot)?).ok()?;
+        (leaf.kind == LeafKind::Put).then_some(leaf.key)
+    };
+    let key = key_of(slots.next()?)?;
+    slots.all(|slot| key_of(slot) == Some(key)).then_some(key)
 }
 
 impl<'a> FrameRules<'a> {
@@ -186,10 +202,15 @@ impl<'a> FrameRules<'a> {
             let is_erased = next.is_some_and(|slot| *slot < start + usize::from(digest.count));
             let reason = match (is_erased, digest.fingerprint == ZEROS) {
                 (true, false) => "its write has a mark, but still has its fingerprint",
-                // A shared key goes whole at each erasure.
-                (false, true) if digest.key_hash != ZEROS => {
-                    "the fingerprint of its write is zero, but no value of it is erased"
-                }
+                (false, true) => match stream_of(batch, start..start + usize::from(digest.count)) {
+                    // A shared key goes whole. The ledger looks for the erasure that has taken it.
+                    Some(key) if digest.key_hash == ZEROS => {
+                        self.cleared
+                            .insert(key.to_vec(), (LeafIndex::new(first + start as u64), offset));
+                        continue;
+                    }
+                    _ => "the fingerprint of its write is zero, but no value of it is erased",
+                },
                 _ => continue,
             };
             return Err(Finding::new(self.name, reason).at(offset).entry(first + start as u64));
@@ -287,6 +308,7 @@ pub(crate) struct Facts {
     pub(crate) is_filtered: bool,
     /// Where the first frame with [`has_stray_bytes`] is.
     pub(crate) stray: Option<u64>,
+    pub(crate) cleared: Cleared,
     pub(crate) sparse: Arc<[SparseEntry]>,
     /// The bytes after the body.
     pub(crate) footer: Vec<u8>,
@@ -362,6 +384,7 @@ impl Job {
             versions: 0,
             index_key: Vec::new(),
             gathered,
+            cleared: Cleared::new(),
         };
         let mut sparse = SparseBuilder::new(sealed.footer.start_size);
         let start = SEGMENT_HEADER_LENGTH as u64;
@@ -407,6 +430,7 @@ impl Job {
             body_sha256: Hash(sha256.finalize().into()),
             is_filtered: filtered,
             stray,
+            cleared: rules.cleared,
             sparse: sparse.finish().1,
             footer,
             sum: rules.sum,

@@ -9,7 +9,9 @@ use super::derived::TreeReader;
 use super::files::{Inventory, blank};
 use super::frames::{Found, locate};
 use super::ledger::Ledger;
-use super::segment::{FrameRules, Head, expect_header, open_as_disk_file, open_file, read_header};
+use super::segment::{
+    Cleared, FrameRules, Head, expect_header, open_as_disk_file, open_file, read_header,
+};
 use crate::ledger::level::FormatLevel;
 use crate::observers::audit::entries::EntryRules;
 use crate::observers::audit::lineage::Gathered;
@@ -31,6 +33,7 @@ pub(crate) struct OpenJob {
 }
 
 pub(crate) struct OpenFacts {
+    cleared: Cleared,
     hashes: Vec<Hash>,
     heads: Vec<Head>,
     entries: EntryRules,
@@ -105,6 +108,7 @@ impl OpenJob {
             versions: 0,
             index_key: Vec::new(),
             gathered: Gathered::default(),
+            cleared: Cleared::new(),
         };
         let end = self.frames(&mut rules, tree, read)?;
         read(blank(&self.path, name, end)?);
@@ -114,6 +118,7 @@ impl OpenJob {
             entries: rules.entries,
             last: rules.last.or(self.previous),
             gathered: rules.gathered,
+            cleared: rules.cleared,
         })
     }
 
@@ -197,6 +202,7 @@ pub(crate) fn audit(
         ledger.append(&facts.hashes, &name, |level, hash| tree.push(level, hash))?;
         ledger.check_heads(&facts.heads, tree, &name)?;
         ledger.follow(&facts.gathered, start, &name)?;
+        ledger.note_cleared(&name, start, facts.cleared, facts.entries.has_restore);
         ledger.previous = facts.last;
         ledger.last_timestamp_ms = facts.entries.last_timestamp_ms;
         ledger.values += facts.entries.values;

@@ -513,6 +513,45 @@ impl KeyIndex for FjallIndex {
         })
     }
 
+    fn visit_among(
+        &self,
+        range: &ScanRange,
+        leaves: &std::ops::Range<u64>,
+        visit: &mut dyn FnMut(&[u8], Version) -> io::Result<bool>,
+    ) -> io::Result<()> {
+        let (mut low, high) = bounds(range);
+        self.read(|open| {
+            'seek: while low < high {
+                let (mut current, mut steps) = (Vec::new(), 0);
+                for item in open.versions.range(low.as_slice()..high.as_slice()) {
+                    let (index_key, value) = item.into_inner().map_err(index_error)?;
+                    let (key, index) =
+                        parse_version_key(&index_key).ok_or_else(|| damaged("a key"))?;
+                    let version =
+                        parse_version(index, &value).ok_or_else(|| damaged("a version"))?;
+                    if !visit(&key, version)? {
+                        break;
+                    }
+                    if current != key {
+                        (current, steps) = (key, 0);
+                    }
+                    steps += usize::from(!leaves.contains(&index.get()));
+                    if steps > SCAN_STEPS_MAX {
+                        // Many versions: seek to the wanted ones, or behind the key's last one.
+                        low = index_key[..index_key.len() - 8].to_vec();
+                        match leaves.start < leaves.end && leaves.end <= index.get() {
+                            true => low.extend_from_slice(&(!(leaves.end - 1)).to_be_bytes()),
+                            false => low.extend_from_slice(&[0xff; 9]),
+                        }
+                        continue 'seek;
+                    }
+                }
+                break;
+            }
+            Ok(())
+        })
+    }
+
     fn erasures(&self) -> io::Result<Vec<(LeafIndex, Bytes)>> {
         self.read(|open| {
             let parse = |item: fjall::Guard| {

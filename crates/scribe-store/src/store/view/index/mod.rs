@@ -9,6 +9,7 @@ pub mod fjall;
 pub mod memory;
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -66,6 +67,11 @@ pub struct Forgotten {
     pub(crate) below: TreeSize,
     /// The time of the newest one.
     pub(crate) erased_ms: u64,
+    /// As in the filter of the frames.
+    pub(crate) shared_below: TreeSize,
+    pub(crate) swept_ms: u64,
+    /// The puts whose stream an erasure of format level 6 has in its range.
+    pub(crate) of_erased_streams: Covered,
 }
 
 impl Forgotten {
@@ -73,8 +79,13 @@ impl Forgotten {
     pub(crate) fn leaves(&self, write: Remembered) -> Option<Remembered> {
         let Remembered { first, count, fingerprint, timestamp_ms } = write;
         let cleared = Remembered { fingerprint: ZEROS, ..write };
+        let loses_shared = || {
+            let end = if count == 0 { self.below } else { self.shared_below };
+            end.contains(first) || self.of_erased_streams.contains(first)
+        };
         match count {
-            _ if fingerprint.ends_with(&SHARED) && self.below.contains(first) => None,
+            _ if fingerprint.ends_with(&SHARED) && loses_shared() => None,
+            1.. if fingerprint == ZEROS && forgets_key(&ZEROS, timestamp_ms, self.swept_ms) => None,
             0 if self.below.contains(first) => {
                 (!forgets_key(&fingerprint, 0, 0)).then_some(cleared)
             }
@@ -173,6 +184,20 @@ pub trait KeyIndex: Send + Sync + std::fmt::Debug {
             &range.start[..] <= key && range.end.as_deref().is_none_or(|end| key < end)
         };
         self.visit(&mut |key, version| if has(key) { visit(key, version) } else { Ok(()) })
+    }
+    /// As [`KeyIndex::visit_range`], but may leave out a version that is neither the newest of its key nor among
+    /// `leaves`. Ends when `visit` returns `false`.
+    fn visit_among(
+        &self,
+        range: &ScanRange,
+        _leaves: &Range<u64>,
+        visit: &mut dyn FnMut(&[u8], Version) -> io::Result<bool>,
+    ) -> io::Result<()> {
+        let mut goes_on = true;
+        self.visit_range(range, &mut |key, version| {
+            goes_on = goes_on && visit(key, version)?;
+            Ok(())
+        })
     }
     /// The leaves of all erasure entries, ascending.
     fn erasures(&self) -> io::Result<Vec<(LeafIndex, Bytes)>> {

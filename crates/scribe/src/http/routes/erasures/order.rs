@@ -7,16 +7,28 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use crate::http::reply::error::ApiError;
 use crate::node::Order;
 
-/// Each action, and the fields that it takes besides `reference`.
+/// Each action, and the fields that it takes besides `reference` and `dry_run`.
 const FIELDS: [(&str, &[&str]); 8] = [
-    ("erase", &["keys", "index", "indexes", "ground", "below", "tombstones", "dry_run"]),
+    (
+        "erase",
+        &[
+            "keys",
+            "index",
+            "indexes",
+            "ground",
+            "below",
+            "tombstones",
+            "except_held",
+            "all_versions",
+        ],
+    ),
     ("hold", &["keys", "age_ms"]),
-    ("retain", &["keys", "age_ms", "dry_run"]),
+    ("retain", &["keys", "age_ms"]),
     ("guard", &["age_ms", "second_author"]),
     ("allow", &["keys", "principal"]),
     ("end", &["basis"]),
     ("confirm", &["basis", "tombstones"]),
-    ("run", &["dry_run"]),
+    ("run", &[]),
 ];
 
 /// # Errors
@@ -75,13 +87,14 @@ fn check_fields(asked: &ErasureRequest, has_keys: bool) -> Result<(), ApiError> 
         ("second_author", asked.second_author.is_some()),
         ("principal", asked.principal.is_some()),
         ("basis", asked.basis.is_some()),
-        ("dry_run", asked.dry_run),
+        ("except_held", asked.except_held),
+        ("all_versions", asked.all_versions),
     ];
     match given.iter().find(|(name, is_given)| *is_given && !allowed.contains(name)) {
         None => Ok(()),
         Some((name, _)) => Err(ApiError::invalid_argument(format!(
             "the action {action} takes {} and reference, found {name}",
-            allowed.join(", ")
+            [allowed, &["dry_run"][..]].concat().join(", ")
         ))),
     }
 }
@@ -102,6 +115,11 @@ fn check_format(order: &Order, asked: &ErasureRequest) -> Result<(), ApiError> {
 
 fn indexes(asked: &ErasureRequest) -> Result<Option<Vec<LeafIndex>>, ApiError> {
     let indexes = match (&asked.index, &asked.indexes) {
+        (None, None) if asked.all_versions => {
+            return Err(ApiError::invalid_argument(
+                "all_versions goes with index or indexes, found neither",
+            ));
+        }
         (None, None) => return Ok(None),
         (Some(index), None) => std::slice::from_ref(index),
         (None, Some(indexes)) => indexes,
