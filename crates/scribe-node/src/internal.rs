@@ -9,8 +9,8 @@ use scribe_proof::index::TreeSize;
 use crate::consensus::NodeId;
 use crate::ledger::level::{Feature, FormatLevel};
 use crate::node::{
-    AdminError, AppendError, Appended, MemberStatus, Node, Published, Transaction,
-    TransactionAppended, Write,
+    AdminError, AppendError, Appended, ErasureOrder, MemberStatus, Node, OrderError, Ordered,
+    Published, Transaction, TransactionAppended, Write,
 };
 use crate::sequencer::order::Order;
 
@@ -52,6 +52,17 @@ pub async fn raise_level(node: &Node, level: u32, dry_run: bool) -> Result<(), A
         true => node.expect_all_know(feature).await,
         false => node.require_level(feature).await,
     }
+}
+
+pub use crate::node::erasing::order::Scope;
+
+/// As [`Node::order_erasure`], around holds or for all versions of some keys.
+pub async fn order_erasure(
+    node: &Node,
+    order: ErasureOrder,
+    scope: Scope,
+) -> Result<Ordered, OrderError> {
+    node.order_within(order, scope).await
 }
 
 /// How many requests one confirmation of the erasure entry at `index` carries out.

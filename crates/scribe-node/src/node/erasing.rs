@@ -4,7 +4,7 @@
 
 pub(super) mod erase;
 pub(super) mod finish;
-mod order;
+pub(crate) mod order;
 mod plan;
 pub(super) mod progress;
 pub(super) mod retain;
@@ -15,6 +15,7 @@ use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_store::internal::CompactErasures as _;
 
+use self::order::Scope;
 pub use self::order::{ErasureOrder, Order, OrderError, Ordered};
 use self::plan::Plan;
 pub use self::progress::{ErasureProgress, ErasureStats, Holder};
@@ -49,12 +50,20 @@ impl Node {
     /// The order breaks a rule, a member is too old for erasure, or there is no leader. Nothing has changed then,
     /// unless the outcome is unknown, or the error is [`OrderError::Unfinished`].
     pub async fn order_erasure(&self, order: ErasureOrder) -> Result<Ordered, OrderError> {
+        self.order_within(order, Scope::default()).await
+    }
+
+    pub(crate) async fn order_within(
+        &self,
+        order: ErasureOrder,
+        scope: Scope,
+    ) -> Result<Ordered, OrderError> {
         if order.writer == Writer::Anyone {
             let rule = "only an operator, or a principal with the right to erase, may do this";
             return Err(AppendError::from(Broken::Forbidden(rule.to_owned())).into());
         }
         let size = self.barrier().await?;
-        if let Some(earlier) = self.earlier_outcome(&order).await? {
+        if let Some(earlier) = self.earlier_outcome(&order, scope).await? {
             return Ok(earlier);
         }
         let template = |action, keys| {
@@ -73,7 +82,7 @@ impl Node {
                 let whole = template(whole, keys);
                 // First: without the right, a principal may not learn how many values there are.
                 self.expect_allowed(&whole, &order.writer)?;
-                (self.plan_erasure(&order, whole, indexes, below).await?, tombstones)
+                (self.plan_erasure(scope, whole, indexes, below).await?, tombstones)
             }
             Order::Rule(action, keys) => {
                 let rule = template(action, keys);
@@ -120,7 +129,7 @@ impl Node {
             matches!(order.what, Order::Rule(Action::Retain { .. }, _)) && !order.dry_run;
         let _running =
             if is_retention { Some(self.inner.erasing.retaining.lock().await) } else { None };
-        let mut ordered = self.write_order(&order, plan, tombstones).await?;
+        let mut ordered = self.write_order(&order, scope, plan, tombstones).await?;
         let is_rule = |all: &Erasures, index: &LeafIndex| {
             all.retentions().any(|(rule, _)| rule.index == *index)
         };
@@ -256,6 +265,7 @@ impl Node {
     async fn write_order(
         &self,
         order: &ErasureOrder,
+        scope: Scope,
         plan: Plan,
         tombstones: bool,
     ) -> Result<Ordered, OrderError> {
@@ -281,7 +291,7 @@ impl Node {
                 self.judge_planned(order, &planned)?;
                 if !order.dry_run {
                     let idempotency =
-                        order.idempotency_key.clone().map(|key| (key, order.fingerprint()));
+                        order.idempotency_key.clone().map(|key| (key, order.fingerprint(scope)));
                     ordered.entries =
                         self.append_erasures(planned, order.writer, idempotency).await?;
                     ordered.written = true;
@@ -371,7 +381,11 @@ impl Node {
 
     /// The entries of an earlier order with the same idempotency key. Planning it again would find newer values. Deletes
     /// the keys that it has left.
-    async fn earlier_outcome(&self, order: &ErasureOrder) -> Result<Option<Ordered>, OrderError> {
+    async fn earlier_outcome(
+        &self,
+        order: &ErasureOrder,
+        scope: Scope,
+    ) -> Result<Option<Ordered>, OrderError> {
         let Some(key) = order.idempotency_key.as_deref().filter(|_| !order.dry_run) else {
             return Ok(None);
         };
@@ -381,7 +395,7 @@ impl Node {
         else {
             return Ok(None);
         };
-        if !is_same_request(&earlier.fingerprint, &order.fingerprint()) {
+        if !is_same_request(&earlier.fingerprint, &order.fingerprint(scope)) {
             return Err(AppendError::IdempotencyMismatch.into());
         }
         let entries: Vec<_> =

@@ -10,7 +10,7 @@ mod caught_up;
 mod dependable;
 pub mod duties;
 mod embedding;
-mod erasing;
+pub(crate) mod erasing;
 pub mod error;
 mod leading;
 mod level;

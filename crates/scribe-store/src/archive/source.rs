@@ -6,10 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::cursor::{Cursor, Place};
-use crate::ledger::filter::Filter;
+use crate::ledger::filter::FullFilter;
 use crate::store::Store;
 use crate::store::damage::corrupt;
-use crate::store::segment::erased::filter_piece;
+use crate::store::segment::erased::filtered_piece;
 use crate::store::segment::format::SealedSegment;
 
 /// How much of a segment file is committed.
@@ -88,8 +88,9 @@ impl Source for Store {
 
     fn filter(&self, from: &Cursor, piece: &Bytes) -> io::Result<Option<Bytes>> {
         let Place { segment, offset } = from.place;
-        let filter =
-            |filter: &Filter<'_>| filter_piece(piece, offset, from.tree_size, filter).transpose();
+        let filter = |filter: &FullFilter<'_>| {
+            filtered_piece(piece, offset, from.tree_size, filter).transpose()
+        };
         self.0.with_filter(segment, self.sealed_erasures()?, filter)?.transpose().map_err(corrupt)
     }
 
@@ -99,9 +100,9 @@ impl Source for Store {
         }
         self.with_erasures(|erasures| {
             // The other side may have sealed an erasure that is only applied here.
-            let filter = Filter::widest(erasures);
+            let filter = FullFilter::widest(erasures);
             let filtered = |piece: &Bytes| {
-                let new = filter_piece(piece, from.place.offset, from.tree_size, &filter).ok()?;
+                let new = filtered_piece(piece, from.place.offset, from.tree_size, &filter).ok()?;
                 Some(new.unwrap_or_else(|| piece.clone()))
             };
             erasures.newest_erase().is_some()

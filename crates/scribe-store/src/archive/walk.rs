@@ -19,9 +19,9 @@ use super::cursor::{Cursor, Place, Unit};
 use super::fetch::{FetchError, Pieces};
 use crate::ledger::batch::Batch;
 use crate::ledger::erasures::Erasures;
-use crate::ledger::filter::Filter;
+use crate::ledger::filter::FullFilter;
 use crate::store::damage::corrupt;
-use crate::store::segment::erased::{check_records, filter_piece, is_filtered, sealed_filter};
+use crate::store::segment::erased::{check_records, filtered_piece, is_filtered, sealed_filter};
 use crate::store::segment::format::SealedSegment;
 use crate::store::segment::frame::Frame;
 use crate::world::blocking;
@@ -61,7 +61,7 @@ pub(super) struct Orders {
     pub(super) erasures: Erasures,
     /// The newest sealed segment with an erase entry or a sweep, and the tree size at its end.
     pub(super) sealed: Option<(u32, TreeSize)>,
-    /// As in [`Filter`], at that segment.
+    /// As in [`FullFilter`], at that segment.
     shared_below: TreeSize,
     swept_ms: u64,
 }
@@ -74,8 +74,8 @@ impl Orders {
             return Ok(None);
         };
         let Orders { ref erasures, shared_below, swept_ms, .. } = *self;
-        let filter = Filter { erasures, size, strays: true, shared_below, swept_ms };
-        filter_piece(piece, from.place.offset, from.tree_size, &filter).map_err(corrupt)
+        let filter = FullFilter { erasures, size, strays: true, shared_below, swept_ms };
+        filtered_piece(piece, from.place.offset, from.tree_size, &filter).map_err(corrupt)
     }
 }
 
@@ -144,7 +144,7 @@ impl Seen {
         }
         if self.judge.is_none() {
             self.footers.push(SealedSegment { sparse: Arc::from([]), ..footer.clone() });
-            let Filter { size, shared_below, swept_ms, .. } =
+            let FullFilter { size, shared_below, swept_ms, .. } =
                 sealed_filter(&self.orders.erasures, &self.footers, footer.footer.end_size);
             if size > footer.footer.start_size {
                 self.orders.sealed = Some((footer.number, size));

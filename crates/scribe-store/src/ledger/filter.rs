@@ -24,7 +24,7 @@ pub fn is_derived(fingerprint: &[u8; 16]) -> bool {
     fingerprint.ends_with(&DERIVED) || fingerprint.ends_with(&SHARED)
 }
 
-/// Which erasures to carry out.
+/// Which erasures to carry out, as at format level 5.
 #[derive(Debug, Clone, Copy)]
 pub struct Filter<'a> {
     /// All that are known.
@@ -33,6 +33,14 @@ pub struct Filter<'a> {
     pub size: TreeSize,
     /// Whether void frames, refusals and [`SHARED`] keys lose what they have, too. They name no version, so any of them may be of
     /// an erased value.
+    pub strays: bool,
+}
+
+/// A [`Filter`], with what format level 6 adds.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FullFilter<'a> {
+    pub erasures: &'a Erasures,
+    pub size: TreeSize,
     pub strays: bool,
     /// Writes among so many leaves lose a [`SHARED`] key to any erasure, as before format level 6.
     pub shared_below: TreeSize,
@@ -47,14 +55,35 @@ pub fn forgets_key(fingerprint: &[u8; 16], written_ms: u64, erased_ms: u64) -> b
 }
 
 impl<'a> Filter<'a> {
+    /// The new private part of a frame whose leaves the tree took from `first` on; `None` if nothing changes.
+    pub fn entries(&self, batch: &Batch, first: LeafIndex) -> Option<Bytes> {
+        self.full().entries(batch, first)
+    }
+
+    /// The same for a void frame.
+    pub fn void(&self, batch: &Batch) -> Option<Bytes> {
+        self.full().void(batch)
+    }
+
+    /// The same for a frame of refusals.
+    pub fn refusals(&self, private: &[u8], digests: &[IdempotencyDigest]) -> Option<Bytes> {
+        self.full().refusals(private, digests)
+    }
+
+    pub(crate) fn full(&self) -> FullFilter<'a> {
+        let Filter { erasures, size, strays } = *self;
+        FullFilter { erasures, size, strays, shared_below: TreeSize::new(u64::MAX), swept_ms: 0 }
+    }
+}
+
+impl<'a> FullFilter<'a> {
     /// Removes all that these erasures may remove at any level, now or later.
     pub(crate) fn widest(erasures: &'a Erasures) -> Self {
         let all = TreeSize::new(u64::MAX);
         Self { erasures, size: all, strays: true, shared_below: all, swept_ms: u64::MAX }
     }
 
-    /// The new private part of a frame whose leaves the tree took from `first` on; `None` if nothing changes.
-    pub fn entries(&self, batch: &Batch, first: LeafIndex) -> Option<Bytes> {
+    pub(crate) fn entries(&self, batch: &Batch, first: LeafIndex) -> Option<Bytes> {
         let mut part = Part { old: batch.private_part(), new: None };
         for (place, digest) in batch.digests().enumerate() {
             let is_shared = self.strays && digest.fingerprint.ends_with(&SHARED);
@@ -92,8 +121,7 @@ impl<'a> Filter<'a> {
         leaf.is_some_and(|leaf| self.erasures.erases_key(leaf.key, first, self.size))
     }
 
-    /// The same for a void frame.
-    pub fn void(&self, batch: &Batch) -> Option<Bytes> {
+    pub(crate) fn void(&self, batch: &Batch) -> Option<Bytes> {
         let mut part = Part { old: batch.private_part(), new: None };
         if self.strays {
             (0..batch.count())
@@ -104,8 +132,7 @@ impl<'a> Filter<'a> {
         part.finish()
     }
 
-    /// The same for a frame of refusals.
-    pub fn refusals(&self, private: &[u8], digests: &[IdempotencyDigest]) -> Option<Bytes> {
+    pub(crate) fn refusals(&self, private: &[u8], digests: &[IdempotencyDigest]) -> Option<Bytes> {
         let mut part = Part { old: private, new: None };
         for (place, digest) in digests.iter().enumerate().filter(|_| self.strays) {
             part.clear_digest(place, digest.fingerprint.ends_with(&DERIVED));

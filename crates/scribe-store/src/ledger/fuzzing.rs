@@ -9,7 +9,7 @@ use scribe_proof::leaf::Leaf;
 use super::apply::{EntriesFrame, LedgerState, Outcome, apply as decide};
 use super::batch::{Batch, BatchBuilder, REFUSALS_TERM};
 use super::erasures::{Erasures, Facts, Logged};
-use super::filter::Filter;
+use super::filter::FullFilter;
 use crate::limits;
 
 /// Cuts the input into a leaf count, a public and a private part.
@@ -44,7 +44,7 @@ pub fn batch(data: &[u8]) {
     assert_eq!(batch.leaf(batch.count()), None);
     assert_eq!(batch.private(batch.count()), None);
     let none = Erasures::default();
-    let filter = Filter::widest(&none);
+    let filter = FullFilter::widest(&none);
     if let Some(filtered) = filter.void(&batch) {
         let again = Batch::parse(batch.count(), public.clone(), filtered).expect("the tables stay");
         assert!((0..again.count()).all(|position| again.private(position).is_none()));

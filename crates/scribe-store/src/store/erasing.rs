@@ -20,13 +20,13 @@ use super::paths::{
 };
 use super::segment::check::{check_footer, check_frames, header_of};
 use super::segment::erased::{
-    check_records, filter_frame, first_damaged, overwrite, sealed_filter,
+    check_records, filtered_frame, first_damaged, overwrite, sealed_filter,
 };
 use super::segment::format::SealedSegment;
 use super::segment::reader::{Frames, PlacedFrame};
 use super::view::index::Forgotten;
 use super::view::{Store, View};
-use crate::ledger::filter::Filter;
+use crate::ledger::filter::FullFilter;
 use crate::limits;
 use crate::world::disk::{DiskFile, Open};
 
@@ -141,7 +141,7 @@ impl Store {
         let (sealed, of_erased_streams) =
             (inner.log.sealed(), self.of_erased_streams(from, below)?);
         let (shared_below, swept_ms) = self.with_erasures(|all| {
-            let Filter { shared_below, swept_ms, .. } = sealed_filter(all, &sealed, below);
+            let FullFilter { shared_below, swept_ms, .. } = sealed_filter(all, &sealed, below);
             (shared_below, swept_ms)
         })?;
         let erased_ms = erased_ms.max(swept_ms);
@@ -169,7 +169,7 @@ impl View {
     /// The bytes of a frame after the filter; `None` if they stay.
     fn filtered(&self, placed: &PlacedFrame, below: TreeSize) -> io::Result<Option<Vec<u8>>> {
         self.with_filter(placed.position.segment, below, |filter| {
-            let private = filter_frame(&placed.frame, placed.tree_size, filter)?;
+            let private = filtered_frame(&placed.frame, placed.tree_size, filter)?;
             let mut raw = placed.raw.to_vec();
             overwrite(&mut raw, &placed.frame, &private);
             Some(raw)

@@ -310,7 +310,7 @@ async fn values_that_are_still_there_are_named_left_out_of_a_copy_and_erased() {
     assert!(pieces(bucket).await == filtered, "the bytes are the leader's");
 }
 
-async fn start_copy(options: &mut NodeOptions, bucket: &Bucket) -> Node {
+pub async fn start_copy(options: &mut NodeOptions, bucket: &Bucket) -> Node {
     let cursor = follow(options, bucket, |_, _| {}).await.unwrap();
     options.follow = Some(FollowOptions { bucket: bucket.clone(), cursor, interval_ms: 20 });
     start_again(options).await

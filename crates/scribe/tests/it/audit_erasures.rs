@@ -11,6 +11,7 @@ use scribe::ledger::filter::Filter;
 use scribe::ledger::opening::ImportedEntry;
 use scribe::node::{ErasureOrder, Feature, Node, Order, Writer};
 use scribe::store::segment::erased::filter_piece;
+use scribe::store::segment::frame;
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::leaf::SystemKind;
 use scribe_proof::{Leaf, LeafIndex, LeafKind, Prev, TreeSize};
@@ -214,6 +215,36 @@ async fn record_zeroed_with_correct_checksums_is_loss() {
     assert_eq!(fails_for(home, "tiles", "no erasure covers")["index"], lost.get());
     drop(server);
     node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn digest_of_zeros_needs_an_erasure_that_explains_it() {
+    let ledger = TestLedger::start().await;
+    let home = ledger.directory.path();
+    let keyed =
+        scribe::node::Write { idempotency_key: Some("once".to_owned()), ..put("s", "event") };
+    let write = ledger.node.append(keyed).await.unwrap().index;
+    fill(&ledger.node, 400).await;
+    wait_until(|| ledger.node.sealed_segments() > 0).await;
+    ledger.node.shutdown().await;
+    audit(home, 0, "data");
+
+    let path = crate::files::segment_files(&home.join("data")).swap_remove(0);
+    let mut bytes = std::fs::read(&path).unwrap();
+    let mut at = 64;
+    loop {
+        let parsed = frame::parse(&Bytes::copy_from_slice(&bytes[at..])).unwrap();
+        if parsed.frame.count > 0 && parsed.frame.first_leaf == write {
+            let private = at + 64 + parsed.frame.public.len();
+            bytes[private + 8..private + 40].fill(0);
+            let crc = frame::private_crc(&bytes[private..private + parsed.frame.private.len()]);
+            bytes[at + 56..at + 60].copy_from_slice(&crc.to_be_bytes());
+            break;
+        }
+        at += parsed.length;
+    }
+    std::fs::write(&path, bytes).unwrap();
+    assert_eq!(fails_for(home, "data", "no erasure can have cleared")["index"], write.get());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

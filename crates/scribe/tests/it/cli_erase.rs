@@ -9,19 +9,19 @@ use crate::processes::{Processes, metric};
 
 /// Runs a command line without quotes. It must end with this code; returns stdout and stderr.
 #[track_caller]
-fn run(node: &Served, code: i32, line: &str) -> String {
+pub fn run(node: &Served, code: i32, line: &str) -> String {
     let (found, stdout, stderr) = node.run(&line.split(' ').collect::<Vec<_>>());
     assert_eq!(found, code, "{line}: {stdout}{stderr}");
     stdout + &stderr
 }
 
 #[track_caller]
-fn says(node: &Served, code: i32, line: &str, expected: &str) {
+pub fn says(node: &Served, code: i32, line: &str, expected: &str) {
     let said = run(node, code, line);
     assert!(said.contains(expected), "{line}: {said}");
 }
 
-fn json(node: &Served, line: &str) -> Value {
+pub fn json(node: &Served, line: &str) -> Value {
     node.json(&line.split(' ').collect::<Vec<_>>())
 }
 

@@ -321,10 +321,10 @@ async fn retry_confirms_no_guess_before_the_pass_has_ended() {
     assert!(node.append(keyed("bob/pin", "1234")).await.unwrap().replayed);
 }
 
-const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+pub const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// A ledger whose clock the test moves ahead.
-async fn with_clock() -> (TestLedger, Arc<AtomicU64>) {
+pub async fn with_clock() -> (TestLedger, Arc<AtomicU64>) {
     #[derive(Debug)]
     struct Ahead(Arc<AtomicU64>);
     impl scribe::world::Clock for Ahead {
@@ -340,7 +340,7 @@ async fn with_clock() -> (TestLedger, Arc<AtomicU64>) {
     (TestLedger::start_with(set).await, ahead)
 }
 
-async fn move_clock(ledger: &mut TestLedger, ahead: &AtomicU64, days: u64) {
+pub async fn move_clock(ledger: &mut TestLedger, ahead: &AtomicU64, days: u64) {
     ahead.fetch_add(days * DAY_MS, Ordering::Relaxed);
     ledger.restart().await;
 }

@@ -53,28 +53,24 @@ pub struct ErasureOrder {
     pub idempotency_key: Option<String>,
     /// An operator or a principal.
     pub writer: Writer,
-    /// Of [`Order::Erase`]: erases what no hold covers. Without it, a hold refuses the whole order.
+}
+
+/// What widens or narrows an [`Order::Erase`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Scope {
+    /// Erases what no hold covers. Without it, a hold refuses the whole order.
     pub except_held: bool,
-    /// Of [`Order::Erase`] with indexes: erases all versions of their keys.
+    /// With indexes: erases all versions of their keys.
     pub all_versions: bool,
 }
 
 impl ErasureOrder {
     /// An order without reference and idempotency key.
     pub fn new(what: Order, writer: Writer) -> Self {
-        let (reference, idempotency_key) = Default::default();
-        Self {
-            what,
-            reference,
-            dry_run: false,
-            idempotency_key,
-            writer,
-            except_held: false,
-            all_versions: false,
-        }
+        Self { what, reference: String::new(), dry_run: false, idempotency_key: None, writer }
     }
 
-    pub(super) fn fingerprint(&self) -> [u8; 16] {
+    pub(super) fn fingerprint(&self, scope: Scope) -> [u8; 16] {
         let none = Keys::default();
         let (kind, action, keys, indexes) = match &self.what {
             Order::Erase { keys, indexes, ground, below, .. } => {
@@ -92,7 +88,7 @@ impl ErasureOrder {
             [&[0xe0 + kind][..], &erasure.to_body(), sha256(&keys.start).as_bytes()].concat();
         bytes.extend(indexes.into_iter().flatten().flat_map(|index| index.get().to_be_bytes()));
         // Only if set, so that a retry across an upgrade is the same request.
-        let flags = u8::from(self.except_held) | u8::from(self.all_versions) << 1;
+        let flags = u8::from(scope.except_held) | u8::from(scope.all_versions) << 1;
         bytes.extend(Some(flags).filter(|flags| *flags != 0));
         sha256(&bytes).as_bytes().first_chunk().copied().unwrap_or_default()
     }
@@ -116,7 +112,7 @@ pub struct Ordered {
     pub would_delete: u64,
     /// Of an order by indexes: the keys that keep other values.
     pub partly: Vec<Vec<u8>>,
-    /// With [`ErasureOrder::except_held`]: what stays.
+    /// Of an order that goes around holds: what stays.
     pub held: Vec<Kept>,
     /// The values are among so many entries.
     pub below: TreeSize,

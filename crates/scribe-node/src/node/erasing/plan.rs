@@ -8,7 +8,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 use scribe_store::internal::CompactErasures as _;
 
-use super::order::{ErasureOrder, Kept, OrderError};
+use super::order::{Kept, OrderError, Scope};
 use super::survey::{Erased, Survey, Versions, key_of_put, size_at_age};
 use crate::limits;
 use crate::node::Node;
@@ -58,7 +58,7 @@ impl Node {
     /// The entries that erase what is left of `whole` among the first `below` entries, or of some of its versions.
     pub(super) async fn plan_erasure(
         &self,
-        order: &ErasureOrder,
+        Scope { except_held, all_versions }: Scope,
         whole: Erasure,
         indexes: Option<Vec<LeafIndex>>,
         below: TreeSize,
@@ -70,7 +70,6 @@ impl Node {
             return Err(refused(format!("1 to {most} versions are erased at once, found {found}")));
         }
         let (store, now_ms) = (self.inner.store.clone(), self.ledger_time_ms());
-        let (except_held, all_versions) = (order.except_held, order.all_versions);
         let (plan, held) = Default::default();
         let planner = Planner { store, whole, below, except_held, now_ms, plan, held };
         let planned = blocking::io(move || planner.run(indexes, all_versions));

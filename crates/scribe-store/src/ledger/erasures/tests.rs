@@ -15,7 +15,7 @@ struct Ledger {
 
 impl Ledger {
     fn next(&self) -> LeafIndex {
-        LeafIndex::new(100 + self.all.log.len() as u64)
+        LeafIndex::new(100 + self.all.since(LeafIndex::FIRST).len() as u64)
     }
 
     fn fold(&mut self, author: &str, erasure: &Erasure) -> LeafIndex {
@@ -111,7 +111,7 @@ proptest! {
         }
         for key in all_keys() {
             for index in (0..9).map(LeafIndex::new) {
-                let first = ledger.all.log.iter().find(|entry| entry.erasure.covers_put(&key, index));
+                let first = ledger.all.since(LeafIndex::FIRST).iter().find(|entry| entry.erasure.covers_put(&key, index));
                 prop_assert_eq!(ledger.all.erased_by(&key, index), first.map(|entry| entry.index));
                 prop_assert!(first.is_none_or(|entry| entry.newly.contains(&index.get())));
             }
@@ -284,4 +284,65 @@ fn repeated_loss_stays_a_loss() {
         let repeated = super::again(&erase("people/", first), TreeSize::new(u64::MAX));
         assert_eq!(repeated, Some(erase("people/", second)));
     }
+}
+
+/// A transaction of single versions, folded behind `all`. Returns its entries in full.
+fn fold_versions(
+    all: &mut Erasures,
+    first: u64,
+    keys: &[u8],
+    make: impl Fn(Erasure, u64) -> Erasure,
+) -> Vec<Logged> {
+    let fold = |(place, key): (u64, &u8)| {
+        let below = TreeSize::new(2 + place);
+        let action = Action::Erase { ground: Ground::Request, below, only_last: true };
+        let (erasure, index) =
+            (make(Erasure::new(action, Keys::one(&[*key])), place), LeafIndex::new(first + place));
+        let (kind, subtype, body) =
+            (LeafKind::System, SystemKind::Erasure as u16, erasure.to_body());
+        let leaf = Leaf {
+            kind,
+            subtype,
+            key: &[*key],
+            body: &body,
+            transaction_position: place as u16,
+            ..Leaf::PUT
+        };
+        all.fold(index, &leaf);
+        let newly = if erasure.requested { 0..0 } else { place + 1..place + 2 };
+        Logged {
+            index,
+            timestamp_ms: 0,
+            author: [].into(),
+            transaction: LeafIndex::new(first),
+            erasure,
+            newly,
+        }
+    };
+    (0..).zip(keys).map(fold).collect()
+}
+
+#[test]
+fn transaction_of_single_versions_keeps_one_whole_entry_and_gives_each_back() {
+    use super::compact::CompactErasures as _;
+    let (mut all, keys) = (Erasures::default(), b"aaabbac");
+    let mut wanted = fold_versions(&mut all, 100, keys, |erasure, _| request(erasure));
+    wanted.extend(fold_versions(&mut all, 200, keys, |erasure, place| {
+        based(erasure, LeafIndex::new(100 + place))
+    }));
+    assert_eq!(all.orders_from(LeafIndex::FIRST).len(), 2);
+    for from in (95..210).map(LeafIndex::new) {
+        let rest = &wanted[wanted.partition_point(|entry| entry.index < from)..];
+        assert_eq!(all.entries_from(from).map(|it| it.into_owned()).collect::<Vec<_>>(), rest);
+        assert_eq!(all.entry(from).as_deref(), rest.first().filter(|entry| entry.index == from));
+        assert_eq!((all.since(from), all.get(from)), (rest, all.entry(from).as_deref()));
+    }
+    for (place, key) in (0..).zip(keys) {
+        let (version, by) = (LeafIndex::new(1 + place), Some(LeafIndex::new(200 + place)));
+        assert_eq!((all.erased_by(&[*key], version), all.erased_by(b"z", version)), (by, None));
+        assert_eq!(all.state(LeafIndex::new(100 + place)), Some((State::Confirmed, by)));
+    }
+    // A caller that has borrowed all entries sees later ones, too.
+    wanted.extend(fold_versions(&mut all, 300, keys, |erasure, _| erasure));
+    assert_eq!(all.since(LeafIndex::FIRST), wanted);
 }

@@ -8,7 +8,7 @@ use super::format::{SEGMENT_HEADER_LENGTH, SealedSegment, is_footer};
 use super::frame::{self, Frame, FrameError, FrameKind, HEADER_LENGTH, private_crc};
 use crate::ledger::batch::{Batch, IdempotencyDigest, ZEROS, parse_refusals};
 use crate::ledger::erasures::Erasures;
-use crate::ledger::filter::Filter;
+use crate::ledger::filter::{Filter, FullFilter};
 use crate::ledger::level::FormatLevel;
 use crate::ledger::opening::Opened;
 
@@ -24,7 +24,7 @@ pub(crate) fn sealed_filter<'a>(
     erasures: &'a Erasures,
     sealed: &[SealedSegment],
     size: TreeSize,
-) -> Filter<'a> {
+) -> FullFilter<'a> {
     let end_of = |index: Option<LeafIndex>| {
         let place = |index| sealed.partition_point(|it| !it.footer.end_size.contains(index));
         index
@@ -35,7 +35,7 @@ pub(crate) fn sealed_filter<'a>(
     let shared_below = end_of(erasures.erases_between(TreeSize::EMPTY, from).last().copied());
     let newest = erasures.newest_sweeping(from, size);
     let swept_ms = newest.and_then(|newest| erasures.time_of(newest)).unwrap_or(0);
-    Filter {
+    FullFilter {
         erasures,
         size: end_of(newest).max(shared_below),
         strays: true,
@@ -69,6 +69,14 @@ pub fn is_filtered(frame: &Frame) -> bool {
 
 /// The new private part of a frame behind `tree_size` leaves; `None` if the filter changes nothing.
 pub fn filter_frame(frame: &Frame, tree_size: TreeSize, filter: &Filter<'_>) -> Option<Bytes> {
+    filtered_frame(frame, tree_size, &filter.full())
+}
+
+pub(crate) fn filtered_frame(
+    frame: &Frame,
+    tree_size: TreeSize,
+    filter: &FullFilter<'_>,
+) -> Option<Bytes> {
     match batch_of(frame) {
         Some(batch) if frame.takes_leaves(tree_size) => filter.entries(&batch, frame.first_leaf),
         Some(batch) => filter.void(&batch),
@@ -111,14 +119,23 @@ pub(crate) fn overwrite(raw: &mut [u8], frame: &Frame, private: &[u8]) {
 pub fn filter_piece(
     piece: &Bytes,
     offset: u64,
-    mut tree_size: TreeSize,
+    tree_size: TreeSize,
     filter: &Filter<'_>,
+) -> Result<Option<Bytes>, FrameError> {
+    filtered_piece(piece, offset, tree_size, &filter.full())
+}
+
+pub(crate) fn filtered_piece(
+    piece: &Bytes,
+    offset: u64,
+    mut tree_size: TreeSize,
+    filter: &FullFilter<'_>,
 ) -> Result<Option<Bytes>, FrameError> {
     let mut at = if offset == 0 { SEGMENT_HEADER_LENGTH } else { 0 };
     let mut new: Option<Vec<u8>> = None;
     while at < piece.len() && !is_footer(&piece[at..]) {
         let found = frame::parse(&piece.slice(at..))?;
-        if let Some(private) = filter_frame(&found.frame, tree_size, filter) {
+        if let Some(private) = filtered_frame(&found.frame, tree_size, filter) {
             overwrite(&mut new.get_or_insert_with(|| piece.to_vec())[at..], &found.frame, &private);
         }
         if found.frame.takes_leaves(tree_size) {

@@ -11,6 +11,7 @@ use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
 use super::model::*;
 use crate::ledger::batch::{Batch, BatchBuilder, ZEROS, parse_refusals};
 use crate::ledger::level::FormatLevel;
+use crate::store::pass::Pass;
 use crate::store::segment::frame::{Frame, FrameKind, LogId};
 use crate::store::segment::reader::PlacedFrame;
 use crate::store::view::Store;
@@ -67,8 +68,11 @@ fn open_on(disk: &SimDisk) -> Store {
 
 fn pass(store: &Store) -> io::Result<()> {
     let (below, (from, _)) = (store.sealed_erasures()?, store.carried_out());
-    for number in store.segments_to_erase(from, below)? {
+    let pass = Pass::of_files(store);
+    assert_eq!(pass.from, from);
+    for number in pass.left(store, below)? {
         store.erase_in_segment(number, below)?;
+        Pass { below, next: number + 1, ..pass }.save(store)?;
     }
     store.files_erased(below)?;
     store.erase_in_key_index(below)
@@ -275,4 +279,58 @@ fn erased_segment_keeps_its_hash_when_the_manifest_loses_its_record() {
     assert_eq!(store.log().sealed(), sealed);
     assert!(files(&disk, &store) == erased);
     compare(&store, &model, &erasures);
+}
+
+#[test]
+fn pass_goes_on_behind_its_last_segment_unless_a_newer_erasure_needs_it() {
+    let (model, erasures) = (Model::of(&some_ops(60)), [erasure(3, 70), erasure(6, 40)]);
+    let frames = frames_with(&model, &erasures);
+    let disk = filled(&frames[..frames.len() - 2]);
+    let store = open_on(&disk);
+    let below = store.sealed_erasures().unwrap();
+    let all = Pass::of_files(&store).left(&store, below).unwrap();
+    store.erase_in_segment(all[0], below).unwrap();
+    Pass { from: TreeSize::EMPTY, below, next: all[1] }.save(&store).unwrap();
+    store.shutdown();
+
+    let store = open_on(&disk.kill());
+    assert_eq!(Pass::of_files(&store).left(&store, below).unwrap(), all[1..]);
+    apply_rest(&store, &frames[..frames.len() - 2]).unwrap();
+    feed(&store, &frames[frames.len() - 2..]).unwrap();
+    settle(&store);
+    let left = Pass::of_files(&store).left(&store, store.sealed_erasures().unwrap()).unwrap();
+    assert_eq!(left[..all.len()], all);
+}
+
+#[test]
+fn puts_among_some_leaves_are_those_of_the_model() {
+    let model = Model::of(&some_ops(60));
+    let store = open_on(&filled(&model.frames));
+    let (all, size) = (Keys::between(&[0], None), store.applied_size().get());
+    let leaves: Vec<_> =
+        model.leaves.iter().take(size as usize).map(|it| Leaf::parse(&it.0).unwrap()).collect();
+    for (range, all_current) in [(0..size, false), (9..30, false), (9..30, true), (30..30, true)] {
+        let is_current =
+            |at: usize| leaves[at + 1..].iter().all(|later| later.key != leaves[at].key);
+        let is_wanted = |at: &usize| {
+            let start = if all_current && is_current(*at) { 0 } else { range.start };
+            leaves[*at].kind == LeafKind::Put && (start..range.end).contains(&(*at as u64))
+        };
+        let mut wanted: Vec<_> = (0..leaves.len())
+            .rev()
+            .filter(is_wanted)
+            .map(|at| (leaves[at].key.to_vec(), at as u64, is_current(at)))
+            .collect();
+        wanted.sort_by(|one, other| one.0.cmp(&other.0));
+        let found = store.fold_puts(
+            &all,
+            range.clone(),
+            all_current,
+            &mut |found: &mut Vec<_>, key, index, is_current| {
+                found.push((key.to_vec(), index.get(), is_current));
+                Ok(())
+            },
+        );
+        assert_eq!(found.unwrap(), wanted, "{range:?}");
+    }
 }

@@ -14,10 +14,10 @@ use super::mask_table::fold_into;
 use super::types::Entry;
 use super::{Store, View};
 use crate::ledger::erasures::Erasures;
-use crate::ledger::filter::Filter;
+use crate::ledger::filter::FullFilter;
 use crate::ledger::level::Feature;
 use crate::store::damage::CheckError;
-use crate::store::segment::erased::{filter_frame, sealed_filter};
+use crate::store::segment::erased::{filtered_frame, sealed_filter};
 use crate::store::segment::reader::PlacedFrame;
 
 impl View {
@@ -92,7 +92,7 @@ impl View {
         &self,
         segment: u32,
         size: TreeSize,
-        work: impl FnOnce(&Filter<'_>) -> Option<T>,
+        work: impl FnOnce(&FullFilter<'_>) -> Option<T>,
     ) -> io::Result<Option<T>> {
         let newest = size.last_index().and_then(|last| self.sealed_segment_of(last));
         if newest.is_none_or(|newest| newest.number < segment) {
@@ -123,7 +123,8 @@ impl View {
     pub(crate) fn judge_erased(&self, placed: &PlacedFrame) -> Result<(), CheckError> {
         self.judge_marks(placed)?;
         let size = TreeSize::new(self.mask.carried_out.load(Ordering::Acquire));
-        let change = |filter: &Filter<'_>| filter_frame(&placed.frame, placed.tree_size, filter);
+        let change =
+            |filter: &FullFilter<'_>| filtered_frame(&placed.frame, placed.tree_size, filter);
         match self.with_filter(placed.position.segment, size, change) {
             Ok(Some(_)) => Err(placed.damage("the frame has bytes that were erased").into()),
             _ => Ok(()),

@@ -9,6 +9,7 @@ use scribe_client::wire::{
     ArchiveErasure, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, HeldValues,
     NodeErasure, json,
 };
+use scribe_node::internal::{Scope, order_erasure, requests_with};
 use scribe_proof::erasure::Erasure;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::readable::show_key;
@@ -88,17 +89,9 @@ pub(crate) async fn order(
         }
     };
     let (reference, dry_run) = (asked.reference.unwrap_or_default(), asked.dry_run);
-    let (except_held, all_versions) = (asked.except_held, asked.all_versions);
-    let order = ErasureOrder {
-        what,
-        reference,
-        dry_run,
-        idempotency_key,
-        writer,
-        except_held,
-        all_versions,
-    };
-    let ordered = app.node.order_erasure(order).await?;
+    let scope = Scope { except_held: asked.except_held, all_versions: asked.all_versions };
+    let order = ErasureOrder { what, reference, dry_run, idempotency_key, writer };
+    let ordered = order_erasure(&app.node, order, scope).await?;
     let mut told = ErasureOutcome::default();
     (told.values, told.keys, told.current) = (ordered.values, ordered.keys, ordered.current);
     (told.deleted, told.below) = (ordered.deleted, ordered.below.get());
@@ -212,7 +205,7 @@ pub(crate) async fn one(
 ) -> Reply {
     let (mut view, erases) = find(&app, &caller, &request.map(drop)).await?;
     if view.state == "requested" {
-        let together = scribe_node::internal::requests_with(&app.node, LeafIndex::new(view.index));
+        let together = requests_with(&app.node, LeafIndex::new(view.index));
         view.together = Some(together as u64);
     }
     if erases {

@@ -1,0 +1,223 @@
+//! What the commands for erasures say that they cover, and what they leave out.
+
+use std::fs;
+
+use crate::cli_erase::{json, run, says};
+use crate::cli_node::Served;
+use crate::erasure_support::files_with;
+
+fn with_keys(keys: &[&str]) -> Served {
+    let node = Served::start();
+    for key in keys {
+        run(&node, 0, &format!("put {key} x"));
+    }
+    node
+}
+
+#[track_caller]
+fn says_all(node: &Served, code: i32, line: &str, parts: &[&str]) {
+    let said = run(node, code, line);
+    assert!(parts.iter().all(|part| said.contains(part)), "{line}: {said}");
+}
+
+#[test]
+fn customer_is_forgotten_but_held_invoices_stay_and_are_named() {
+    let node =
+        with_keys(&["c/1/name", "c/1/invoices/1", "c/1/invoices/2", "c/1/mail/1", "c/1/zip"]);
+    run(&node, 0, "hold add --prefix c/1/invoices/ --younger-than 10y --reference tax");
+    run(&node, 0, "hold add --prefix c/1/mail/ --reference case-88");
+    says(&node, 1, "erase --prefix c/1/ --yes", "for 10 years");
+    let stays = [
+        "2 values of 2 keys, because of entry",
+        "while younger than 10y (tax)",
+        "keys: c/1/invoices/1, c/1/invoices/2",
+        "(case-88)",
+    ];
+    says_all(&node, 0, "erase --prefix c/1/ --except-held", &stays);
+    says_all(
+        &node,
+        0,
+        "erase --prefix c/1/ --except-held",
+        &["keys: c/1/name, c/1/zip", "would delete 2 keys"],
+    );
+    let erase = "erase --prefix c/1/ --except-held --yes --wait 5m";
+    says_all(&node, 0, erase, &["2 values erased, 2 keys deleted", "done at", stays[0]]);
+    says(&node, 0, erase, "nothing is left to erase that no hold covers");
+    assert_eq!(node.ok(&["list", "--prefix", "c/"]).lines().count(), 3);
+}
+
+#[test]
+fn each_rule_shows_what_it_covers_and_a_name_that_covers_nothing_gets_a_warning() {
+    let node = with_keys(&["mail/1042/1", "mail/1042/2"]);
+    let nothing = ["warning: there is no value in the key `mail/1042`", "use --prefix mail/1042/"];
+    says_all(&node, 0, "hold add mail/1042", &nothing);
+    says_all(&node, 0, "erase mail/104 --yes", &["warning: there is no value"]);
+    says(&node, 0, "retention set male/ --after 1d --yes", "warning: there is no value");
+    let covers = ["2 values of 2 keys", "keys: mail/1042/1, mail/1042/2"];
+    says_all(&node, 0, "hold add --prefix mail/1042/ --dry-run", &covers);
+    assert_eq!(node.ok(&["hold", "list"]).lines().count(), 1);
+    let hold = json(&node, "hold add --prefix mail/1042/")["index"].clone();
+    says_all(&node, 0, &format!("hold end {hold} --dry-run"), &covers);
+    assert_eq!(node.ok(&["hold", "list"]).lines().count(), 2);
+
+    says(&node, 0, "erasure guard --delay 0 --second-author", "second node");
+    says_all(&node, 2, &format!("hold end {hold}"), &covers);
+    let request = hold.as_u64().unwrap();
+    let request = (request..request + 20).find(|index| {
+        let (_, view, _) = node.run(&["erasure", "status", &index.to_string()]);
+        view.contains("requested")
+    });
+    let confirm = format!("erasure confirm {}", request.unwrap());
+    says_all(&node, 1, &confirm, &["demands a second author", "add a second node", covers[0]]);
+}
+
+#[test]
+fn request_shows_all_that_its_confirmation_erases() {
+    let node = Served::start();
+    fs::write(node.path("events"), "{\"u\":\"ann\"}\n".repeat(30)).unwrap();
+    for line in ["append s events", "index add s u", "erasure guard --delay 1h"] {
+        run(&node, 0, line);
+    }
+    let (_, outcome, _) = node.run(&["erase", "s", "--where", "u=ann", "--yes", "--json"]);
+    let request =
+        serde_json::from_str::<serde_json::Value>(&outcome).unwrap()["entries"][7].clone();
+    says_all(
+        &node,
+        0,
+        &format!("erasure status {request}"),
+        &["one of 30 requests", "30 values of 1 key"],
+    );
+}
+
+#[test]
+fn search_deletes_no_stream_joins_pieces_and_can_take_whole_rows() {
+    let node = Served::start_with(
+        tempfile::tempdir().unwrap(),
+        ".",
+        &["serve", "--http-addr", "127.0.0.1:0", "--value-length-max", "64KiB"],
+    );
+    let large = |user: &str| {
+        format!(
+            "{{\"body\":\"{}\",\"u\":\"{user}\",\"mail\":\"of-{user}\"}}\n",
+            "x".repeat(100_000)
+        )
+    };
+    let events = large("ann") + &large("bob") + "ann, but no JSON\n{\"u\":\"ann\"}\n";
+    fs::write(node.path("events"), events).unwrap();
+    let curl = "curl -sS --noproxy '*' -H Content-Type:application/x-ndjson --data-binary @events";
+    crate::cli_files::expect(
+        &node,
+        0,
+        "\"split\":2",
+        &format!("{curl} $SCRIBE_SERVER/v1/streams/a/log"),
+    );
+    for line in [
+        "index add a/ u",
+        "put a/alone {\"u\":\"ann\"}",
+        "index add rows/ u",
+        "put rows/1 {\"user\":\"ann\",\"card\":\"the-card\"}",
+        "put rows/1 {\"u\":\"ann\"}",
+        "put rows/2 {\"u\":\"bob\"}",
+    ] {
+        run(&node, 0, line);
+    }
+    let parts = [
+        "1 event that the node has stored in 2 pieces",
+        "have the text",
+        "not deleted: a/log",
+        "4 values erased, 1 key deleted",
+    ];
+    says_all(&node, 0, "erase --prefix a/ --where u=ann --yes --wait 5m", &parts);
+    assert_eq!(node.ok(&["list", "--prefix", "a/"]).lines().count(), 1);
+    let is_stored = |text: &str| !files_with(&node.path("scribe-data"), &[text.into()]).is_empty();
+    assert_eq!((is_stored("of-ann"), is_stored("of-bob")), (false, true));
+
+    says(&node, 0, "erase --prefix rows/ --where u=ann", "--all-versions");
+    says(
+        &node,
+        0,
+        "erase --prefix rows/ --where u=ann --all-versions --yes --wait 5m",
+        "2 values erased, 1 key deleted",
+    );
+    assert!(!is_stored("the-card"));
+    says(&node, 0, "get rows/2", "bob");
+    says(&node, 1, "erase a/log --where u=ann --all-versions", "events of everyone");
+}
+
+#[test]
+fn principal_over_its_limit_erases_all_keys_and_a_second_request_is_done_at_once() {
+    let node = with_keys(&["c/2/a"]);
+    let lines: String = (0..100).map(|number| format!("c/1/{number}\tv\n")).collect();
+    fs::write(node.path("lines"), lines).unwrap();
+    run(&node, 0, "import lines --format lines");
+    let token = node.ok(&["access", "add", "privacy", "--erase", "c/", "--write-bytes", "4KiB"]);
+    fs::write(node.path("token"), token).unwrap();
+    let said = run(&node, 0, "erase --prefix c/1/ --yes --wait 5m --token-file token");
+    assert!(
+        said.contains("100 keys deleted") && !said.contains("c/1/0"),
+        "it may not read names: {said}"
+    );
+    says(&node, 0, "erase --prefix c/2/ --yes --wait 5m --token-file token", "done at");
+}
+
+#[test]
+fn damaged_value_holds_an_erasure_up_until_its_loss_is_accepted() {
+    let node = Served::start();
+    let lost = json(&node, "put old BITROT-B")["index"].clone();
+    for line in ["put c/1 SECRET", "put roll x", "erase roll --yes --wait 5m"] {
+        run(&node, 0, line);
+    }
+    let home = node.stop();
+    let path =
+        files_with(&home.path().join("scribe-data/log"), &[b"BITROT-B".into()]).swap_remove(0);
+    crate::files::flip(
+        &path,
+        memchr::memmem::find(&fs::read(&path).unwrap(), b"BITROT-B").unwrap(),
+    );
+    let node = Served::start_with(home, ".", &["serve", "--http-addr", "127.0.0.1:0"]);
+    run(&node, 0, "erase c/1 --yes");
+    let hint = format!("--index {lost} --ground lost");
+    tokio::runtime::Runtime::new().unwrap().block_on(crate::test_ledger::wait_until(|| {
+        run(&node, 0, "erasure status").contains(&hint)
+    }));
+    says(&node, 0, &format!("erase old {hint} --no-delete --yes --wait 5m"), "done at");
+    assert!(files_with(&node.path("scribe-data"), &[b"SECRET".into()]).is_empty());
+    let home = node.stop();
+    let (code, _, said) = crate::processes::outcome(&mut crate::processes::command(
+        home.path(),
+        &["audit", "scribe-data"],
+    ));
+    assert_eq!(code, 0, "{said}");
+}
+
+#[test]
+fn at_level_6_an_erasure_clears_the_shared_keys_of_its_own_stream_only() {
+    let node = with_keys(&["other"]);
+    says(&node, 1, "cluster raise-level 7 --yes", "knows up to 6");
+    says_all(&node, 0, "cluster raise-level 6", &["has format level 2", "nothing was changed"]);
+    says(&node, 0, "cluster raise-level 6 --yes", "has format level 6");
+    let body: String = (0..1_500).map(|number| format!("{{\"n\":{number}}}\n")).collect();
+    fs::write(node.path("batch"), &body).unwrap();
+    let curl = "curl -sS --noproxy '*' -H Content-Type:application/x-ndjson --data-binary @batch";
+    let send = |said| {
+        crate::cli_files::expect(&node, 0, said, &format!("{curl} $SCRIBE_SERVER/v1/streams/s"))
+    };
+    send("\"events\":1500");
+    run(&node, 0, "erase other --yes --wait 5m");
+    send("\"replayed\":1500");
+
+    // A later segment has the erased event, and the first pass has read the batch already.
+    let last = json(&node, "put s later")["index"].clone();
+    let name = scribe_proof::sha256(format!("l\0\0\0\0\0\0\0\x01s{body}").as_bytes());
+    let first_part = format!("\0stream {} at 0", scribe_client::wire::HexHash::from(name));
+    let hash = [scribe_proof::sha256(first_part.as_bytes()).as_bytes()[..16].to_vec()];
+    assert!(!files_with(&node.path("scribe-data"), &hash).is_empty());
+    run(&node, 0, &format!("erase s --index {last} --no-delete --yes --wait 5m"));
+    assert_eq!(files_with(&node.path("scribe-data"), &hash), Vec::<std::path::PathBuf>::new());
+    let home = node.stop();
+    let (code, _, said) = crate::processes::outcome(&mut crate::processes::command(
+        home.path(),
+        &["audit", "scribe-data"],
+    ));
+    assert_eq!(code, 0, "{said}");
+}

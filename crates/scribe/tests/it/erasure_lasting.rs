@@ -1,0 +1,150 @@
+//! Erasure over the years: an archive that goes back or moves, the end of a hold, a full disk, and format level 6.
+
+use scribe::archive::Bucket;
+use scribe::node::{ErasureOrder, Node, Order, OrderError, ReadError, Write, Writer};
+use scribe_node::internal::raise_level;
+use scribe_proof::erasure::{Action, Keys};
+
+use crate::archive::{archive, store};
+use crate::archive_erasure::{SECRET, archive_all, holds, pieces, start_copy};
+use crate::erasure::{DAY_MS, move_clock, with_clock};
+use crate::erasure_support::*;
+use crate::test_cluster::eventually;
+use crate::test_ledger::{TestLedger, options, put};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn archive_that_goes_back_is_erased_again_before_the_next_done_and_after_a_start() {
+    let store = store();
+    let mut ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
+    ledger.put("person/1", SECRET).await;
+    archive_all(&ledger.node).await;
+    let bucket = Bucket::in_store(store);
+    let (old, note) = (pieces(&bucket).await, bucket.read("erased").await.unwrap().unwrap());
+    // As a backup that is copied over the archive.
+    let go_back = async || {
+        for (place, piece) in &old {
+            bucket.replace(&place.name(), piece.clone()).await.unwrap();
+        }
+        bucket.replace("erased", note.clone()).await.unwrap();
+        assert!(holds(&bucket, SECRET).await);
+    };
+    wait_done(&ledger.node, erase(&ledger.node, "person/").await).await;
+    assert!(!holds(&bucket, SECRET).await);
+
+    go_back().await;
+    ledger.put("other/1", "x").await;
+    wait_done(&ledger.node, erase(&ledger.node, "other/").await).await;
+    assert!(!holds(&bucket, SECRET).await);
+
+    go_back().await;
+    ledger.restart().await;
+    eventually("the archive heals", async || !holds(&bucket, SECRET).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn read_replica_of_an_archive_that_has_moved_is_not_ready_unless_the_archive_goes_on() {
+    let store = store();
+    let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
+    ledger.put("a", "1").await;
+    ledger.node.publish(ledger.node.applied_size()).await.unwrap();
+    archive_all(&ledger.node).await;
+    let (bucket, home) = (Bucket::in_store(store), tempfile::tempdir().unwrap());
+    let replica = start_copy(&mut options(home.path()), &bucket).await;
+    let size = ledger.node.applied_size();
+    scribe_store::internal::mark_moved(&bucket, size, "s3://new/place").await.unwrap();
+    let has_moved = || replica.ready().is_err_and(|why| why.contains("moved to s3://new/place"));
+    eventually("the replica reports the move", async || has_moved()).await;
+
+    ledger.put("a", "2").await;
+    archive_all(&ledger.node).await;
+    eventually("the replica is ready again", async || replica.ready().is_ok()).await;
+    replica.shutdown().await;
+}
+
+async fn is_erased(node: &Node, key: &str) -> bool {
+    matches!(node.get(key).await, Err(ReadError::Erased { .. }))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn end_of_a_hold_excuses_only_what_it_has_held_from_the_stop_of_retention() {
+    for has_overdue in [false, true] {
+        let (mut ledger, ahead) = with_clock().await;
+        ledger.put("mail/held/1", "x").await;
+        if has_overdue {
+            ledger.put("mail/free/1", "x").await;
+        }
+        let hold = set_rule(&ledger.node, Action::Hold { age_ms: 0 }, "mail/held/").await;
+        set_rule(&ledger.node, Action::Retain { age_ms: DAY_MS }, "mail/").await;
+        move_clock(&mut ledger, &ahead, 30).await;
+        order(&ledger.node, Order::End(hold)).await.unwrap();
+        move_clock(&mut ledger, &ahead, 1).await;
+        let node = &ledger.node;
+        let has_run =
+            async || node.retention_problem().is_some() || is_erased(node, "mail/held/1").await;
+        eventually("the rule runs", has_run).await;
+        assert_eq!(is_erased(node, "mail/held/1").await, !has_overdue);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erasure_that_cannot_delete_says_what_is_in_force_and_its_repetition_finishes() {
+    for idempotency_key in [None, Some("T-17".to_owned())] {
+        let mut ledger = TestLedger::start().await;
+        ledger.put("c/1", "x").await;
+        ledger.put("c/2", "x").await;
+        ledger.options.disk_reserve_bytes = u64::MAX;
+        ledger.restart().await;
+        let asked = ErasureOrder::new(erasure_of(Keys::prefix(b"c/")), Writer::Operator(1));
+        let asked = ErasureOrder { idempotency_key, ..asked };
+        let error = ledger.node.order_erasure(asked.clone()).await.unwrap_err();
+        assert!(matches!(error, OrderError::Unfinished { deleted: 0, .. }), "{error}");
+        assert!(is_erased(&ledger.node, "c/1").await);
+
+        // Too full for a put, with over half of the reserve left.
+        let free = scribe::world::disk::Disk::free_bytes(
+            &scribe::world::disk::real::RealDisk,
+            ledger.directory.path(),
+        );
+        ledger.options.disk_reserve_bytes = free.unwrap() / 2 * 3;
+        ledger.restart().await;
+        ledger.node.append(put("other", "x")).await.unwrap_err();
+        let again = ledger.node.order_erasure(asked).await.unwrap();
+        assert_eq!((again.written, again.deleted), (false, 2));
+        assert_eq!(ledger.value("c/1"), None);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sweep_removes_the_key_hash_that_level_5_has_left_and_only_once() {
+    let (mut ledger, ahead) = with_clock().await;
+    let write =
+        || Write { idempotency_key: Some("hash-of-4711".to_owned()), ..put("pin/1", "4711") };
+    let hash = [scribe_proof::sha256(b"\0hash-of-4711").as_bytes()[..16].to_vec()];
+    let data_dir = ledger.options.data_dir.clone();
+    ledger.node.append(write()).await.unwrap();
+    wait_done(&ledger.node, erase(&ledger.node, "pin/").await).await;
+    ledger.node.append(write()).await.unwrap_err();
+
+    // An upgrade alone changes nothing.
+    move_clock(&mut ledger, &ahead, 2).await;
+    ledger.put("other/1", "x").await;
+    wait_done(&ledger.node, erase(&ledger.node, "other/").await).await;
+    assert_eq!(ledger.node.format_level().get(), 5);
+    assert!(!files_with(&data_dir, &hash).is_empty());
+
+    raise_level(&ledger.node, 6, false).await.unwrap();
+    eventually("no file has the hash", async || files_with(&data_dir, &hash).is_empty()).await;
+    let sweeps = |node: &Node| {
+        node.with_erasures(|all| all.since(scribe_proof::LeafIndex::FIRST).len() - 4).unwrap()
+    };
+    assert_eq!(sweeps(&ledger.node), 1);
+    // The second erasure is a day old now. After its sweep, none is due for ever.
+    move_clock(&mut ledger, &ahead, 2).await;
+    eventually("the second sweep", async || sweeps(&ledger.node) == 2).await;
+    move_clock(&mut ledger, &ahead, 2).await;
+    ledger.put("other/2", "x").await;
+    wait_done(&ledger.node, erase(&ledger.node, "other/").await).await;
+    assert_eq!(sweeps(&ledger.node), 4, "only the erasure and its done entry are new");
+    ledger.node.shutdown().await;
+    crate::audit_erasures::audit(ledger.directory.path(), 0, "data");
+}
