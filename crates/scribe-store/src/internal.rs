@@ -1,6 +1,7 @@
 //! What the other crates of the node need from this one, and do not re-export. No release promises these names.
 
-pub use crate::archive::notes::{ErasedNote, mark_moved, moved_to};
+pub use crate::archive::note_text::ErasedNote;
+pub use crate::archive::notes::{mark_moved, moved_to};
 pub use crate::ledger::erasures::compact::CompactErasures;
 pub use crate::store::pass::Pass;
 

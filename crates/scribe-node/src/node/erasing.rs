@@ -8,6 +8,7 @@ pub(crate) mod order;
 mod plan;
 pub(super) mod progress;
 pub(super) mod retain;
+mod rolls;
 mod survey;
 mod tombstones;
 

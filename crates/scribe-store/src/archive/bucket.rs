@@ -30,6 +30,7 @@ use scribe_proof::SignedCheckpoint;
 use super::cipher::MessageKey;
 use super::cursor::{LOG_PREFIX, Place};
 use super::keyring::{KeyId, Keyring};
+use super::note_text::{ERASED_NAME, ErasedNote};
 use super::service::{Connector, time_to_send};
 use crate::codec::{hex, parse_hex};
 use crate::ledger::level::{Feature, FormatLevel, NEWER_HINT};
@@ -650,7 +651,8 @@ impl Bucket {
         match self.owner_and_level().await? {
             Some((owner, found)) if found < level => {
                 if level >= FormatLevel::SWEEPS {
-                    super::notes::ErasedNote::begin(self).await?;
+                    // So each backup has a note, which replaces a later one if the backup is copied over the archive.
+                    self.create(ERASED_NAME, ErasedNote::default().to_text().into()).await?;
                 }
                 self.replace(OWNER_NAME, owner.to_text(level, self.keys.is_some()).into()).await
             }

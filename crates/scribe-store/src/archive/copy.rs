@@ -16,7 +16,7 @@ use super::check::{CheckedArchive, expect_same, read_on, survey};
 use super::cursor::{Cursor, Place};
 use super::erase::{Eraser, erase_segment};
 use super::fetch::{FetchError, Pieces};
-use super::notes::ErasedNote;
+use super::note_text::ErasedNote;
 use super::walk::{Orders, Seen, Walk, stopped};
 use crate::ledger::level::Feature;
 use crate::limits;

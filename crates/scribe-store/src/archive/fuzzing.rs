@@ -40,7 +40,7 @@ pub fn encrypted_object(data: &[u8]) {
 /// The keys of a file, written again, are the same.
 pub fn archive_keys(data: &[u8]) {
     // The other small files of an archive and of a pass.
-    let _ = (super::notes::ErasedNote::parse(data), super::notes::parse_moved(data));
+    let _ = (super::note_text::ErasedNote::parse(data), super::note_text::parse_moved(data));
     let _ = crate::store::pass::Pass::parse(data);
     if let Ok(keys) = ArchiveKey::parse_all(&String::from_utf8_lossy(data)) {
         let again: String = keys.iter().map(ArchiveKey::to_line).collect();

@@ -35,6 +35,7 @@ pub mod fetch;
 #[doc(hidden)]
 pub mod fuzzing;
 pub mod keyring;
+pub(crate) mod note_text;
 pub(crate) mod notes;
 pub mod progress;
 pub mod remote;

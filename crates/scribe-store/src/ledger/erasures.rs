@@ -20,6 +20,7 @@ use scribe_proof::leaf::Leaf;
 
 use self::closed::Closed;
 use self::entries::Entries;
+pub use self::entries::Logged;
 pub use self::judge::{Broken, Facts};
 use self::reach::Reach;
 
@@ -33,24 +34,6 @@ pub fn again(later: &Erasure, size: TreeSize) -> Option<Erasure> {
     let mut again = Erasure::new(action, later.keys.clone());
     again.reference.clone_from(&later.reference);
     (later.erases() && !(only_last && below > size) && again.check().is_ok()).then_some(again)
-}
-
-/// An erasure entry, with what its leaf says besides.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Logged {
-    /// Its leaf index.
-    pub index: LeafIndex,
-    /// Its time, in milliseconds since 1970.
-    pub timestamp_ms: u64,
-    /// Its author; empty for the ledger.
-    pub author: Box<[u8]>,
-    /// The first leaf of its transaction.
-    pub transaction: LeafIndex,
-    /// What it says.
-    pub erasure: Erasure,
-    /// The leaves among which it covers puts that no earlier entry covers. Empty if it erases nothing.
-    pub newly: Range<u64>,
 }
 
 /// What has become of an erasure entry.

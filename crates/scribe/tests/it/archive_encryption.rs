@@ -59,7 +59,7 @@ async fn store_sees_no_value_and_no_name_and_a_restore_needs_every_key_and_each_
         fill(&ledger, 0..70).await;
         archive_all(&ledger.node).await;
     }
-    assert_eq!(ledger.node.format_level(), Feature::ARCHIVE_ENCRYPTION.level);
+    assert!(ledger.node.format_level() >= Feature::ARCHIVE_ENCRYPTION.level);
     let size = ledger.node.applied_size();
     let root = ledger.node.root_at(size).unwrap();
     ledger.node.shutdown().await;

@@ -123,7 +123,7 @@ impl Node {
             Some(wait)
                 if !wait.is_zero() && !self.inner.store.open_segment_start().contains(index) =>
             {
-                Some(super::finish::roll_reason(wait))
+                Some(super::rolls::roll_reason(wait))
             }
             _ if nodes.iter().chain(&archive).all(|holder| holder.done) => None,
             _ => Some(self.pass_reason()),

@@ -3,12 +3,29 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::OnceLock;
 
 use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 
-use super::Logged;
+/// An erasure entry, with what its leaf says besides.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Logged {
+    /// Its leaf index.
+    pub index: LeafIndex,
+    /// Its time, in milliseconds since 1970.
+    pub timestamp_ms: u64,
+    /// Its author; empty for the ledger.
+    pub author: Box<[u8]>,
+    /// The first leaf of its transaction.
+    pub transaction: LeafIndex,
+    /// What it says.
+    pub erasure: Erasure,
+    /// The leaves among which it covers puts that no earlier entry covers. Empty if it erases nothing.
+    pub newly: Range<u64>,
+}
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Entries {

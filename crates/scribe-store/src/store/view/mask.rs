@@ -5,9 +5,8 @@
 use std::io;
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
-use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::LeafKind;
+use scribe_proof::index::TreeSize;
+use scribe_proof::leaf::{Leaf, LeafKind};
 use tokio::sync::watch;
 
 use super::mask_table::fold_into;
@@ -45,9 +44,7 @@ impl View {
         if level < Some(Feature::ERASURE.level) && self.mask.is_known.load(Ordering::Acquire) {
             return;
         }
-        let loaded = self.sealed_erasure_leaves(size).map(|leaves| {
-            let mut erasures = Erasures::default();
-            fold_into(&mut erasures, &leaves);
+        let loaded = self.fold_sealed_erasures(size).map(|mut erasures| {
             let view = self.view.read();
             for open in view.complete.iter().map(|open| &**open).chain(&view.current) {
                 fold_into(&mut erasures, open.erasures());
@@ -79,12 +76,17 @@ impl View {
         self.mask.read(|_| ())
     }
 
-    fn sealed_erasure_leaves(&self, size: TreeSize) -> io::Result<Vec<(LeafIndex, Bytes)>> {
-        let mut leaves = self.index()?.erasures()?;
-        leaves.retain(|(index, _)| size.contains(*index));
-        // A wrong entry would destroy values, so the index alone is not believed.
-        leaves.iter().try_for_each(|(index, leaf)| self.check_sealed_leaf(*index, leaf))?;
-        Ok(leaves)
+    fn fold_sealed_erasures(&self, size: TreeSize) -> io::Result<Erasures> {
+        let mut erasures = Erasures::default();
+        self.index()?.visit_erasures(&mut |index, leaf| {
+            if size.contains(index) {
+                // A wrong entry would destroy values, so the index alone is not believed.
+                self.check_sealed_leaf(index, leaf)?;
+                Leaf::parse(leaf).iter().for_each(|leaf| erasures.fold(index, leaf));
+            }
+            Ok(())
+        })?;
+        Ok(erasures)
     }
 
     /// The filter for a sealed segment, with the erasures among the first `size` leaves. `size` is 0, or the end of a segment.

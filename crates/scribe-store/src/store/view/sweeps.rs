@@ -67,7 +67,10 @@ impl Store {
         if self.applied().level < FormatLevel::SWEEPS {
             return Ok(false);
         }
-        let from = sweeps_from(&self.log().sealed()).min(self.open_segment_start());
+        // A segment that is not sealed yet will have the level, too.
+        let sealed = self.log().sealed();
+        let from = sweeps_from(&sealed)
+            .min(sealed.last().map_or(TreeSize::EMPTY, |last| last.footer.end_size));
         self.with_erasures(|all| is_due(all, from, now_ms))
     }
 }

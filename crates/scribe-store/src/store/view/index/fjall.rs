@@ -553,14 +553,29 @@ impl KeyIndex for FjallIndex {
     }
 
     fn erasures(&self) -> io::Result<Vec<(LeafIndex, Bytes)>> {
+        let mut all = Vec::new();
+        self.visit_erasures(&mut |index, leaf| {
+            all.push((index, Bytes::copy_from_slice(leaf)));
+            Ok(())
+        })?;
+        Ok(all)
+    }
+
+    fn visit_erasures(
+        &self,
+        visit: &mut dyn FnMut(LeafIndex, &[u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
+        // An error of `visit` is no damage of the index.
         self.read(|open| {
-            let parse = |item: fjall::Guard| {
+            for item in open.versions.range([TAG_ERASURE]..[TAG_ERASURE + 1]) {
                 let (key, leaf) = item.into_inner().map_err(index_error)?;
                 let index = key[1..].try_into().map_err(|_| damaged("the key of an erasure"))?;
-                Ok((LeafIndex::new(u64::from_be_bytes(index)), Bytes::copy_from_slice(&leaf)))
-            };
-            open.versions.range([TAG_ERASURE]..[TAG_ERASURE + 1]).map(parse).collect()
-        })
+                if let Err(error) = visit(LeafIndex::new(u64::from_be_bytes(index)), &leaf) {
+                    return Ok(Err(error));
+                }
+            }
+            Ok(Ok(()))
+        })?
     }
 
     fn erase(&self, forgotten: Arc<Forgotten>) -> io::Result<()> {

@@ -203,6 +203,13 @@ pub trait KeyIndex: Send + Sync + std::fmt::Debug {
     fn erasures(&self) -> io::Result<Vec<(LeafIndex, Bytes)>> {
         Err(io::ErrorKind::Unsupported.into())
     }
+    /// Visits them one by one: there is one for each erased event.
+    fn visit_erasures(
+        &self,
+        visit: &mut dyn FnMut(LeafIndex, &[u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
+        self.erasures()?.iter().try_for_each(|(index, leaf)| visit(*index, leaf))
+    }
     /// Rewrites all idempotency keys without what is forgotten. Returns when no file has that any more.
     fn erase(&self, _forgotten: Arc<Forgotten>) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
