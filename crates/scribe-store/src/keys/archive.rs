@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::Path;
 
 use super::error::KeyError;
-use super::files::{create_private, put_private, read_private};
+use super::files::{create_private, put_private, read_delivered};
 use crate::archive::keyring::{ArchiveKey, KeyId, Keyring};
 use crate::world::World;
 
@@ -14,7 +14,7 @@ const FILE_LENGTH_MAX: u64 = 256 * 1_024;
 
 fn text_of(path: &Path) -> Result<String, KeyError> {
     let missing = io::Error::new(io::ErrorKind::NotFound, "there is no such file");
-    read_private(path, FILE_LENGTH_MAX)?.ok_or_else(|| KeyError::io(READ, path)(missing))
+    read_delivered(path, FILE_LENGTH_MAX)?.ok_or_else(|| KeyError::io(READ, path)(missing))
 }
 
 const READ: &str = "read the archive's keys in";

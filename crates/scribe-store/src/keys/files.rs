@@ -37,12 +37,32 @@ pub fn put_private(path: &Path, bytes: &[u8]) -> Result<(), KeyError> {
 /// # Errors
 /// A file that others may read, a file longer than `length_max`, or a system error.
 pub fn read_private(path: &Path, length_max: u64) -> Result<Option<String>, KeyError> {
+    read_unless_shared(path, length_max, |_| false)
+}
+
+/// As [`read_private`], for a file that the operator delivers. It may also be a mounted secret.
+pub(super) fn read_delivered(path: &Path, length_max: u64) -> Result<Option<String>, KeyError> {
+    read_unless_shared(path, length_max, |found| is_mounted_secret(found.uid(), found.mode()))
+}
+
+/// Container platforms mount a secret as a read-only file of root. The node can read it only through its group.
+fn is_mounted_secret(owner: u32, mode: u32) -> bool {
+    owner == 0 && mode & 0o7777 == 0o440
+}
+
+fn read_unless_shared(
+    path: &Path,
+    length_max: u64,
+    is_excused: fn(&Metadata) -> bool,
+) -> Result<Option<String>, KeyError> {
     let file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(KeyError::io("open", path)(error)),
     };
-    refuse_shared(&file, path)?;
+    if !file.metadata().is_ok_and(|found| is_excused(&found)) {
+        refuse_shared(&file, path)?;
+    }
     read_text(file, path, length_max).map(Some)
 }
 
@@ -196,4 +216,17 @@ fn sync_parent(path: &Path) -> Result<(), KeyError> {
 
 pub(super) fn sync_dir(dir: &Path) -> Result<(), KeyError> {
     File::open(dir).and_then(|dir| dir.sync_all()).map_err(KeyError::io("sync directory", dir))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_read_only_file_of_root_and_its_group_is_a_mounted_secret() {
+        assert!(is_mounted_secret(0, 0o100_440));
+        for (owner, mode) in [(10_001, 0o440), (0, 0o444), (0, 0o460), (0, 0o640)] {
+            assert!(!is_mounted_secret(owner, mode), "{owner} {mode:o}");
+        }
+    }
 }
