@@ -315,9 +315,10 @@ async fn check_whole(bucket: &Bucket, demands: Demands, output: Output) -> Resul
     let locked = locked_until
         .as_ref()
         .map_or(String::new(), |until| format!("\nits log cannot be deleted before {until}"));
+    let verdict = if values.left_after_done == 0 { "is good" } else { "has erased values" };
     output.print(
         format!(
-            "{url} is good: {} entries of {}, {} bytes; root hash {}{keys}{locked}{erased}",
+            "{url} {verdict}: {} entries of {}, {} bytes; root hash {}{keys}{locked}{erased}",
             checked.size, owner.origin, checked.bytes, checked.root
         ),
         &Checked {
