@@ -169,6 +169,21 @@ async fn audit_and_tiles_read_on_to_an_erasure_after_their_checkpoint() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn monitor_takes_the_receipt_of_an_erasure_after_its_checkpoint() {
+    let ledger = TestLedger::start().await;
+    let (node, home) = (&ledger.node, ledger.directory.path());
+    let server = TestServer::over(node).await;
+    let url = erasing_meanwhile(&server, node, true).await;
+    let monitor = ["monitor", &url, "--state", "state", "--entries", "--once"];
+    fill(node, 1).await;
+    run(home, 0, &monitor);
+    fill(node, 50).await;
+    let (told, _) = run(home, 0, &monitor);
+    assert!(told.contains("grown consistently") && !told.contains("an erasure"), "{told}");
+    assert!(run(home, 0, &monitor).0.contains("is an erasure on the ground `request`"));
+}
+
 fn erasure_leaf(erasure: &Erasure, author: &str, timestamp_ms: u64) -> Vec<u8> {
     let (kind, subtype, body) = (LeafKind::System, SystemKind::Erasure as u16, erasure.to_body());
     let (key, author, prev) = (&erasure.keys.start[..], author.as_bytes(), Prev::None);

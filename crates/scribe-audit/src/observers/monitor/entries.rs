@@ -1,14 +1,19 @@
 //! Reads the new entries between two checkpoints, checks each, and compares the root of their tree with the signed one.
 
+use std::collections::BTreeSet;
+
 use scribe_client::Client;
 use scribe_client::wire::Kind as EntryKind;
 use scribe_proof::erasure::Erasure;
 use scribe_proof::leaf::SystemKind;
 use scribe_proof::tree::Frontier;
-use scribe_proof::{Leaf, Receipt, SignedCheckpoint, TreeSize, inclusion, leaf_hash};
+use scribe_proof::{
+    Checkpoint, Leaf, Policy, Receipt, SignedCheckpoint, TreeSize, inclusion, leaf_hash,
+};
 
 use super::event::Kind;
-use super::proof::TileReader;
+use super::proof::{Consistency, TileReader, consistent};
+use crate::export::erasures::Later;
 use crate::export::missing::MissingValues;
 use crate::ledger::erasures::Erasures;
 use crate::limits;
@@ -19,6 +24,8 @@ use crate::observers::states::States;
 /// Entries read to find a user's entry after a checkpoint. The few system entries of a cluster do not cause a
 /// checkpoint.
 const LOOK_AHEAD: u64 = 32;
+/// Most receipts that one round fetches, of erasures after its checkpoint. With more, a later round is cheaper.
+const LATER_ERASURES_MAX: usize = 1_024;
 
 /// What is kept of the entries up to the accepted checkpoint.
 #[derive(Debug, Default)]
@@ -53,6 +60,7 @@ impl From<(Kind, String)> for Refused {
 /// node did not answer; [`Kind::NewerVersion`] for entries of a later format.
 pub(crate) async fn read(
     client: &Client,
+    policy: Option<&Policy>,
     accepted: &SignedCheckpoint,
     followed: &mut Followed,
     signed: &SignedCheckpoint,
@@ -68,7 +76,7 @@ pub(crate) async fn read(
             format!("its tiles do not give the root hash accepted at tree size {}", old.size);
         return Err((Kind::Entries, message).into());
     }
-    let Err(refused) = read_after(client, frontier.clone(), followed, signed).await else {
+    let Err(refused) = read_after(client, policy, frontier.clone(), followed, signed).await else {
         return Ok(());
     };
     if matches!(refused.kind, Kind::Unproved | Kind::NewerVersion) {
@@ -84,6 +92,7 @@ pub(crate) async fn read(
 
 async fn read_after(
     client: &Client,
+    policy: Option<&Policy>,
     mut frontier: Frontier,
     followed: &mut Followed,
     signed: &SignedCheckpoint,
@@ -92,7 +101,7 @@ async fn read_after(
     let mut false_state = None;
     // An erasure comes after its puts, so no earlier one matters.
     let (mut erasures, mut missing) = (Erasures::default(), MissingValues::default());
-    let mut erased_by_max = None;
+    let mut erased_later = BTreeSet::new();
     while frontier.size() < new.size {
         let takes_leaves = |error: &_| has_no_api(error) || shows_no_values(error);
         let page = Page::read(client, frontier.size(), new.size, takes_leaves).await;
@@ -107,7 +116,9 @@ async fn read_after(
             }
             if is_missing {
                 missing.note(index, &leaf);
-                erased_by_max = erased_by_max.max(erased_by);
+                if erased_later.len() <= LATER_ERASURES_MAX {
+                    erased_later.extend(erased_by.filter(|by| *by >= new.size.get()));
+                }
             } else if leaf.system_kind() == Some(SystemKind::Erasure) {
                 Erasure::of_leaf(&leaf, index)
                     .map_err(|error| (Kind::Entries, format!("entry {index}: {error}")))?;
@@ -143,19 +154,49 @@ async fn read_after(
         let message = format!("state entry {index} is false: {reason}");
         return Err(Refused { kind: Kind::State, message, state: Some(Box::new(receipt)) });
     }
-    if let Some(by) = erased_by_max.filter(|by| *by >= new.size.get()) {
-        // The next round reads these entries again. A node that lies gets no more than one that does not answer.
-        let message =
-            format!("a value is said to be erased by entry {by}, which no checkpoint has yet");
-        return Err((Kind::Unproved, message).into());
+    // Later erasures are reported by the round that reaches them.
+    let messages = super::erasures::messages(erasures.since(old_size.next_index()));
+    let mut proved = None;
+    for by in erased_later.iter().copied() {
+        let is_few = erased_later.len() <= LATER_ERASURES_MAX;
+        if !is_few
+            || fold_later(client, policy, signed, by, &mut proved, &mut erasures).await.is_none()
+        {
+            // The next round reads these entries again. A node that lies gets no more than one that does not answer.
+            let message =
+                format!("a value is said to be erased by entry {by}, which no checkpoint has yet");
+            return Err((Kind::Unproved, message).into());
+        }
     }
     let lost = missing.lost(&erasures, |_, _| ());
     let lost =
         lost.map_err(|error| (Kind::Unproved, format!("cannot use a temporary file: {error}")))?;
     lost.expect_none().map_err(|rule| (Kind::Entries, rule))?;
-    followed.erasures = super::erasures::messages(erasures.since(old_size.next_index()));
+    followed.erasures = messages;
     followed.edge = Some(frontier);
     Ok(())
+}
+
+/// Adds an erasure that came after `signed`, if its receipt is valid and of the same history. `proved` is the last
+/// checkpoint for which that is known.
+async fn fold_later(
+    client: &Client,
+    policy: Option<&Policy>,
+    signed: &SignedCheckpoint,
+    by: u64,
+    proved: &mut Option<Checkpoint>,
+    erasures: &mut Erasures,
+) -> Option<()> {
+    let receipt = client.erasure_receipt(by).await.ok().filter(|it| it.index.get() == by)?;
+    let later = Later::of(&receipt).ok()?.signed;
+    if proved.as_ref() != Some(later.checkpoint()) {
+        policy.map(|policy| policy.evaluate(&later)).transpose().ok()?;
+        let is_same = later.checkpoint().origin == signed.checkpoint().origin
+            && matches!(consistent(&[client], signed, &later).await, Consistency::Proved);
+        *proved = Some(is_same.then(|| later.checkpoint().clone())?);
+    }
+    erasures.fold(receipt.index, &Leaf::parse(&receipt.leaf).ok()?);
+    Some(())
 }
 
 /// Sorts the entries before the first state entry that the monitor sees, unless there are too many.

@@ -1,6 +1,6 @@
 //! Says in words what new erasure entries do. An auditor can then look at a value while its request waits.
 
-use scribe_proof::erasure::{Action, Erasure};
+use scribe_proof::erasure::{Action, Erasure, Ground};
 use scribe_proof::readable::show_key;
 
 use crate::ledger::erasures::Logged;
@@ -19,7 +19,10 @@ fn message(logged: &Logged, more: usize) -> Option<String> {
                 true => format!("entry {} of {keys}", below.get() - 1),
                 false => format!("{keys}, before entry {below}"),
             };
-            format!("an erasure on the ground `{}`: {versions}", ground.name())
+            match ground {
+                Ground::Lost => format!("the record of a loss, on the ground `lost`: {versions}"),
+                _ => format!("an erasure on the ground `{}`: {versions}", ground.name()),
+            }
         }
         Action::Hold { age_ms: 0 } => format!("a hold on {keys}"),
         Action::Hold { age_ms } => format!("a hold on {keys}, while younger than {}", span(age_ms)),

@@ -314,7 +314,7 @@ impl Monitor {
             return Ok(None);
         };
         let client = &self.nodes[at].client;
-        entries::read(client, accepted, &mut self.followed, signed).await?;
+        entries::read(client, self.policy.as_ref(), accepted, &mut self.followed, signed).await?;
         Ok(Some(signed.checkpoint().size.get() - accepted.checkpoint().size.get()))
     }
 
