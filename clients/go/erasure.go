@@ -68,10 +68,18 @@ type Erased struct {
 	Erasure *Erasure
 }
 
+// Lost says whether the erasure records a loss, and is no order.
+func (e *Erased) Lost() bool {
+	return e.Erasure.Ground == "lost"
+}
+
 func (e *Erased) Error() string {
 	why := e.Erasure.Ground
 	if e.Erasure.Reference != "" {
 		why += ", " + e.Erasure.Reference
+	}
+	if e.Lost() {
+		return fmt.Sprintf("the value of entry %d is lost, as entry %d records (%s)", e.Version.Index, e.Erasure.Index, why)
 	}
 	return fmt.Sprintf("the value of entry %d was erased by entry %d (%s)", e.Version.Index, e.Erasure.Index, why)
 }

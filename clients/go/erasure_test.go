@@ -144,3 +144,24 @@ func TestErasure(t *testing.T) {
 		}
 	})
 }
+
+func TestLossIsCalledLoss(t *testing.T) { // [ERASE-7]
+	ledger, ctx := connect(t, startNode(t)), context.Background()
+	for ground, words := range map[string]string{"lost": "is lost", "request": "was erased"} {
+		put, isLost := must(ledger.Put(ctx, ground, []byte("value")))(t), ground == "lost"
+		must(ledger.Erase(ctx, Order{Key: ground, Ground: ground}))(t)
+		_, err := ledger.Get(ctx, ground, Index(put.Index))
+		if erased := asErased(err); erased == nil || erased.Lost() != isLost || !strings.Contains(err.Error(), words) {
+			t.Errorf("found %v", err)
+		}
+		_, err = ledger.Unverified().Get(ctx, ground, Index(put.Index))
+		if refused := saidErased(err); refused == nil || refused.Lost != isLost {
+			t.Errorf("found %v", err)
+		}
+		for version, err := range ledger.Unverified().History(ctx, ground) {
+			if must(version, err)(t).Lost != (isLost && version.Index == put.Index) {
+				t.Errorf("found %+v", version)
+			}
+		}
+	}
+}

@@ -46,6 +46,8 @@ type Refused struct {
 	Operation *int
 	// Index and ErasedBy come with the code "erased": the version and its erasure, by the node's word. Only [Erased] is proved.
 	Index, ErasedBy uint64
+	// Lost says that the entry ErasedBy records a loss, and no order to erase.
+	Lost bool
 }
 
 func (e *Refused) Error() string {

@@ -53,10 +53,11 @@ type problem struct {
 	Operation    *int
 	Index        uint64
 	ErasedBy     uint64 `json:"erased_by"`
+	Lost         bool
 }
 
 func (p *problem) refused() *Refused {
-	return &Refused{shown(p.Code), p.Status, shown(p.Detail), shown(p.Hint), p.CurrentIndex, shown(p.RequestID), p.Operation, p.Index, p.ErasedBy}
+	return &Refused{shown(p.Code), p.Status, shown(p.Detail), shown(p.Hint), p.CurrentIndex, shown(p.RequestID), p.Operation, p.Index, p.ErasedBy, p.Lost}
 }
 
 // failure judges a refusal. Codes that are not named here, also a newer node's, are judged by their status.

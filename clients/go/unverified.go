@@ -34,6 +34,8 @@ type Listed struct {
 	ValueLength uint64
 	// ErasedBy is the index of the entry that erased the value, or 0.
 	ErasedBy uint64
+	// Lost says that this entry records a loss, and no order to erase.
+	Lost bool
 }
 
 // Get returns the newest version of a key, or an older one. The error is [ErrNotFound] if there is none.
@@ -123,13 +125,14 @@ func (e *Listed) UnmarshalJSON(text []byte) error {
 		ValueBase64  []byte `json:"value_base64"`
 		ValueLength  uint64 `json:"value_length"`
 		ErasedBy     uint64 `json:"erased_by"`
+		Lost         bool
 	}
 	if err := json.Unmarshal(text, &view); err != nil {
 		return err
 	}
 	*e = Listed{
 		view.Key + string(view.KeyBase64), view.Index, time.UnixMilli(view.TimestampMs).UTC(), view.Kind,
-		view.Author + string(view.AuthorBase64), view.ContentType, view.Metadata, view.ValueBase64, view.ValueLength, view.ErasedBy,
+		view.Author + string(view.AuthorBase64), view.ContentType, view.Metadata, view.ValueBase64, view.ValueLength, view.ErasedBy, view.Lost,
 	}
 	if view.Value != nil {
 		e.Value = []byte(*view.Value)

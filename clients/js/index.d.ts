@@ -70,6 +70,8 @@ export interface Version {
   author?: string | null;
   /** The index of the entry that erased the value. */
   erasedBy?: number;
+  /** That entry records a loss, and no order to erase. */
+  lost?: boolean;
   /** The value as text, empty for a delete. Throws where the call did not fetch the value. */
   text(): string;
 }
@@ -403,11 +405,15 @@ export class Refused extends Error {
   /** With the code `erased`: the version and its erasure, by the node's word. Only `Erased` is proved. */
   readonly index?: number;
   readonly erasedBy?: number;
+  /** With the code `erased`: the node says that the value is lost, and that no one ordered its erasure. */
+  readonly lost?: boolean;
 }
 /** The value of `entry` is gone for good, by the order `erasure`: both are proved. After a write, all of it is appended. */
 export class Erased extends Error {
   readonly entry: Included;
   readonly erasure: Erasure;
+  /** `erasure` records a loss, and is no order. */
+  readonly lost: boolean;
 }
 /** Something does not match. Do not use the answer. */
 export { VerificationError as VerificationFailed } from './verify.js';

@@ -676,7 +676,8 @@ export class Ledger {
   async #erased(requests, entry, by) {
     const erasure = await this.#erasure(requests, by), why = [erasure.ground, erasure.reference].filter(Boolean).join(', ');
     check(entry.kind === 'put' && erasure.covers(entry.key, entry.index), 'erasure', `entry ${by} does not erase entry ${entry.index}`, erasure.receipt);
-    return new Erased(`the value of entry ${entry.index} was erased by entry ${by} (${why})`, { entry: Object.assign(entry, { erasure }), erasure });
+    const lost = erasure.ground === 'lost', what = lost ? `is lost, as entry ${by} records` : `was erased by entry ${by}`;
+    return new Erased(`the value of entry ${entry.index} ${what} (${why})`, { entry: Object.assign(entry, { erasure }), erasure, lost });
   }
 
   /** The value of a put that must be there, or the index of its erasure: both by the node's word. */

@@ -19,7 +19,7 @@ export class Version {
 
   /** The value as text. A delete has none: its text is empty. */
   text() {
-    if (this.erasure || this.erasedBy) throw new InvalidArgument(`the value of entry ${this.index} is erased`);
+    if (this.erasure || this.erasedBy) throw new InvalidArgument(`the value of entry ${this.index} is ${this.lost || this.erasure?.ground === 'lost' ? 'lost' : 'erased'}`);
     if (this.kind === 'put' && !this.value) throw new InvalidArgument(WITHOUT_VALUE);
     return new TextDecoder().decode(this.value ?? new Uint8Array());
   }
@@ -31,6 +31,7 @@ function fromEntry(entry, key) {
     time: new Date(entry.timestamp_ms), value: fromMember(entry, 'value'), valueLength: entry.value_length,
     contentType: entry.content_type ?? null, metadata: entry.metadata ?? {}, author: entry.author ?? null,
     ...entry.erased_by !== undefined && entry.erased_by !== null && { value: null, erasedBy: exact(entry.erased_by) },
+    ...entry.lost === true && { lost: true },
   });
 }
 

@@ -41,6 +41,16 @@ describe('erasure with a real node', { skip: !SCRIBE && 'SCRIBE does not name th
   });
   after(() => rig.close());
 
+  test('[ERASE-7] loss is called loss', async () => {
+    for (const [key, ground, message] of [['gone/1', 'lost', /is lost/], ['gone/2', 'request', /was erased/]]) {
+      const { index } = await ledger.put(key, 'value'), lost = ground === 'lost';
+      await ledger.erase({ key, ground });
+      await assert.rejects(ledger.get(key, { index }), { lost, message });
+      await assert.rejects(ledger.unverified.get(key, { index }), { lost, message });
+      assert.equal((await collect(ledger.unverified.history(key))).at(-1).lost ?? false, lost);
+    }
+  });
+
   test('[ERASE-2] [ERASE-3] [ERASE-5] [ERASE-6] erase, read, watch, and verify offline', async () => {
     const old = await ledger.put('p/1/a', 'secret'), empty = await ledger.put('p/2/a', ''), large = await ledger.put('p/1/b', 'x'.repeat(100_000));
     const shown = await ledger.erase({ prefix: 'p/1/', dryRun: true }), later = await ledger.put('p/1/a', 'later');

@@ -124,3 +124,17 @@ def test_a_table_marks_erased_rows(node: Node) -> None:
         ledger.erase("a")
         rows = [(row["key"], row["kind"], row["value"]) for row in ledger.to_arrow().to_pylist()]
     assert rows == [("a", "erased", None), ("b", "put", ""), ("a", "delete", None)]
+
+
+def test_loss_is_called_loss(node: Node) -> None:
+    """[ERASE-7]"""
+    with scribe.connect(node.url, vkey=node.vkey) as ledger:
+        for key, ground, words in (("gone/1", "lost", "is lost"), ("gone/2", "request", "was erased")):
+            index = ledger.put(key, "value").index
+            ledger.erase(key, ground=ground)
+            error = raised(scribe.Erased, ledger.get, key, index=index)
+            refused = raised(scribe.Refused, ledger.unverified.get, key, index=index)
+            told = list(ledger.unverified.history(key))[-1]
+            assert [error.lost, refused.lost, told.lost] == [ground == "lost"] * 3
+            assert words in str(error) and words in str(refused)
+        assert ledger.to_arrow(prefix="gone/", ground=True)["ground"].to_pylist() == ["lost", None, "request", None]

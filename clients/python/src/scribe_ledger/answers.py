@@ -85,6 +85,7 @@ def problem(status: int, body: object) -> Refused:
             operation if type(operation) is int else None,
             number(body, "index"),
             number(body, "erased_by"),
+            body.get("lost") is True,
         )
     hint = "a ledger's node did not send this answer: check the address, and any proxy before the node"
     return Refused(f"status_{status}", status, "no reason was given", hint, from_node=False)
@@ -181,6 +182,7 @@ def unverified(view: Json, key: bytes | None = None) -> Unverified:
         timestamp_ms=member(view, "timestamp_ms", int),
         value=value if erased_by is None else None,
         erased_by=erased_by,
+        lost=view.get("lost") is True,
         content_type=str(view.get("content_type") or ""),
         metadata=metadata if isinstance(metadata, dict) else {},
         author=(json_bytes(view, "author") or b"").decode("utf-8", "backslashreplace"),

@@ -25,20 +25,25 @@ GROUP_ROWS = 100_000
 GROUP_BYTES = 64 * 1024 * 1024
 
 
-def to_arrow(ledger: Ledger, *, prefix: Key = "", progress: Progress | None = None) -> pa.Table:
-    """All versions of all keys, or of those that begin with `prefix`, as one table in memory."""
-    tables = _tables(ledger, prefix, progress)
+def to_arrow(ledger: Ledger, *, prefix: Key = "", progress: Progress | None = None, ground: bool = False) -> pa.Table:
+    """All versions of all keys, or of those that begin with `prefix`, as one table in memory.
+
+    `ground` adds a last column: why a value of the kind `erased` is gone, such as `request` or `lost`.
+    """
+    tables = _tables(ledger, prefix, progress, ground)
     import pyarrow as pa
 
     return pa.concat_tables(list(tables))
 
 
-def export_parquet(ledger: Ledger, path: str | os.PathLike[str], *, prefix: Key = "", progress: Progress | None = None) -> int:
+def export_parquet(
+    ledger: Ledger, path: str | os.PathLike[str], *, prefix: Key = "", progress: Progress | None = None, ground: bool = False
+) -> int:
     """Writes all versions of all keys to a Parquet file, and returns the number of rows.
 
     The file appears under its name when the whole table is proved, and replaces an older one then. Memory is bounded.
     """
-    tables = _tables(ledger, prefix, progress)
+    tables = _tables(ledger, prefix, progress, ground)
     import pyarrow.parquet as pq
 
     temporary, rows = f"{os.fspath(path)}.{secrets.token_hex(8)}.tmp", 0
@@ -55,7 +60,7 @@ def export_parquet(ledger: Ledger, path: str | os.PathLike[str], *, prefix: Key 
     return rows
 
 
-def _tables(ledger: Ledger, prefix: Key, progress: Progress | None) -> Iterator[pa.Table]:
+def _tables(ledger: Ledger, prefix: Key, progress: Progress | None, ground: bool) -> Iterator[pa.Table]:
     """An empty table with the schema, then rows in groups. They count when the iteration ends without an error."""
     try:
         import pyarrow as pa
@@ -74,6 +79,8 @@ def _tables(ledger: Ledger, prefix: Key, progress: Progress | None) -> Iterator[
         ("value", pa.string()),
         ("value_bytes", pa.binary()),
     ]
+    if ground:
+        fields.append(("ground", pa.string()))
     return _groups(ledger, prefix, progress, pa, pa.schema(fields))
 
 
@@ -96,7 +103,7 @@ def _groups(ledger: Ledger, prefix: Key, progress: Progress | None, pa: Any, sch
 
 def _table(rows: list[Row], pa: Any, schema: Any) -> pa.Table:
     columns = list(zip(*rows, strict=True))
-    index, leaf_hash, key, kind, time, author, content_type, metadata, value = columns
+    index, leaf_hash, key, kind, time, author, content_type, metadata, value, ground = columns
     keys, values = [_text(data) for data in key], [_text(data) for data in value]
     arrays = [
         index,
@@ -110,7 +117,8 @@ def _table(rows: list[Row], pa: Any, schema: Any) -> pa.Table:
         [list(pairs.items()) for pairs in metadata],
         [text for text, _ in values],
         [data for _, data in values],
-    ]
+        ground,
+    ][: len(schema)]
     return pa.table([pa.array(array, field.type) for array, field in zip(arrays, schema, strict=True)], schema=schema)
 
 

@@ -253,11 +253,11 @@ class Ledger:
         """Sets or ends a hold, a rule of retention, the guard or a right; confirms a request; runs retention."""
         return self._run(order(self._core, action, key, options))
 
-    def to_arrow(self, *, prefix: Key = "", progress: Progress | None = None) -> pyarrow.Table:
+    def to_arrow(self, *, prefix: Key = "", progress: Progress | None = None, ground: bool = False) -> pyarrow.Table:
         """All versions of all keys as one table in memory, proved complete. See `scribe_ledger.export_parquet`."""
         from .arrow import to_arrow
 
-        return to_arrow(self, prefix=prefix, progress=progress)
+        return to_arrow(self, prefix=prefix, progress=progress, ground=ground)
 
     def _write(self, sent: Sent, wait: str) -> IncludedValue | Appended[IncludedValue]:
         if is_verified(wait):

@@ -82,6 +82,8 @@ class Unverified(Entry):
     """Empty where the node does not say it."""
     erased_by: int | None = None
     """The index of the entry that erased the value."""
+    lost: bool = False
+    """That entry records a loss, and no order to erase."""
 
     @property
     def text(self) -> str | None:

@@ -57,7 +57,10 @@ class Refused(ScribeError):
         operation: int | None = None,
         index: int | None = None,
         erased_by: int | None = None,
+        lost: bool = False,
     ) -> None:
+        self.lost = lost
+        """With the code `erased`: the node says that the value is lost, and that no one ordered its erasure."""
         self.index, self.erased_by = index, erased_by
         """With the code `erased`: the version and its erasure, by the node's word. Only `Erased` is proved."""
         self.operation = operation
@@ -74,7 +77,10 @@ class Erased(ScribeError):
     def __init__(self, entry: Included, erasure: Erasure) -> None:
         self.entry, self.erasure = entry, erasure
         why = ", ".join(text for text in (erasure.ground, erasure.reference) if text)
-        super().__init__(f"the value of entry {entry.index} was erased by entry {erasure.index} ({why})")
+        self.lost = erasure.ground == "lost"
+        """`erasure` records a loss, and is no order."""
+        what = f"is lost, as entry {erasure.index} records" if self.lost else f"was erased by entry {erasure.index}"
+        super().__init__(f"the value of entry {entry.index} {what} ({why})")
 
 
 class VerificationFailed(ScribeError):

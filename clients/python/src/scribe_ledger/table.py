@@ -27,6 +27,7 @@ class Row(NamedTuple):
     content_type: str
     metadata: dict[str, str]
     value: bytes | None
+    ground: str | None = None
 
 
 def check_row(view: object, tree: Tree, erasure: Erasure | None = None) -> Row | None:
@@ -46,7 +47,7 @@ def check_row(view: object, tree: Tree, erasure: Erasure | None = None) -> Row |
     author = leaf.author.decode("utf-8", "backslashreplace")
     if erasure:
         check_covers(erasure, leaf, index)
-        return Row(index, leaf_hash.hex(), leaf.key, "erased", leaf.timestamp_ms, author, "", {}, None)
+        return Row(index, leaf_hash.hex(), leaf.key, "erased", leaf.timestamp_ms, author, "", {}, None, erasure.ground)
     assert isinstance(view, dict)
     content_type, metadata = view.get("content_type") or "", view.get("metadata") or {}
     value = json_bytes(view, "value") if leaf.kind == 1 else b""
