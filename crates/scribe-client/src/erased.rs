@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 
-use scribe_proof::erasure::{Erasure, ErasureError};
+use scribe_proof::erasure::{Action, Erasure, ErasureError, Ground};
 use scribe_proof::{Entry, Included, LeafKind, Receipt, SystemKind};
 
 /// An erasure entry that is in the ledger.
@@ -55,6 +55,29 @@ impl ErasedVersion {
     #[must_use]
     pub fn erased_by(&self) -> u64 {
         self.by.entry.index().get()
+    }
+
+    /// The reason that this entry gives.
+    #[must_use]
+    pub fn ground(&self) -> Option<Ground> {
+        match self.by.erasure.action {
+            Action::Erase { ground, .. } => Some(ground),
+            _ => None,
+        }
+    }
+
+    /// Whether this entry records a loss, and no order to erase.
+    #[must_use]
+    pub fn is_lost(&self) -> bool {
+        self.ground() == Some(Ground::Lost)
+    }
+
+    pub(crate) fn words(&self) -> String {
+        let (index, by) = (self.index(), self.erased_by());
+        match self.is_lost() {
+            true => format!("the value of entry {index} is lost, as entry {by} records"),
+            false => format!("the value of entry {index} was erased by entry {by}"),
+        }
     }
 }
 

@@ -39,7 +39,7 @@ pub enum Error {
     Pin(#[source] std::io::Error),
     /// The version is in the ledger, and an entry erased its value. Both are verified. A [`Client`](crate::Client)
     /// verifies nothing, and returns [`Error::Server`] with the code `erased` instead.
-    #[error("the value of entry {} was erased by entry {}", .0.index(), .0.erased_by())]
+    #[error("{}", .0.words())]
     Erased(Box<ErasedVersion>),
 }
 

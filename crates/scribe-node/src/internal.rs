@@ -4,17 +4,25 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use scribe_client::wire::MemberLink;
-use scribe_proof::index::TreeSize;
+use scribe_proof::erasure::{Action, Ground};
+use scribe_proof::index::{LeafIndex, TreeSize};
 
 use crate::consensus::NodeId;
 use crate::node::{
-    AppendError, Appended, MemberStatus, Node, Published, Transaction, TransactionAppended, Write,
+    AppendError, Appended, MemberStatus, Node, Published, ReadError, Transaction,
+    TransactionAppended, Write,
 };
 use crate::sequencer::order::Order;
 
 /// Idempotency keys that are derived from values.
 pub mod derived {
     pub use crate::sequencer::derived::{import_line, import_line_after, import_mark, stream_part};
+}
+
+/// The erasures, holds and rules that came after an older copy of the ledger.
+pub mod later {
+    pub use crate::node::restore::listed::{List, ListError, keep_for_start, repeat_now};
+    pub use crate::node::restore::owed::{LaterEntries, Numbered, Owed, is_guard};
 }
 
 /// What a search could not look at.
@@ -39,6 +47,15 @@ pub mod unsearched {
     pub async fn lost(node: &Node, search: &Search, at: TreeSize) -> Option<u64> {
         node.lost_versions(search, at).await.ok().flatten()
     }
+}
+
+/// Whether the erase entry `by` records a loss, and no order to erase.
+///
+/// # Errors
+/// The key index is being rebuilt.
+pub fn is_loss(node: &Node, by: LeafIndex) -> Result<bool, ReadError> {
+    let action = node.with_erasures(|all| all.get(by).map(|entry| entry.erasure.action))?;
+    Ok(matches!(action, Some(Action::Erase { ground: Ground::Lost, .. })))
 }
 
 /// Why the node has not applied what was committed before this call, if so.

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufReader, BufWriter, Read as _, Seek as _, SeekFrom, Write as _};
 
+use scribe_proof::erasure::{Action, Ground};
 use scribe_proof::{Leaf, LeafIndex, LeafKind};
 use tempfile::SpooledTempFile;
 
@@ -29,7 +30,15 @@ pub struct MissingValues {
 pub struct Lost {
     /// How many there are.
     pub count: u64,
+    /// Not among them: the covered entries whose erase entry records a loss.
+    pub recorded: u64,
     first: Option<LeafIndex>,
+}
+
+/// Whether the erase entry `by` records a loss, and no order to erase.
+pub(crate) fn is_loss(erasures: &Erasures, by: LeafIndex) -> bool {
+    let action = erasures.get(by).map(|entry| entry.erasure.action);
+    matches!(action, Some(Action::Erase { ground: Ground::Lost, .. }))
 }
 
 impl MissingValues {
@@ -84,7 +93,8 @@ impl MissingValues {
             reader.read_exact(&mut key)?;
             let index = LeafIndex::new(u64::from_be_bytes(index));
             if kind == LeafKind::Put as u8 {
-                if erasures.erased_by(&key, index).is_some() {
+                if let Some(by) = erasures.erased_by(&key, index) {
+                    lost.recorded += u64::from(is_loss(erasures, by));
                     continue;
                 }
                 on_put(index, &key);
@@ -111,7 +121,7 @@ impl Lost {
 #[cfg(test)]
 mod tests {
     use scribe_proof::TreeSize;
-    use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
+    use scribe_proof::erasure::{Erasure, Keys};
     use scribe_proof::leaf::SystemKind;
 
     use super::*;

@@ -24,12 +24,15 @@ pub struct WithErasure<T> {
     /// Leaf index of the first entry that erases it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub erased_by: Option<u64>,
+    /// Whether that entry records a loss, and no order to erase. Nodes of 0.1.1 do not say.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lost: bool,
 }
 
 impl<T> WithErasure<T> {
     /// Adds the field `erased_by` to a version.
     pub fn new(version: T, erased_by: Option<u64>) -> Self {
-        Self { version, erased_by }
+        Self { version, erased_by, lost: false }
     }
 }
 
@@ -95,12 +98,15 @@ pub struct ErasedProblem {
     pub index: u64,
     /// Leaf index of the first entry that erases it.
     pub erased_by: u64,
+    /// Whether that entry records a loss, and no order to erase. Nodes of 0.1.1 do not say.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lost: bool,
 }
 
 impl ErasedProblem {
     /// Adds both indexes to a problem.
     pub fn new(problem: Problem, index: u64, erased_by: u64) -> Self {
-        Self { problem, index, erased_by }
+        Self { problem, index, erased_by, lost: false }
     }
 }
 

@@ -42,6 +42,9 @@ pub struct AuthoredVersion {
     /// The first entry that erases the value. Then `value_length` is 0, and `content_type` is absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub erased_by: Option<u64>,
+    /// Whether that entry records a loss, and no order to erase. Nodes of 0.1.1 do not say.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lost: bool,
 }
 
 impl AuthoredVersion {
@@ -49,7 +52,7 @@ impl AuthoredVersion {
     pub fn new(version: Version, author: &[u8]) -> Self {
         let (author, author_base64) =
             if author.is_empty() { (None, None) } else { to_members(author) };
-        Self { version, author, author_base64, redacted: false, erased_by: None }
+        Self { version, author, author_base64, redacted: false, erased_by: None, lost: false }
     }
 
     /// Removes all that the leaf does not show.

@@ -9,7 +9,10 @@ mod erasures;
 mod error;
 mod fetch;
 mod first_start;
+mod kept;
 mod later;
+pub(crate) mod listed;
+pub(crate) mod owed;
 mod room;
 
 use std::io;
@@ -129,7 +132,7 @@ pub async fn restore_with_erasures(
         let end = on_disk(&store, move |store| finish(store, address)).await?;
         // Also without a cut: a ledger that is alive may have erased more since its pieces were listed.
         let later = match cut || !on_disk(&store, erasures::uncovered_marks).await?.is_empty() {
-            true => later::find(bucket, &cursor, &mut progress).await?,
+            true => later::find(&store, bucket, &cursor, &mut progress).await?,
             false => later::Later::default(),
         };
         let carried = on_disk(&store, |store| erasures::keep(store, later)).await?;

@@ -266,9 +266,13 @@ fn text(report: &AuditReport) -> String {
             report.tree_size, report.values, report.system_entries
         ),
     );
-    if report.erasures > 0 {
+    if report.lost > 0 {
+        let values = counted(report.lost, "value");
+        line("lost", format!("{values}: the ledger records a loss, and no order to erase"));
+    }
+    if report.erasures > 0 && (report.lost == 0 || report.erased > report.lost) {
         let (values, erasures) =
-            (counted(report.erased, "value"), counted(report.erasures, "erasure"));
+            (counted(report.erased - report.lost, "value"), counted(report.erasures, "erasure"));
         line("erased", format!("{values} gone, each covered; {erasures} obeyed the rules"));
     }
     line("root hash", report.root_hash.clone());

@@ -45,7 +45,7 @@ pub struct Arguments {
     /// Only the versions that `scribe find --all` finds. KEY or --prefix is that of the index; a stream is not deleted
     #[arg(long = "where", value_name = "FIELD=VALUE", value_parser = parse_condition, conflicts_with = "again")]
     condition: Option<Condition>,
-    /// Repeat the erasures of this file on an older copy of the ledger; `scribe erasure list --out` writes it.
+    /// Repeat the erasures, holds and rules of retention of this file on an older copy of the ledger; `scribe erasure list --out` writes it.
     /// --below must be the size of the copy when it was made: its later entries are its own, and stay
     #[arg(long, value_name = "FILE", conflicts_with = "ground", requires = "below")]
     again: Option<PathBuf>,

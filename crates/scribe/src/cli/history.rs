@@ -12,6 +12,7 @@ use serde::Serialize;
 
 use super::args::{ClientArgs, KeyArgs, parse_at};
 use super::common::proved::{ProofArgs, ProvedEntry, show_as_of, show_author};
+use super::common::summary::show_gone;
 use super::output::{Failure, Output, say, show_key, show_kind, show_time};
 use crate::limits::PAGE_LIMIT_MAX;
 
@@ -21,7 +22,7 @@ const MORE: &str = "there are older versions: --all lists them";
 ///
 /// Each line has the version's index, time, kind, length and leaf hash, and its author if it was written with a
 /// token: `scribe access list` has the principals' names. A deletion is a version too. With --output json, each line is a
-/// JSON object. An erased version has `erased by INDEX` in the place of its length.
+/// JSON object. An erased version has `erased by INDEX` in the place of its length, a lost one `lost, recorded by INDEX`.
 ///
 /// With --proved, the command verifies each version and that none is missing. It prints as of how many entries that is
 /// true. Only a value proves its length, so that column is `-`.
@@ -137,7 +138,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             // A script may take the last column for the leaf hash.
             let author = with_author.then(|| author.unwrap_or_default());
             let length = match (authored.erased_by, authored.redacted) {
-                (Some(by), _) => format!("erased by {by}"),
+                (Some(by), _) => show_gone(by, authored.lost),
                 (None, true) => "-".to_owned(),
                 (None, false) => format!("{} bytes", version.value_length),
             };
@@ -220,7 +221,9 @@ async fn print_proved(
     output: Printer<'_>,
 ) -> Result<(), Failure> {
     let (length, json) = match verifying.erasure_of(entry).await? {
-        Some(erased) => (format!("erased by {}", erased.erased_by()), ProvedEntry::erased(&erased)),
+        Some(erased) => {
+            (show_gone(erased.erased_by(), erased.is_lost()), ProvedEntry::erased(&erased))
+        }
         None => ("-".to_owned(), ProvedEntry::new(entry)),
     };
     let text = format!(

@@ -67,6 +67,9 @@ const REPORTED_MAX: u64 = 10;
 Example: copy a ledger to another machine
   $ scribe import ledger.ndjson --data-dir ./copy-data --key-dir ./copy-keys
 
+Example: come back from an export, with the erasures and holds that came after it
+  $ scribe import ledger.ndjson --data-dir ./scribe-data --key-dir ./scribe-keys --erasures erasures.jsonl
+
 Example: import the keys of Consul
   $ consul kv export | scribe convert consul - | scribe import -")]
 #[command(mut_arg("proved", |proved| proved.conflicts_with_all(["data_dir", "dry_run"])))]
@@ -92,6 +95,10 @@ pub struct Arguments {
     /// all to see
     #[arg(long, requires = "data_dir")]
     accept_missing: bool,
+    /// With --data-dir: also repeat the erasures, holds and rules of retention that came after the export.
+    /// `scribe erasure list --out` writes this file
+    #[arg(long, value_name = "FILE", requires = "data_dir")]
+    erasures: Option<PathBuf>,
     /// Append all converted records, even if the ledger has them, or later ones for their keys
     #[arg(long, conflicts_with = "data_dir")]
     older: bool,
@@ -203,10 +210,7 @@ async fn dry_run(arguments: &Arguments) -> Result<(), Failure> {
     if arguments.client.output().is_json() {
         arguments.client.output().print("", &preview)?;
     }
-    let erased = reader.erased.take_skipped();
-    if erased > 0 {
-        say(format_args!("the file marks {erased} entries as erased; they would be left out"));
-    }
+    reader.erased.take_skipped().say("would be");
     preview.report_refused()?;
     say(format_args!("{} lines are good; nothing was written", preview.entries));
     Ok(())

@@ -2,13 +2,17 @@
 
 use std::path::{Path, PathBuf};
 
+use scribe_node::internal::later::keep_for_start;
+use scribe_proof::{SigningKey, TreeSize};
 use serde::Serialize;
 
 use super::args::{DirectoryArgs, OutputArgs, expect_no_member};
 use super::common::files::{SMALL_FILE_LENGTH_MAX, read_text};
+use super::common::later;
 use super::common::node::{node_options, start_failure};
 use super::logging::start_logging;
 use super::output::{Failure, Output, ProgressUnit, progress, say};
+use crate::keys::names::LEDGER_KEY_FILE;
 use crate::node::options::StartError;
 use crate::node::repair::{
     Repair, RepairOutcome, TrustError, Trusted, new_keys, repair, trust_checkpoint,
@@ -25,9 +29,12 @@ use crate::store::error::StoreError;
   $ scribe repair --data-dir ./scribe-data --check
 
 Example: keys and data were restored; sign again, after the largest checkpoint that any client has
-  $ scribe repair --trust-checkpoint newest.txt --data-dir ./scribe-data --key-dir ./scribe-keys")]
+  $ scribe repair --trust-checkpoint newest.txt --data-dir ./scribe-data --key-dir ./scribe-keys
+
+Example: the data are a backup of 4000 entries; the next start repeats later erasures, holds and rules
+  $ scribe repair --erasures erasures.jsonl --below 4000 --data-dir ./scribe-data")]
 #[command(group(clap::ArgGroup::new("action").required(true)
-    .args(["check", "rebuild_index", "accept_loss", "trust_checkpoint", "new_keys"])))]
+    .args(["check", "rebuild_index", "accept_loss", "trust_checkpoint", "new_keys", "erasures"])))]
 pub struct Arguments {
     /// Check every file: frames, hashes, commitments, tree and index; names the first damaged place (exit 3)
     #[arg(long)]
@@ -46,6 +53,16 @@ pub struct Arguments {
     /// see another ledger from then on
     #[arg(long)]
     new_keys: bool,
+    /// Have the next start repeat the erasures, holds and rules of retention that came after this copy of the ledger,
+    /// before retention runs. `scribe erasure list --out` writes the file
+    #[arg(long, value_name = "FILE", requires = "below")]
+    erasures: Option<PathBuf>,
+    /// With --erasures: the size of the copy when it was made. Its later entries are its own, and stay
+    #[arg(long, value_name = "SIZE", requires = "erasures")]
+    below: Option<u64>,
+    /// With --erasures: the name of the ledger that wrote the file [default: that of the key in --key-dir]
+    #[arg(long, value_name = "ORIGIN", requires = "erasures")]
+    of: Option<String>,
     #[command(flatten)]
     directory: DirectoryArgs,
     #[command(flatten)]
@@ -82,6 +99,12 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             "a cluster's ledger goes on under new keys by `scribe export`, then `scribe import` into new directories",
         )?;
     }
+    if arguments.erasures.is_some() {
+        expect_no_member(
+            &config,
+            "repeat the list before `scribe cluster init`, or with `scribe erase --again` while the cluster runs",
+        )?;
+    }
     let never_signed = arguments.trust_checkpoint.as_deref() == Some(Path::new("none"));
     if !never_signed && !config.data_dir.is_dir() {
         return Err(Failure::user(format!("no data directory `{}`", config.data_dir.display()))
@@ -89,6 +112,18 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let options = node_options(&config)?;
     let stopped = |error| Failure::unexpected(format!("the repair stopped: {error}"));
+    if let Some((path, below)) = arguments.erasures.as_deref().zip(arguments.below) {
+        let (list, size) = (later::read(path)?, TreeSize::new(below));
+        if list.origin.is_some() {
+            let origin = arguments.of.clone().map_or_else(|| origin_of(&config.key_dir), Ok)?;
+            later::expect_of(&list, &origin, later::NAME_IT)?;
+        }
+        let kept = tokio::task::spawn_blocking(move || keep_for_start(&options, &list, size));
+        let owed = kept.await.map_err(stopped)?.map_err(later::refused)?;
+        later::warn_of_left(&owed.left);
+        let summary = format!("the next start repeats {}", later::describe(&owed));
+        return show(&arguments, RepairOutcome { summary, damage: Vec::new() });
+    }
     if arguments.new_keys {
         let done = tokio::task::spawn_blocking(move || new_keys(&options));
         let outcome = done.await.map_err(stopped)?;
@@ -132,6 +167,15 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             .hint("docs/troubleshooting.md says what each kind of damage means, and what to do"),
         false => failure,
     })
+}
+
+/// The data do not have the ledger's name: only its key does.
+fn origin_of(key_dir: &Path) -> Result<String, Failure> {
+    let path = key_dir.join(LEDGER_KEY_FILE);
+    let text = read_text(&path, SMALL_FILE_LENGTH_MAX).map_err(|it| it.hint(later::NAME_IT))?;
+    let key = SigningKey::parse(text.trim())
+        .map_err(|error| Failure::user(format!("`{}`: {error}", path.display())))?;
+    Ok(key.verifier_key().name().to_owned())
 }
 
 fn refused(error: &StartError) -> Failure {

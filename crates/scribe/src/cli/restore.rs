@@ -83,6 +83,8 @@ struct Shown {
     /// What the first start appends again.
     later_erasures: usize,
     later_holds: usize,
+    /// Later rules, ends, guards, rights and requests that an operator must repeat.
+    not_repeated: Vec<u64>,
     /// Entries whose value is gone without an erasure.
     lost: Vec<u64>,
     /// Later objects that could not be searched for erasures.
@@ -212,6 +214,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     bar.finish_and_clear();
     let (restored, carried) = restored?;
     warn_of_losses(&carried);
+    super::common::later::warn_of_left(&carried.not_repeated);
 
     let needs_new_keys = restored.cut || signed > restored.size;
     if needs_new_keys && !restored.cut {
@@ -280,6 +283,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         needs_new_keys,
         later_erasures: carried.erasures,
         later_holds: carried.holds,
+        not_repeated: carried.not_repeated.iter().map(|(index, _)| index.get()).collect(),
         lost: carried.lost.iter().map(|index| index.get()).collect(),
         unread_objects: carried.unread,
     };
@@ -302,7 +306,7 @@ fn warn_of_losses(Carried { lost, unread, .. }: &Carried) {
     if !unread.is_empty() {
         say(format_args!(
             "warning: erasures in missing or damaged objects are not repeated: {}. If you have kept a list, run \
-             `scribe erase --again FILE --below SIZE`",
+             `scribe repair --erasures FILE --below SIZE` before the first start",
             first(unread)
         ));
     }

@@ -131,6 +131,9 @@ pub struct Arguments {
     /// Give this pair of the entries' metadata a column at the table's end, such as source-author; can be repeated
     #[arg(long, value_name = "NAME", requires = "csv")]
     metadata: Vec<String>,
+    /// Add a last column to the table: why a value of the kind `erased` is gone, such as request, retention or lost
+    #[arg(long, requires = "csv")]
+    ground: bool,
     /// Write each result of a valid evidence file as INDEX.tlog-proof and INDEX.value, for other verifiers
     #[arg(long, value_name = "DIR", conflicts_with = "old")]
     out_dir: Option<PathBuf>,

@@ -11,6 +11,7 @@ use scribe_client::wire::{EntryView, ErasureView, Kind, WatchEvent, WatchEventWi
 use super::args::{ClientArgs, read_key};
 use super::common::erasures::in_words;
 use super::common::proved::{ProofArgs, ProvedEntry};
+use super::common::summary::show_gone;
 use super::output::{Failure, say, show_key, show_kind, show_time};
 
 /// Print entries as they are appended
@@ -19,8 +20,8 @@ use super::output::{Failure, say, show_key, show_kind, show_time};
 /// starts at --from, or with the next new entry. To continue later, pass the last printed index plus one. With --output json, each line is a
 /// JSON object with the value, if that has at most 64 KiB.
 ///
-/// An erased put has `erased by INDEX` in the place of its length, and `erased_by` in JSON. With --prefix or --proved, a note
-/// on stderr tells of each erasure of the watched keys.
+/// An erased put has `erased by INDEX` in the place of its length, and `erased_by` in JSON. A lost one has
+/// `lost, recorded by INDEX`, and also `lost`. With --prefix or --proved, a note on stderr tells of each erasure of the watched keys.
 ///
 /// With --proved, the command verifies each put and delete before it prints it, with its whole value. It leaves out the
 /// ledger's own entries. Without --prefix it also verifies that no entry is missing.
@@ -68,11 +69,11 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         {
             let (entry, length, json) = match &watched {
                 Watched::Version(version) => {
-                    let length = show_length(version.value.len() as u64, None);
+                    let length = format!("{} bytes", version.value.len());
                     (&version.entry, length, ProvedEntry::with_value(version))
                 }
                 Watched::Erased(erased) => {
-                    let length = show_length(0, Some(erased.erased_by()));
+                    let length = show_gone(erased.erased_by(), erased.is_lost());
                     (&erased.entry, length, ProvedEntry::erased(erased))
                 }
                 Watched::Erasure(found) => {
@@ -117,7 +118,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 left -= 1;
             }
             WatchEventWithErasures::Erased(entry) => {
-                output.print(show_entry(&entry.version, entry.erased_by)?, &entry)?;
+                let gone = entry.erased_by.map(|by| show_gone(by, entry.lost));
+                output.print(show_entry(&entry.version, gone)?, &entry)?;
                 left -= 1;
             }
             WatchEventWithErasures::Erasure(erasure) => note(&erasure),
@@ -152,18 +154,14 @@ fn note(erasure: &ErasureView) {
     say(format_args!("note: entry {} says: {}", erasure.index, in_words(erasure)));
 }
 
-fn show_length(value_length: u64, erased_by: Option<u64>) -> String {
-    erased_by.map_or_else(|| format!("{value_length} bytes"), |by| format!("erased by {by}"))
-}
-
-fn show_entry(entry: &EntryView, erased_by: Option<u64>) -> Result<String, Failure> {
+fn show_entry(entry: &EntryView, gone: Option<String>) -> Result<String, Failure> {
     let key = match entry.kind {
         Kind::System => Vec::new(),
         _ => entry
             .key_bytes()
             .map_err(|error| Failure::unexpected(format!("unexpected answer: {error}")))?,
     };
-    let length = show_length(entry.value_length, erased_by);
+    let length = gone.unwrap_or_else(|| format!("{} bytes", entry.value_length));
     Ok(line(entry.index, entry.timestamp_ms, entry.kind, &length, &key))
 }
 

@@ -14,7 +14,7 @@ use scribe::archive::progress::ArchiveOptions;
 use scribe::node::options::{FollowOptions, NodeOptions};
 use scribe::node::repair::{Trusted, new_keys, trust_checkpoint};
 use scribe::node::restore::{Carried, LATER_FILE, Until, follow, restore_with_erasures};
-use scribe::node::{ErasureOrder, Node, Order, Writer};
+use scribe::node::{ErasureOrder, Node, Order, ReadError, Write, Writer};
 use scribe::store::segment::format::SEGMENT_HEADER_LENGTH;
 use scribe::store::segment::frame;
 use scribe_proof::erasure::{Action, Ground, Keys};
@@ -254,13 +254,45 @@ async fn restore_to_a_point_stops_retention_that_was_changed_later() {
     let (bucket, to) = (Bucket::in_store(old), &new.archive.as_ref().unwrap().bucket);
     let restored =
         restore_with_erasures(&new, &bucket, Some(to), until, TreeSize::EMPTY, |_, _| {});
-    assert_eq!(restored.await.unwrap().1.holds, 2);
+    let carried = restored.await.unwrap().1;
+    assert_eq!((carried.holds, carried.not_repeated.len()), (2, 2));
     new_keys(&new).unwrap();
     let node = start_again(&new).await;
     let held = node.with_erasures(|all| {
         all.holds().map(|(hold, _)| hold.erasure.keys.clone()).collect::<Vec<_>>()
     });
     assert_eq!(held.unwrap(), [keys("ended/"), keys("longer/")]);
+    node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_to_a_point_deletes_the_keys_that_later_erasures_have_deleted() {
+    let (old, home) = (store(), tempfile::tempdir().unwrap());
+    let ledger = TestLedger::start_with(|options| options.archive = archive(&old)).await;
+    for key in ["person", "stream", "deleted"] {
+        ledger.put(key, SECRET).await;
+    }
+    let until = Until { size: ledger.node.applied_size(), ..Until::END };
+    let (keys, ground) = (Keys::one(b"person"), Ground::Request);
+    order(
+        &ledger.node,
+        Order::Erase { keys, indexes: None, ground, below: None, tombstones: true },
+    )
+    .await;
+    ledger.node.append(Write::delete("deleted")).await.unwrap();
+    erase(&ledger.node, "stream").await;
+    ledger.node.shutdown().await;
+
+    let new = NodeOptions { archive: archive(&store()), ..options(home.path()) };
+    let (bucket, to) = (Bucket::in_store(old), &new.archive.as_ref().unwrap().bucket);
+    restore_with_erasures(&new, &bucket, Some(to), until, TreeSize::EMPTY, |_, _| {})
+        .await
+        .unwrap();
+    new_keys(&new).unwrap();
+    let node = start_again(&new).await;
+    assert!(node.get("person").await.unwrap().is_none());
+    assert!(matches!(node.get("stream").await, Err(ReadError::Erased { .. })));
+    assert_eq!(node.get("deleted").await.unwrap().unwrap().value(), SECRET);
     node.shutdown().await;
 }
 

@@ -14,7 +14,7 @@ pub struct Served {
     dir: tempfile::TempDir,
     _log: tempfile::TempPath,
     pub url: String,
-    vkey: String,
+    pub vkey: String,
 }
 
 impl Served {

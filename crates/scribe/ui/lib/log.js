@@ -12,7 +12,7 @@ import { parseLeaf } from "../verify.js";
 /**
  * An entry as `/v1/entries` has it. One from a bundle has no value.
  * @typedef {{index: number, kind: string, subtype?: number, key?: string | Uint8Array, timestamp_ms: number, author?: string,
- *   author_base64?: string, value?: string, value_length?: number, prev?: number | null, event_ms?: number, erased_by?: number}} Entry
+ *   author_base64?: string, value?: string, value_length?: number, prev?: number | null, event_ms?: number, erased_by?: number, lost?: boolean}} Entry
  */
 
 export const COLUMNS = ["Entry|right", "Appended", "Author", "Key", "Value"];
@@ -40,7 +40,7 @@ function indexOf(rule) {
 export function describe(subtype = 0, body = null) {
   if (subtype === 8 && body?.[0] === 1) return `${indexOf(body.subarray(2))} was ${body[1] === 1 ? "declared" : "dropped"}`;
   if (subtype === 9 && body?.[0] === 1) return `a state of ${indexOf(body.subarray(1))}, for proved searches`;
-  if (subtype === 5 && body?.[0] === 1) return `${body[3] ? "a request for " : ""}${ERASURES[body[1]]}`;
+  if (subtype === 5 && body?.[0] === 1) return `${body[3] ? "a request for " : ""}${body[1] === 1 && body[2] === 4 ? "the record of a loss" : ERASURES[body[1]]}`;
   const { add, set, remove, ledger } = (subtype === 7 && changeOf(body)) || {};
   return visible(add ? `${add.name} was admitted` : set ? `the rights or tokens of ${set.principal?.name} were changed`
     : remove ? `${nameOf(remove.id) ?? `p${remove.id}`} was removed`
@@ -55,7 +55,7 @@ export const authorOf = (entry) => entry.author ?? (entry.author_base64 && `base
 export function cells(entry) {
   const { index, kind, subtype, value, value_length: length } = entry;
   const own = kind === "system";
-  const text = own ? describe(subtype, [5, 7, 8].includes(Number(subtype)) ? bodyOf(index) : null) : kind === "delete" ? "deleted" : entry.erased_by ? "erased"
+  const text = own ? describe(subtype, [5, 7, 8].includes(Number(subtype)) ? bodyOf(index) : null) : kind === "delete" ? "deleted" : entry.lost ? "lost" : entry.erased_by ? "erased"
     : value ? visible(value.slice(0, 160).replace(/\s+/g, " ")) : length === undefined ? "written" : size(length);
   return html`<td class="right">${entryLink(index)}</td><td>${when(entry.timestamp_ms)}</td>
     <td>${own && !entry.author ? html`<span class="soft">the ledger</span>` : author(authorOf(entry))}</td>

@@ -169,7 +169,8 @@ export class Proof {
   }
   included() {
     const { ms, value, hashes, treeSize, rootHash, origin, cosigners, timeMs, index, kind, key, author, erasure } = this.result;
-    const title = erasure ? "in the ledger, and its value was erased" : kind === "delete" ? "the key was deleted by this entry" : value ? "in the ledger, with this value" : "in the ledger";
+    const isLost = GROUNDS[erasure?.detail] === "lost";
+    const title = erasure ? `in the ledger, and its value ${isLost ? "is lost" : "was erased"}` : kind === "delete" ? "the key was deleted by this entry" : value ? "in the ledger, with this value" : "in the ledger";
     return [title, html`
       <ol class="chain">
         ${value ? html`<li><b>value</b> ${size(value.length)}</li>` : nothing}
@@ -178,7 +179,7 @@ export class Proof {
         <li><b>root</b> <code title=${toHex(rootHash)}>${toHex(rootHash).slice(0, 12)}…</code> over ${entries(treeSize)}</li>
         <li><b>signed</b> by ${origin}${cosigners.length ? `, ${many(cosigners.length, "cosigner")}` : ""}</li>
       </ol>
-      ${erasure ? html`<p>Erased by entry ${entryLink(erasure.index)} on ${moment(erasure.timeMs)}${writer(erasure.author)}:
+      ${erasure ? html`<p>${isLost ? "Recorded as lost" : "Erased"} by entry ${entryLink(erasure.index)} on ${moment(erasure.timeMs)}${writer(erasure.author)}:
         ${GROUNDS[erasure.detail]} ${erasure.reference}</p>` : nothing}
       <p>Checked here in ${Math.ceil(ms)} ms, ${byWhat()}</p>
       ${this.newest(showKey(key))}

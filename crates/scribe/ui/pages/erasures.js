@@ -5,7 +5,7 @@ import { author, commands, count, duration, given, html, json, Page, pager, prob
 function inWords(row) {
   const keys = Object.entries({ key: "the key", prefix: "keys that begin with", start: "keys from", end: "before" })
     .map(([name, words]) => (row[name] || row[`${name}_base64`]) && `${words} ${shown(given(row, name))}`);
-  const what = { retain: "erase at an age:", done: "all erasures are done" }[String(row.action)];
+  const what = row.ground === "lost" ? "lost:" : { retain: "erase at an age:", done: "all erasures are done" }[String(row.action)];
   return [what ?? row.action, row.only_index && `entry ${row.only_index} of`, ...keys, row.prefix === "" && "all keys", row.ends && `entry ${row.ends}`,
     row.principal && `for p${row.principal}`, row.below && !row.only_index && `below entry ${row.below}`,
     row.age_ms && `(${duration(row.age_ms)})`, row.second_author && "with a second author"].filter(Boolean).join(" ");

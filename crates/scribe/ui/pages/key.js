@@ -2,6 +2,7 @@
 import { appendLink, author, authorOf, block, button, command, copy, count, curl, download, entries, facts, fileName, folders, given, html, json,
   jsonBlock, keyLink, keyPath, many, mayRead, mayWrite, me, moment, moments, note, nothing, option, Page, problem, quoted, read, remove, routeKey,
   seesNames, shown, size, table, Task, textOf, toBase64Url, trust, visible, when } from "../lib/common.js";
+import { GROUNDS } from "../erasure.js";
 import { latest } from "../lib/answers.js";
 import { diff } from "../lib/diff.js";
 import { compareFields, indented } from "../lib/json.js";
@@ -95,7 +96,7 @@ export class Key extends Page {
     const by = known && (authorOf(known) ?? "");
     if (known?.kind === "delete") return { ms: known.timestamp_ms, author: by, bytes: null };
     const response = await read(keyPath(this.key), { signal, query: { index } }).catch((error) => (error.code === "erased" ? error : Promise.reject(error)));
-    if (response.code) return { ms: known?.timestamp_ms, author: by, bytes: null, isErased: true, erasedBy: response.erasedBy };
+    if (response.code) return { ms: known?.timestamp_ms, author: by, bytes: null, isErased: true, erasedBy: response.erasedBy, lost: response.lost };
     const headers = [...response.headers].map(([name, value]) => [name, headerText(value)]);
     return {
       ms: Number(response.headers.get("scribe-timestamp")), type: headerText(response.headers.get("content-type") || ""), author: by,
@@ -128,8 +129,10 @@ export class Key extends Page {
   };
 
   value() {
-    const { way, ways: all, entry: { value: { bytes, isErased } } } = this;
-    if (isErased) return html`<p class="empty">The value is erased${this.proof.entry ? "" : ", says the node"}.</p>`;
+    const { way, ways: all, entry: { value: { bytes, isErased, lost } } } = this;
+    // What is proved counts before the node’s word.
+    const erasure = this.proof.result?.erasure, isLost = erasure ? GROUNDS[erasure.detail] === "lost" : lost;
+    if (isErased) return html`<p class="empty">The value is ${isLost ? "lost" : "erased"}${this.proof.entry ? "" : ", says the node"}.</p>`;
     if (!bytes) return html`<p class="empty">The key was deleted here. Earlier versions stay readable.</p>`;
     const part = SHOWN[way];
     return html`<div class="title"><h2>Value</h2>
@@ -175,7 +178,7 @@ export class Key extends Page {
     const row = (version) => {
       const { index, kind, value_length: length, timestamp_ms: ms, ...rest } = version.index === entry?.index ? { ...version, ...proved } : version;
       return html`<li><a href=${keyLink(this.key, { index })} aria-current=${index === this.proof.index}><b>Entry ${count(index)}</b>
-        ${author(authorOf(rest))} ${when(ms)} <span>${rest.erased_by ? "erased" : kind === "put" ? size(length) : "deleted"}</span></a></li>`;
+        ${author(authorOf(rest))} ${when(ms)} <span>${rest.lost ? "lost" : rest.erased_by ? "erased" : kind === "put" ? size(length) : "deleted"}</span></a></li>`;
     };
     return html`<section><h2>${this.next ? "Newest versions" : many(this.versions.length, "version")}</h2>
       <ol class="versions">${this.versions.map(row)}</ol>

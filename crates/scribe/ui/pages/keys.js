@@ -92,7 +92,7 @@ export class Keys extends Page {
       ${!keys.length ? nothing : html`<div class="keys">${table(["Key", ...(hasValues ? ["Size|wide right", "Type|wide"] : []), "Author", "Appended", "Entry|right"],
         keys.map((found) => html`<tr><td><a href=${keyLink(given(found), { index: this.at && found.index })}>
           ${shown(within(given(found), folder)) || "(no name)"}</a></td>
-        ${hasValues ? html`<td class="wide right">${found.erased_by ? "erased" : size(found.value_length)}</td>
+        ${hasValues ? html`<td class="wide right">${found.lost ? "lost" : found.erased_by ? "erased" : size(found.value_length)}</td>
           <td class="wide soft">${visible(found.content_type ?? "")}</td>` : nothing}
         <td>${found.author === undefined ? nothing : author(found.author)}</td><td>${when(found.timestamp_ms)}</td>
         <td class="right">${count(found.index)}</td></tr>`))}</div>`}`;

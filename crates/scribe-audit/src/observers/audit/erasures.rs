@@ -104,7 +104,8 @@ pub(crate) fn wrong_put(
 }
 
 /// Counts the erase entries, and names those that no hold and no guard could stop.
-pub(crate) fn report(erasures: &Erasures, report: &mut AuditReport) {
+pub(crate) fn report(erasures: &Erasures, lost: u64, report: &mut AuditReport) {
+    report.lost = lost;
     let erasing = || erasures.since(LeafIndex::FIRST).iter().filter(|one| one.erasure.erases());
     report.erasures = erasing().count() as u64;
     for wanted in [Ground::Lost, Ground::Again] {

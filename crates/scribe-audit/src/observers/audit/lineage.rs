@@ -20,6 +20,7 @@ use super::roots::Roots;
 use super::scratch::Scratch;
 use super::sorter::{Item, Sizes, Sorter};
 use super::{AuditError, Finding};
+use crate::export::missing::is_loss;
 use crate::ledger::erasures::Erasures;
 
 /// What [`Lineage`] needs of consecutive entries. Any thread can gather it.
@@ -205,14 +206,17 @@ impl Lineage {
     /// before a finding of the reading. `place` names the file or route of a leaf index. Also returns what is
     /// left for a second reading.
     pub(crate) fn conclude<T>(
-        self,
+        mut self,
         outcome: Result<T, AuditError>,
         place: impl FnOnce(u64) -> String,
     ) -> Result<(T, Declared), AuditError> {
         if !matches!(outcome, Ok(_) | Err(AuditError::Finding(_))) {
             return outcome.map(|read| (read, self.declared));
         }
-        let outcome = match self.first_false_claim(outcome.is_ok()) {
+        let mut lost = 0;
+        let false_claim = self.first_false_claim(outcome.is_ok(), &mut lost);
+        self.declared.lost = lost;
+        let outcome = match false_claim {
             Ok(None) => outcome,
             Ok(Some((index, found))) => Err(Finding { place: place(index), ..found }.into()),
             // A finding holds without the temporary files.
@@ -222,8 +226,12 @@ impl Lineage {
     }
 
     /// The false claim with the lowest leaf index. If the reading `is_whole`, all erasures are known, and a put with a
-    /// value too few or too many counts as one.
-    fn first_false_claim(&self, is_whole: bool) -> io::Result<Option<(u64, Finding)>> {
+    /// value too few or too many counts as one. Counts the missing values that are recorded as `lost`.
+    fn first_false_claim(
+        &self,
+        is_whole: bool,
+        lost: &mut u64,
+    ) -> io::Result<Option<(u64, Finding)>> {
         let erasures = &*self.obeyed.erasures;
         let gone = self.carried_out.map_or(TreeSize::EMPTY, |own| own.max(erasures.done()));
         let mut first: Option<(u64, Finding)> = None;
@@ -244,6 +252,8 @@ impl Lineage {
                 }
                 let put = (item.key(), LeafIndex::new(item.index()));
                 let is_missing = item.attachment().len() % 8 == 1;
+                let by = is_missing.then(|| erasures.erased_by(put.0, put.1)).flatten();
+                *lost += u64::from(by.is_some_and(|by| is_loss(erasures, by)));
                 if let Some(reason) = disagreement(prev, before) {
                     first = Some((item.index(), finding("", reason, item, offset)));
                 } else if is_whole

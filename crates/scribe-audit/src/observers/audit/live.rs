@@ -107,7 +107,7 @@ pub async fn audit(
     report.root_hash = ledger.tree.root().to_hex();
     report.values = ledger.rules.values;
     report.erased = ledger.rules.missing;
-    super::erasures::report(&erasures, &mut report);
+    super::erasures::report(&erasures, declared.lost, &mut report);
     report.system_entries = ledger.rules.system_entries;
     report.bytes = ledger.bytes;
     if ledger.without_values {

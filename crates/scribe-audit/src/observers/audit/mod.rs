@@ -79,6 +79,9 @@ pub struct AuditReport {
     /// Puts without a value. An erasure covers each.
     #[serde(skip_serializing_if = "is_zero")]
     pub erased: u64,
+    /// Those of them whose erase entry records a loss, and no order to erase.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub lost: u64,
     /// Erase entries. These and all other erasure entries have obeyed rights, holds, guard and retention.
     #[serde(skip_serializing_if = "is_zero")]
     pub erasures: u64,

@@ -39,6 +39,7 @@ const CHECKPOINT: &str = "checkpoint";
 const CHECKPOINT_LENGTH_MAX: u64 = 64 * 1_024;
 /// Longest file of hashes or leaves: 256 leaves of 65,535 bytes, each after its length.
 const TILE_LENGTH_MAX: u64 = 256 * (65_535 + 2);
+const STALE_OPENINGS: &str = "if the last `scribe export --tiles` had no --values, repeat it with that flag, or remove openings/";
 const PIECE: usize = 1 << 18;
 const WIDTH: u64 = TILE_WIDTH as u64;
 
@@ -67,7 +68,7 @@ pub fn audit(
     let erasures = lineage.erasures();
     let compared = lineage.conclude(checked, bundle_of).and_then(|(mut report, declared)| {
         let (checkpoint, progress) = (signed.checkpoint(), in_bytes(progress, report.bytes));
-        super::erasures::report(&erasures, &mut report);
+        super::erasures::report(&erasures, declared.lost, &mut report);
         let read = |values: &mut Values<'_>| {
             values.know(erasures.clone());
             read_values(directory, checkpoint.size, has_openings(directory), values)
@@ -149,7 +150,10 @@ fn unread(name: &str, error: &io::Error) -> AuditError {
 }
 
 fn open_openings(directory: &Path, name: &str) -> Result<Openings<File>, AuditError> {
-    let file = File::open(directory.join(name)).map_err(|error| unread(name, &error))?;
+    let file = File::open(directory.join(name)).map_err(|error| match unread(name, &error) {
+        AuditError::Finding(finding) => finding.hint(STALE_OPENINGS).into(),
+        error => error,
+    })?;
     let file_length = file.metadata().map_err(|error| unread(name, &error))?.len();
     Ok(Openings::new(file, file_length))
 }

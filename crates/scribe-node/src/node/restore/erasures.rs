@@ -3,26 +3,31 @@
 //! The restore notes each mark that it fetches, and keeps the erasures and holds that come after its end. The first start
 //! appends those again, and declares each value lost whose mark no erasure covers.
 
+use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::Leaf;
-use serde::{Deserialize, Serialize};
+use scribe_proof::leaf::{Leaf, LeafKind};
 
+use super::kept::{decode, in_force, of_lines, read_if_there, to_lines};
 use super::later::Later;
+use super::listed;
+use super::owed::{LaterEntries, Numbered, Owed, changes};
 use crate::keys::put_private;
 use crate::ledger::batch::Batch;
-use crate::ledger::erasures::{Erasures, Logged, again};
-use crate::node::Node;
+use crate::ledger::erasures::again;
+use crate::limits;
 use crate::node::duties::{clock, upkeep};
-use crate::node::options::{NodeOptions, StartError};
+use crate::node::options::StartError;
+use crate::node::{Node, Operation, OrderError, Transaction, Writer};
+use crate::sequencer::Planned;
 use crate::store::Store;
 use crate::store::error::IoContext as _;
 use crate::store::segment::frame::Frame;
@@ -34,6 +39,8 @@ use crate::world::disk::real::RealDisk;
 pub const LATER_FILE: &str = "RESTORED-ERASURES";
 /// Beside it: ranges of entries that have a mark. A repeated restore does not fetch their segments again.
 const MARKS_FILE: &str = "RESTORED-MARKS";
+/// Beside it: the keys that those erasures have deleted, in base64, one in a line.
+const DELETES_FILE: &str = "RESTORED-DELETES";
 const RANGE_LENGTH: usize = 16;
 
 /// What the first start of a restored directory appends.
@@ -48,12 +55,8 @@ pub struct Carried {
     pub lost: Vec<LeafIndex>,
     /// Later objects that are missing or damaged. They may have had more erasures.
     pub unread: Vec<String>,
-}
-
-#[derive(Serialize, Deserialize)]
-struct Line {
-    index: u64,
-    leaf_base64: String,
+    /// Later rules of retention, ends, guards, rights and requests that still count there. Only an operator may repeat them.
+    pub not_repeated: Vec<(LeafIndex, Erasure)>,
 }
 
 /// Ranges of entries that have a mark.
@@ -94,13 +97,6 @@ impl Marks {
     }
 }
 
-fn read_if_there(path: &Path) -> io::Result<Vec<u8>> {
-    fs::read(path).or_else(|error| match error.kind() {
-        io::ErrorKind::NotFound => Ok(Vec::new()),
-        _ => Err(error),
-    })
-}
-
 fn remove_if_there(data_dir: &Path, name: &str) -> io::Result<()> {
     match fs::remove_file(data_dir.join(name)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -127,182 +123,158 @@ pub(super) fn uncovered_marks(store: &Store) -> io::Result<Vec<LeafIndex>> {
     Ok(marks)
 }
 
-/// Keeps the erasures and holds that come after the store's entries. Blocks.
-pub(super) fn keep(store: &Store, later: Later) -> io::Result<Carried> {
+/// Keeps the erasures and holds that come after the store's entries, and the keys that those erasures have deleted. Blocks.
+pub(super) fn keep(store: &Store, found: Later) -> io::Result<Carried> {
     let (size, data_dir) = (store.applied_size(), store.directory());
-    let all = fold(later.leaves.iter().filter(|(index, _)| !size.contains(*index)));
-    let holds: Vec<_> = all.holds().map(|(hold, _)| hold.index).collect();
-    let erases =
-        |index| all.get(index).is_some_and(|logged| again(&logged.erasure, size).is_some());
-    let rules = rules_of(store)?;
-    let changes_rule = |index| {
-        all.get(index).is_some_and(|it| rules.iter().any(|rule| changes(&it.erasure, rule)))
+    let (later, own) = (LaterEntries::archived(&found.leaves, size), in_force(store)?);
+    let is_kept = |(index, entry): &&Numbered| {
+        again(entry, size).is_some()
+            || later.is_hold_in_force(*index)
+            || own.iter().any(|rule| changes(entry, rule))
     };
-    let is_kept =
-        |index: &LeafIndex| erases(*index) || holds.contains(index) || changes_rule(*index);
-    let mut text = Vec::new();
-    for (index, leaf) in later.leaves.iter().filter(|(index, _)| is_kept(index)) {
-        serde_json::to_writer(
-            &mut text,
-            &Line { index: index.get(), leaf_base64: STANDARD.encode(leaf) },
-        )?;
-        text.push(b'\n');
+    let kept: BTreeSet<_> = later.entries().iter().filter(is_kept).map(|(at, _)| *at).collect();
+    let text = to_lines(found.leaves.iter().filter(|(index, _)| kept.contains(index)))?;
+    let deleted = found.deleted.iter().filter(|(key, index)| later.covers(key, **index));
+    let deleted: String = deleted.map(|(key, _)| STANDARD.encode(key) + "\n").collect();
+    for (name, bytes) in [(DELETES_FILE, deleted.as_bytes()), (LATER_FILE, &text)] {
+        match bytes.is_empty() {
+            true => remove_if_there(data_dir, name)?,
+            false => put_private(&data_dir.join(name), bytes).map_err(io::Error::other)?,
+        }
     }
-    match text.is_empty() {
-        true => remove_if_there(data_dir, LATER_FILE)?,
-        false => put_private(&data_dir.join(LATER_FILE), &text).map_err(io::Error::other)?,
-    }
-    let Due { erasures, lost, holds } = due(store)?;
-    let lost: Vec<_> = lost.into_iter().map(|(index, _)| index).collect();
+    let Owed { erasures, holds, left, .. } = later.owed(&own);
+    let lost: Vec<_> = losses(store, &later)?.into_iter().map(|(index, _)| index).collect();
     if text.is_empty() && lost.is_empty() {
         // Else the first start would look at each mark again.
         remove_if_there(data_dir, MARKS_FILE)?;
     }
-    Ok(Carried { erasures: erasures.len(), holds: holds.len(), lost, unread: later.unread })
+    let (erasures, holds) = (erasures.len(), holds.len());
+    Ok(Carried { erasures, holds, lost, unread: found.unread, not_repeated: left })
 }
 
-fn fold<'a>(leaves: impl Iterator<Item = &'a (LeafIndex, Bytes)>) -> Erasures {
-    let mut all = Erasures::default();
-    for (index, leaf) in leaves {
-        Leaf::parse(leaf).iter().for_each(|leaf| all.fold(*index, leaf));
-    }
-    all
-}
-
-/// The rules of retention among the restored entries.
-fn rules_of(store: &Store) -> io::Result<Vec<Logged>> {
-    store.with_erasures(|own| own.retentions().map(|(rule, _)| rule.clone()).collect())
-}
-
-/// Whether a later entry ends a rule of retention, or gives some of its keys another age.
-fn changes(later: &Erasure, rule: &Logged) -> bool {
-    !later.requested
-        && match later.action {
-            Action::End { of } => of == rule.index,
-            Action::Retain { .. } => rule.erasure.keys.contains(&later.keys),
-            _ => false,
-        }
-}
-
-/// The entries that a restored ledger owes.
-struct Due {
-    erasures: Vec<Erasure>,
-    lost: Vec<(LeafIndex, Erasure)>,
-    holds: Vec<Erasure>,
-}
-
-/// Reads both files. No put follows the restored entries while they exist, so the store's size serves for theirs. Blocks.
-fn due(store: &Store) -> io::Result<Due> {
-    let (mut leaves, size) = (Vec::new(), store.applied_size());
-    for line in
-        serde_json::Deserializer::from_slice(&read_if_there(&store.directory().join(LATER_FILE))?)
-            .into_iter()
-    {
-        let Line { index, leaf_base64 } = line?;
-        leaves.push((
-            LeafIndex::new(index),
-            STANDARD.decode(leaf_base64).map_err(io::Error::other)?.into(),
-        ));
-    }
-    let later = fold(leaves.iter());
-    let logged = later.since(LeafIndex::new(0));
-    if logged.len() != leaves.len() {
-        return Err(io::Error::other(format!(
-            "a line of `{LATER_FILE}` is no erasure entry: restore again"
-        )));
-    }
+/// For each mark that no erasure covers: its entry, and what declares it lost. Blocks.
+fn losses(store: &Store, later: &LaterEntries) -> io::Result<Vec<(LeafIndex, Erasure)>> {
     let mut lost = Vec::new();
     for index in uncovered_marks(store)? {
         let leaf = store.leaves(index, 1)?.pop().unwrap_or_default();
         let key = Leaf::parse(&leaf).map_err(io::Error::other)?.key;
-        if later.erased_by(key, index).is_none() {
-            let action = Action::Erase {
-                ground: Ground::Lost,
-                below: TreeSize::new(index.get() + 1),
-                only_last: true,
-            };
+        if !later.covers(key, index) {
+            let action =
+                Action::Erase { ground: Ground::Lost, below: index.tree_size(), only_last: true };
             lost.push((index, Erasure::new(action, Keys::one(key))));
         }
     }
-    // A start that has crashed may have set some.
-    let is_set = |hold: &Erasure| {
-        store.with_erasures(|own| own.holds().any(|(set, _)| set.erasure == *hold))
-    };
-    let mut holds: Vec<_> = later.holds().map(|(hold, _)| hold.erasure.clone()).collect();
-    // Such a rule would erase what the ledger has kept. Only an operator may end it, so a hold stops it.
-    for rule in rules_of(store)? {
-        if logged.iter().any(|later| changes(&later.erasure, &rule)) {
-            let mut hold = Erasure::new(Action::Hold { age_ms: 0 }, rule.erasure.keys);
-            hold.reference = format!("rule-{}-was-changed", rule.index);
-            holds.push(hold);
-        }
-    }
-    Ok(Due {
-        erasures: logged.iter().filter_map(|logged| again(&logged.erasure, size)).collect(),
-        lost,
-        holds: holds.into_iter().filter(|hold| !is_set(hold).unwrap_or(false)).collect(),
-    })
+    Ok(lost)
 }
 
-fn files(options: &NodeOptions) -> [PathBuf; 2] {
-    [LATER_FILE, MARKS_FILE].map(|name| options.data_dir.join(name))
+/// What a restored ledger owes.
+struct Due {
+    owed: Owed,
+    lost: Vec<Erasure>,
+    /// Keys that have a value, and that the later erasures have deleted.
+    deletes: Vec<Bytes>,
+}
+
+/// Reads the files of a restore. Blocks.
+fn due(store: &Store) -> io::Result<Due> {
+    let read = |name| read_if_there(&store.directory().join(name));
+    let (leaves, size) = (of_lines(&read(LATER_FILE)?, LATER_FILE)?, store.applied_size());
+    // No put follows the restored entries while the files exist. A start that has crashed may have appended other entries.
+    let restored = leaves.first().map_or(size, |(first, _)| size.min(TreeSize::new(first.get())));
+    let later = LaterEntries::archived(&leaves, restored);
+    let mut deletes = Vec::new();
+    for line in String::from_utf8_lossy(&read(DELETES_FILE)?).lines() {
+        let key = decode(line)?;
+        if store.latest(&key, size)?.is_some_and(|version| version.kind == LeafKind::Put) {
+            deletes.push(key);
+        }
+    }
+    let lost = losses(store, &later)?.into_iter().map(|(_, lost)| lost).collect();
+    Ok(Due { owed: later.owed(&in_force(store)?), lost, deletes })
+}
+
+fn not_appended(error: impl std::fmt::Display) -> StartError {
+    StartError::NotNow {
+        rule: format!("cannot append the erasures that came after the restored entries: {error}"),
+        hint: "start the node again".to_owned(),
+    }
 }
 
 impl Node {
-    /// At the first start after a restore, before any value is served: appends what the ledger owes.
+    /// At the first start after a restore or a repair, before any value is served and before retention runs: appends what
+    /// the ledger owes.
     ///
     /// # Errors
     /// The node may not write, or the entries are not appended. The next start tries again.
     pub(in crate::node) async fn repeat_erasures(&self) -> Result<(), StartError> {
+        self.repeat(&[DELETES_FILE, MARKS_FILE, LATER_FILE], due).await?;
+        let listed = |store: &Store| {
+            Ok(Due { owed: listed::due(store)?, lost: Vec::new(), deletes: Vec::new() })
+        };
+        self.repeat(&[listed::FILE], listed).await
+    }
+
+    /// Appends what `read` finds in these files, and removes them.
+    async fn repeat(
+        &self,
+        files: &[&str],
+        read: fn(&Store) -> io::Result<Due>,
+    ) -> Result<(), StartError> {
         let (inner, store) = (&self.inner, self.inner.store.clone());
         let data_dir = &inner.options.data_dir;
-        if !files(&inner.options).iter().any(|file| file.exists()) {
+        if !files.iter().any(|name| data_dir.join(name).exists()) {
             return Ok(());
         }
         inner.consensus.wait_leading(crate::node::RECOVERY_TIMEOUT).await?;
-        let Due { erasures, lost, holds } = blocking::io(move || due(&store))
+        let Due { mut owed, lost, deletes } = blocking::io(move || read(&store))
             .await
             .context("read the later erasures in", data_dir)?;
+        let erasures = owed.erasures.len();
         if inner.options.importing || inner.keys.withheld().is_some() {
-            if erasures.is_empty() {
+            if erasures == 0 {
                 return Ok(());
             }
             return Err(StartError::Identity {
                 rule: format!(
-                    "`{}` was restored without {} later erasures, and serves no value before it has appended them",
+                    "`{}` was restored without {erasures} later erasures, and serves no value before it has appended them",
                     data_dir.display(),
-                    erasures.len()
                 ),
                 hint: "give it keys that may sign (`scribe repair --new-keys`), then start it once with `scribe serve`".to_owned(),
             });
         }
         clock::update(self).await;
         upkeep::lead(self).await?;
-        let counts = (erasures.len(), lost.len(), holds.len());
-        let entries: Vec<_> = erasures
-            .into_iter()
-            .chain(lost.into_iter().map(|(_, lost)| lost))
-            .chain(holds)
-            .collect();
-        if !entries.is_empty() {
-            self.append_as_ledger(entries).await.map_err(|error| StartError::NotNow {
-                rule: format!(
-                    "cannot append the erasures that came after the restored entries: {error}"
-                ),
-                hint: "start the node again".to_owned(),
-            })?;
-            let (erasures, lost, holds) = counts;
+        let (losses, holds, rules) = (lost.len(), owed.holds.len(), owed.rules.len());
+        owed.erasures.extend(lost);
+        self.append_owed(&owed).await.map_err(not_appended)?;
+        for keys in deletes.chunks(limits::TRANSACTION_OPERATIONS_MAX) {
+            let operations = keys.iter().cloned().map(Operation::delete).collect();
+            let deletes = Transaction { operations, idempotency_key: None, writer: Writer::Ledger };
+            self.append_transaction(deletes).await.map_err(not_appended)?;
+        }
+        if erasures + losses + holds + rules > 0 {
             tracing::warn!(
                 erasures,
-                lost,
+                lost = losses,
                 holds,
+                rules,
                 "the restored ledger has repeated later erasures and holds"
             );
         }
         // Crash here: the next start appends the erasures once more, which erases nothing else.
-        let removed = [MARKS_FILE, LATER_FILE]
-            .into_iter()
-            .try_for_each(|name| remove_if_there(data_dir, name));
+        let removed = files.iter().try_for_each(|name| remove_if_there(data_dir, name));
         Ok(removed.context("remove the later erasures in", data_dir)?)
+    }
+
+    /// Call it only while retention does not run.
+    pub(super) async fn append_owed(&self, owed: &Owed) -> Result<(), OrderError> {
+        self.append_as_ledger([&owed.erasures[..], &owed.holds].concat()).await?;
+        // An operator has named the list that has them.
+        let operator = Writer::Operator(self.inner.consensus.node_id());
+        for rule in &owed.rules {
+            let planned = Planned { erasure: rule.clone(), newest_ms: 0 };
+            self.append_erasures(vec![planned], operator, None).await?;
+        }
+        Ok(())
     }
 }

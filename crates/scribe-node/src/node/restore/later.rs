@@ -1,14 +1,18 @@
-//! Finds the erasure entries that an archive has after the end of a restore.
+//! Finds the erasure entries and tombstones that an archive has after the end of a restore.
+
+use std::collections::BTreeMap;
+use std::io;
 
 use bytes::Bytes;
 use scribe_proof::erasure::Erasure;
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::Leaf;
+use scribe_proof::leaf::{Leaf, LeafKind};
 
 use crate::archive::cursor::{Cursor, Place};
 use crate::archive::fetch::{FetchError, Pieces};
 use crate::archive::{Bucket, BucketError};
 use crate::ledger::batch::Batch;
+use crate::store::Store;
 use crate::store::segment::format::{SEGMENT_HEADER_LENGTH, is_footer};
 use crate::store::segment::frame::{self, Frame};
 use crate::world::blocking;
@@ -18,6 +22,8 @@ use crate::world::blocking;
 pub(super) struct Later {
     /// The leaves of the erasure entries, ascending.
     pub(super) leaves: Vec<(LeafIndex, Bytes)>,
+    /// The keys that have a value in the restored entries, each with its entry, and a tombstone after them.
+    pub(super) deleted: BTreeMap<Bytes, LeafIndex>,
     /// The objects that are missing or damaged. They may have had more.
     pub(super) unread: Vec<String>,
     /// Where the next piece must begin.
@@ -29,6 +35,7 @@ pub(super) struct Later {
 /// Reads from the segment of `end` to the archive's end. Goes on after a lost object, which is a usual reason for `--at`.
 /// `progress` gets the bytes done and the bytes in all.
 pub(super) async fn find(
+    store: &Store,
     bucket: &Bucket,
     end: &Cursor,
     mut progress: impl FnMut(u64, u64),
@@ -45,7 +52,8 @@ pub(super) async fn find(
         match read.recv().await {
             Some(Ok((_, bytes))) => {
                 done += bytes.len() as u64;
-                let scanned = blocking::run(move || later.piece(place, &bytes)).await;
+                let store = store.clone();
+                let scanned = blocking::io(move || later.piece(&store, place, &bytes)).await;
                 later = scanned
                     .map_err(|error| BucketError { message: error.to_string(), hint: None })?;
                 progress(done, total);
@@ -67,7 +75,7 @@ impl Later {
         (self.next, self.size) = (None, None);
     }
 
-    fn piece(mut self, place: Place, bytes: &Bytes) -> Self {
+    fn piece(mut self, store: &Store, place: Place, bytes: &Bytes) -> io::Result<Self> {
         let mut at = if place.offset == 0 { SEGMENT_HEADER_LENGTH } else { 0 };
         self.next = Some(Place { offset: place.offset + bytes.len() as u64, ..place });
         while at < bytes.len() {
@@ -79,29 +87,38 @@ impl Later {
                 self.skip(place);
                 break;
             };
-            self.frame(&found.frame);
+            self.frame(store, &found.frame)?;
             at += found.length;
         }
-        self
+        Ok(self)
     }
 
-    fn frame(&mut self, frame: &Frame) {
+    fn frame(&mut self, store: &Store, frame: &Frame) -> io::Result<()> {
         // After a gap, only the frame itself can tell where its leaves stand.
         let size = self.size.unwrap_or(TreeSize::new(frame.first_leaf.get()));
         if frame.count == 0 || !frame.takes_leaves(size) {
-            return;
+            return Ok(());
         }
         self.size = Some(size.grown_by(frame.count.into()));
         let batch = Batch::parse(frame.count as usize, frame.public.clone(), frame.private.clone());
-        let Ok(batch) = batch else { return };
+        let Ok(batch) = batch else { return Ok(()) };
+        let restored = store.applied_size();
         for slot in 0..batch.count() {
             let (index, bytes) = (
                 size.grown_by(slot as u64).next_index(),
                 batch.leaf_bytes(slot).unwrap_or_default(),
             );
-            if Leaf::parse(bytes).is_ok_and(|leaf| Erasure::of_leaf(&leaf, index).is_ok()) {
+            let Ok(leaf) = Leaf::parse(bytes) else { continue };
+            if Erasure::of_leaf(&leaf, index).is_ok() {
                 self.leaves.push((index, Bytes::copy_from_slice(bytes)));
+            } else if leaf.kind == LeafKind::Delete
+                && !restored.contains(index)
+                && let Some(version) = store.latest(leaf.key, restored)?
+                && version.kind == LeafKind::Put
+            {
+                self.deleted.insert(Bytes::copy_from_slice(leaf.key), version.index);
             }
         }
+        Ok(())
     }
 }

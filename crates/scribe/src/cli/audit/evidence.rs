@@ -58,7 +58,7 @@ pub(super) fn text(proved: &Proved, compared: &Compared) -> String {
     let (values, entries) = (counted(compared.values, "value"), grouped(compared.tree_size));
     let erased = match compared.erased {
         0 => String::new(),
-        erased => format!("; {} could not be searched", counted(erased, "erased value")),
+        erased => format!("; {} could not be searched", counted(erased, "erased or lost value")),
     };
     format!(
         "the evidence holds {}: a scan of the ledger finds the same results\n{}\nread {entries} entries and searched {values}, without an index{erased}",

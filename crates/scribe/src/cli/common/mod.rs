@@ -9,6 +9,7 @@ pub(super) mod erasures;
 pub(super) mod evidence;
 pub(super) mod files;
 pub(super) mod in_order;
+pub(super) mod later;
 pub(super) mod members;
 pub(super) mod node;
 pub(super) mod proved;

@@ -94,6 +94,11 @@ pub(crate) struct ProvedEntry {
     /// The entry that is proved to erase the value.
     #[serde(skip_serializing_if = "Option::is_none")]
     erased_by: Option<u64>,
+    /// The reason that this entry gives.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ground: Option<&'static str>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    lost: bool,
     /// Of a write: the smallest tree that has all of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     tree_size: Option<u64>,
@@ -121,6 +126,8 @@ impl ProvedEntry {
             metadata: BTreeMap::new(),
             value_length: None,
             erased_by: None,
+            ground: None,
+            lost: false,
             tree_size: None,
             replayed: false,
             checkpoint_size: entry.tree_size().get(),
@@ -146,7 +153,12 @@ impl ProvedEntry {
     }
 
     pub(crate) fn erased(version: &scribe_client::ErasedVersion) -> ProvedEntry {
-        ProvedEntry { erased_by: Some(version.erased_by()), ..ProvedEntry::new(version) }
+        ProvedEntry {
+            erased_by: Some(version.erased_by()),
+            ground: version.ground().map(|ground| ground.name()),
+            lost: version.is_lost(),
+            ..ProvedEntry::new(version)
+        }
     }
 
     pub(crate) fn written(written: &Written) -> ProvedEntry {

@@ -6,6 +6,7 @@ use scribe_proof::summary::{Open, Summary};
 use serde_json::Value;
 
 use super::search::{counted, grouped, moment, period, word};
+use crate::cli::output::say;
 
 /// The results of a list or a history that have no value any more.
 #[derive(Debug, Default, Clone, Copy)]
@@ -25,6 +26,10 @@ impl Gone {
         self.erased == 0
     }
 
+    pub(crate) fn has_lost(self) -> bool {
+        self.lost > 0
+    }
+
     /// Nothing, or further lines.
     pub(crate) fn lines(self) -> String {
         let line = |count: u64, what: &str| match count {
@@ -34,6 +39,23 @@ impl Gone {
         };
         line(self.erased - self.lost, "erased; the file proves that")
             + &line(self.lost, "lost: the ledger records a loss, and no order to erase")
+    }
+}
+
+/// Takes the place of a length, for a version that the entry `by` covers.
+pub(crate) fn show_gone(by: u64, is_lost: bool) -> String {
+    if is_lost { format!("lost, recorded by {by}") } else { format!("erased by {by}") }
+}
+
+/// Says how many entries of an export have no value. `erased` counts the lost ones, too.
+pub(crate) fn say_gone(erased: u64, lost: u64) {
+    if erased > lost {
+        say(format_args!("{} of them are erased, and have no value", erased - lost));
+    }
+    if lost > 0 {
+        say(format_args!(
+            "{lost} of them are lost: the ledger records a loss, and no order to erase"
+        ));
     }
 }
 

@@ -11,6 +11,7 @@ use scribe_client::wire::{HexHash, WithFormat};
 use scribe_proof::{Checkpoint, LeafIndex, SignedCheckpoint, TreeSize};
 use serde::Serialize;
 
+use super::super::common::summary::say_gone;
 use super::super::output::{Failure, ProgressUnit, progress, say};
 use super::source::{
     Read, known_level, later_erasures, or_newer, served_entries, served_level, stored_entries,
@@ -27,6 +28,9 @@ struct Exported {
     /// Entries without a value that an erasure covers.
     #[serde(skip_serializing_if = "Option::is_none")]
     erased: Option<u64>,
+    /// Those of them that the ledger records as lost.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lost: Option<u64>,
     #[serde(skip)]
     missing: Lost,
 }
@@ -78,9 +82,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
         "{} entries of {}\nroot hash {}\n{shown}",
         exported.tree_size, exported.origin, exported.root_hash
     ));
-    if let Some(erased) = exported.erased {
-        say(format_args!("{erased} of them are erased, and have no value"));
-    }
+    say_gone(exported.erased.unwrap_or(0), exported.missing.recorded);
     if arguments.client.output().is_json() && path.as_os_str() != "-" {
         arguments.client.output().print("", &exported)?;
     }
@@ -254,6 +256,7 @@ impl Writer {
             root_hash: root.to_hex(),
             checkpoint_size: self.reached.map(TreeSize::get),
             erased: Some(self.checked.missing.count - lost.count).filter(|erased| *erased > 0),
+            lost: Some(lost.recorded).filter(|lost| *lost > 0),
             missing: lost,
         })
     }

@@ -18,6 +18,7 @@ use scribe_proof::tree::{HashReader, LEVEL_MAX, TILE_WIDTH, level_length, root_a
 use scribe_proof::{Checkpoint, Hash, SignedCheckpoint, TreeSize, Trust, leaf_hash};
 use serde::Serialize;
 
+use super::super::common::summary::say_gone;
 use super::super::common::trust::trust;
 use super::super::output::{Failure, ProgressUnit, progress, say};
 use super::directory::Directory;
@@ -37,6 +38,9 @@ struct Exported {
     files_written: u64,
     /// Entries written now whose value is missing.
     erased: u64,
+    /// Those of them that the ledger records as lost.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lost: Option<u64>,
     #[serde(skip)]
     missing: Lost,
     values: bool,
@@ -65,6 +69,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
         "{} entries of {}, {} files written\nroot hash {}, as in the checkpoint; {signatures}",
         exported.tree_size, exported.origin, exported.files_written, exported.root_hash
     ));
+    say_gone(0, exported.missing.recorded);
     let output = arguments.client.output();
     if output.is_json() {
         output.print("", &exported)?;
@@ -100,7 +105,9 @@ async fn update_directory(
         export.written += erased::rewrite(&mut export.directory, &erasures, (old, size))?;
         lost = export.missing.lost(&erasures, |_, _| ()).map_err(temporary_failed)?;
         if !values {
-            say("warning: openings/ was not updated; --values does");
+            say(
+                "warning: openings/ was not updated; --values does. `scribe audit` fails on a directory that has only some values",
+            );
         }
     }
     export.directory.finish(&note)?;
@@ -111,6 +118,7 @@ async fn update_directory(
         old_tree_size: old.get(),
         files_written: export.written,
         erased: export.missing.count,
+        lost: Some(lost.recorded).filter(|lost| *lost > 0),
         missing: lost,
         values,
         verified: trusted.is_some(),

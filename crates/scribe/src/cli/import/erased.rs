@@ -1,25 +1,53 @@
 //! The erasures of an export. They come after their puts, so a first reading finds them, and a second one leaves the values out.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{PoisonError, RwLock};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::{Leaf, LeafIndex, LeafKind, TreeSize};
 
+use crate::cli::output::say;
 use crate::ledger::erasures::{self, Erasures};
 
 /// What the first reading has found. It is the file's word: the checks of the whole file come on top.
 #[derive(Debug, Default)]
 pub(super) struct Erased {
     erasures: RwLock<Erasures>,
-    /// Puts that were left out.
-    skipped: AtomicU64,
+    tally: Mutex<Tally>,
+}
+
+#[derive(Debug, Default)]
+struct Tally {
+    /// For each erase entry: the puts that were left out.
+    skipped: BTreeMap<u64, u64>,
+    /// The erase entries that record a loss.
+    losses: BTreeSet<u64>,
+}
+
+/// Puts that were left out.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Skipped {
+    /// With the lost ones.
+    pub(super) erased: u64,
+    pub(super) lost: u64,
+}
+
+impl Skipped {
+    /// `fate` is `were` or `would be`.
+    pub(super) fn say(self, fate: &str) {
+        for (count, what) in [(self.erased - self.lost, "erased"), (self.lost, "lost")] {
+            if count > 0 {
+                say(format_args!("the file marks {count} entries as {what}; they {fate} left out"));
+            }
+        }
+    }
 }
 
 impl Erased {
     /// Takes the next leaf of the first reading.
     pub(super) fn fold(&self, index: LeafIndex, leaf: &[u8]) {
         if let Ok(leaf) = Leaf::parse(leaf) {
+            self.note_loss(&leaf, index);
             self.erasures.write().unwrap_or_else(PoisonError::into_inner).fold(index, &leaf);
         }
     }
@@ -29,13 +57,31 @@ impl Erased {
         leaf.kind == LeafKind::Put && erasures.erased_by(leaf.key, LeafIndex::new(index)).is_some()
     }
 
-    pub(super) fn count_skipped(&self) {
-        self.skipped.fetch_add(1, Ordering::Relaxed);
+    /// Counts a put that is left out. `named` is the erase entry that its line names.
+    pub(super) fn count_skipped(&self, leaf: &Leaf<'_>, index: u64, named: Option<u64>) {
+        let erasures = self.erasures.read().unwrap_or_else(PoisonError::into_inner);
+        let by = erasures.erased_by(leaf.key, LeafIndex::new(index)).map(LeafIndex::get).or(named);
+        *self.tally().skipped.entry(by.unwrap_or(0)).or_default() += 1;
+    }
+
+    /// Notes a system entry that records a loss. It may come after the puts that were left out for it.
+    pub(super) fn note_loss(&self, leaf: &Leaf<'_>, index: LeafIndex) {
+        let action = Erasure::of_leaf(leaf, index).map(|erasure| erasure.action);
+        if matches!(action, Ok(Action::Erase { ground: Ground::Lost, .. })) {
+            self.tally().losses.insert(index.get());
+        }
     }
 
     /// The puts that were left out since the last call.
-    pub(super) fn take_skipped(&self) -> u64 {
-        self.skipped.swap(0, Ordering::Relaxed)
+    pub(super) fn take_skipped(&self) -> Skipped {
+        let Tally { skipped, losses } = &mut *self.tally();
+        let skipped = std::mem::take(skipped);
+        let lost = losses.iter().filter_map(|by| skipped.get(by)).sum();
+        Skipped { erased: skipped.values().sum(), lost }
+    }
+
+    fn tally(&self) -> MutexGuard<'_, Tally> {
+        self.tally.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -210,12 +210,15 @@ fn from_export(line: &[u8], erased: &Erased) -> Result<Option<BulkLine<'static>>
     let entry = line.entry()?;
     let leaf = scribe_proof::Leaf::parse(&entry.leaf).map_err(|error| error.to_string())?;
     match (leaf.kind, &entry.private) {
-        (scribe_proof::LeafKind::System, _) => Ok(None),
+        (scribe_proof::LeafKind::System, _) => {
+            erased.note_loss(&leaf, scribe_proof::LeafIndex::new(line.index));
+            Ok(None)
+        }
         (scribe_proof::LeafKind::Delete, _) => Ok(Some(BulkLine::delete(leaf.key).into_owned())),
         _ if line.erased_by.is_some() && entry.private.is_none()
             || erased.covers(&leaf, line.index) =>
         {
-            erased.count_skipped();
+            erased.count_skipped(&leaf, line.index, line.erased_by);
             Ok(None)
         }
         (scribe_proof::LeafKind::Put, None) => {

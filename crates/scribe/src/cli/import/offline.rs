@@ -6,6 +6,7 @@ use std::path::Path;
 use scribe_audit::export::checked::Checked;
 use scribe_audit::export::lines::End;
 use scribe_audit::export::missing::Lost;
+use scribe_node::internal::later::{List, Owed, repeat_now};
 use scribe_proof::erasure::Erasure;
 use scribe_proof::leaf::SystemKind;
 use scribe_proof::{Hash, Leaf, LeafIndex, TreeSize};
@@ -17,7 +18,10 @@ use super::lines::{ExportLine, parse_export};
 use super::reading::read_line;
 use super::{Arguments, Input, LineFormat, copy_failed, is_file, open};
 use crate::cli::args::expect_no_member;
+use crate::cli::common::later;
 use crate::cli::common::node::{node_options, start_failure, start_node};
+use crate::cli::common::search::counted;
+use crate::cli::common::summary::say_gone;
 use crate::cli::logging::start_logging;
 use crate::cli::output::{Failure, say};
 use crate::node::options::NodeOptions;
@@ -73,6 +77,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         "import into directories of no cluster, then make them the first member: `scribe cluster init`",
     )?;
     start_logging(&config)?;
+    let list = arguments.erasures.as_deref().map(later::read).transpose()?;
     let (erased, accepts) = (find_erasures(&arguments.file)?, arguments.accept_missing);
     let (input, bar) = open(&arguments.file)?;
     // The file has the ledger's first entry: the node must not make one.
@@ -80,7 +85,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let marker = options.data_dir.join(IMPORTING_FILE);
     let node = start_node(options).await?;
     let (sender, batches) = mpsc::channel(BATCHES_AHEAD);
-    let reading = tokio::task::spawn_blocking(move || read_all(input, &erased, accepts, &sender));
+    let of = List { origin: list.as_ref().and_then(|list| list.origin.clone()), ..List::default() };
+    let reading =
+        tokio::task::spawn_blocking(move || read_all(input, &erased, &of, accepts, &sender));
     let appended = append_all(&node, batches, &marker).await;
     let read =
         reading.await.map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?;
@@ -97,12 +104,15 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     };
     // Crash here: the marker keeps a node from serving what is not erased yet.
     let outcome = match outcome {
-        Ok(read) if read.1.end.is_some() => erase(&node, &read.1, &marker).await.map(|()| read),
-        outcome => outcome,
+        Ok(read) if read.1.end.is_some() => {
+            erase(&node, &read.1, list, &marker).await.map(|owed| (read, owed))
+        }
+        outcome => outcome.map(|read| (read, None)),
     };
+    let rules = node.with_erasures(|all| all.retentions().count()).unwrap_or(0);
     let public_key = node.key_after_import().to_text();
     node.shutdown().await;
-    let (skipped, summary) = outcome?;
+    let ((skipped, summary), owed) = outcome?;
     let imported =
         Imported { tree_size: summary.size.get(), root_hash: summary.root.to_hex(), skipped };
     say(format_args!(
@@ -111,14 +121,26 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         imported.tree_size - imported.skipped,
         imported.root_hash
     ));
-    if summary.erased > 0 {
-        say(format_args!("{} of them are erased, and have no value", summary.erased));
-    }
+    say_gone(summary.erased, summary.lost.recorded);
     if !summary.again.is_empty() {
         say(format_args!(
             "{} erasures came during the export, and are appended again",
             summary.again.len()
         ));
+    }
+    match &owed {
+        Some(owed) => {
+            say(format_args!("repeated from the list: {}", later::describe(owed)));
+            later::warn_of_left(&owed.left);
+        }
+        None if rules > 0 && summary.end.is_some() => say(format_args!(
+            "warning: the ledger has {} of retention, and the first start erases what is due. Holds and changes of rules \
+             that came after the export are not in it\nhint: before that start, run `scribe repair --erasures FILE --below {}` \
+             with the file of `scribe erasure list --out`",
+            counted(rules as u64, "rule"),
+            summary.size
+        )),
+        None => {}
     }
     let output = arguments.client.output();
     if output.is_json() {
@@ -184,8 +206,13 @@ fn find_erasures(path: &Path) -> Result<Erased, Failure> {
     Ok(erased)
 }
 
-/// Appends the erasures that the file's entries lack, unless an earlier run has done that.
-async fn erase(node: &Node, summary: &Summary, marker: &Path) -> Result<(), Failure> {
+/// Appends the erasures that the file's entries lack, and what came later by the list, unless an earlier run has done that.
+async fn erase(
+    node: &Node,
+    summary: &Summary,
+    list: Option<List>,
+    marker: &Path,
+) -> Result<Option<Owed>, Failure> {
     let accepted = summary.accepted.iter().filter(|_| summary.is_whole());
     let wanted = node.with_erasures(|erasures| {
         let there = erasures.since(summary.size.next_index()).iter();
@@ -195,22 +222,26 @@ async fn erase(node: &Node, summary: &Summary, marker: &Path) -> Result<(), Fail
         all.filter(|erasure| !there.contains(&bytes(erasure))).cloned().collect::<Vec<_>>()
     });
     let wanted = wanted.map_err(|error| Failure::unexpected(error.to_string()))?;
-    if wanted.is_empty() {
-        return Ok(());
+    if wanted.is_empty() && list.is_none() {
+        return Ok(None);
     }
     if !marker.exists() {
         keys::put_private(marker, b"")?;
     }
     let appended = node.append_as_ledger(wanted).await;
     appended
-        .map(drop)
-        .map_err(|error| Failure::unexpected(format!("cannot append the erasures: {error}")))
+        .map_err(|error| Failure::unexpected(format!("cannot append the erasures: {error}")))?;
+    let Some(list) = list else { return Ok(None) };
+    let repeated = repeat_now(node, list, summary.size).await;
+    let unfinished = "no node starts on the directory before the same import has ended well";
+    repeated.map(Some).map_err(|error| later::refused(error).hint(unfinished))
 }
 
 /// Reads and checks the file until its end, or until the node fails. With `accepts`, a missing value counts as lost.
 fn read_all(
     mut input: Input,
     erased: &Erased,
+    list: &List,
     accepts: bool,
     sender: &mpsc::Sender<Batch>,
 ) -> Result<Summary, Failure> {
@@ -226,6 +257,8 @@ fn read_all(
         let wrong = |error: String| Failure::user(format!("line {number}: {error}"));
         match parse_export(&line).map_err(wrong)? {
             ExportLine::Header(header) => {
+                let hint = "if the ledger was renamed, import without --erasures, then run `scribe repair --erasures`";
+                later::expect_of(list, &header.origin, hint)?;
                 announced = Some(header.tree_size);
                 batch.level = batch.level.max(FormatLevel::new(header.scribe_export));
             }

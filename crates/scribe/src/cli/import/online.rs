@@ -14,6 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::super::output::{Failure, Output, say, show_key};
+use super::erased::Skipped;
 use super::erased_keys::ErasedKeys;
 use super::lines::LineReader;
 use super::reading::read_line;
@@ -33,6 +34,9 @@ pub(super) struct Imported {
     /// Erased entries of an export, which were left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) erased: Option<u64>,
+    /// Those of them that the file records as lost.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) lost: Option<u64>,
     /// Those of the failed lines that were not sent, because they may have an erased value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) held_back: Option<u64>,
@@ -47,9 +51,7 @@ impl Imported {
                 say(format_args!("{appended} entries appended, {replayed} were in already"))
             }
         }
-        if let Some(erased) = self.erased {
-            say(format_args!("the file marks {erased} entries as erased; they were left out"));
-        }
+        Skipped { erased: self.erased.unwrap_or(0), lost: self.lost.unwrap_or(0) }.say("were");
         if output.is_json() {
             output.print("", self)?;
         }
@@ -94,7 +96,8 @@ pub(super) async fn run(
     let read =
         reading.await.map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?;
     append_again(client, overtaken.into_lines(), &mut imported).await?;
-    imported.erased = Some(erased.take_skipped()).filter(|erased| *erased > 0);
+    let Skipped { erased, lost } = erased.take_skipped();
+    [imported.erased, imported.lost] = [erased, lost].map(|count| (count > 0).then_some(count));
     let held_back = read.as_ref().map_or(0, |count| *count);
     imported.lines += held_back;
     imported.failed += held_back;

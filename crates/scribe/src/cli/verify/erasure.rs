@@ -4,7 +4,7 @@ use std::path::Path;
 
 use scribe_client::IncludedErasure;
 use scribe_client::wire::ErasureView;
-use scribe_proof::erasure::ErasureError;
+use scribe_proof::erasure::{ErasureError, Ground};
 use scribe_proof::policy::Trust;
 use scribe_proof::{Entry, Included, Receipt, SystemKind};
 
@@ -38,7 +38,13 @@ pub(super) fn verify(
         })?;
         let view = view(&covering);
         let (by, reason, author) = (view.index, show_reason(&view), author(&view));
-        (covering, format!("entry {index} was erased by entry {by}{reason}, ordered by {author}"))
+        let statement = match view.ground.as_deref() == Some(Ground::Lost.name()) {
+            true => format!(
+                "the value of entry {index} is lost, and no one ordered its erasure: {author} recorded that in entry {by}{reason}"
+            ),
+            false => format!("entry {index} was erased by entry {by}{reason}, ordered by {author}"),
+        };
+        (covering, statement)
     } else if entry.system_kind == Some(SystemKind::Erasure) {
         let erasure = read(entry.clone(), receipt.clone())?;
         let view = view(&erasure);

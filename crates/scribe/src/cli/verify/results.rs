@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use scribe_client::wire::bytes::to_base64;
+use scribe_proof::erasure::Action;
 use scribe_proof::evidence::{Asked, Erased, Hit, Verifier};
 use scribe_proof::field::{self, FieldPath};
 use scribe_proof::policy::Trust;
@@ -14,6 +15,7 @@ use tempfile::TempDir;
 use super::Arguments;
 use crate::cli::common::draft::Draft;
 use crate::cli::common::in_order::{Happened, InOrder};
+use crate::cli::common::summary::Gone;
 use crate::cli::output::{Failure, say, show_key, show_kind, show_time};
 
 pub(super) struct Results<'a> {
@@ -95,6 +97,8 @@ struct Table<'a> {
     metadata: &'a [String],
     /// For each of `columns`, then of `metadata`: whether a row has it. Empty before the first row.
     is_filled: Vec<bool>,
+    has_ground: bool,
+    gone: Gone,
 }
 
 impl<'a> Table<'a> {
@@ -105,9 +109,18 @@ impl<'a> Table<'a> {
             .into_iter()
             .chain(columns.iter().map(FieldPath::as_str))
             .chain(["value"])
-            .chain(metadata.iter().map(String::as_str));
+            .chain(metadata.iter().map(String::as_str))
+            .chain(arguments.ground.then_some("ground"));
         file.write(row(names).as_bytes())?;
-        Ok(Table { file, waiting: InOrder::new(), columns, metadata, is_filled: Vec::new() })
+        Ok(Table {
+            file,
+            waiting: InOrder::new(),
+            columns,
+            metadata,
+            is_filled: Vec::new(),
+            has_ground: arguments.ground,
+            gone: Gone::default(),
+        })
     }
 
     fn add(&mut self, hit: &Hit, verifier: &Verifier<&dyn Trust>) -> Result<(), Failure> {
@@ -143,6 +156,13 @@ impl<'a> Table<'a> {
         let text = str::from_utf8(value)
             .map_or_else(|_| format!("base64:{}", to_base64(value)).into(), Cow::Borrowed);
         chosen.insert(self.columns.len(), Some(text));
+        self.gone.count(erased);
+        if self.has_ground {
+            chosen.push(erased.and_then(|erased| match erased.erasure.action {
+                Action::Erase { ground, .. } => Some(ground.name().into()),
+                _ => None,
+            }));
+        }
         let line = row(facts
             .into_iter()
             .map(Cow::Owned)
@@ -166,6 +186,11 @@ impl<'a> Table<'a> {
             if kind == "field" && name.contains('.') {
                 say("hint: a name that has a dot needs a JSON Pointer, like /attributes/user.id");
             }
+        }
+        if self.gone.has_lost() && !self.has_ground {
+            say(
+                "warning: in the table, a lost value has the kind `erased`, too; --ground tells them apart",
+            );
         }
         self.file.finish()
     }

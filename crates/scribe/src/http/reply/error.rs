@@ -50,6 +50,7 @@ struct Inner {
 struct Erased {
     index: LeafIndex,
     by: LeafIndex,
+    is_lost: bool,
 }
 
 #[derive(serde::Serialize)]
@@ -64,8 +65,10 @@ struct WithCause<'a> {
 fn to_json(problem: &Problem, erased: Option<Erased>) -> Vec<u8> {
     let json = match erased {
         None => serde_json::to_vec(&WithCause { problem, not_ready: problem.not_ready() }),
-        Some(Erased { index, by }) => {
-            serde_json::to_vec(&ErasedProblem::new(problem.clone(), index.get(), by.get()))
+        Some(Erased { index, by, is_lost }) => {
+            let mut problem = ErasedProblem::new(problem.clone(), index.get(), by.get());
+            problem.lost = is_lost;
+            serde_json::to_vec(&problem)
         }
     };
     json.unwrap_or_default()
@@ -214,13 +217,23 @@ impl ApiError {
         error
     }
 
-    /// The entry `by` has erased the value of the version at `index`.
-    pub(crate) fn erased(index: LeafIndex, by: LeafIndex) -> ApiError {
-        let detail = format!("the value of entry {index} was erased by entry {by}");
+    /// The entry `by` has erased the value of the version at `index`, or records its loss.
+    pub(crate) fn erased(index: LeafIndex, by: LeafIndex, is_lost: bool) -> ApiError {
+        let detail = match is_lost {
+            true => format!("the value of entry {index} is lost, as entry {by} records"),
+            false => format!("the value of entry {index} was erased by entry {by}"),
+        };
         let mut error = ApiError::new(ErrorCode::Erased, detail)
             .hint(format!("`scribe erasure status {by}` says when and why"));
-        error.0.erased = Some(Erased { index, by });
+        error.0.erased = Some(Erased { index, by, is_lost });
         error
+    }
+
+    /// A failed read. Only the node knows whether a missing value is erased or lost.
+    pub(crate) fn of_read(node: &Node, error: ReadError) -> ApiError {
+        let ReadError::Erased { index, by } = error else { return error.into() };
+        let is_lost = scribe_node::internal::is_loss(node, by);
+        is_lost.map_or_else(ApiError::from, |is_lost| ApiError::erased(index, by, is_lost))
     }
 
     /// The index of the tombstone, if the key is deleted.
@@ -521,7 +534,7 @@ impl From<ReadError> for ApiError {
             ),
             ReadError::Unavailable(reason) => ApiError::unavailable(reason),
             ReadError::NotLeader { leader } => ApiError::not_leader(leader),
-            ReadError::Erased { index, by } => ApiError::erased(index, by),
+            ReadError::Erased { index, by } => ApiError::erased(index, by, false),
             ReadError::Damaged(what) => {
                 tracing::error!(%what, "a read found damage");
                 ApiError::new(ErrorCode::Damaged, "the stored bytes fail their checks on this node")

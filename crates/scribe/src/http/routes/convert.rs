@@ -12,7 +12,7 @@ use scribe_proof::leaf::{Leaf, LeafKind, Metadata, Prev};
 
 use crate::http::reply::error::ApiError;
 use crate::http::request::key_path;
-use crate::node::{Entry, ReadError};
+use crate::node::{Entry, Node, ReadError};
 use crate::sequencer::{Appended, Condition, Operation, TransactionAppended, WriteKind};
 
 pub fn hex(hash: &Hash) -> HexHash {
@@ -101,8 +101,15 @@ pub fn entry(entry: &Entry, view: View) -> EntryView {
 }
 
 /// As [`entry`], with the entry that erased its value.
-pub fn shown(found: &Entry, view: View) -> WithErasure<EntryView> {
-    WithErasure::new(entry(found, view), erased_by(found))
+pub fn shown(node: &Node, found: &Entry, view: View) -> Result<WithErasure<EntryView>, ReadError> {
+    let mut shown = WithErasure::new(entry(found, view), erased_by(found));
+    shown.lost = is_lost(node, found)?;
+    Ok(shown)
+}
+
+/// Whether the entry that covers a value records its loss.
+pub fn is_lost(node: &Node, entry: &Entry) -> Result<bool, ReadError> {
+    entry.erased_by.map_or(Ok(false), |by| scribe_node::internal::is_loss(node, by))
 }
 
 pub fn erased_by(entry: &Entry) -> Option<u64> {
@@ -135,11 +142,11 @@ pub fn version(entry: &Entry) -> Version {
 }
 
 /// As [`version`], with the author.
-pub fn authored_version(entry: &Entry) -> wire::AuthoredVersion {
+pub fn authored_version(node: &Node, entry: &Entry) -> Result<wire::AuthoredVersion, ReadError> {
     let author = Leaf::parse(&entry.leaf).map_or(&[][..], |leaf| leaf.author);
     let mut version = wire::AuthoredVersion::new(version(entry), author);
-    version.erased_by = erased_by(entry);
-    version
+    (version.erased_by, version.lost) = (erased_by(entry), is_lost(node, entry)?);
+    Ok(version)
 }
 
 /// Writes [`wire::Appended`] as JSON by hand, because every write pays for it.

@@ -76,7 +76,7 @@ pub(crate) async fn entry(
         return Err(ApiError::not_found(format!("there is no entry at index {index}")));
     };
     check_reader(&app, &caller, &entry)?;
-    let mut reply = json_reply(&convert::shown(&entry, View { raw, ..View::WHOLE }));
+    let mut reply = json_reply(&convert::shown(&app.node, &entry, View { raw, ..View::WHOLE })?);
     let fields = reply.headers_mut();
     fields.insert(headers::SCRIBE_INDEX, HeaderValue::from(index.get()));
     Ok(reply)
@@ -130,7 +130,8 @@ pub(crate) async fn page(
             let next = entries.last().map_or(from, |last| last.index.next());
             let view = View { raw, ..View::WHOLE };
             let mut page = EntryPageWithErasures::default();
-            page.entries = entries.iter().map(|entry| convert::shown(entry, view)).collect();
+            let shown = entries.iter().map(|entry| convert::shown(&node, entry, view));
+            page.entries = shown.collect::<Result<_, _>>()?;
             (page.next, page.tree_size) = (size.contains(next).then_some(next.get()), size.get());
             Ok(json_reply(&page))
         })

@@ -291,7 +291,7 @@ async fn get(
     );
     // Before any 304: a cache must not keep what is erased.
     if let Some(by) = entry.erased_by {
-        return Err(ApiError::erased(entry.index, by));
+        return Err(ApiError::of_read(&app.node, ReadError::Erased { index: entry.index, by }));
     }
     if let Some(value) = fields.get(IF_MATCH)
         && value.as_bytes() != b"*"
@@ -509,7 +509,9 @@ fn versions_below(
         below = TreeSize::new(last.index.get());
         let bytes: usize = entries.iter().map(|entry| entry.value().len()).sum();
         let found = entries.len();
-        versions.extend(entries.iter().map(convert::authored_version));
+        for entry in &entries {
+            versions.push(convert::authored_version(node, entry)?);
+        }
         if found < wanted {
             break;
         }

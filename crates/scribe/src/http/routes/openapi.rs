@@ -144,11 +144,15 @@ pub(super) fn document(routes: impl Iterator<Item = Described>) -> OpenApi {
                 ("author_base64", plain(Type::String)),
                 ("redacted", plain(Type::Boolean)),
                 ("erased_by", plain(Type::Integer)),
+                ("lost", plain(Type::Boolean)),
             ],
-            "EntryView" | "KeyVersion" => vec![("erased_by", plain(Type::Integer))],
+            "EntryView" | "KeyVersion" => {
+                vec![("erased_by", plain(Type::Integer)), ("lost", plain(Type::Boolean))]
+            }
             "Problem" => vec![
                 ("index", plain(Type::Integer)),
                 ("erased_by", plain(Type::Integer)),
+                ("lost", plain(Type::Boolean)),
                 ("not_ready", named("NotReady")),
             ],
             _ => continue,

@@ -194,7 +194,8 @@ fn entries_of(
             }
             let mut found = KeyEntryWithErasure::default();
             (found.key, found.key_base64) = to_members(key);
-            found.entry = entry.map(|entry| convert::shown(&entry, View::WHOLE));
+            found.entry =
+                entry.map(|entry| convert::shown(node, &entry, View::WHOLE)).transpose()?;
             Ok(found)
         })
         .collect()
@@ -354,7 +355,9 @@ fn key_version(
             .map(|found| found.value_length),
         content_type: version.and_then(|version| version.content_type),
     };
-    Ok(WithErasure::new(version, erased_by))
+    let mut version = WithErasure::new(version, erased_by);
+    version.lost = entry.map_or(Ok(false), |entry| convert::is_lost(node, &entry))?;
+    Ok(version)
 }
 
 /// The next possible key in byte order.

@@ -403,7 +403,7 @@ fn page_of(app: &App, mut entries: &[Entry], filter: &Filter) -> Result<Page, Ap
             let view = View { raw: false, value_length_max: limits::WATCH_VALUE_LENGTH_MAX };
             // An older client would take an `entry` without a value for a long one, and fail to fetch it.
             let name = if entry.erased_by.is_some() { EVENT_ERASED } else { EVENT_ENTRY };
-            (name, serde_json::to_vec(&convert::shown(entry, view)))
+            (name, serde_json::to_vec(&convert::shown(&app.node, entry, view)?))
         } else if filter.is_erasure(entry) {
             let view = app.node.with_erasures(|all| {
                 all.get(entry.index).map(|logged| erasures::view(all, logged))

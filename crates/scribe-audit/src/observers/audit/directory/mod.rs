@@ -63,7 +63,7 @@ pub fn audit(
     let tree = (ledger.builder.size(), ledger.builder.root());
     let erasures = ledger.erasures();
     let ((), declared) = ledger.conclude(checked)?;
-    super::erasures::report(&erasures, &mut report);
+    super::erasures::report(&erasures, declared.lost, &mut report);
     let progress = in_bytes(progress, report.bytes);
     let read = |values: &mut Values<'_>| {
         values.know(erasures.clone());

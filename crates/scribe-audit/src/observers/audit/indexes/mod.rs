@@ -38,6 +38,8 @@ pub(crate) struct Declared {
     rules: BTreeMap<Vec<u8>, (Rule, Stated)>,
     sizes: Sizes,
     scratch: Scratch,
+    /// Beside that: the missing values that the ledger records as lost.
+    pub(crate) lost: u64,
 }
 
 /// The states of one index.
@@ -50,7 +52,7 @@ struct Stated {
 
 impl Declared {
     pub(super) fn new(sizes: Sizes, scratch: Scratch) -> Declared {
-        Declared { current: Indexes::default(), rules: BTreeMap::new(), sizes, scratch }
+        Declared { current: Indexes::default(), rules: BTreeMap::new(), sizes, scratch, lost: 0 }
     }
 
     /// Takes the next declaration or index state. The error says in words what is wrong with it.

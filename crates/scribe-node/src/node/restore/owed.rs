@@ -1,0 +1,248 @@
+//! What an older copy of a ledger owes to the erasure entries that came after it. Pure.
+//!
+//! A restore, an import, a repair and `scribe erase --again` all plan with this code.
+
+use std::cmp::Reverse;
+
+use bytes::Bytes;
+use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::Leaf;
+
+use crate::ledger::erasures::{Erasures, State, again};
+
+/// An erasure entry, and its leaf index.
+pub type Numbered = (LeafIndex, Erasure);
+
+/// The erasure entries of the newer ledger, from the copy's size on.
+#[derive(Debug)]
+pub struct LaterEntries {
+    size: TreeSize,
+    entries: Vec<Numbered>,
+    fold: Erasures,
+    is_listed: bool,
+}
+
+/// The entries that the copy lacks. Their order is that of the fields.
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub struct Owed {
+    /// Erasures, on the ground *again* or *lost*.
+    pub erasures: Vec<Erasure>,
+    /// Holds that are in force in the newer ledger, and one for each rule that has changed and cannot follow.
+    pub holds: Vec<Erasure>,
+    /// Rules of retention, and ends of rules and holds. Only an operator may write them. At no point between two of them
+    /// does retention take more than the old or the new rules allow.
+    pub rules: Vec<Erasure>,
+    /// Later entries that still count in the newer ledger, and that are not repeated.
+    pub left: Vec<Numbered>,
+}
+
+impl LaterEntries {
+    /// The leaves that a restore has found in the archive, ascending. Its first start has no operator, so it changes no rule.
+    pub(super) fn archived(leaves: &[(LeafIndex, Bytes)], size: TreeSize) -> Self {
+        let (mut entries, mut fold) = (Vec::new(), Erasures::default());
+        for (index, leaf) in leaves.iter().filter(|(index, _)| !size.contains(*index)) {
+            let Ok(leaf) = Leaf::parse(leaf) else { continue };
+            fold.fold(*index, &leaf);
+            entries.extend(Erasure::of_leaf(&leaf, *index).map(|erasure| (*index, erasure)));
+        }
+        Self { size, entries, fold, is_listed: false }
+    }
+
+    /// The leaves of a list that an operator has named, ascending, for a copy of `size` entries.
+    pub fn listed(leaves: &[(LeafIndex, Bytes)], size: TreeSize) -> Self {
+        Self { is_listed: true, ..Self::archived(leaves, size) }
+    }
+
+    pub(super) fn entries(&self) -> &[Numbered] {
+        &self.entries
+    }
+
+    pub(super) fn covers(&self, key: &[u8], index: LeafIndex) -> bool {
+        self.fold.erased_by(key, index).is_some()
+    }
+
+    pub(super) fn is_hold_in_force(&self, index: LeafIndex) -> bool {
+        self.fold.holds().any(|(hold, _)| hold.index == index)
+    }
+
+    /// Plans for a copy that has these holds, rules of retention and guard in force. What it has already is left out.
+    pub fn owed(&self, own: &[Numbered]) -> Owed {
+        let is_guarded = own.iter().any(|(_, rule)| is_guard(rule));
+        let holds = self.fold.holds().map(|(hold, _)| hold.erasure.clone());
+        let mut owed = Owed { holds: holds.collect(), ..Owed::default() };
+        // A copy may have the value that the newer ledger has lost. An archive has the mark of that loss.
+        let is_loss =
+            |it: &Erasure| matches!(it.action, Action::Erase { ground: Ground::Lost, .. });
+        let erasures = self.entries.iter().filter(|(_, it)| !(self.is_listed && is_loss(it)));
+        owed.erasures = erasures.filter_map(|(_, later)| again(later, self.size)).collect();
+
+        let lacking = self.lacking_rules(own);
+        let ended = own.iter().filter_map(|rule| Some((rule, self.end_of(rule)?)));
+        if self.is_listed && !is_guarded {
+            owed.rules = lacking.into_iter().map(|(_, rule)| rule).collect();
+            // The requests that they have confirmed are not in the copy.
+            owed.rules.iter_mut().for_each(|rule| rule.basis = None);
+            owed.rules.extend(ended.map(|((index, _), (_, later))| end(*index, &later.reference)));
+            let stops = own.iter().filter(|(_, hold)| self.is_stop(hold, own));
+            owed.rules.extend(stops.map(|(index, _)| end(*index, "")));
+        } else {
+            // Such a rule would erase what the newer ledger has kept.
+            let changed = own.iter().filter(|rule| self.changes(rule));
+            owed.holds.extend(changed.map(|(index, rule)| stop(*index, &rule.keys)));
+            owed.left = lacking.into_iter().chain(ended.map(|(_, later)| later.clone())).collect();
+        }
+        owed.holds.retain(|hold| !own.iter().any(|(_, set)| set == hold));
+        let is_open = |(index, it): &&Numbered| match self.fold.state(*index) {
+            Some((State::Requested, _)) => true,
+            Some((State::InForce, _)) if matches!(it.action, Action::Guard { .. }) => {
+                (is_guard(it) || is_guarded) && !own.iter().any(|(_, set)| set.action == it.action)
+            }
+            Some((State::InForce, _)) => matches!(it.action, Action::Allow { .. }),
+            _ => false,
+        };
+        owed.left.extend(self.entries.iter().filter(is_open).cloned());
+        owed.left.sort_by_key(|(index, _)| *index);
+        owed
+    }
+
+    /// The later rules of retention in force that the copy lacks. A narrow one comes before the wide one that it restrains.
+    fn lacking_rules(&self, own: &[Numbered]) -> Vec<Numbered> {
+        let is_there = |keys: &Keys, later_ms: u64| {
+            own.iter().any(|(index, rule)| match rule.action {
+                // A rule that the copy has set since is its own decision. It is never shortened.
+                Action::Retain { age_ms } if rule.keys == *keys => {
+                    age_ms == later_ms || age_ms > later_ms && !self.size.contains(*index)
+                }
+                _ => false,
+            })
+        };
+        let rules = self.fold.retentions().filter(|(rule, ms)| !is_there(&rule.erasure.keys, *ms));
+        let mut rules: Vec<_> = rules.map(|(rule, _)| (rule.index, rule.erasure.clone())).collect();
+        rules.sort_by_key(|(_, Erasure { keys, .. })| {
+            (Reverse(keys.start.clone()), keys.end.is_none(), keys.end.clone())
+        });
+        rules
+    }
+
+    /// The later entry that has ended a hold or a rule of the copy, unless the same is in force again.
+    fn end_of(&self, (index, own): &Numbered) -> Option<&Numbered> {
+        let is_same = |it: &Erasure| match (own.action, it.action) {
+            (Action::Retain { .. }, Action::Retain { .. }) => it.keys == own.keys,
+            _ => it == own,
+        };
+        if !self.size.contains(*index) || self.fold.rules().any(|rule| is_same(&rule.erasure)) {
+            return None;
+        }
+        // A later rule of the same keys replaces the copy's, and may have ended itself.
+        let replaced = |it: &Erasure| matches!(it.action, Action::Retain { .. }) && is_same(it);
+        let last = self.entries.iter().rfind(|(_, it)| !it.requested && replaced(it));
+        let of = last.map_or(*index, |(last, _)| *last);
+        self.entries.iter().find(|(_, it)| !it.requested && it.action == Action::End { of })
+    }
+
+    /// Whether a later entry ends a rule of retention of the copy, or gives some of its keys another age.
+    fn changes(&self, rule: &Numbered) -> bool {
+        self.size.contains(rule.0) && self.entries.iter().any(|(_, later)| changes(later, rule))
+    }
+
+    /// Whether an earlier run has set this hold for a rule whose change follows now.
+    fn is_stop(&self, hold: &Erasure, own: &[Numbered]) -> bool {
+        own.iter().any(|rule| *hold == stop(rule.0, &rule.1.keys) && self.changes(rule))
+    }
+}
+
+/// Whether `later` ends this rule of retention, or gives some of its keys another age.
+pub(super) fn changes(later: &Erasure, (index, rule): &Numbered) -> bool {
+    matches!(rule.action, Action::Retain { .. })
+        && !later.requested
+        && match later.action {
+            Action::End { of } => of == *index,
+            Action::Retain { .. } => rule.keys.contains(&later.keys),
+            _ => false,
+        }
+}
+
+/// Whether the entry demands requests. A guard without delay and second author is none.
+pub fn is_guard(entry: &Erasure) -> bool {
+    matches!(entry.action, Action::Guard { delay_ms, second_author } if delay_ms > 0 || second_author)
+}
+
+fn end(of: LeafIndex, reference: &str) -> Erasure {
+    let mut end = Erasure::new(Action::End { of }, Keys::default());
+    reference.clone_into(&mut end.reference);
+    end
+}
+
+/// The hold that stops a rule of retention until an operator has corrected it.
+fn stop(rule: LeafIndex, keys: &Keys) -> Erasure {
+    let mut hold = Erasure::new(Action::Hold { age_ms: 0 }, keys.clone());
+    hold.reference = format!("rule-{rule}-was-changed");
+    hold
+}
+
+#[cfg(test)]
+mod tests {
+    use scribe_proof::leaf::{LeafKind, SystemKind};
+
+    use super::*;
+
+    const SIZE: u64 = 10;
+
+    fn rule(prefix: &str, age_ms: u64) -> Erasure {
+        Erasure::new(Action::Retain { age_ms }, Keys::prefix(prefix.as_bytes()))
+    }
+
+    fn hold(prefix: &str) -> Erasure {
+        Erasure::new(Action::Hold { age_ms: 0 }, Keys::prefix(prefix.as_bytes()))
+    }
+
+    fn ends(index: u64) -> Erasure {
+        end(LeafIndex::new(index), "")
+    }
+
+    fn guard() -> Erasure {
+        Erasure::new(Action::Guard { delay_ms: 5, second_author: false }, Keys::default())
+    }
+
+    fn numbered(first: u64, entries: &[Erasure]) -> Vec<Numbered> {
+        (first..).map(LeafIndex::new).zip(entries.iter().cloned()).collect()
+    }
+
+    fn listed(later: &[Erasure]) -> LaterEntries {
+        let leaf = |(index, entry): Numbered| {
+            let (kind, subtype) = (LeafKind::System, SystemKind::Erasure as u16);
+            let (key, body) = (&entry.keys.start, &entry.to_body());
+            (index, Leaf { kind, subtype, key, body, ..Leaf::PUT }.encode().unwrap().into())
+        };
+        let leaves: Vec<_> = numbered(SIZE, later).into_iter().map(leaf).collect();
+        LaterEntries::listed(&leaves, TreeSize::new(SIZE))
+    }
+
+    #[test]
+    fn narrow_rules_come_first_and_ends_last() {
+        let own = numbered(1, &[rule("a/", 1), rule("b/", 1), hold("c/"), hold("d/")]);
+        let later = [rule("e/", 2), rule("e/1/", 9), rule("b/", 7), ends(12), ends(3), ends(4)];
+        let later = [&later[..], &[hold("d/"), rule("a/", 9), guard()]].concat();
+        let owed = listed(&later).owed(&own);
+        assert_eq!(owed.rules, [rule("e/1/", 9), rule("e/", 2), rule("a/", 9), ends(2), ends(3)]);
+        assert_eq!((owed.holds, owed.left), (vec![], numbered(18, &[guard()])));
+    }
+
+    #[test]
+    fn under_a_guard_a_hold_stops_the_rule_until_it_can_follow() {
+        let later = listed(&[rule("a/1/", 9)]);
+        let owed = later.owed(&numbered(1, &[rule("a/", 1), guard()]));
+        let stop = stop(LeafIndex::new(1), &Keys::prefix(b"a/"));
+        assert_eq!((&owed.holds[..], owed.rules), (std::slice::from_ref(&stop), vec![]));
+        assert_eq!(owed.left, numbered(SIZE, &[rule("a/1/", 9)]));
+        let own = [numbered(1, &[rule("a/", 1)]), numbered(20, &[stop])].concat();
+        assert_eq!(later.owed(&own).rules, [rule("a/1/", 9), ends(20)]);
+    }
+
+    #[test]
+    fn own_entries_of_the_copy_are_neither_ended_nor_shortened() {
+        let later = listed(&[hold("x/"), ends(SIZE), rule("a/", 2)]);
+        assert_eq!(later.owed(&numbered(SIZE, &[hold("own/"), rule("a/", 5)])), Owed::default());
+    }
+}

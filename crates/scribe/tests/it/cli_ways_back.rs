@@ -1,0 +1,174 @@
+//! An older copy of a ledger gets the erasures, holds and rules of a kept list.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::cli_node::Served;
+use crate::processes::{command, outcome};
+
+const DIRECTORIES: &str = "--data-dir scribe-data --key-dir scribe-keys";
+
+#[track_caller]
+fn expect(line: &str, code: i32, (found, stdout, stderr): (i32, String, String)) -> String {
+    assert_eq!(found, code, "{line}: {stdout}{stderr}");
+    stdout + &stderr
+}
+
+#[track_caller]
+fn run(node: &Served, code: i32, line: &str) -> String {
+    expect(line, code, node.run(&line.split(' ').collect::<Vec<_>>()))
+}
+
+#[track_caller]
+fn offline(home: &Path, code: i32, line: &str) -> String {
+    let line = format!("{line} {DIRECTORIES}");
+    expect(&line, code, outcome(&mut command(home, &line.split(' ').collect::<Vec<_>>())))
+}
+
+fn serve(home: TempDir) -> Served {
+    Served::start_with(home, ".", &["serve", "--http-addr", "127.0.0.1:0"])
+}
+
+fn index_of(node: &Served, line: &str) -> Value {
+    node.json(&line.split(' ').collect::<Vec<_>>())["index"].clone()
+}
+
+/// What the holds and rules in force say, sorted.
+fn in_force(node: &Served) -> Vec<String> {
+    let list = run(node, 0, "erasure list");
+    let says = list.lines().filter_map(|line| line.split_once("\tin force\t"));
+    let rules = says.filter(|(_, says)| says.starts_with("hold") || says.contains(" after "));
+    let mut rules: Vec<_> = rules.map(|(_, says)| says.to_owned()).collect();
+    rules.sort();
+    rules
+}
+
+/// An export, and the list of a ledger that has gone on since.
+struct Kept {
+    home: TempDir,
+    /// The flags that name the export's size and ledger.
+    below: String,
+    rules: Vec<String>,
+}
+
+impl Kept {
+    fn new(is_guarded: bool) -> Kept {
+        let node = Served::start();
+        for key in ["mail/7/1", "c/1/name", "c/2/name", "c/3/name"] {
+            run(&node, 0, &format!("put {key} value"));
+        }
+        run(&node, 0, "retention set mail/ --after 3d --yes");
+        run(&node, 0, "retention set logs/ --after 3d --yes");
+        let ended = index_of(&node, "hold add --prefix c/1/");
+        if is_guarded {
+            run(&node, 0, "erasure guard --delay 1ms");
+        }
+        run(&node, 0, "export --out export");
+        let export = fs::read_to_string(node.path("export")).unwrap();
+        let head: Value = serde_json::from_str(export.lines().next().unwrap()).unwrap();
+        if is_guarded {
+            run(&node, 2, "erasure guard --delay 0");
+            let list = run(&node, 0, "erasure list");
+            let request = list.lines().find(|line| line.contains("\trequested\t")).unwrap();
+            run(&node, 0, &format!("erasure confirm {}", request.split('\t').next().unwrap()));
+        }
+        for line in [
+            &format!("hold end {ended}"),
+            "erase --prefix c/1/ --yes",
+            "erase --prefix c/2/ --yes",
+            // It overlaps two earlier erasures.
+            "hold add --prefix c/",
+            "hold add --prefix mail/7/ --reference case-88",
+            "retention set logs/ --after 10y --yes",
+            "erasure guard --delay 72h",
+            "erasure list --out list",
+        ] {
+            run(&node, 0, line);
+        }
+        let below =
+            format!("--below {} --of {}", head["tree_size"], head["origin"].as_str().unwrap());
+        Kept { rules: in_force(&node), home: node.stop(), below }
+    }
+
+    fn new_machine(&self) -> TempDir {
+        let home = tempfile::tempdir().unwrap();
+        for name in ["export", "list"] {
+            fs::copy(self.home.path().join(name), home.path().join(name)).unwrap();
+        }
+        home
+    }
+
+    fn expect_repeated(&self, node: Served) {
+        assert_eq!(in_force(&node), self.rules);
+        expect_erased(node);
+    }
+}
+
+fn expect_erased(node: Served) {
+    for key in ["c/1/name", "c/2/name"] {
+        assert!(run(&node, 0, &format!("history {key}")).contains("erased by"));
+    }
+    assert_eq!([node.ok(&["get", "c/3/name"]), node.ok(&["get", "mail/7/1"])], ["value"; 2]);
+    run(&node, 0, &format!("audit {} --vkey {}", node.url, node.vkey));
+}
+
+#[test]
+fn import_and_repair_repeat_a_list_before_the_first_start() {
+    let kept = Kept::new(false);
+    let home = kept.new_machine();
+    let said = offline(home.path(), 0, "import export --erasures list");
+    assert!(said.contains("2 erasures, 2 holds and 2 changes"), "{said}");
+    assert!(said.contains("is not repeated: guard with a delay of 3d"), "{said}");
+    let said = offline(home.path(), 0, "import export --erasures list");
+    assert!(said.contains("0 erasures, 0 holds and 0 changes"), "{said}");
+    kept.expect_repeated(serve(home));
+
+    let home = kept.new_machine();
+    let said = offline(home.path(), 0, "import export");
+    assert!(
+        said.contains("has 2 rules of retention") && said.contains("repair --erasures"),
+        "{said}"
+    );
+    assert!(offline(home.path(), 1, "repair --erasures list --below 2").contains("with --of"));
+    let repair = format!("repair --erasures list {}", kept.below);
+    let too_large = repair.replace("--below ", "--below 9");
+    assert!(offline(home.path(), 1, &too_large).contains("found the size"));
+    assert!(offline(home.path(), 0, &repair).contains("the next start repeats 2 erasures"));
+    let node = serve(home);
+    assert!(!node.path("scribe-data/LISTED-ERASURES").exists());
+    kept.expect_repeated(node);
+}
+
+#[test]
+fn erase_again_repeats_holds_and_rules_around_its_erasures() {
+    let kept = Kept::new(false);
+    let home = kept.new_machine();
+    offline(home.path(), 0, "import export");
+    let (node, again) = (serve(home), format!("erase --again list {}", kept.below));
+    let (before, said) = (in_force(&node), run(&node, 0, &again));
+    assert!(said.contains("--yes repeats: hold the keys below `mail/7/` (case-88)"), "{said}");
+    assert_eq!(in_force(&node), before);
+    run(&node, 0, &format!("{again} --yes"));
+    assert!(!run(&node, 0, &format!("{again} --yes")).contains("repeated: hold"));
+    kept.expect_repeated(node);
+}
+
+#[test]
+fn under_the_guard_of_the_copy_holds_come_first_and_a_repair_does_the_rest() {
+    let kept = Kept::new(true);
+    let home = kept.new_machine();
+    offline(home.path(), 0, "import export");
+    let node = serve(home);
+    let said = run(&node, 2, &format!("erase --again list {} --yes", kept.below));
+    assert!(said.contains("scribe repair --erasures"), "{said}");
+    let rules = in_force(&node).join("\n");
+    for hold in ["`c/`", "`mail/7/` (case-88)", "`logs/` (rule-"] {
+        assert!(rules.contains(&format!("hold the keys below {hold}")), "{rules}");
+    }
+    let home = node.stop();
+    offline(home.path(), 0, &format!("repair --erasures list {}", kept.below));
+    expect_erased(serve(home));
+}
