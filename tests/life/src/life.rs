@@ -61,6 +61,7 @@ pub type Look<T = (), Why = String> = Result<T, Why>;
 /// What a command has printed.
 pub struct Ran {
     pub ok: bool,
+    pub code: Option<i32>,
     pub out: String,
     /// Standard error.
     pub said: String,
@@ -242,6 +243,7 @@ impl<'a> Life<'a> {
         };
         let ran = Ran {
             ok: status.success(),
+            code: status.code(),
             out: fs::read_to_string(out)?,
             said: fs::read_to_string(said)?,
         };

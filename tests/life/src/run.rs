@@ -86,9 +86,9 @@ impl Runner<'_> {
         let dir = tempfile::Builder::new().prefix("l").tempdir_in(self.dir)?.keep();
         let mut life = Life::new(self.setup, &dir, birth.s3)?;
         let (mut plan, mut findings) = (Plan { birth, steps: Vec::new() }, Vec::new());
-        let mut outcome = ledger::begin(&mut life, birth);
+        let (mut outcome, mut is_audited) = (ledger::begin(&mut life, birth), false);
         loop {
-            let ended = outcome.is_err();
+            let ended = outcome.is_err() || is_audited;
             match outcome {
                 Ok(()) => {}
                 Err(Stop::Breach(breach)) => life.note(Err(breach)),
@@ -102,7 +102,13 @@ impl Runner<'_> {
             let new = life.noted[findings.len()..].to_vec();
             findings.extend(new.into_iter().map(|breach| Finding { breach, plan: plan.clone() }));
             let mut states = life.states();
-            let Some((step, seed)) = (!ended).then(|| next(&states)).flatten() else { break };
+            if ended {
+                break;
+            }
+            let Some((step, seed)) = next(&states) else {
+                (outcome, is_audited) = (ledger::audit(&mut life), true);
+                continue;
+            };
             plan.steps.push((step, seed));
             outcome = take(&mut life, step, seed, &states);
             if std::mem::take(&mut life.healed) {

@@ -65,7 +65,7 @@ pub fn prefix(person: u64) -> String {
     format!("people/{person}/")
 }
 
-fn path(key: &str) -> String {
+pub fn path(key: &str) -> String {
     format!("/v1/keys/{}", key.replace('/', "%2F"))
 }
 

@@ -36,7 +36,8 @@ impl Life<'_> {
             let list = life.nodes[n].get("/v1/erasures?action=erase&limit=1000").json();
             Ok(list.and_then(|list| {
                 let mut erasures = list["erasures"].as_array().into_iter().flatten();
-                match erasures.find(|erasure| erasure["state"] != "done") {
+                // Retention may wait an hour for the end of its segment.
+                match erasures.find(|it| it["state"] != "done" && it["ground"] != "retention") {
                     Some(open) if life.can_finish() => {
                         Err(life.nodes[n].get(&format!("/v1/erasures/{}", open["index"])).text())
                     }
@@ -90,7 +91,7 @@ impl Life<'_> {
     }
 
     /// Runs a command that writes erasure entries. The first of them needs every member.
-    fn order(&mut self, line: &str) -> Done<(Ran, bool)> {
+    pub fn order(&mut self, line: &str) -> Done<(Ran, bool)> {
         let (n, line) = (self.any_running(), format!("{line} --output json"));
         let ran = self.run(n, &format!("{line} {SOCKET}"))?;
         if ran.ok {
@@ -138,7 +139,7 @@ impl Life<'_> {
     }
 
     /// A person who has such a secret left: mostly the oldest, whose entries may be sealed, evicted or a release's.
-    fn person_with(&mut self, has: impl Fn(&Secret) -> bool) -> Done<u64> {
+    pub fn person_with(&mut self, has: impl Fn(&Secret) -> bool) -> Done<u64> {
         let old = self.secrets.all.iter().find(|secret| secret.fate == Fate::Kept && has(secret));
         match old.map(|secret| secret.person).filter(|_| !self.one_in(3)) {
             Some(person) => Ok(person),
@@ -146,11 +147,22 @@ impl Life<'_> {
         }
     }
 
-    fn erase_person(&mut self, person: u64) -> Done {
+    pub fn erase_person(&mut self, person: u64) -> Done {
         let prefix = prefix(person);
         self.erase(&format!("--prefix {prefix} --reference T-{person}"), |secret| {
             secret.key.starts_with(&prefix)
         })
+    }
+
+    /// Writes `erasures.jsonl`, and returns the name of the ledger.
+    pub fn keep_list(&mut self) -> Done<String> {
+        if self.cannot_sign() {
+            self.make_store_whole()?;
+        }
+        let n = self.any_running();
+        let _ = fs::remove_file(self.dir.join("erasures.jsonl"));
+        self.insist(n, "erasure list --out ../erasures.jsonl")?;
+        Ok(self.ledger_key(n)?.split('+').next().unwrap_or_default().to_owned())
     }
 
     /// Kills a node now and then, while it may be in its pass.
@@ -264,14 +276,7 @@ pub fn again(life: &mut Life<'_>) -> Done {
     let person = life.confide()?;
     let size = make_export(life)?;
     life.erase_person(person)?;
-    if life.cannot_sign() {
-        life.make_store_whole()?;
-    }
-    let n = life.any_running();
-    let _ = fs::remove_file(life.dir.join("erasures.jsonl"));
-    life.insist(n, "erasure list --out ../erasures.jsonl")?;
-    let key = life.ledger_key(n)?;
-    let origin = key.split('+').next().unwrap_or_default();
+    let origin = life.keep_list()?;
     // The old keys have signed more than the export has.
     continue_from_export(life, size, false)?;
     let prefix = prefix(person);

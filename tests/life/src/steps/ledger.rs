@@ -58,6 +58,42 @@ pub fn begin(life: &mut Life<'_>, birth: Birth) -> Done {
     life.settle()
 }
 
+/// The end of each life: an auditor checks a running node, and then its directory.
+pub fn audit(life: &mut Life<'_>) -> Done {
+    if life.is(State::AllLost) || life.is(State::Release) {
+        return Ok(());
+    }
+    life.tell("== the audit");
+    life.make_store_whole()?;
+    life.judge_erasures()?;
+    let n = life.any_running();
+    life.put(n, 10, "published")?;
+    let key = life.ledger_key(n)?;
+    let mut url = format!("http://{}", life.nodes[n].http);
+    if life.is(State::Closed) {
+        let (_, token) = admit(life, n)?;
+        fs::write(life.nodes[n].dir.join("token"), token)?;
+        url += " --token-file token";
+    }
+    for source in [&url, "data"] {
+        if source == "data" {
+            life.stop(&[n])?;
+        }
+        life.until("`audit` reaches a verdict", |life| {
+            let ran = life.run(n, &format!("audit {source} --vkey {key}"))?;
+            match ran.code {
+                Some(0) => Ok(Ok(())),
+                // A node or the store has not answered.
+                Some(2) => Ok(Err(last_words(&ran.said))),
+                _ => Err(Rule::Honest
+                    .breach("`audit` fails at the end of a life", last_words(&ran.said))
+                    .into()),
+            }
+        })?;
+    }
+    Ok(())
+}
+
 pub fn write(life: &mut Life<'_>) -> Done {
     for _ in 0..=life.below(3) {
         let n = life.any_running();

@@ -5,6 +5,7 @@ mod cluster;
 mod erasure;
 pub mod events;
 pub mod ledger;
+mod mishaps;
 mod restore;
 mod transfer;
 
@@ -59,6 +60,11 @@ pub static STEPS: &[Step] = &[
     step("hold", 2, &[], &[AllLost, Release], erasure::hold),
     step("erase-again", 1, &[], &[AllLost, Release], erasure::again),
     step("erase-old-copy", 2, &[Archived], &[AllLost, Release], erasure::old_copy),
+    step("hold-import", 2, &[], &[AllLost, Release], mishaps::hold_after_export),
+    step("hold-restore", 2, &[Archived], &[AllLost, Release], mishaps::hold_after_point),
+    step("archive-back", 3, &[Archived], &[AllLost, Lagging, DiskLost, OddSettings, Evicted, Release], mishaps::archive_goes_back),
+    step("flip-bit", 5, &[One, NoArchive], &[Release], mishaps::flip_bit),
+    step("erase-refused", 4, &[Closed], &[AllLost, Lagging, DiskLost, Release], mishaps::refused),
     step("grow", 6, &[One], &[], cluster::grow),
     step("transfer", 2, &[Three], &[], cluster::transfer),
     step("stop-member", 5, &[Three], &[Lagging, DiskLost], cluster::stop_member),

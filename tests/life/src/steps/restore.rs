@@ -249,6 +249,14 @@ pub fn at(life: &mut Life<'_>) -> Done {
     take_over(life, n, way)
 }
 
+/// All disks are lost, and the ledger is restored to this tree size.
+pub fn back_to(life: &mut Life<'_>, size: u64) -> Done {
+    destroy_voters(life);
+    let (n, trust) = machine(life)?;
+    let way = fetch(life, n, Some(size), trust)?;
+    take_over(life, n, way)
+}
+
 /// The backup has an old `last-signed`. The operator names no checkpoint, and starts the node without reading on.
 pub fn with_old_keys(life: &mut Life<'_>) -> Done {
     let n = life.new_node()?;

@@ -12,7 +12,7 @@ use crate::node::Role;
 use crate::secrets::Fate;
 use crate::states::State;
 
-const IMPORT: &str = "import ../export.ndjson --data-dir data --key-dir keys";
+pub const IMPORT: &str = "import ../export.ndjson --data-dir data --key-dir keys";
 
 /// Judges the last line of the export that was just made. Returns its tree size.
 pub fn judge_export(life: &mut Life<'_>) -> Done<u64> {
@@ -60,6 +60,11 @@ pub fn import(life: &mut Life<'_>) -> Done {
 
 /// Imports the last export, which has `size` entries.
 pub fn continue_from_export(life: &mut Life<'_>, size: u64, with_keys: bool) -> Done {
+    continue_by(life, size, with_keys, &[IMPORT])
+}
+
+/// The same, by these commands before the first start.
+pub fn continue_by(life: &mut Life<'_>, size: u64, with_keys: bool, lines: &[&str]) -> Done {
     destroy_voters(life);
     // An export has no idempotency keys.
     life.secrets.all.iter_mut().for_each(|secret| secret.request = None);
@@ -72,7 +77,7 @@ pub fn continue_from_export(life: &mut Life<'_>, size: u64, with_keys: bool) -> 
         true => life.fetch_keys(n, ".key")?,
         false => life.newest = None,
     }
-    life.create(n, |life| life.must(n, IMPORT))?;
+    life.create(n, |life| lines.iter().try_for_each(|line| life.must(n, line).map(drop)))?;
     life.past.retain(|state| *state == State::Rotated);
     life.past.insert(State::Imported);
     go_on(life, n, Way { promised: size, ..Way::default() })
