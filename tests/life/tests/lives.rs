@@ -45,6 +45,16 @@ fn erased_values_stay_gone_after_eviction_a_join_and_a_restore() {
     assert!(code == Some(0) && said.contains("1 lives, 6 steps, 0 violations"), "{said}");
 }
 
+#[test]
+fn erasure_keeps_its_promises_when_something_else_goes_wrong() {
+    let lives = [
+        "folder flip-bit close erase-refused:1 hold-import",
+        "s3+archive archive-back hold-restore",
+    ];
+    let (code, said) = run(Command::new(LIFE).args(lives.map(|life| format!("--replay={life}"))));
+    assert!(code == Some(0) && said.contains("2 lives, 6 steps, 0 violations"), "{said}");
+}
+
 /// Runs a life with a `scribe` that is a shell script. The script's last line must run the real one, `$real`.
 fn with_script(script: &str, arguments: &[&str]) -> (Option<i32>, String) {
     let dir = tempfile::tempdir().unwrap();

@@ -78,6 +78,10 @@ pub fn audit(life: &mut Life<'_>) -> Done {
     for source in [&url, "data"] {
         if source == "data" {
             life.stop(&[n])?;
+            // The audit refuses a directory whose frames are in the archive.
+            if life.nodes[n].has_evicted() {
+                break;
+            }
         }
         life.until("`audit` reaches a verdict", |life| {
             let ran = life.run(n, &format!("audit {source} --vkey {key}"))?;
