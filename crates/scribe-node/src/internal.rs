@@ -4,19 +4,27 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use scribe_client::wire::MemberLink;
-use scribe_proof::index::TreeSize;
+use scribe_proof::erasure::{Action, Ground};
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_store::internal::CompactErasures as _;
 
 use crate::consensus::NodeId;
 use crate::ledger::level::{Feature, FormatLevel};
 use crate::node::{
     AdminError, AppendError, Appended, ErasureOrder, MemberStatus, Node, OrderError, Ordered,
-    Published, Transaction, TransactionAppended, Write,
+    Published, ReadError, Transaction, TransactionAppended, Write,
 };
 use crate::sequencer::order::Order;
 
 /// Idempotency keys that are derived from values.
 pub mod derived {
     pub use crate::sequencer::derived::{import_line, import_line_after, import_mark, stream_part};
+}
+
+/// The erasures, holds and rules that came after an older copy of the ledger.
+pub mod later {
+    pub use crate::node::restore::listed::{List, ListError, keep_for_start, repeat_now};
+    pub use crate::node::restore::owed::{LaterEntries, Numbered, Owed, is_guard};
 }
 
 /// What a search could not look at.
@@ -66,8 +74,17 @@ pub async fn order_erasure(
 }
 
 /// How many requests one confirmation of the erasure entry at `index` carries out.
-pub fn requests_with(node: &Node, index: scribe_proof::LeafIndex) -> usize {
+pub fn requests_with(node: &Node, index: LeafIndex) -> usize {
     node.requests_with(index).map_or(0, |requests| requests.len())
+}
+
+/// Whether the erase entry `by` records a loss, and no order to erase.
+///
+/// # Errors
+/// The key index is being rebuilt.
+pub fn is_loss(node: &Node, by: LeafIndex) -> Result<bool, ReadError> {
+    let action = node.with_erasures(|all| all.entry(by).map(|entry| entry.erasure.action))?;
+    Ok(matches!(action, Some(Action::Erase { ground: Ground::Lost, .. })))
 }
 
 /// Why the node has not applied what was committed before this call, if so.

@@ -57,7 +57,7 @@ pub struct Arguments {
     /// Erase what no hold covers, and list what stays and why. Without it, a hold refuses the whole erasure
     #[arg(long)]
     except_held: bool,
-    /// Repeat the erasures of this file on an older copy of the ledger; `scribe erasure list --out` writes it.
+    /// Repeat the erasures, holds and rules of retention of this file on an older copy of the ledger; `scribe erasure list --out` writes it.
     /// --below must be the size of the copy when it was made: its later entries are its own, and stay
     #[arg(long, value_name = "FILE", conflicts_with = "ground", requires = "below")]
     again: Option<PathBuf>,
