@@ -12,16 +12,18 @@ use tokio::time::{Instant, sleep};
 
 use crate::database::address::Address;
 use crate::database::connection::Connection;
-use crate::database::server;
-use crate::database::snapshot::Snapshot;
+use crate::database::snapshot::{Snapshot, give_way};
+use crate::database::{catalog, server};
 use crate::error::{Error, ErrorKind, Result};
 use crate::ledger::{self, Erased, Value, parse, unless_erased};
 use crate::name::Name;
 use crate::pairs::{Pair, Pairs, Source};
-use crate::position::{COMPARED, Compared, FINDINGS, Finding, POSITION, Position, REPAIR, SCHEMA};
+use crate::position::{
+    COMPARED, Compared, FINDINGS, Finding, GIVE_UP, POSITION, Position, REPAIR, SCHEMA,
+};
 use crate::progress::{Progress, Say, counted};
 use crate::proved::{Asker, Cut};
-use crate::schema::{Schema, Table};
+use crate::schema::{Schema, Table, Unfollowed};
 
 const POLL: Duration = Duration::from_millis(40);
 /// How often a long wait is said.
@@ -35,7 +37,9 @@ const FINDINGS_SHOWN_MAX: u64 = 1_000;
 pub struct CompareOptions {
     /// Let the follower append the rows that differ, and compare again.
     pub repair: bool,
-    /// How long to wait for a follower that does not run, a node that is unavailable, or tables that are locked.
+    /// First let the follower give up these tables and columns, which are expected and not followed.
+    pub give_up: Vec<String>,
+    /// How long to wait for a follower that does not run, a node that is unavailable, an open transaction, or a lock.
     pub patience: Duration,
     /// How many differences to name, and how many findings.
     pub limit: u64,
@@ -43,7 +47,12 @@ pub struct CompareOptions {
 
 impl Default for CompareOptions {
     fn default() -> CompareOptions {
-        CompareOptions { repair: false, patience: Duration::from_secs(30), limit: 100 }
+        CompareOptions {
+            repair: false,
+            give_up: Vec::new(),
+            patience: Duration::from_secs(30),
+            limit: 100,
+        }
     }
 }
 
@@ -69,6 +78,8 @@ pub enum Line {
         /// The columns that differ.
         columns: Vec<String>,
     },
+    /// The ledger lacks a table or a column that is expected.
+    Unfollowed(Unfollowed),
     /// A finding of the follower since the last comparison.
     Finding(Finding),
     /// The result.
@@ -81,6 +92,7 @@ impl fmt::Display for Line {
             Line::OnlyInTable { key } => (key, "only in the table".to_owned()),
             Line::OnlyInLedger { key } => (key, "only in the ledger".to_owned()),
             Line::Differs { key, columns } => (key, format!("differs in {}", columns.join(", "))),
+            Line::Unfollowed(unfollowed) => return unfollowed.fmt(f),
             Line::Finding(finding) => return finding.fmt(f),
             Line::Compared(compared) => return compared.fmt(f),
         };
@@ -114,6 +126,9 @@ pub async fn compare(
     let sql = Connection::open(address).await?;
     let mut comparison = Comparison { address, verifying, name, options, say, show, sql };
     let outcome = async {
+        if !options.give_up.is_empty() {
+            comparison.give_up().await?;
+        }
         let (first, folders) = comparison.run().await?;
         if !options.repair || folders.is_empty() {
             return Ok((first, None));
@@ -127,7 +142,7 @@ pub async fn compare(
     };
     outcome.await.map_err(|error: Error| match error.ledger_code() {
         Some(ErrorCode::Forbidden) => error.hint(format!(
-            "compare needs a token with --read {name}/ --audit; --repair also needs --write {name}/{REPAIR}"
+            "compare needs a token with --read {name}/ --audit; --repair and --give-up also need --write {name}/{REPAIR}"
         )),
         _ => error,
     })
@@ -141,6 +156,48 @@ async fn put(client: &Client, key: &str, value: &impl Serialize) -> Result<u64> 
 impl<'a> Comparison<'a> {
     fn asker(&self) -> Asker<'a> {
         Asker { verifying: self.verifying, patience: self.options.patience, say: self.say }
+    }
+
+    /// Asks the follower to give names up, and waits for that. Only a name that is reported can be given up.
+    async fn give_up(&mut self) -> Result<()> {
+        let (client, name) = (self.verifying.client(), self.name);
+        self.position().await?;
+        let schema = ledger::read::<Schema>(client, &name.key(SCHEMA)).await?;
+        let mut schema = schema.map(|found| found.0).unwrap_or_default();
+        schema.merge(&catalog::read(&mut self.sql, name, &schema.watched()).await?, name);
+        let chosen = &schema.chosen;
+        let strays = catalog::strays(&mut self.sql, name, &chosen.names, &chosen.schemas).await?;
+        let is_held = |one: &String| {
+            schema
+                .tables
+                .iter()
+                .any(|table| table.is_published() && table.catalog.full_name() == *one)
+        };
+        let names =
+            schema.unfollowed(strays).into_iter().map(|one| one.name).filter(|one| !is_held(one));
+        let secrets = schema
+            .tables
+            .iter()
+            .filter(|table| table.is_published())
+            .flat_map(Table::awaited_secrets);
+        let open: std::collections::BTreeSet<String> = names.chain(secrets.cloned()).collect();
+        let mut items = Vec::new();
+        for given in &self.options.give_up {
+            let fits = |one: &&String| *one == given || one.ends_with(&format!(".{given}"));
+            match open.iter().filter(fits).collect::<Vec<_>>()[..] {
+                [one] => items.push(format!("{GIVE_UP}{one}")),
+                [] if chosen.left_out.iter().any(|one| fits(&one)) => {}
+                _ => {
+                    let open: Vec<&str> = open.iter().map(String::as_str).collect();
+                    let open = if open.is_empty() { "none".to_owned() } else { open.join(", ") };
+                    return Err(Error::input(format!(
+                        "--give-up must name one table or column that is expected and not followed, found `{given}`"
+                    ))
+                    .hint(format!("such names are: {}", scribe_proof::readable::line(&open))));
+                }
+            }
+        }
+        if items.is_empty() { Ok(()) } else { self.repair(&items).await }
     }
 
     /// Asks the follower to repair these tables, and waits for that.
@@ -215,8 +272,8 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Both sides at one LSN, and the tables to compare.
-    async fn meet(&mut self) -> Result<(Snapshot, Cut<'a>, Vec<Table>)> {
+    /// Both sides at one LSN, the tables to compare, and those that cannot be.
+    async fn meet(&mut self) -> Result<(Snapshot, Cut<'a>, Vec<Table>, Vec<Unfollowed>)> {
         let (client, name) = (self.verifying.client(), self.name);
         // The node sorts now, while no snapshot keeps WAL and old rows.
         let (asker, question) = (self.asker(), Question::latest(name.key(POSITION).as_bytes()));
@@ -228,15 +285,31 @@ impl<'a> Comparison<'a> {
                 .await?
                 .map(|found| found.0)
                 .unwrap_or_default();
-            let mut snapshot =
-                Snapshot::take(self.address, name, "compare", &schema.oids(), self.say).await?;
+            let mut snapshot = Snapshot::take(
+                self.address,
+                name,
+                "compare",
+                &schema.watched(),
+                self.options.patience,
+                self.say,
+            )
+            .await?;
             let lsn = snapshot.lsn;
+            if position.database.is_same_database(&snapshot.database)
+                && position.database != snapshot.database
+            {
+                let database = snapshot.database.clone();
+                drop(snapshot);
+                let has_moved = async |position: &Position| Ok(position.database == database);
+                self.wait(&format!("to reach timeline {}", database.timeline), has_moved).await?;
+                continue;
+            }
             if position.database != snapshot.database || position.place.lsn > lsn {
                 return Err(Error::input(format!(
                     "the ledger follows {} up to {}, found {} at {lsn}",
                     position.database, position.place.lsn, snapshot.database
                 ))
-                .hint("after a restore or a failover, the follower needs --start-again"));
+                .hint("after a restore, the follower needs --start-again"));
             }
             let waiting = Instant::now();
             let has_reached = async |position: &Position| Ok(position.place.lsn >= lsn);
@@ -260,14 +333,16 @@ impl<'a> Comparison<'a> {
             merged.merge(&snapshot.catalog, name);
             let mut why =
                 "the follower has not recorded or copied the tables as they are now".to_owned();
-            if merged == schema
+            if schema.is_current(&merged)
                 && cut.position.database == snapshot.database
                 && !schema.tables.iter().any(Table::wants_copy)
             {
-                let tables = self.choose(schema)?;
+                let strays =
+                    snapshot.strays(name, &merged.chosen.names, &merged.chosen.schemas).await?;
+                let (unfollowed, tables) = (merged.unfollowed(strays), Self::choose(schema)?);
                 let oids: Vec<u32> = tables.iter().map(|table| table.catalog.oid).collect();
                 match snapshot.hold(&oids, &mut self.sql, name).await {
-                    Ok(()) => return Ok((snapshot, cut, tables)),
+                    Ok(()) => return Ok((snapshot, cut, tables, unfollowed)),
                     Err(error) if error.may_pass() => why = error.message,
                     Err(error) => return Err(error),
                 }
@@ -281,24 +356,22 @@ impl<'a> Comparison<'a> {
     }
 
     /// The published tables, and the dropped ones, which count as empty.
-    fn choose(&self, schema: Schema) -> Result<Vec<Table>> {
+    fn choose(schema: Schema) -> Result<Vec<Table>> {
         let mut tables: Vec<Table> = Vec::new();
         let (dropped, present): (Vec<_>, Vec<_>) =
             schema.tables.into_iter().partition(|table| table.is_dropped);
         let mut folders: Vec<String> = present.iter().map(|table| table.folder.clone()).collect();
         for table in present {
             match (table.is_published(), table.unfit()) {
-                (true, None) => tables.push(table),
+                (true, None) if table.is_readable() => tables.push(table),
                 (true, Some(why)) => {
                     return Err(Error::input(format!(
                         "`{}` cannot be compared: {why}",
                         table.catalog.full_name()
                     )));
                 }
-                (false, _) => (self.say)(&format!(
-                    "warning: {} is not in the publication, and is not compared",
-                    table.folder
-                )),
+                // It is reported as not followed, unless it is given up.
+                _ => {}
             }
         }
         for table in dropped {
@@ -312,24 +385,43 @@ impl<'a> Comparison<'a> {
 
     /// The result, and the folders with a difference.
     async fn run(&mut self) -> Result<(Compared, Vec<String>)> {
-        let (mut snapshot, cut, tables) = self.meet().await?;
-        let mut compared = Compared {
-            lsn: snapshot.lsn.to_string(),
-            findings: cut.position.place.findings,
-            ..Compared::default()
+        let end = Instant::now() + self.options.patience;
+        let (cut, mut compared, folders) = loop {
+            let (mut snapshot, cut, tables, unfollowed) = self.meet().await?;
+            let mut compared = Compared {
+                lsn: snapshot.lsn.to_string(),
+                findings: cut.position.place.findings,
+                unfollowed: unfollowed.len() as u64,
+                ..Compared::default()
+            };
+            let (process, mut has_given_way) = (snapshot.process, false);
+            let outcome = tokio::select! {
+                folders = self.compare_tables(&tables, &mut snapshot, &cut, &mut compared) => folders,
+                error = give_way(self.address, process) => {
+                    has_given_way = true;
+                    Err(error)
+                }
+            };
+            match outcome {
+                // Nothing is shown yet, so it can begin again.
+                Err(error) if has_given_way && compared.differing == 0 && Instant::now() < end => {
+                    (self.say)(&format!("{error}; comparing again"));
+                }
+                outcome => {
+                    let folders = outcome?;
+                    let shown = unfollowed.into_iter().zip(0..self.options.limit);
+                    shown.for_each(|(one, _)| (self.show)(&Line::Unfollowed(one)));
+                    break (cut, compared, folders);
+                }
+            }
         };
-        let mut folders = Vec::new();
-        for table in &tables {
-            let before = compared.differing;
-            self.compare_table(table, &mut snapshot, &cut, &mut compared).await?;
-            folders.extend((compared.differing > before).then(|| table.folder.clone()));
-        }
-        drop(snapshot);
         let key = self.name.key(COMPARED);
         let last: Compared = unless_erased(cut.read(&key, cut.after).await)?.unwrap_or_default();
         compared.new_findings = compared.findings.saturating_sub(last.findings);
         self.show_findings(&cut, compared.new_findings).await?;
-        if compared.differing.max(compared.new_findings) > self.options.limit {
+        if compared.differing.max(compared.new_findings).max(compared.unfollowed)
+            > self.options.limit
+        {
             (self.say)(&format!(
                 "only {} of each kind are shown; --limit shows more",
                 self.options.limit
@@ -345,6 +437,23 @@ impl<'a> Comparison<'a> {
             outcome => drop(outcome?),
         }
         Ok((compared, folders))
+    }
+
+    /// Returns the folders with a difference.
+    async fn compare_tables(
+        &self,
+        tables: &[Table],
+        snapshot: &mut Snapshot,
+        cut: &Cut<'_>,
+        compared: &mut Compared,
+    ) -> Result<Vec<String>> {
+        let mut folders = Vec::new();
+        for table in tables {
+            let before = compared.differing;
+            self.compare_table(table, snapshot, cut, compared).await?;
+            folders.extend((compared.differing > before).then(|| table.folder.clone()));
+        }
+        Ok(folders)
     }
 
     async fn compare_table(

@@ -37,6 +37,7 @@ pub fn pgoutput(data: &[u8]) {
             aliases: Vec::new(),
             missing: Some(Cell::Null),
             is_kept: true,
+            is_migrating: false,
         };
         let (fields, key) = ((0..row.len()).map(field).collect(), (0..row.len().min(2)).collect());
         let layout = Layout {

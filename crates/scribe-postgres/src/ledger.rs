@@ -237,21 +237,30 @@ pub(crate) struct Keys {
     cursor: Option<String>,
     /// The tree size of the first page.
     pub at: Option<u64>,
+    has_begun: bool,
 }
 
 impl Keys {
     pub(crate) fn new(prefix: &str) -> Keys {
-        Keys { prefix: prefix.to_owned(), cursor: None, at: None }
+        Keys { prefix: prefix.to_owned(), cursor: None, at: None, has_begun: false }
+    }
+
+    /// As they were at this tree size.
+    pub(crate) fn at(prefix: &str, size: u64) -> Keys {
+        Keys { at: Some(size), ..Keys::new(prefix) }
     }
 
     /// Empty only at the end.
     pub(crate) async fn next_page(&mut self, client: &Client) -> Result<Vec<Vec<u8>>> {
-        while self.at.is_none() || self.cursor.is_some() {
+        while !self.has_begun || self.cursor.is_some() {
             let mut request = client.list().prefix(&self.prefix).limit(KEYS_GET_MAX as u64);
             if let Some(cursor) = &self.cursor {
                 request = request.cursor(cursor);
+            } else if let Some(size) = self.at {
+                request = request.at(At::Size(size));
             }
             let page = request.send().await?;
+            self.has_begun = true;
             (self.cursor, self.at) = (page.next, self.at.or(Some(page.tree_size)));
             if !page.keys.is_empty() {
                 let keys = page.keys.iter().map(|key| key.key_bytes());

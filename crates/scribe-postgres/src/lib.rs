@@ -10,12 +10,13 @@
 //! | `spelled` | position and schema in keys, where they outlast an erasure |
 //! | `ledger`, `proved`, `pairs` | reading the ledger, and merging it with a table |
 //! | `follow/` | the one writer; its module says why no change is lost or doubled |
-//! | `setup`, `compare`, `status` | the other commands |
+//! | `setup`, `compare`, `status`, `as_of` | the other commands |
 
 #![deny(missing_docs)]
 #![warn(unreachable_pub)]
 #![warn(clippy::unwrap_used)]
 
+mod as_of;
 mod compare;
 mod database;
 mod error;
@@ -36,6 +37,7 @@ mod setup;
 mod spelled;
 mod status;
 
+pub use as_of::{Row, rows};
 pub use compare::{CompareOptions, Line, compare};
 pub use database::address::Address;
 pub use error::{Error, ErrorKind};
@@ -46,5 +48,6 @@ pub use name::Name;
 pub use position::{Compared, Finding};
 pub use progress::Say;
 pub use row::ROW_LENGTH_MAX;
-pub use setup::setup;
+pub use schema::Unfollowed;
+pub use setup::{SetupOptions, setup, setup_with};
 pub use status::{Status, TableStatus, status, stop};

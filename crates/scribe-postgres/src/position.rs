@@ -15,6 +15,8 @@ pub(crate) const FINDINGS: &str = "findings";
 pub(crate) const COMPARED: &str = "compared";
 /// Its value lists the tables that the follower is asked to repair.
 pub(crate) const REPAIR: &str = "repair";
+/// In that list, this and a name ask the follower to give the name up. No folder has a slash.
+pub(crate) const GIVE_UP: &str = "give-up/";
 
 /// The version of all these values.
 pub(crate) const FORMAT: u32 = 1;
@@ -25,6 +27,13 @@ pub(crate) struct Identity {
     pub system: String,
     pub timeline: String,
     pub oid: String,
+}
+
+impl Identity {
+    /// Also after a failover.
+    pub(crate) fn is_same_database(&self, other: &Identity) -> bool {
+        self.system == other.system && self.oid == other.oid
+    }
 }
 
 impl fmt::Display for Identity {
@@ -110,6 +119,9 @@ pub struct Compared {
     /// The rows of the tables that the ledger has erased. They cannot be compared.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub erased: u64,
+    /// The tables and columns that are expected, and not followed. They are not compared.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub unfollowed: u64,
     /// All findings so far.
     pub findings: u64,
     /// The findings since the last comparison that is in the ledger.
@@ -131,6 +143,9 @@ impl fmt::Display for Compared {
             if self.differing == 1 { "differs" } else { "differ" },
             counted(self.new_findings, "new finding")
         )?;
+        if self.unfollowed > 0 {
+            write!(f, "; {} not followed", counted(self.unfollowed, "name"))?;
+        }
         match self.erased {
             0 => Ok(()),
             erased => write!(f, "; {} erased in the ledger", counted(erased, "row")),

@@ -73,6 +73,10 @@ pub(crate) fn escaped(part: &str) -> String {
     part.replace('%', "%25").replace('/', "%2F")
 }
 
+pub(crate) fn unescaped(part: &str) -> String {
+    part.replace("%2F", "/").replace("%25", "%")
+}
+
 /// A column, as it is known at one point of the stream.
 #[derive(Clone, Debug)]
 pub(crate) struct Field {
@@ -83,6 +87,8 @@ pub(crate) struct Field {
     pub missing: Option<Cell>,
     /// False for an excluded or a generated column.
     pub is_kept: bool,
+    /// A migration may have changed its values.
+    pub is_migrating: bool,
 }
 
 /// How the cells of a table's rows become a key and a value.
@@ -197,6 +203,22 @@ impl Layout {
         self.fields.iter().map(cell).collect()
     }
 
+    /// Whether a migration may have given rows other keys.
+    pub(crate) fn moves_keys(&self) -> bool {
+        self.key.iter().any(|at| self.fields[*at].is_migrating)
+    }
+
+    pub(crate) fn migrating(&self) -> Vec<String> {
+        let fields = self.fields.iter().filter(|field| field.is_migrating && field.is_kept);
+        fields.map(|field| field.name.clone()).collect()
+    }
+
+    /// Those of these columns for which no migration accounts.
+    pub(crate) fn unexplained(&self, columns: &[String]) -> Vec<String> {
+        let migrating = self.migrating();
+        columns.iter().filter(|column| !migrating.contains(column)).cloned().collect()
+    }
+
     /// The columns in which a stored value differs from the row.
     pub(crate) fn differences(&self, row: &[Cell], value: &str) -> Vec<String> {
         if self.encode(row, ROW_LENGTH_MAX).json == value {
@@ -238,6 +260,7 @@ pub(crate) mod tests {
             aliases: Vec::new(),
             missing: Some(Cell::Null),
             is_kept: true,
+            is_migrating: false,
         };
         Layout {
             prefix: "n/s.t/".to_owned(),

@@ -2,6 +2,9 @@
 //!
 //! A table is known by its OID, and a column by its number. So both may be renamed, and a row keeps its key.
 
+mod columns;
+mod names;
+mod secrets;
 #[cfg(test)]
 mod tests;
 
@@ -9,11 +12,15 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::database::catalog::{Catalog, Facts, Found, Publication};
-use crate::error::{Error, Result};
+pub use self::names::Unfollowed;
+pub(crate) use self::secrets::check_pattern;
+use crate::database::catalog::{Catalog, Facts, Found, Publication, Watched};
 use crate::name::Name;
 use crate::position::Finding;
-use crate::row::{Cell, Field, Layout, escaped};
+use crate::row::escaped;
+
+/// The message of a finding.
+pub(crate) const DROPPED: &str = "the table was dropped";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Schema {
@@ -21,6 +28,57 @@ pub(crate) struct Schema {
     /// Each `--exclude-column` that was ever given. A start without it must not let a secret in.
     pub exclude: BTreeSet<String>,
     pub tables: Vec<Table>,
+    #[serde(default)]
+    pub chosen: Chosen,
+}
+
+/// What the user has chosen. Tables are `SCHEMA.TABLE`, and columns `SCHEMA.TABLE.COLUMN`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Chosen {
+    /// Each name that a followed table has had. Whatever has it now must be followed.
+    pub names: BTreeSet<String>,
+    /// Each table in them must be followed.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub schemas: BTreeSet<String>,
+    /// Tables and columns that are not expected.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub left_out: BTreeSet<String>,
+    /// Excluded columns of tables that are not followed yet.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub pending: BTreeSet<String>,
+    /// The `lc_monetary` of all values, unless it is `C`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub money: Option<String>,
+}
+
+/// What a table still needs, and what tells that. Earlier releases do not record it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Work {
+    /// Columns that a migration may have changed, until the rows are read again.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub migrating: BTreeSet<i16>,
+    /// Stored rows have a column that is excluded by now.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub purges: bool,
+    /// The stream continues after a gap.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub repairs: bool,
+    /// Excluded columns of the table that it replaces, which are not found in this one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub lost: Vec<String>,
+    /// Those of [`Chosen::pending`] that no table has now. This one may have them under another name.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub vanished: Vec<String>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub former_names: BTreeSet<String>,
+    /// Its OID before `--start-again`, until the tables are matched. It may mean nothing now, so it only adds secrets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub former_oid: Option<u32>,
+    /// [`Found::files`] when the newest column was seen first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub files: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +95,8 @@ pub(crate) struct Table {
     pub catalog: Facts,
     /// Also dropped ones, which the stream may still have.
     pub columns: Vec<Column>,
+    #[serde(default)]
+    pub work: Work,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +107,9 @@ pub(crate) struct Column {
     pub names: Vec<String>,
     #[serde(rename = "type")]
     pub kind: String,
+    /// What else decides the text of its values, such as the labels of an enum.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shape: Option<String>,
     /// What rows from before `ADD COLUMN` have. The catalog forgets it at a rewrite.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing: Option<String>,
@@ -58,59 +121,49 @@ pub(crate) struct Column {
     pub is_dropped: bool,
 }
 
-/// Whether `COLUMN`, `TABLE.COLUMN` or `SCHEMA.TABLE.COLUMN` means this column.
-pub(crate) fn means(pattern: &str, table: &Facts, column: &str) -> bool {
-    let before = pattern.strip_suffix(column);
-    let table_name = before.and_then(|before| before.strip_suffix('.'));
-    before == Some("")
-        || table_name.is_some_and(|name| name == table.name || name == table.full_name())
-}
-
 impl Schema {
-    pub(crate) fn oids(&self) -> Vec<u32> {
-        self.tables
-            .iter()
-            .filter(|table| !table.is_dropped)
-            .map(|table| table.catalog.oid)
-            .collect()
+    /// What the catalog must be asked for.
+    pub(crate) fn watched(&self) -> Watched {
+        let tables = self.tables.iter().filter(|table| !table.is_dropped);
+        Watched {
+            oids: tables.map(|table| table.catalog.oid).collect(),
+            patterns: self.chosen.pending.iter().cloned().collect(),
+            money: self.chosen.money.clone(),
+        }
     }
 
     pub(crate) fn table(&self, oid: u32) -> Option<&Table> {
         self.tables.iter().find(|table| table.catalog.oid == oid)
     }
 
-    /// Adds columns to leave out. A name with a typing error is refused: it would let the secret in.
-    pub(crate) fn exclude(&mut self, patterns: &[String], catalog: &Catalog) -> Result<()> {
-        for pattern in patterns {
-            if !self.exclude.insert(pattern.clone()) {
-                continue;
-            }
-            let mut columns = (catalog.tables.iter())
-                .flat_map(|table| table.columns.iter().map(move |column| (&table.facts, column)))
-                .filter(|(table, column)| means(pattern, table, &column.name))
-                .peekable();
-            if columns.peek().is_none() {
-                return Err(Error::input(format!(
-                    "--exclude-column names no column of a published table: `{pattern}`"
-                ))
-                .hint("write COLUMN, TABLE.COLUMN or SCHEMA.TABLE.COLUMN, without quotes"));
-            }
-            if let Some((table, _)) =
-                columns.find(|(table, column)| table.primary_key.contains(&column.number))
-            {
-                return Err(Error::input(format!(
-                    "--exclude-column cannot leave out `{pattern}`: it is in the primary key of `{}`",
-                    table.full_name()
-                )));
-            }
+    /// Whether a follower that has recorded `self` knows the tables as `merged` does.
+    pub(crate) fn is_current(&self, merged: &Schema) -> bool {
+        if !self.chosen.names.is_empty() || !self.chosen.left_out.is_empty() {
+            return self == merged;
         }
-        Ok(())
+        // The follower is of an earlier release.
+        let released = |schema: &Schema| {
+            let mut tables = schema.tables.clone();
+            for table in &mut tables {
+                table.work = Work::default();
+                for column in &mut table.columns {
+                    column.shape = None;
+                    column.missing.take_if(|_| column.is_excluded);
+                }
+            }
+            (schema.publication.clone(), tables)
+        };
+        released(self) == released(merged)
     }
 
     /// Forgets the OIDs, which mean nothing in another database. Tables are then matched by name, and copied again.
     pub(crate) fn start_again(&mut self) {
+        self.remember_names();
         self.publication = Publication::default();
         for table in &mut self.tables {
+            if !table.is_dropped {
+                table.work.former_oid = Some(table.catalog.oid);
+            }
             (table.is_dropped, table.is_copied, table.catalog.oid) = (true, false, 0);
             table.catalog.stamp = None;
         }
@@ -121,7 +174,7 @@ impl Schema {
         let mut findings = Vec::new();
         let (old, new) = (&self.publication, &catalog.publication);
         let mut about_publication =
-            |message| findings.push(Finding::new("publication", &name.slot(), message));
+            |message: &str| findings.push(Finding::new("publication", &name.slot(), message));
         if old.stamp.is_some() && old.stamp != new.stamp {
             about_publication("the publication was altered or dropped; changes may be missing");
         }
@@ -130,23 +183,29 @@ impl Schema {
                 "each role may write messages into the WAL again; authors are no longer recorded",
             );
         }
-        self.publication = new.clone();
+        for column in self.exclude_wished(catalog) {
+            about_publication(&format!(
+                "its comment excludes {column}, which the ledger no longer gets"
+            ));
+        }
+        self.publication = catalog.publication.clone();
+        self.remember_names();
+        self.take_wishes(&catalog.wishes);
         for table in self.tables.iter_mut().filter(|table| !table.is_dropped) {
-            let messages =
-                match catalog.tables.iter().find(|found| found.facts.oid == table.catalog.oid) {
-                    Some(found) => table.update(found, &self.exclude),
-                    None => {
-                        (table.is_dropped, table.catalog.stamp) = (true, None);
-                        vec!["the table was dropped"]
-                    }
-                };
+            let messages = match catalog.table(table.catalog.oid) {
+                Some(found) => table.update(found, &self.exclude),
+                None => {
+                    (table.is_dropped, table.catalog.stamp) = (true, None);
+                    vec![DROPPED]
+                }
+            };
             let about = name.key(&table.folder);
             findings
                 .extend(messages.into_iter().map(|message| Finding::new("table", &about, message)));
         }
         for found in catalog.tables.iter().filter(|found| found.facts.stamp.is_some()) {
             if self.table(found.facts.oid).is_none() {
-                let table = self.new_table(found);
+                let table = self.new_table(found, catalog);
                 let unfit = table.unfit().map(|why| format!("the table cannot be followed: {why}"));
                 findings.extend(
                     unfit.map(|message| Finding::new("table", &name.key(&table.folder), message)),
@@ -154,11 +213,14 @@ impl Schema {
                 self.tables.push(table);
             }
         }
+        self.remember_names();
+        self.tables.iter_mut().for_each(|table| table.work.former_oid = None);
+        self.hold_copies(catalog);
         findings
     }
 
     /// A table that was dropped and made again continues the keys and the exclusions of the old one.
-    fn new_table(&self, found: &Found) -> Table {
+    fn new_table(&self, found: &Found, catalog: &Catalog) -> Table {
         let plain = escaped(&found.facts.full_name());
         let is_free = |folder: &str| {
             self.tables.iter().all(|table| table.is_dropped || table.folder != folder)
@@ -176,14 +238,8 @@ impl Schema {
                 .unwrap_or_default()
         });
         let mut table = Table { folder, key: found.facts.primary_key.clone(), ..Table::default() };
-        table.update(found, &self.exclude);
-        for secret in
-            former.iter().flat_map(|former| &former.columns).filter(|column| column.is_excluded)
-        {
-            for column in &mut table.columns {
-                column.is_excluded |= secret.names.contains(&column.names[0]);
-            }
-        }
+        table.update(found, &BTreeSet::new());
+        self.inherit_secrets(&mut table, catalog);
         table
     }
 }
@@ -208,10 +264,19 @@ impl Table {
         }
     }
 
+    /// Whether its rows can be read now, and may be stored.
+    pub(crate) fn is_readable(&self) -> bool {
+        self.is_published() && self.unfit().is_none() && self.awaited_secrets().next().is_none()
+    }
+
+    /// Whether each row that differs must be written.
+    pub(crate) fn wants_all_rows(&self) -> bool {
+        !self.is_copied || self.key != self.catalog.primary_key || self.work.repairs
+    }
+
     pub(crate) fn wants_copy(&self) -> bool {
-        self.is_published()
-            && self.unfit().is_none()
-            && (!self.is_copied || self.key != self.catalog.primary_key)
+        self.is_readable()
+            && (self.wants_all_rows() || self.work.purges || !self.work.migrating.is_empty())
     }
 
     fn update(&mut self, found: &Found, exclude: &BTreeSet<String>) -> Vec<&'static str> {
@@ -235,96 +300,23 @@ impl Table {
             (lost_partition, "a partition was detached or dropped; changes may be missing"),
         ];
         let is_new = old.oid == 0;
+        if !is_new && old.full_name() != new.full_name() {
+            self.work.former_names.insert(old.full_name());
+        }
         self.catalog = new.clone();
         self.was_deferrable |= new.is_deferrable;
-        for column in &mut self.columns {
-            column.is_dropped = found.columns.iter().all(|found| found.number != column.number);
-        }
-        for found in &found.columns {
-            let at = self.columns.partition_point(|column| column.number < found.number);
-            if self.columns.get(at).is_none_or(|column| column.number != found.number) {
-                self.columns.insert(at, Column { number: found.number, ..Column::default() });
-            }
-            let column = &mut self.columns[at];
-            column.names.retain(|name| *name != found.name);
-            column.names.insert(0, found.name.clone());
-            column.kind.clone_from(&found.kind);
-            column.missing = found.missing.clone().or(column.missing.take());
-            column.is_generated = !found.generated.is_empty();
-            column.is_excluded |= exclude.iter().any(|pattern| means(pattern, new, &found.name));
-        }
+        let stored = self.columns.iter().filter(|column| column.is_kept());
+        let stored: Vec<i16> = stored.map(|column| column.number).collect();
+        self.update_columns(found);
+        // Nothing was read from a table whose copy has waited all along.
+        let is_held = self.awaited_secrets().next().is_some();
+        let late = self.apply_exclusions(exclude);
+        self.work.purges |= !is_held && late.iter().any(|one| stored.contains(one));
         changes
             .into_iter()
             .filter(|(is_so, _)| *is_so && !is_new)
             .map(|(_, message)| message)
             .collect()
-    }
-
-    fn live_columns(&self) -> impl Iterator<Item = &Column> {
-        self.columns.iter().filter(|column| !column.is_dropped)
-    }
-
-    /// Whether the stream has today's columns. It has generated ones only from PostgreSQL 18 on.
-    pub(crate) fn has_columns(&self, names: &[String]) -> bool {
-        self.current(names).is_some()
-    }
-
-    fn current(&self, names: &[String]) -> Option<Vec<Option<&Column>>> {
-        let sent = |column: &&Column| !column.is_generated || names.contains(&column.names[0]);
-        let columns: Vec<&Column> = self.live_columns().filter(sent).collect();
-        columns
-            .iter()
-            .map(|column| &column.names[0])
-            .eq(names)
-            .then(|| columns.into_iter().map(Some).collect())
-    }
-
-    /// The layout of rows with today's columns. Only a dropped table can lack its key by the time of its copy.
-    pub(crate) fn layout(&self, name: &Name) -> Layout {
-        let names: Vec<String> =
-            self.live_columns().map(|column| column.names[0].clone()).collect();
-        self.layout_of(&names, name)
-            .unwrap_or_else(|| Layout { prefix: self.prefix(name), ..Layout::default() })
-    }
-
-    /// The layout of rows from a time when the columns had these names. `None` if the key is not among them.
-    pub(crate) fn layout_of(&self, names: &[String], name: &Name) -> Option<Layout> {
-        let columns = self.current(names).unwrap_or_else(|| {
-            // The stream has the columns in the order of their numbers.
-            let mut after = 0;
-            let column = |name| {
-                let mut later = self.columns.iter().filter(|column| column.number > after);
-                let column = later.find(|column| column.names.contains(name))?;
-                after = column.number;
-                Some(column)
-            };
-            names.iter().map(column).collect()
-        });
-        let place = |number: &i16| {
-            columns.iter().position(|column| column.is_some_and(|column| column.number == *number))
-        };
-        let secrets = || self.columns.iter().filter(|column| column.is_excluded);
-        // A secret column may have had a name that was never recorded.
-        let misses_secret = secrets().any(|secret| place(&secret.number).is_none());
-        let field = |(name, column): (&String, &Option<&Column>)| Field {
-            name: name.clone(),
-            aliases: column
-                .iter()
-                .flat_map(|column| &column.names)
-                .filter(|alias| *alias != name)
-                .cloned()
-                .collect(),
-            missing: column.map(|column| column.missing.clone().map_or(Cell::Null, Cell::Text)),
-            is_kept: column
-                .map_or(!misses_secret, |column| !column.is_excluded && !column.is_generated),
-        };
-        Some(Layout {
-            prefix: self.prefix(name),
-            fields: names.iter().zip(&columns).map(field).collect(),
-            key: self.key.iter().map(place).collect::<Option<_>>()?,
-            is_deferrable: self.was_deferrable,
-            is_partitioned: self.catalog.is_partitioned,
-        })
     }
 
     pub(crate) fn prefix(&self, name: &Name) -> String {

@@ -5,18 +5,42 @@
 use serde::Deserialize;
 
 use crate::database::address::Address;
-use crate::database::catalog::{self, Found};
+use crate::database::catalog::{self, Catalog, Found, Watched, Wishes};
 use crate::database::connection::Connection;
-use crate::database::pgoutput::AUTHOR_PREFIX;
+use crate::database::pgoutput::{AUTHOR_PREFIX, USER_PREFIX};
 use crate::database::server::LOGICAL_HINT;
 use crate::database::sql::{self, identifier, literal};
 use crate::error::{Error, Result};
 use crate::name::Name;
 use crate::progress::Say;
+use crate::schema::check_pattern;
+
+/// Settings of [`setup_with`].
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct SetupOptions {
+    /// Tables to follow: `TABLE` or `SCHEMA.TABLE`.
+    pub tables: Vec<String>,
+    /// Schemas whose tables are all followed. `compare` reports a later table in them.
+    pub schemas: Vec<String>,
+    /// Tables of those schemas that are not followed.
+    pub exclude_tables: Vec<String>,
+    /// Columns to leave out: `COLUMN`, `TABLE.COLUMN` or `SCHEMA.TABLE.COLUMN`.
+    pub exclude_columns: Vec<String>,
+    /// Triggers name the role of each statement.
+    pub who: bool,
+}
+
+/// Statements that must take effect together. Each is a transaction of its own, so that it holds few locks, briefly.
+type Group = Vec<String>;
 
 #[derive(Deserialize)]
 struct Server {
     role: String,
+    /// A pooler may call it otherwise.
+    database: String,
+    /// The encoding, if it has several bytes for a character and is not UTF-8.
+    wide_encoding: Option<String>,
     replicates: bool,
     bypasses_policies: bool,
     /// Amazon RDS grants a role instead of `REPLICATION`.
@@ -46,6 +70,10 @@ struct Relation {
 }
 
 impl Relation {
+    fn full_name(&self) -> String {
+        format!("{}.{}", self.schema, self.name)
+    }
+
     fn sql(&self) -> String {
         sql::table(&self.schema, &self.name)
     }
@@ -163,7 +191,7 @@ fn check(relation: &Relation, found: &Found, version: u32, say: Say<'_>) -> Resu
         .any(|column| ["text", "character", "citext"].iter().any(|kind| column.kind.contains(kind)))
     {
         say(&format!(
-            "warning: the primary key of {} is text; keys stay for ever, so it must hold no personal data",
+            "warning: the primary key of {} is text; keys stay for ever, so it must hold no personal data and no secret, such as the key of a session",
             relation.sql()
         ));
     }
@@ -181,6 +209,11 @@ fn warn(server: &Server, version: u32, say: Say<'_>) {
         say("warning: while the follower is down, WAL grows until the database's disk is full\n\
              hint: set a limit that the disk can hold: ALTER SYSTEM SET max_slot_wal_keep_size = '50GB'; SELECT pg_reload_conf()");
     }
+    if let Some(encoding) = &server.wide_encoding {
+        say(&format!(
+            "warning: the encoding is {encoding}; one character that PostgreSQL cannot convert to UTF-8 stops the follower"
+        ));
+    }
     if server.standbys.contains('*') {
         say(
             "warning: with * in synchronous_standby_names, the follower counts as a standby, and commits may wait for it\n\
@@ -194,23 +227,20 @@ fn warn(server: &Server, version: u32, say: Say<'_>) {
     }
 }
 
-/// One transaction for `psql`, which makes sure of the database. It gives up on a lock before a deadlock could end a
-/// statement of the application.
-fn script(address: &Address, statements: &[String]) -> String {
-    let database = literal(address.database());
+/// A script for `psql`, which makes sure of the database. It gives up on a lock before a deadlock could end a statement
+/// of the application.
+fn script(database: &str, groups: &[Group]) -> String {
+    let database = literal(database);
     let guard = format!(
         "BEGIN IF current_database() <> {database}::name THEN RAISE 'this SQL is for the database %', {database}; END IF; END"
     );
-    let mut script = "\\set ON_ERROR_STOP on\nSET client_encoding = 'UTF8';\nBEGIN;\nSET LOCAL lock_timeout = '500ms';\n".to_owned();
-    script += &format!("DO {};\n", literal(&guard));
-    // All locks stay until the commit, so all waits share the half second.
-    let rest = "DO $$ BEGIN PERFORM set_config('lock_timeout', greatest(1, 500 - 1000 * extract(epoch FROM clock_timestamp() - now()))::int::text, true); END $$;\n";
-    script += &statements
-        .iter()
-        .map(|statement| format!("{statement};\n"))
-        .collect::<Vec<_>>()
-        .join(rest);
-    script + "COMMIT;\n"
+    let mut script =
+        format!("\\set ON_ERROR_STOP on\nSET client_encoding = 'UTF8';\nDO {};\n", literal(&guard));
+    for group in groups.iter().filter(|group| !group.is_empty()) {
+        script +=
+            &format!("BEGIN; SET LOCAL lock_timeout = '500ms';\n{};\nCOMMIT;\n", group.join(";\n"));
+    }
+    script
 }
 
 /// Returns the SQL that lets the role of `address` follow these tables, and those that are published already. It
@@ -225,28 +255,104 @@ pub async fn setup(
     who: bool,
     say: Say<'_>,
 ) -> Result<String> {
+    let options = SetupOptions { tables: tables.to_vec(), who, ..SetupOptions::default() };
+    setup_with(address, name, &options, say).await
+}
+
+/// The tables to follow, the OIDs of those that only a schema has brought in, and what the follower must be told.
+async fn choose(
+    connection: &mut Connection,
+    name: &Name,
+    options: &SetupOptions,
+) -> Result<(Catalog, Vec<u32>, Wishes)> {
+    let mut watched = Watched { patterns: options.exclude_columns.clone(), ..Watched::default() };
+    let before = catalog::read(connection, name, &watched).await?;
+    let (mut wishes, mut optional) = (before.wishes.clone(), Vec::new());
+    for pattern in
+        options.exclude_columns.iter().filter(|one| !before.wishes.excluded_columns.contains(*one))
+    {
+        let columns =
+            check_pattern(pattern, &before.named)?.into_iter().filter(|column| !column.is_key);
+        wishes.excluded_columns.extend(columns.map(|column| column.name.clone()));
+    }
+    for table in &options.exclude_tables {
+        let relation = find(connection, name, table).await?;
+        if before.table(relation.oid).is_some() {
+            return Err(Error::input(format!("--exclude-table must name a table that is not published, found {}", relation.sql()))
+                .hint(format!("ALTER PUBLICATION {} DROP TABLE takes it out, and `compare --give-up` accepts that", name.slot())));
+        }
+        wishes.excluded_tables.insert(relation.full_name());
+    }
+    for table in &options.tables {
+        let relation = find(connection, name, table).await?;
+        wishes.excluded_tables.remove(&relation.full_name());
+        watched.oids.push(relation.oid);
+    }
+    for schema in &options.schemas {
+        let sql = format!("SELECT FROM pg_namespace WHERE nspname = {}", literal(schema));
+        if connection.query(&sql).await?.is_empty() {
+            return Err(Error::input(format!("the database has no schema `{schema}`"))
+                .hint("write its name without quotes"));
+        }
+        wishes.schemas.insert(schema.clone());
+    }
+    let in_schemas = format!(
+        "nspname = ANY ({}) AND relkind IN ('r', 'p') AND NOT relispartition",
+        sql::texts(&options.schemas)
+    );
+    for relation in relations(connection, name, &in_schemas).await? {
+        let is_chosen =
+            watched.oids.contains(&relation.oid) || before.table(relation.oid).is_some();
+        if !is_chosen && !wishes.excluded_tables.contains(&relation.full_name()) {
+            optional.push(relation.oid);
+        }
+    }
+    watched.oids.extend(&optional);
+    Ok((catalog::read(connection, name, &watched).await?, optional, wishes))
+}
+
+/// As [`setup`], with whole schemas and exclusions.
+///
+/// # Errors
+/// A table that is named cannot be followed, or the database cannot be asked.
+pub async fn setup_with(
+    address: &Address,
+    name: &Name,
+    options: &SetupOptions,
+    say: Say<'_>,
+) -> Result<String> {
     let mut connection = Connection::open(address).await?;
-    let sql = "SELECT rolname AS role, rolsuper OR rolreplication AS replicates, rolsuper OR rolbypassrls AS bypasses_policies,
+    let sql = "SELECT rolname AS role, current_database() AS database, rolsuper OR rolreplication AS replicates,
+            rolsuper OR rolbypassrls AS bypasses_policies,
+            CASE WHEN pg_encoding_max_length(pg_char_to_encoding(getdatabaseencoding())) > 1
+                THEN nullif(getdatabaseencoding(), 'UTF8') END AS wide_encoding,
             to_regrole('rds_replication') IS NOT NULL AS is_rds, current_setting('wal_level') AS wal_level,
             current_setting('max_slot_wal_keep_size') AS wal_limit, current_setting('synchronous_standby_names') AS standbys,
             ARRAY(SELECT oid::regprocedure::text FROM pg_proc
                 WHERE proname = 'pg_logical_emit_message' AND pronamespace = 'pg_catalog'::regnamespace) AS emitters
         FROM pg_roles WHERE rolname = session_user";
     let server: Server = connection.record(sql).await?;
-    let mut oids = Vec::new();
-    for table in tables {
-        oids.push(find(&mut connection, name, table).await?.oid);
-    }
-    let catalog = catalog::read(&mut connection, name, &oids).await?;
+    let (catalog, optional, wishes) = choose(&mut connection, name, options).await?;
     if catalog.tables.is_empty() {
-        return Err(Error::input("no table is named or published").hint("--table names one"));
+        return Err(
+            Error::input("no table is named or published").hint("--table or --schema names one")
+        );
     }
     let (role, publication, version) = (identifier(&server.role), name.slot(), connection.version);
-    let mut statements = Vec::new();
+    // What needs the most rights comes first, so that a refusal leaves all as it was.
+    let mut first = Group::new();
+    if options.who {
+        first.extend(author_function(
+            &publication,
+            &server,
+            catalog.publication.trusts_authors,
+            say,
+        ));
+    }
     match (server.replicates, server.is_rds) {
         (true, _) => {}
-        (false, true) => statements.push(format!("GRANT rds_replication TO {role}")),
-        (false, false) => statements.push(format!("ALTER ROLE {role} REPLICATION")),
+        (false, true) => first.push(format!("GRANT rds_replication TO {role}")),
+        (false, false) => first.push(format!("ALTER ROLE {role} REPLICATION")),
     }
     // From version 18 on, UPDATE fails if the old row has a generated column that is not published.
     let generated = if version >= 18 { ", publish_generated_columns = stored" } else { "" };
@@ -257,17 +363,21 @@ pub async fn setup(
         "SELECT FROM pg_publication p WHERE pubname = '{publication}' AND to_json(p) ->> 'pubgencols' = 'n'"
     );
     if catalog.publication.stamp.is_none() {
-        statements.push(format!("CREATE PUBLICATION {publication} WITH ({settings})"));
+        first.push(format!("CREATE PUBLICATION {publication} WITH ({settings})"));
     } else if !catalog.publication.is_complete
         || !connection.query(&lacks_generated).await?.is_empty()
     {
-        statements.push(format!("ALTER PUBLICATION {publication} SET ({settings})"));
+        first.push(format!("ALTER PUBLICATION {publication} SET ({settings})"));
     }
-    let mut triggers = Vec::new();
+    if wishes != catalog.wishes {
+        let comment =
+            serde_json::to_string(&wishes).map_err(|error| Error::other(error.to_string()))?;
+        first.push(format!("COMMENT ON PUBLICATION {publication} IS {}", literal(&comment)));
+    }
+    let (mut groups, mut has_policies, mut oids) = (Vec::new(), false, Vec::new());
     for found in &catalog.tables {
-        let oid = found.facts.oid;
-        let tree = found
-            .facts
+        let (facts, oid) = (&found.facts, found.facts.oid);
+        let tree = facts
             .partitions
             .keys()
             .cloned()
@@ -279,63 +389,103 @@ pub async fn setup(
             .iter()
             .find(|relation| relation.oid == oid)
             .ok_or_else(|| Error::passing("a table was dropped meanwhile"))?;
-        let may_be_full = check(root, found, version, say)?;
-        for relation in &tree {
-            let table = relation.sql();
-            if !relation.is_logged || relation.kind == "f" {
-                return Err(refusal(
-                    relation,
-                    "it is unlogged or foreign, so its changes are not in the WAL",
+        let prepared = check(root, found, version, say)
+            .and_then(|may_be_full| prepare(&tree, found, may_be_full, options.who, &publication));
+        match prepared {
+            Err(error) if optional.contains(&oid) => {
+                say(&format!(
+                    "warning: {error}\nhint: `compare` reports it until --exclude-table names it"
                 ));
+                continue;
             }
-            match may_be_full {
-                true if relation.is_full => {}
-                true if relation.forbids_full => {
-                    let reason = "another publication leaves out some of its columns, so UPDATE would fail with REPLICA IDENTITY FULL";
-                    return Err(refusal(relation, reason));
-                }
-                true => statements.push(format!("ALTER TABLE {table} REPLICA IDENTITY FULL")),
-                // It may be NOTHING, with which UPDATE fails, too.
-                false if found.facts.stamp.is_none() => {
-                    statements.push(format!("ALTER TABLE {table} REPLICA IDENTITY DEFAULT"))
-                }
-                false => {}
-            }
-            if who && !relation.has_trigger {
-                triggers.push(format!(
-                    "CREATE TRIGGER {publication}_author BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON {table}\n  \
-                     FOR EACH STATEMENT EXECUTE FUNCTION {publication}.author()"
-                ));
-                triggers.push(format!(
-                    "ALTER TABLE {table} ENABLE ALWAYS TRIGGER {publication}_author"
-                ));
-            }
+            prepared => groups.extend(prepared?),
         }
+        let mut last = Group::new();
         if !root.may_read {
-            statements
-                .push(format!("GRANT USAGE ON SCHEMA {} TO {role}", identifier(&root.schema)));
-            statements.push(format!("GRANT SELECT ON {} TO {role}", root.sql()));
+            last.push(format!("GRANT USAGE ON SCHEMA {} TO {role}", identifier(&root.schema)));
+            last.push(format!("GRANT SELECT ON {} TO {role}", root.sql()));
         }
-        let bypass = format!("ALTER ROLE {role} BYPASSRLS");
-        if root.has_policies && !server.bypasses_policies && !statements.contains(&bypass) {
-            statements.push(bypass);
+        let is_secret = |column: &catalog::FoundColumn| {
+            let column = format!("{}.{}", facts.full_name(), column.name);
+            wishes.excluded_columns.contains(&column)
+                && !catalog.wishes.excluded_columns.contains(&column)
+        };
+        if facts.stamp.is_none() {
+            last.push(format!("ALTER PUBLICATION {publication} ADD TABLE ONLY {}", root.sql()));
+        } else if found.columns.iter().any(is_secret) {
+            // PostgreSQL then describes the table again, and the follower reads the comment before the next change.
+            last.extend(
+                tree.iter().map(|relation| format!("GRANT SELECT ON {} TO {role}", relation.sql())),
+            );
         }
-        if found.facts.stamp.is_none() {
-            statements
-                .push(format!("ALTER PUBLICATION {publication} ADD TABLE ONLY {}", root.sql()));
-        }
+        groups.push(last);
+        has_policies |= root.has_policies;
+        oids.push(oid.to_string());
     }
-    if who {
-        statements.extend(author_function(
-            &publication,
-            &server,
-            catalog.publication.trusts_authors,
-            say,
-        ));
-        statements.extend(triggers);
+    if has_policies && !server.bypasses_policies {
+        say(
+            "note: a table has row security, so the role gets BYPASSRLS; only a role that has it can give it",
+        );
+        first.push(format!("ALTER ROLE {role} BYPASSRLS"));
+    }
+    let oids = format!("'{{{}}}'::oid[]", oids.join(","));
+    let heirs = format!(
+        "NOT relispartition AND c.oid <> ALL ({oids}) AND EXISTS (SELECT FROM pg_inherits WHERE inhrelid = c.oid AND inhparent = ANY ({oids}))"
+    );
+    for heir in relations(&mut connection, name, &heirs).await? {
+        if !wishes.excluded_tables.contains(&heir.full_name()) {
+            say(&format!(
+                "warning: {} inherits from a followed table, and its rows are not followed\n\
+                 hint: name it with --table, or with --exclude-table; else `compare` reports it",
+                heir.sql()
+            ));
+        }
     }
     warn(&server, version, say);
-    Ok(script(address, &statements))
+    groups.insert(0, first);
+    Ok(script(&server.database, &groups))
+}
+
+/// The replica identity and the trigger of a table and of each of its partitions.
+fn prepare(
+    tree: &[Relation],
+    found: &Found,
+    may_be_full: bool,
+    who: bool,
+    publication: &str,
+) -> Result<Vec<Group>> {
+    let mut groups = Vec::new();
+    for relation in tree {
+        let (table, mut group) = (relation.sql(), Group::new());
+        if !relation.is_logged || relation.kind == "f" {
+            return Err(refusal(
+                relation,
+                "it is unlogged or foreign, so its changes are not in the WAL",
+            ));
+        }
+        match may_be_full {
+            true if relation.is_full => {}
+            true if relation.forbids_full => {
+                let reason = "another publication leaves out some of its columns, so UPDATE would fail with REPLICA IDENTITY FULL";
+                return Err(refusal(relation, reason));
+            }
+            true => group.push(format!("ALTER TABLE {table} REPLICA IDENTITY FULL")),
+            // It may be NOTHING, with which UPDATE fails, too.
+            false if found.facts.stamp.is_none() => {
+                group.push(format!("ALTER TABLE {table} REPLICA IDENTITY DEFAULT"))
+            }
+            false => {}
+        }
+        if who && !relation.has_trigger {
+            group.push(format!(
+                "CREATE TRIGGER {publication}_author BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON {table}\n    \
+                 FOR EACH STATEMENT EXECUTE FUNCTION {publication}.author()"
+            ));
+            group.push(format!("ALTER TABLE {table} ENABLE ALWAYS TRIGGER {publication}_author"));
+        }
+        groups.push(group);
+    }
+    Ok(groups)
 }
 
 /// Any role could forge an author, unless only this function may write messages.
@@ -344,8 +494,14 @@ fn author_function(schema: &str, server: &Server, is_revoked: bool, say: Say<'_>
         format!("CREATE SCHEMA IF NOT EXISTS {schema}"),
         format!(
             "CREATE OR REPLACE FUNCTION {schema}.author() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp\n  \
-             AS $$ BEGIN PERFORM pg_logical_emit_message(true, '{AUTHOR_PREFIX}', session_user::text); RETURN NULL; END $$"
+             AS $$ BEGIN PERFORM pg_logical_emit_message(true, '{AUTHOR_PREFIX}', convert_to(session_user::text, 'UTF8')); RETURN NULL; END $$"
         ),
+        // An application can no longer write the message about its user itself.
+        format!(
+            "CREATE OR REPLACE FUNCTION {schema}.set_user(who text) RETURNS void LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp\n  \
+             AS $$ BEGIN PERFORM pg_logical_emit_message(true, '{USER_PREFIX}', coalesce(who, '')); END $$"
+        ),
+        format!("GRANT USAGE ON SCHEMA {schema} TO PUBLIC"),
     ];
     if !is_revoked {
         say(
@@ -369,12 +525,13 @@ fn author_function(schema: &str, server: &Server, is_revoked: bool, say: Say<'_>
 }
 
 /// The SQL that removes publication and triggers. Rights and replica identities stay: other programs may need them.
-pub(crate) fn undo(address: &Address, name: &Name) -> String {
+pub(crate) fn undo(database: &str, name: &Name) -> String {
     let slot = name.slot();
-    let statements = [
+    let statements = vec![
         format!("DROP PUBLICATION IF EXISTS {slot}"),
         format!("DROP FUNCTION IF EXISTS {slot}.author() CASCADE"),
+        format!("DROP FUNCTION IF EXISTS {slot}.set_user(text)"),
         format!("DROP SCHEMA IF EXISTS {slot}"),
     ];
-    script(address, &statements)
+    script(database, &[statements])
 }

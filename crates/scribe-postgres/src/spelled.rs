@@ -8,15 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use scribe_client::Client;
 use scribe_client::wire::Kind;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use crate::database::catalog::{Facts, Publication};
 use crate::error::Result;
 use crate::lsn::Lsn;
 use crate::name::Name;
 use crate::position::{Commit, FORMAT, Identity, POSITION, Place, Position, SCHEMA};
-use crate::schema::{Column, Schema, Table};
+use crate::schema::{Chosen, Column, Schema, Table, Work};
 
 /// With the longest name, a key stays within its 1,024 bytes.
 const PIECE_LENGTH_MAX: usize = 960;
@@ -108,23 +108,48 @@ type ShortFacts = (u32, [String; 2], Option<String>, Vec<i16>, BTreeMap<String, 
 type ShortColumn = (i16, Vec<String>, [u8; 3]);
 type ShortTable = (String, Vec<i16>, [u8; 3], ShortFacts, Vec<ShortColumn>);
 
+/// Earlier releases read this as the publication, and skip the other fields.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Head {
+    #[serde(flatten)]
+    publication: Publication,
+    #[serde(default)]
+    chosen: Chosen,
+    /// With the place of its table.
+    #[serde(default)]
+    work: Vec<(usize, Work)>,
+}
+
 /// Without the types and defaults of columns. A default is a value of rows; the catalog has it until a rewrite.
 impl Spelled for Schema {
     const KEY: &str = SCHEMA;
-    type Short = (Publication, BTreeSet<String>, Vec<ShortTable>);
+    type Short = (Head, BTreeSet<String>, Vec<ShortTable>);
 
     fn shorten(&self) -> Self::Short {
-        let Schema { publication, exclude, tables } = self.clone();
-        (publication, exclude, tables.into_iter().map(shorten_table).collect())
+        let Schema { publication, exclude, tables, chosen } = self.clone();
+        let work = tables.iter().map(|table| Work { files: None, ..table.work.clone() });
+        let work = work.enumerate().filter(|(_, work)| *work != Work::default()).collect();
+        (
+            Head { publication, chosen, work },
+            exclude,
+            tables.into_iter().map(shorten_table).collect(),
+        )
     }
 
-    fn expand((publication, exclude, tables): Self::Short) -> Schema {
-        Schema { publication, exclude, tables: tables.into_iter().map(expand_table).collect() }
+    fn expand((Head { publication, chosen, work }, exclude, tables): Self::Short) -> Schema {
+        let mut tables: Vec<Table> = tables.into_iter().map(expand_table).collect();
+        for (at, work) in work {
+            if let Some(table) = tables.get_mut(at) {
+                table.work = work;
+            }
+        }
+        Schema { publication, exclude, tables, chosen }
     }
 }
 
 fn shorten_table(table: Table) -> ShortTable {
-    let Table { folder, is_copied, is_dropped, key, was_deferrable, catalog, columns } = table;
+    let Table { folder, is_copied, is_dropped, key, was_deferrable, catalog, columns, work: _ } =
+        table;
     let Facts {
         oid,
         schema,
@@ -140,8 +165,16 @@ fn shorten_table(table: Table) -> ShortTable {
     let flags = [is_filtered, sends_old_rows, is_deferrable, is_partitioned].map(u8::from);
     let facts = (oid, [schema, name], stamp, primary_key, partitions, flags);
     let column = |column| {
-        let Column { number, names, kind: _, missing: _, is_excluded, is_generated, is_dropped } =
-            column;
+        let Column {
+            number,
+            names,
+            kind: _,
+            shape: _,
+            missing: _,
+            is_excluded,
+            is_generated,
+            is_dropped,
+        } = column;
         (number, names, [is_excluded, is_generated, is_dropped].map(u8::from))
     };
     let flags = [is_copied, is_dropped, was_deferrable].map(u8::from);
@@ -170,7 +203,16 @@ fn expand_table((folder, key, flags, facts, columns): ShortTable) -> Table {
         Column { number, names, is_excluded, is_generated, is_dropped, ..Column::default() }
     };
     let columns = columns.into_iter().map(column).collect();
-    Table { folder, is_copied, is_dropped, key, was_deferrable, catalog, columns }
+    Table {
+        folder,
+        is_copied,
+        is_dropped,
+        key,
+        was_deferrable,
+        catalog,
+        columns,
+        work: Work::default(),
+    }
 }
 
 #[cfg(test)]
@@ -234,11 +276,14 @@ mod tests {
                 };
                 let (is_copied, is_dropped, was_deferrable) = (flag(7), flag(8), flag(9));
                 let (folder, key, columns) = ("s.old".to_owned(), vec![2], vec![column]);
-                Table { folder, is_copied, is_dropped, key, was_deferrable, catalog, columns }
+                let work =
+                    Work { purges: flag(0), lost: vec!["s.t.c".to_owned()], ..Work::default() };
+                Table { folder, is_copied, is_dropped, key, was_deferrable, catalog, columns, work }
             };
             let (exclude, tables) =
                 (["secret".to_owned()].into(), (0..tables).map(table).collect());
-            Schema { exclude, tables, ..Schema::default() }
+            let chosen = Chosen { names: ["s.t".to_owned()].into(), ..Chosen::default() };
+            Schema { exclude, tables, chosen, ..Schema::default() }
         };
         let spelled = keys(&schema(100, Some("value")), &name());
         assert!(spelled.len() > 10 && !spelled.concat().contains("value"));

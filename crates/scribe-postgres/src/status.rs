@@ -7,13 +7,13 @@ use serde::Serialize;
 
 use crate::database::address::Address;
 use crate::database::connection::Connection;
-use crate::database::server;
+use crate::database::{catalog, server};
 use crate::error::{Error, Result};
 use crate::ledger;
 use crate::name::Name;
 use crate::position::{COMPARED, Compared, Position, SCHEMA};
 use crate::progress::{Say, counted, grouped};
-use crate::schema::{Schema, Table};
+use crate::schema::{Schema, Table, Unfollowed};
 use crate::setup::undo;
 use crate::spelled::Spelled;
 
@@ -33,6 +33,10 @@ pub struct Status {
     pub last_commit: Option<String>,
     /// Each table.
     pub tables: Vec<TableStatus>,
+    /// The tables and columns that are expected, and not followed.
+    pub unfollowed: Vec<Unfollowed>,
+    /// Those that are given up, or that `setup --exclude-table` has named.
+    pub left_out: Vec<String>,
     /// All findings.
     pub findings: u64,
     /// The findings since the last comparison.
@@ -81,6 +85,12 @@ impl fmt::Display for Status {
                 scribe_proof::readable::line(&format!("{table} at {prefix}: {state}"))
             )?;
         }
+        for unfollowed in &self.unfollowed {
+            writeln!(f, "expected     {unfollowed}")?;
+        }
+        for name in &self.left_out {
+            writeln!(f, "left out     {}", scribe_proof::readable::line(name))?;
+        }
         Ok(())
     }
 }
@@ -90,7 +100,7 @@ fn state(table: &Table) -> &'static str {
         _ if table.is_dropped => "dropped",
         _ if !table.is_published() => "not in the publication",
         Some(why) => why,
-        None if table.wants_copy() => "waits for its copy",
+        None if table.wants_copy() || !table.is_readable() => "waits for its copy",
         None => "followed",
     }
 }
@@ -111,11 +121,14 @@ async fn or_recalled<T: Spelled>(
 /// # Errors
 /// One of them cannot be asked.
 pub async fn status(address: &Address, client: &Client, name: &Name) -> Result<Status> {
-    let slot = server::slot(&mut Connection::open(address).await?, name).await?;
+    let mut sql = Connection::open(address).await?;
+    let slot = server::slot(&mut sql, name).await?;
     let position = ledger::position(client, name).await?;
     let place = or_recalled::<Position>(position, client, name).await?.map(|found| found.place);
     let schema = ledger::read(client, &name.key(SCHEMA)).await?;
     let schema = or_recalled::<Schema>(schema, client, name).await?.unwrap_or_default();
+    let strays =
+        catalog::strays(&mut sql, name, &schema.chosen.names, &schema.chosen.schemas).await?;
     let compared =
         ledger::read::<Compared>(client, &name.key(COMPARED)).await?.map(|found| found.0);
     let findings = place.map_or(0, |place| place.findings);
@@ -138,6 +151,8 @@ pub async fn status(address: &Address, client: &Client, name: &Name) -> Result<S
         lsn: place.map(|place| place.lsn.to_string()),
         last_commit: last_commit.map(|time| format!("{time:.3}")),
         tables: schema.tables.iter().map(table).collect(),
+        unfollowed: schema.unfollowed(strays),
+        left_out: schema.chosen.left_out.iter().cloned().collect(),
         findings,
         new_findings: findings
             .saturating_sub(compared.as_ref().map_or(0, |compared| compared.findings)),
@@ -172,5 +187,6 @@ pub async fn stop(address: &Address, name: &Name, say: Say<'_>) -> Result<String
             ));
         }
     }
-    Ok(undo(address, name))
+    let [database] = connection.one_row("SELECT current_database()").await?;
+    Ok(undo(&database, name))
 }

@@ -15,7 +15,7 @@ use super::tls::{SslMode, Tls};
 use crate::error::{Error, Result};
 
 /// The keywords that have an effect, and their variables.
-const KEYWORDS: [(&str, &str); 18] = [
+const KEYWORDS: [(&str, &str); 20] = [
     ("host", "PGHOST"),
     ("hostaddr", "PGHOSTADDR"),
     ("port", "PGPORT"),
@@ -34,6 +34,8 @@ const KEYWORDS: [(&str, &str); 18] = [
     ("sslkey", "PGSSLKEY"),
     ("sslcrl", "PGSSLCRL"),
     ("ssl_min_protocol_version", "PGSSLMINPROTOCOLVERSION"),
+    ("ssl_max_protocol_version", "PGSSLMAXPROTOCOLVERSION"),
+    ("sslcertmode", "PGSSLCERTMODE"),
 ];
 /// They ask for a check that is not made here. To ignore them would be unsafe.
 const REFUSED: [(&str, &str); 4] = [
@@ -42,17 +44,23 @@ const REFUSED: [(&str, &str); 4] = [
     ("sslcrldir", "PGSSLCRLDIR"),
     ("gssencmode", "PGGSSENCMODE"),
 ];
-/// The connection always speaks UTF-8, has keepalives, and goes to a primary.
-const IGNORED: [&str; 12] = [
+/// The connection always speaks UTF-8, has keepalives, and goes to the one primary. It has no GSSAPI, and reads no
+/// encrypted key.
+const IGNORED: [&str; 17] = [
     "client_encoding",
     "fallback_application_name",
+    "gssdelegation",
+    "gsslib",
     "keepalives",
     "keepalives_count",
     "keepalives_idle",
     "keepalives_interval",
+    "krbsrvname",
+    "load_balance_hosts",
     "replication",
     "sslcompression",
     "sslnegotiation",
+    "sslpassword",
     "sslsni",
     "target_session_attrs",
     "tcp_user_timeout",
@@ -149,12 +157,12 @@ impl Address {
         };
         let tls = Tls::new(
             SslMode::parse(get("sslmode").unwrap_or(default_mode))?,
-            get("ssl_min_protocol_version")
-                .is_some_and(|version| version.eq_ignore_ascii_case("TLSv1.3")),
+            [get("ssl_min_protocol_version"), get("ssl_max_protocol_version")],
             [
                 in_home("sslrootcert", ".postgresql/root.crt"),
                 in_home("sslcrl", ".postgresql/root.crl"),
-                in_home("sslcert", ".postgresql/postgresql.crt"),
+                in_home("sslcert", ".postgresql/postgresql.crt")
+                    .filter(|_| get("sslcertmode") != Some("disable")),
                 in_home("sslkey", ".postgresql/postgresql.key"),
             ],
         )?;
@@ -175,14 +183,11 @@ impl Address {
         })
     }
 
-    pub(crate) fn database(&self) -> &str {
-        &self.database
-    }
-
     /// Whether this text has a password, and so should not stay among the arguments of a process.
     #[must_use]
     pub fn has_password(text: &str) -> bool {
-        syntax::parse(text).is_ok_and(|given| given.contains_key("password"))
+        syntax::parse(text)
+            .is_ok_and(|given| given.contains_key("password") || given.contains_key("sslpassword"))
     }
 }
 
@@ -196,7 +201,9 @@ fn check_keyword(keyword: &str, value: &str) -> Result<()> {
     let is_in = |list: &[(&str, &str)]| list.iter().any(|(known, _)| *known == keyword);
     match (keyword, value) {
         ("gssencmode" | "channel_binding", "disable" | "prefer")
-        | ("channel_binding", "require") => Ok(()),
+        | ("channel_binding", "require")
+        | ("sslcertmode", "disable" | "allow") => Ok(()),
+        ("sslcertmode", _) => Err(Error::input("sslcertmode is disable or allow")),
         ("channel_binding", _) => {
             Err(Error::input("channel_binding is disable, prefer or require"))
         }

@@ -1,18 +1,91 @@
 //! What PostgreSQL's catalog says about a publication and its tables. These queries lock no table.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use super::connection::Connection;
-use super::sql::literal;
+use super::sql::{literal, texts};
 use crate::error::Result;
 use crate::name::Name;
+
+/// In the shape of a `money` column that is not read in the locale `C`.
+pub(crate) const MONEY: &str = "money in ";
+/// Tables of users, as `c` in `n`.
+const OF_USERS: &str = "n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'";
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Catalog {
     pub publication: Publication,
+    pub wishes: Wishes,
     pub tables: Vec<Found>,
+    /// The columns that the patterns of [`Watched`] and of the wishes mean.
+    pub named: Vec<Named>,
+    pub seen: Seen,
+}
+
+/// What to read beside the published tables.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Watched {
+    pub oids: Vec<u32>,
+    /// `COLUMN`, `TABLE.COLUMN` or `SCHEMA.TABLE.COLUMN`.
+    pub patterns: Vec<String>,
+    /// The `lc_monetary` in which this connection shows values from now on, unless it is `C`.
+    pub money: Option<String>,
+}
+
+/// What `setup` tells the follower. It has no ledger, so it writes this as the comment of the publication.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Wishes {
+    pub schemas: BTreeSet<String>,
+    pub excluded_tables: BTreeSet<String>,
+    pub excluded_columns: BTreeSet<String>,
+}
+
+/// A column that a pattern means, in any table.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Named {
+    pub pattern: String,
+    /// `SCHEMA.TABLE.COLUMN`.
+    pub name: String,
+    pub is_key: bool,
+    pub is_published: bool,
+}
+
+/// The transactions that had ended before the catalog was read.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(crate) struct Seen {
+    /// `None` if it was never read.
+    next: Option<u32>,
+    running: Vec<u32>,
+}
+
+impl Seen {
+    pub(crate) fn has(&self, transaction: u32) -> bool {
+        // The numbers wrap around.
+        self.next.is_some_and(|next| transaction.wrapping_sub(next).cast_signed() < 0)
+            && !self.running.contains(&transaction)
+    }
+}
+
+impl Catalog {
+    pub(crate) fn table(&self, oid: u32) -> Option<&Found> {
+        self.tables.iter().find(|found| found.facts.oid == oid)
+    }
+
+    pub(crate) fn has_column(&self, pattern: &str) -> bool {
+        self.named.iter().any(|column| column.pattern == pattern)
+    }
+}
+
+#[derive(Deserialize)]
+struct Head {
+    #[serde(flatten)]
+    publication: Publication,
+    comment: Option<String>,
+    #[serde(flatten)]
+    seen: Seen,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,7 +104,7 @@ pub(crate) struct Found {
     #[serde(flatten)]
     pub facts: Facts,
     pub columns: Vec<FoundColumn>,
-    /// The files of table and partitions. `TRUNCATE` and a rewrite change them.
+    /// A hash of the files of table and partitions. `TRUNCATE` and a rewrite change them.
     pub files: String,
     pub rows_estimate: u64,
 }
@@ -61,6 +134,8 @@ pub(crate) struct FoundColumn {
     pub number: i16,
     pub name: String,
     pub kind: String,
+    /// A hash of the enums and composite types inside its type, and the locale of `money`.
+    pub shape: Option<String>,
     /// Empty, or `s` for stored, or `v` for virtual.
     pub generated: String,
     /// The default that rows from before `ADD COLUMN` have.
@@ -73,22 +148,31 @@ impl Facts {
     }
 }
 
-/// The published tables, and those with the OIDs in `also`.
+/// The published tables, and what else is watched.
 pub(crate) async fn read(
     connection: &mut Connection,
     name: &Name,
-    also: &[u32],
+    watched: &Watched,
 ) -> Result<Catalog> {
+    connection.show_money_in(watched.money.as_deref()).await?;
     let publication = literal(&name.slot());
     let sql = format!(
-        "SELECT max(oid || '/' || xmin) AS stamp,
+        "SELECT max(oid || '/' || xmin) AS stamp, max(obj_description(oid, 'pg_publication')) AS comment,
+            pg_snapshot_xmax(pg_current_snapshot())::text::int8 % 4294967296 AS next,
+            ARRAY(SELECT pg_snapshot_xip(pg_current_snapshot())::text::int8 % 4294967296) AS running,
             coalesce(bool_and(pubinsert AND pubupdate AND pubdelete AND pubtruncate AND pubviaroot), false) AS is_complete,
             NOT EXISTS (SELECT FROM pg_proc WHERE proname = 'pg_logical_emit_message' AND pronamespace = 'pg_catalog'::regnamespace
                 AND has_function_privilege('public', pg_proc.oid, 'EXECUTE')) AS trusts_authors
         FROM pg_publication WHERE pubname = {publication}"
     );
-    let found = connection.record(&sql).await?;
-    let also = also.iter().map(u32::to_string).collect::<Vec<_>>().join(",");
+    let Head { publication: found, comment, seen } = connection.record(&sql).await?;
+    // A person may have written another comment.
+    let wishes: Wishes =
+        comment.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
+    let patterns: BTreeSet<&String> =
+        watched.patterns.iter().chain(&wishes.excluded_columns).collect();
+    let named = named(connection, &publication, patterns).await?;
+    let also = watched.oids.iter().map(u32::to_string).collect::<Vec<_>>().join(",");
     // Only partitions have the defaults of added columns, not their root.
     let sql = format!(
         "WITH member AS (
@@ -101,6 +185,18 @@ pub(crate) async fn read(
             c.relkind = 'p' AS is_partitioned, coalesce(tree.partitions, '{{}}') AS partitions, tree.files, tree.rows_estimate,
             (SELECT coalesce(json_agg(json_build_object('number', a.attnum, 'name', a.attname,
                     'kind', format_type(a.atttypid, a.atttypmod), 'generated', a.attgenerated,
+                    'shape', CASE WHEN a.atttypid >= 16384 OR a.atttypid IN ('money'::regtype, 'money[]'::regtype) THEN (
+                        WITH RECURSIVE inside (oid) AS (
+                            SELECT a.atttypid
+                            UNION SELECT unnest(ARRAY[t.typbasetype, t.typelem]
+                                || ARRAY(SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0))
+                            FROM inside JOIN pg_type t USING (oid))
+                        SELECT string_agg(coalesce(
+                            (SELECT left(encode(sha256(convert_to(string_agg(enumlabel, ',' ORDER BY e.oid), 'UTF8')), 'hex'), 16) FROM pg_enum e WHERE enumtypid = t.oid),
+                            (SELECT string_agg(attnum::text, ' ' ORDER BY attnum) FROM pg_attribute
+                                WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped),
+                            CASE WHEN t.oid = 'money'::regtype THEN '{MONEY}' || nullif(current_setting('lc_monetary'), 'C') END
+                        ), ',' ORDER BY t.oid) FROM inside JOIN pg_type t USING (oid)) END,
                     'missing', (SELECT array_to_string(m.attmissingval, '') FROM pg_attribute m
                         WHERE m.attrelid = ANY (tree.oids) AND m.attname = a.attname AND m.atthasmissing
                         ORDER BY m.attrelid LIMIT 1)) ORDER BY a.attnum), '[]')
@@ -113,11 +209,72 @@ pub(crate) async fn read(
                 SELECT c.oid, NULL::text
                 UNION ALL SELECT i.inhrelid, i.xmin::text FROM part JOIN pg_inherits i ON i.inhparent = part.oid WHERE c.relkind = 'p')
             SELECT array_agg(oid) AS oids, json_object_agg(oid, part.stamp) FILTER (WHERE oid <> c.oid) AS partitions,
-                string_agg(relfilenode::text, ',' ORDER BY oid) AS files,
+                left(encode(sha256(string_agg(relfilenode::text, ',' ORDER BY oid)::bytea), 'hex'), 16) AS files,
                 coalesce(sum(greatest(reltuples, 0)) FILTER (WHERE relkind = 'r'), 0)::int8 AS rows_estimate
             FROM part JOIN pg_class USING (oid)) AS tree
         WHERE c.oid = ANY (ARRAY(SELECT prrelid FROM member) || '{{{also}}}'::oid[]) AND c.relkind IN ('r', 'p')
         ORDER BY n.nspname, c.relname"
     );
-    Ok(Catalog { publication: found, tables: connection.records(&sql).await? })
+    Ok(Catalog { publication: found, wishes, tables: connection.records(&sql).await?, named, seen })
+}
+
+async fn named(
+    connection: &mut Connection,
+    publication: &str,
+    patterns: BTreeSet<&String>,
+) -> Result<Vec<Named>> {
+    if patterns.is_empty() {
+        return Ok(Vec::new());
+    }
+    let sql = format!(
+        "SELECT pattern, n.nspname || '.' || c.relname || '.' || a.attname AS name,
+            EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p' AND a.attnum = ANY (conkey)) AS is_key,
+            EXISTS (SELECT FROM pg_publication_rel r JOIN pg_publication p ON p.oid = r.prpubid
+                WHERE p.pubname = {publication} AND r.prrelid = c.oid) AS is_published
+        FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+        JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
+        CROSS JOIN LATERAL (VALUES (a.attname::text), (c.relname || '.' || a.attname),
+            (n.nspname || '.' || c.relname || '.' || a.attname)) AS spellings (pattern)
+        WHERE c.relkind IN ('r', 'p') AND NOT c.relispartition AND {OF_USERS} AND pattern = ANY ({})
+        ORDER BY 2",
+        texts(patterns)
+    );
+    connection.records(&sql).await
+}
+
+/// Something that an application can read, and that is not published.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Stray {
+    /// `SCHEMA.TABLE`.
+    pub name: String,
+    /// A published table from which it inherits.
+    pub parent: Option<String>,
+    pub is_table: bool,
+}
+
+/// Those that have one of these names, are tables in one of these schemas, or inherit from a published table.
+pub(crate) async fn strays(
+    connection: &mut Connection,
+    name: &Name,
+    names: &BTreeSet<String>,
+    schemas: &BTreeSet<String>,
+) -> Result<Vec<Stray>> {
+    let sql = format!(
+        "WITH RECURSIVE member AS (
+            SELECT r.prrelid AS oid FROM pg_publication_rel r JOIN pg_publication p ON p.oid = r.prpubid WHERE p.pubname = {}),
+        below (oid, root) AS (
+            SELECT oid, oid FROM member UNION SELECT i.inhrelid, root FROM below JOIN pg_inherits i ON i.inhparent = below.oid)
+        SELECT n.nspname || '.' || c.relname AS name, c.relkind IN ('r', 'p') AS is_table, above.parent
+        FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
+        LEFT JOIN (SELECT oid, min(root::regclass::text) AS parent FROM below GROUP BY oid) AS above ON above.oid = c.oid
+        WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f') AND {OF_USERS} AND c.oid NOT IN (TABLE member) AND CASE
+            WHEN above.parent IS NOT NULL THEN NOT c.relispartition
+            ELSE n.nspname || '.' || c.relname = ANY ({})
+                OR c.relkind IN ('r', 'p') AND NOT c.relispartition AND n.nspname = ANY ({}) END
+        ORDER BY 1",
+        literal(&name.slot()),
+        texts(names),
+        texts(schemas)
+    );
+    connection.records(&sql).await
 }

@@ -1,13 +1,16 @@
 //! A connection that runs SQL and replication commands, by the simple query protocol.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use postgres_protocol::message::frontend;
 use serde::de::DeserializeOwned;
 
 use super::address::{Address, Host};
+use super::charset::{self, Charset};
 use super::frame::Body;
 use super::login::{Wire, log_in, send};
+use super::sql::literal;
 use crate::error::{Error, Result};
 use crate::row::Cell;
 
@@ -18,18 +21,38 @@ const CATALOG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A column's text must not depend on the settings of a role or a database, and no timeout of theirs may end a copy.
 /// With `row_security = off`, a policy that would hide rows is an error.
-const SETTINGS: &str = "SET search_path = pg_catalog, pg_temp;
-    SELECT set_config(name, value, false) FROM pg_settings JOIN (VALUES
-        ('DateStyle', 'ISO'), ('TimeZone', 'UTC'), ('IntervalStyle', 'iso_8601'), ('extra_float_digits', '3'),
-        ('bytea_output', 'hex'), ('lc_monetary', 'C'), ('quote_all_identifiers', 'off'), ('row_security', 'off'),
-        ('default_transaction_isolation', 'read committed'), ('jit', 'off'), ('statement_timeout', '0'), ('lock_timeout', '0'),
-        ('idle_in_transaction_session_timeout', '0'), ('idle_session_timeout', '0'), ('transaction_timeout', '0')
-    ) AS wanted (name, value) USING (name)";
+/// The server must notice a client that is gone also while it waits, or its slot and its locks would stay.
+/// The statements return no row.
+fn settings(money: Option<&str>, is_local: bool) -> String {
+    let (scope, money) =
+        (if is_local { "LOCAL" } else { "SESSION" }, literal(money.unwrap_or("C")));
+    format!(
+        "SET {scope} search_path = pg_catalog, pg_temp;
+        SELECT FROM (SELECT count(set_config(name, value, {is_local})) FROM (VALUES
+            ('DateStyle', 'ISO'), ('TimeZone', 'UTC'), ('IntervalStyle', 'iso_8601'), ('extra_float_digits', '3'),
+            ('bytea_output', 'hex'), ('lc_monetary', {money}), ('quote_all_identifiers', 'off'), ('row_security', 'off'),
+            ('default_transaction_isolation', 'read committed'), ('jit', 'off'), ('statement_timeout', '0'), ('lock_timeout', '0'),
+            ('idle_in_transaction_session_timeout', '0'), ('idle_session_timeout', '0'), ('transaction_timeout', '0'),
+            ('client_connection_check_interval', CASE WHEN version() ~ 'linux' THEN '1s' ELSE '0' END){}
+        ) AS wanted (name, value) WHERE current_setting(name, true) IS NOT NULL) AS done WHERE count < 0;",
+        if is_local { "" } else { KEEPALIVES }
+    )
+}
+
+/// A client whose machine has vanished loses its slot and its locks after a minute.
+const KEEPALIVES: &str = ", ('tcp_keepalives_idle', '15'), ('tcp_keepalives_interval', '15'), ('tcp_keepalives_count', '3')";
 
 pub(crate) struct Connection {
     pub(super) wire: Wire,
     /// The major version.
     pub version: u32,
+    /// A pooler may share a connection for SQL with other clients. So its settings last for one query.
+    is_shared: bool,
+    money: Option<String>,
+    /// Of a replication connection to a database with one byte for each character.
+    pub(super) charset: Option<Arc<Charset>>,
+    /// The rows that come are not converted by the server.
+    is_raw: bool,
 }
 
 impl Connection {
@@ -68,13 +91,22 @@ impl Connection {
     }
 
     async fn open_host(address: &Address, host: &Host, replication: bool) -> Result<Connection> {
-        let mut connection =
-            Connection { wire: log_in(address, host, replication).await?, version: 0 };
-        connection.query(SETTINGS).await?;
+        let wire = log_in(address, host, replication).await?;
+        let mut connection = Connection {
+            wire,
+            version: 0,
+            is_shared: !replication,
+            money: None,
+            charset: None,
+            is_raw: false,
+        };
+        if replication {
+            connection.query(&settings(None, false)).await?;
+        }
         let facts =
             "SELECT current_setting('server_version_num')::int / 10000, pg_is_in_recovery(),
-            current_setting('server_encoding')";
-        let [version, is_standby, encoding] = connection.one_row(facts).await?;
+            current_setting('server_encoding'), pg_encoding_max_length(pg_char_to_encoding(getdatabaseencoding()))";
+        let [version, is_standby, encoding, width] = connection.one_row(facts).await?;
         connection.version = version.parse().map_err(Error::protocol)?;
         if connection.version < VERSION_MIN {
             return Err(Error::input(format!(
@@ -91,19 +123,59 @@ impl Connection {
                 host.name
             )));
         }
+        if replication && width == "1" {
+            let [table] = connection.one_row(charset::TABLE_SQL).await?;
+            connection.charset = Some(Arc::new(Charset::parse(&table)?));
+        }
         Ok(connection)
+    }
+
+    /// Whether rows are converted here, and so may have stand-ins for bytes without a character.
+    pub(crate) fn converts(&self) -> bool {
+        self.charset.is_some()
+    }
+
+    /// `None` is the locale `C`.
+    pub(crate) async fn show_money_in(&mut self, locale: Option<&str>) -> Result<()> {
+        if self.money.as_deref() != locale {
+            self.money = locale.map(str::to_owned);
+            if !self.is_shared {
+                self.query(&format!("SET lc_monetary = {}", literal(locale.unwrap_or("C"))))
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// As [`Connection::start`], for rows of a table.
+    pub(super) async fn start_rows(&mut self, sql: &str) -> Result<()> {
+        if !self.converts() {
+            return self.start(sql).await;
+        }
+        // The server converts the whole text of the query before it runs any of it.
+        self.start(&format!("SET client_encoding = SQL_ASCII; {sql}; SET client_encoding = UTF8"))
+            .await?;
+        self.is_raw = true;
+        Ok(())
     }
 
     /// Sends a query. [`Connection::next_row`] must then read all of its result.
     pub(crate) async fn start(&mut self, sql: &str) -> Result<()> {
-        send(&mut self.wire, |out| frontend::query(sql, out)).await
+        // The statements of one query are one transaction.
+        let before =
+            if self.is_shared { settings(self.money.as_deref(), true) } else { String::new() };
+        self.is_raw = false;
+        send(&mut self.wire, |out| frontend::query(&(before + sql), out)).await
     }
 
     /// `None` after the last row. After an error, the connection is of no use.
     pub(crate) async fn next_row(&mut self) -> Result<Option<Vec<Cell>>> {
         loop {
             match Body::next(&mut self.wire).await? {
-                (b'D', mut body) => return body.data_row().await.map(Some),
+                (b'D', body) => {
+                    let charset = self.charset.as_deref().filter(|_| self.is_raw);
+                    return body.in_charset(charset).data_row().await.map(Some);
+                }
                 (b'E', mut body) => return Err(body.refusal().await?),
                 // Ready for the next query, or the replication stream begins.
                 (b'Z' | b'W', mut body) => return body.skip().await.map(|()| None),

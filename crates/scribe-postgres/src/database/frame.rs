@@ -3,6 +3,7 @@
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
+use super::charset::Charset;
 use crate::error::{Error, ErrorKind, Result};
 use crate::row::{Cell, ROW_LENGTH_MAX};
 
@@ -16,6 +17,8 @@ const PIECE_LENGTH: usize = 64 << 10;
 pub(crate) struct Body<'a, R> {
     reader: &'a mut R,
     left: usize,
+    /// `None` for UTF-8.
+    charset: Option<&'a Charset>,
 }
 
 impl<'a, R: AsyncRead + Unpin> Body<'a, R> {
@@ -26,7 +29,20 @@ impl<'a, R: AsyncRead + Unpin> Body<'a, R> {
         let [tag, length @ ..] = head;
         let left = (u32::from_be_bytes(length) as usize).checked_sub(4);
         let left = left.ok_or_else(|| Error::protocol("a message is shorter than its head"))?;
-        Ok((tag, Body { reader, left }))
+        Ok((tag, Body { reader, left, charset: None }))
+    }
+
+    pub(crate) fn in_charset(self, charset: Option<&'a Charset>) -> Body<'a, R> {
+        Body { charset, ..self }
+    }
+
+    /// The text of a message in the WAL. Nobody has converted it, and its sender may have chosen UTF-8.
+    pub(crate) async fn message_text(&mut self, length: usize) -> Result<String> {
+        Ok(match (String::from_utf8(self.bytes(length).await?), self.charset) {
+            (Ok(text), _) => text,
+            (Err(error), Some(charset)) => charset.decode(error.as_bytes()),
+            (Err(error), None) => String::from_utf8_lossy(error.as_bytes()).into_owned(),
+        })
     }
 
     pub(crate) fn left(&self) -> usize {
@@ -67,11 +83,24 @@ impl<'a, R: AsyncRead + Unpin> Body<'a, R> {
         let mut bytes = Vec::new();
         loop {
             match self.u8().await? {
-                0 => return Ok(String::from_utf8_lossy(&bytes).into_owned()),
+                0 => break,
                 byte if bytes.len() < NAME_LENGTH_MAX => bytes.push(byte),
                 _ => {}
             }
         }
+        Ok(match self.charset {
+            Some(charset) => charset.decode(&bytes),
+            None => String::from_utf8_lossy(&bytes).into_owned(),
+        })
+    }
+
+    /// So many bytes of a column, as UTF-8.
+    async fn converted(&mut self, length: usize) -> Result<Vec<u8>> {
+        let bytes = self.bytes(length).await?;
+        Ok(match self.charset {
+            Some(charset) => charset.decode(&bytes).into_bytes(),
+            None => bytes,
+        })
     }
 
     async fn bytes(&mut self, length: usize) -> Result<Vec<u8>> {
@@ -115,23 +144,25 @@ impl<'a, R: AsyncRead + Unpin> Body<'a, R> {
             if let Some(cell) = longest
                 && let Some(text) = cell.text().filter(|text| text.len() > length)
             {
-                *held -= text.len();
+                *held = held.saturating_sub(text.len());
                 *cell = Cell::hash(text);
                 continue;
             }
-            let (mut hasher, mut left) = (Sha256::new(), length);
+            let (mut hasher, mut left, mut hashed) = (Sha256::new(), length, 0);
             while left > 0 {
-                let piece = self.bytes(left.min(PIECE_LENGTH)).await?;
-                left -= piece.len();
+                let piece = self.converted(left.min(PIECE_LENGTH)).await?;
+                left -= left.min(PIECE_LENGTH);
+                hashed += piece.len() as u64;
                 hasher.update(piece);
             }
             let sha256 = format!("{:x}", hasher.finalize());
-            row.push(Cell::Hashed { sha256, length: length as u64 });
+            row.push(Cell::Hashed { sha256, length: hashed });
             return Ok(());
         }
-        let text = String::from_utf8(self.bytes(length).await?);
-        row.push(Cell::Text(text.map_err(|_| Error::protocol("a column is not UTF-8"))?));
-        *held += length;
+        let text = String::from_utf8(self.converted(length).await?);
+        let text = text.map_err(|_| Error::protocol("a column is not UTF-8"))?;
+        *held += text.len();
+        row.push(Cell::Text(text));
         Ok(())
     }
 

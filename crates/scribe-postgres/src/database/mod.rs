@@ -2,6 +2,7 @@
 
 pub(crate) mod address;
 pub(crate) mod catalog;
+pub(crate) mod charset;
 pub(crate) mod connection;
 mod frame;
 mod login;

@@ -15,6 +15,8 @@ use crate::row::Cell;
 pub(crate) const EPOCH_US: i64 = 946_684_800_000_000;
 /// The prefix of the messages of `setup --who`.
 pub(crate) const AUTHOR_PREFIX: &str = "scribe.author";
+/// The prefix of the message by which an application names its user.
+pub(crate) const USER_PREFIX: &str = "scribe.user";
 const AUTHOR_LENGTH_MAX: usize = 256;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +37,11 @@ pub(crate) enum Event {
     Truncate(Vec<u32>),
     /// The role whose statement makes the next changes.
     Author(String),
-    /// An origin, a type, or a message of another program.
+    /// Whom the application names for the next changes. Empty for nobody.
+    User(String),
+    /// The replication origin of the session, which may have chosen the time of the commit.
+    Origin(String),
+    /// A type, or a message of another program.
     Other,
 }
 
@@ -149,14 +155,23 @@ async fn message<R: AsyncRead + Unpin>(body: &mut Body<'_, R>) -> Result<Event> 
             if length != body.left() {
                 return Err(Error::protocol("a message has another length than it says"));
             }
-            if is_transactional && prefix == AUTHOR_PREFIX && length <= AUTHOR_LENGTH_MAX {
-                let author = String::from_utf8_lossy(&body.rest().await?).into_owned();
-                return Ok(Event::Author(author.replace(char::is_control, "\u{FFFD}")));
+            let is_author = prefix == AUTHOR_PREFIX && length <= AUTHOR_LENGTH_MAX;
+            if !is_transactional || !(is_author || prefix == USER_PREFIX) {
+                body.skip().await?;
+                return Ok(Event::Other);
             }
+            let mut name = printable(&body.message_text(length.min(AUTHOR_LENGTH_MAX)).await?);
+            name.extend((length > AUTHOR_LENGTH_MAX).then_some('…'));
             body.skip().await?;
-            Event::Other
+            if is_author { Event::Author(name) } else { Event::User(name) }
         }
-        b'O' | b'Y' => {
+        b'O' => {
+            let _lsn_at_the_origin = body.u64().await?;
+            Event::Origin(
+                printable(&body.string().await?).chars().take(AUTHOR_LENGTH_MAX / 4).collect(),
+            )
+        }
+        b'Y' => {
             body.skip().await?;
             Event::Other
         }
@@ -197,6 +212,10 @@ async fn tuple<R: AsyncRead + Unpin>(body: &mut Body<'_, R>) -> Result<Vec<Cell>
         }
     }
     Ok(row)
+}
+
+fn printable(name: &str) -> String {
+    name.replace(char::is_control, "\u{FFFD}")
 }
 
 fn unknown(what: &str, tag: u8) -> Error {

@@ -21,6 +21,8 @@ pub(crate) struct Slot {
     pub is_lost: bool,
     /// It is a slot of pgoutput in this database.
     pub is_ours: bool,
+    /// From PostgreSQL 17 on: standbys may keep a copy of it.
+    pub fails_over: bool,
     pub unread_bytes: u64,
     pub kept_bytes: u64,
 }
@@ -30,6 +32,7 @@ pub(crate) async fn slot(connection: &mut Connection, name: &Name) -> Result<Opt
         "SELECT active_pid AS reader, confirmed_flush_lsn AS confirmed,
             coalesce(wal_status = 'lost' OR to_json(slot) ->> 'invalidation_reason' IS NOT NULL, false) AS is_lost,
             coalesce(plugin = 'pgoutput' AND database = current_database(), false) AS is_ours,
+            coalesce(to_json(slot) ->> 'failover' = 'true', false) AS fails_over,
             greatest(pg_current_wal_lsn() - confirmed_flush_lsn, 0) AS unread_bytes,
             greatest(pg_current_wal_lsn() - restart_lsn, 0) AS kept_bytes
         FROM pg_replication_slots AS slot WHERE slot_name = {}",
@@ -57,6 +60,32 @@ pub(crate) async fn identify(connection: &mut Connection) -> Result<(Identity, L
     Ok((Identity { system, timeline, oid }, end.parse()?))
 }
 
+/// Where the history of the timeline `now` leaves the timeline `old`. `None` if it does not come from that one.
+pub(crate) async fn fork(
+    connection: &mut Connection,
+    old: &Identity,
+    now: &Identity,
+) -> Result<Option<Lsn>> {
+    let timeline: u32 = now.timeline.parse().map_err(Error::protocol)?;
+    if !old.is_same_database(now) || old.timeline == now.timeline || timeline == 1 {
+        return Ok(None);
+    }
+    let [_file, history] = connection.one_row(&format!("TIMELINE_HISTORY {timeline}")).await?;
+    // Each line has a former timeline, where it ended, and why.
+    let end = history.lines().find_map(|line| {
+        let mut fields = line.split_whitespace();
+        (fields.next()? == old.timeline).then(|| fields.next())?
+    });
+    end.map(str::parse).transpose()
+}
+
+/// The database's own `lc_monetary`, if `money` has other decimals in it than in `C`.
+pub(crate) async fn money_locale(connection: &mut Connection) -> Result<Option<String>> {
+    let sql = "SET LOCAL lc_monetary TO DEFAULT; SELECT current_setting('lc_monetary'), scale(1::money::numeric)";
+    let [locale, decimals] = connection.one_row(sql).await?;
+    Ok((decimals != "2").then_some(locale))
+}
+
 /// What a follower asks again and again.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Pulse {
@@ -64,12 +93,16 @@ pub(crate) struct Pulse {
     pub flushed: Lsn,
     /// How far the ledger must be for each `compare` that waits.
     pub awaited: Option<Lsn>,
+    /// WAL that the slot keeps on the disk.
+    pub kept_bytes: u64,
 }
 
 pub(crate) async fn pulse(connection: &mut Connection, name: &Name) -> Result<Pulse> {
     let sql = format!(
-        "SELECT pg_current_wal_flush_lsn() AS flushed, max(coalesce(confirmed_flush_lsn, '0/0')) AS awaited
+        "SELECT pg_current_wal_flush_lsn() AS flushed, max(coalesce(confirmed_flush_lsn, '0/0')) AS awaited,
+            (SELECT greatest(max(pg_current_wal_lsn() - restart_lsn), 0) FROM pg_replication_slots WHERE slot_name = {}) AS kept_bytes
         FROM pg_replication_slots WHERE temporary AND starts_with(slot_name, {})",
+        literal(&name.slot()),
         literal(&name.temporary_slots("compare"))
     );
     connection.record(&sql).await

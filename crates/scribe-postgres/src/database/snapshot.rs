@@ -1,9 +1,10 @@
 //! The tables as of exactly one LSN, by the snapshot of a temporary slot.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::address::Address;
-use super::catalog::{self, Catalog, Facts};
+use super::catalog::{self, Catalog, Facts, Stray, Watched};
 use super::connection::Connection;
 use super::server::identify;
 use super::sql::{identifier, table};
@@ -15,10 +16,15 @@ use crate::progress::Say;
 use crate::row::{Cell, KEY_LENGTH_MAX, LONG_KEY, Layout};
 
 const SILENCE_MAX: Duration = Duration::from_secs(5);
+/// How often [`give_way`] looks for a statement that waits.
+const WATCH: Duration = Duration::from_secs(1);
 
 pub(crate) struct Snapshot {
     connection: Connection,
     slot: String,
+    money: Option<String>,
+    /// The server's process.
+    pub process: u32,
     pub database: Identity,
     /// It sees the transactions that committed before this, and no others.
     pub lsn: Lsn,
@@ -26,32 +32,61 @@ pub(crate) struct Snapshot {
 }
 
 impl Snapshot {
-    /// Waits for the transactions that are writing now. `known` are the OIDs of the followed tables.
+    /// Waits for the transactions that are writing now. It waits at most `patience` for each.
     pub(crate) async fn take(
         address: &Address,
         name: &Name,
         purpose: &str,
-        known: &[u32],
+        watched: &Watched,
+        patience: Duration,
         say: Say<'_>,
     ) -> Result<Snapshot> {
         let mut connection = Connection::open_replication(address).await?;
         let (database, _) = identify(&mut connection).await?;
         let slot = format!("{}{:08x}", name.temporary_slots(purpose), rand::random::<u32>());
+        // Zero would mean no limit.
+        let limit = patience.as_millis().clamp(1, i32::MAX as u128);
+        let [process] = connection
+            .one_row(&format!("SET lock_timeout = {limit}; SELECT pg_backend_pid()"))
+            .await?;
         connection.query("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ").await?;
         let create =
             format!("CREATE_REPLICATION_SLOT {slot} TEMPORARY LOGICAL pgoutput USE_SNAPSHOT");
-        let [_, lsn] = {
+        let created = {
             let mut creating = std::pin::pin!(connection.one_row(&create));
             match tokio::time::timeout(SILENCE_MAX, &mut creating).await {
-                Ok(created) => created?,
+                Ok(created) => created,
                 Err(_) => {
                     say("waiting for older transactions to end; pg_stat_activity shows them");
-                    creating.await?
+                    creating.await
                 }
             }
         };
-        let catalog = catalog::read(&mut connection, name, known).await?;
-        Ok(Snapshot { connection, slot, database, lsn: lsn.parse()?, catalog })
+        let [_, lsn] = created.map_err(|error| match error.state.as_str() {
+            "55P03" => Error::passing(format!(
+                "a snapshot needs the end of all older transactions, and one is still open after {:.1} s",
+                patience.as_secs_f64()
+            ))
+            .hint("pg_stat_activity shows it, with a backend_xid; end it, or give compare a longer --wait"),
+            _ => error,
+        })?;
+        let catalog = catalog::read(&mut connection, name, watched).await?;
+        let (money, process) = (watched.money.clone(), process.parse().map_err(Error::protocol)?);
+        Ok(Snapshot { connection, slot, money, process, database, lsn: lsn.parse()?, catalog })
+    }
+
+    /// See [`catalog::strays`].
+    pub(crate) async fn strays(
+        &mut self,
+        name: &Name,
+        names: &BTreeSet<String>,
+        schemas: &BTreeSet<String>,
+    ) -> Result<Vec<Stray>> {
+        catalog::strays(&mut self.connection, name, names, schemas).await
+    }
+
+    pub(crate) fn converts(&self) -> bool {
+        self.connection.converts()
     }
 
     /// Keeps these tables as they are, and drops the slot, which would hold WAL back. `now` is another connection.
@@ -84,7 +119,9 @@ impl Snapshot {
             "55P03" | "42P01" | "3F000" => changed(),
             _ => with_rights_hint(error),
         })?;
-        match wanted(&catalog::read(now, name, oids).await?) == tables {
+        let watched =
+            Watched { oids: oids.to_vec(), patterns: Vec::new(), money: self.money.clone() };
+        match wanted(&catalog::read(now, name, &watched).await?) == tables {
             true => Ok(()),
             false => Err(changed()),
         }
@@ -120,14 +157,18 @@ impl Snapshot {
                 )
             };
             let parts: Vec<String> = layout.key.iter().map(part).collect();
-            let key = format!("convert_to({}, 'UTF8')", parts.join(" || '/' || "));
+            let text = format!("({})", parts.join(" || '/' || "));
+            let key = match &self.connection.charset {
+                Some(charset) => charset.utf8_sql(&text),
+                None => format!("convert_to({text}, 'UTF8')"),
+            };
             sql += &format!(
                 " ORDER BY CASE WHEN length({key}) <= {} THEN {key}
                     ELSE convert_to('{LONG_KEY}' || encode(sha256({key}), 'hex'), 'UTF8') END",
                 KEY_LENGTH_MAX - layout.prefix.len()
             );
         }
-        self.connection.start(&sql).await
+        self.connection.start_rows(&sql).await
     }
 
     pub(crate) async fn next_row(&mut self, layout: &Layout) -> Result<Option<Vec<Cell>>> {
@@ -136,6 +177,34 @@ impl Snapshot {
                 Err(Error::protocol("a row lacks columns"))
             }
             row => Ok(row),
+        }
+    }
+}
+
+/// Returns when a statement has waited a second or two for a table that the snapshot of `process` holds. Each later
+/// query of that table waits behind such a statement, so the caller must drop its snapshot.
+pub(crate) async fn give_way(address: &Address, process: u32) -> Error {
+    let sql = format!(
+        "SELECT FROM pg_locks WHERE locktype = 'relation' AND NOT granted AND waitstart < clock_timestamp() - interval '1 s'
+            AND {process} = ANY (pg_blocking_pids(pid))"
+    );
+    let mut connection = None;
+    loop {
+        tokio::time::sleep(WATCH).await;
+        // A server without a free connection is no reason to end the work. The next round asks again.
+        if connection.is_none() {
+            connection = Connection::open(address).await.ok();
+        }
+        let Some(open) = &mut connection else { continue };
+        match open.query(&sql).await {
+            Ok(rows) if rows.is_empty() => {}
+            Ok(_) => {
+                return Error::passing(
+                    "gave way to a statement that needs a table for itself, such as ALTER TABLE",
+                )
+                .hint("try again after the migration");
+            }
+            Err(_) => connection = None,
         }
     }
 }

@@ -18,6 +18,12 @@ pub(crate) fn literal(text: &str) -> String {
     format!("E'{}'", without_controls(&quoted, "\\u"))
 }
 
+/// An array of texts.
+pub(crate) fn texts<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
+    let literals: Vec<String> = texts.into_iter().map(|text| literal(text)).collect();
+    format!("ARRAY[{}]::text[]", literals.join(", "))
+}
+
 pub(crate) fn table(schema: &str, name: &str) -> String {
     format!("{}.{}", identifier(schema), identifier(name))
 }

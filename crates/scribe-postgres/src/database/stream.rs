@@ -9,6 +9,7 @@ use postgres_protocol::message::frontend;
 use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
+use super::charset::Charset;
 use super::connection::Connection;
 use super::frame::Body;
 use super::login::send;
@@ -38,7 +39,10 @@ impl Stream {
         name: &Name,
         from: Lsn,
     ) -> Result<Stream> {
-        let slot = name.slot();
+        let (slot, charset) = (name.slot(), connection.charset.clone());
+        if charset.is_some() {
+            connection.query("SET client_encoding = SQL_ASCII").await?;
+        }
         let options = format!("proto_version '1', publication_names '{slot}', messages 'true'");
         connection
             .query(&format!("START_REPLICATION SLOT {slot} LOGICAL {from} ({options})"))
@@ -53,7 +57,7 @@ impl Stream {
                 std::future::pending().await
             };
             let outcome = tokio::select! {
-                outcome = read(BufReader::new(reader), &sender) => outcome,
+                outcome = read(BufReader::new(reader), charset.as_deref(), &sender) => outcome,
                 outcome = reports => outcome,
             };
             if let Err(error) = outcome {
@@ -91,12 +95,14 @@ fn ended() -> Error {
 
 async fn read(
     mut reader: impl AsyncRead + Unpin,
+    charset: Option<&Charset>,
     events: &mpsc::UnboundedSender<Result<Held>>,
 ) -> Result<()> {
     let room = Arc::new(Semaphore::new(AHEAD_MAX));
     loop {
         match Body::next(&mut reader).await? {
-            (b'd', mut body) => {
+            (b'd', body) => {
+                let mut body = body.in_charset(charset);
                 // Room comes first, so that only one large row is in memory.
                 let wait =
                     |bytes: usize| room.clone().acquire_many_owned(bytes.min(AHEAD_MAX) as u32);

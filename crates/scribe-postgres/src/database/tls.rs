@@ -9,6 +9,7 @@ use rustls::crypto::{self, WebPkiSupportedAlgorithms};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore};
 use sha2::{Digest as _, Sha256, Sha384, Sha512};
 use x509_parser::certificate::X509Certificate;
@@ -60,8 +61,12 @@ pub(super) struct Tls {
 }
 
 impl Tls {
-    /// `files` are `sslrootcert`, `sslcrl`, `sslcert` and `sslkey`.
-    pub(super) fn new(mode: SslMode, only_1_3: bool, files: [Option<PathBuf>; 4]) -> Result<Tls> {
+    /// `versions` are `ssl_min_protocol_version` and `ssl_max_protocol_version`. `files` are `sslrootcert`, `sslcrl`, `sslcert` and `sslkey`.
+    pub(super) fn new(
+        mode: SslMode,
+        versions: [Option<&str>; 2],
+        files: [Option<PathBuf>; 4],
+    ) -> Result<Tls> {
         let [roots, revoked, certificate, key] =
             files.map(|file| file.filter(|_| mode != SslMode::Disable));
         let wrong =
@@ -98,24 +103,54 @@ impl Tls {
         let algorithms = provider.signature_verification_algorithms;
         let verifier =
             Verifier { chain, roots, checks_name: mode == SslMode::VerifyFull, algorithms };
-        let versions = if only_1_3 { &[&rustls::version::TLS13] } else { rustls::ALL_VERSIONS };
-        let builder = ClientConfig::builder_with_provider(provider)
-            .with_protocol_versions(versions)
+        let builder = ClientConfig::builder_with_provider(provider.clone())
+            .with_protocol_versions(&allowed(versions)?)
             .map_err(|error| wrong(&error))?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
-        let config = match (certificate, key) {
+        // libpq goes on without a certificate whose file is missing.
+        let config = match (certificate.filter(|path| path.exists()), key) {
             (Some(certificate), Some(key)) => {
                 let key =
                     PrivateKeyDer::from_pem_file(&key).map_err(|error| unreadable(&key, &error))?;
-                builder
-                    .with_client_auth_cert(read_all(&certificate)?, key)
-                    .map_err(|error| wrong(&error))?
+                let key =
+                    provider.key_provider.load_private_key(key).map_err(|error| wrong(&error))?;
+                // The library's own check reads no certificate of version 1, and only the server must verify it.
+                let chain: Vec<CertificateDer<'static>> = read_all(&certificate)?;
+                let named = parsed(&chain[0]).map_err(|error| unreadable(&certificate, &error))?;
+                if key.public_key().is_some_and(|own| own.as_ref() != named.public_key().raw) {
+                    return Err(Error::input("sslkey must be the key of sslcert, found another"));
+                }
+                let resolver = SingleCertAndKey::from(CertifiedKey::new(chain, key));
+                builder.with_client_cert_resolver(Arc::new(resolver))
             }
             (Some(_), None) => return Err(Error::input("sslcert needs its key in sslkey")),
             (None, _) => builder.with_no_client_auth(),
         };
         Ok(Tls { mode, config: Arc::new(config) })
+    }
+}
+
+/// The versions of TLS between these two.
+fn allowed(
+    [min, max]: [Option<&str>; 2],
+) -> Result<Vec<&'static rustls::SupportedProtocolVersion>> {
+    let minor = |text: Option<&str>, default| {
+        let Some(text) = text else { return Ok(default) };
+        let mut names = ["TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"].into_iter();
+        names.position(|name| name.eq_ignore_ascii_case(text)).ok_or_else(|| {
+            Error::input(format!(
+                "a version of TLS is TLSv1, TLSv1.1, TLSv1.2 or TLSv1.3, found `{text}`"
+            ))
+        })
+    };
+    let wanted = minor(min, 2)?..=minor(max, 3)?;
+    let all = [(3, &rustls::version::TLS13), (2, &rustls::version::TLS12)].into_iter();
+    let versions: Vec<_> =
+        all.filter(|(minor, _)| wanted.contains(minor)).map(|(_, one)| one).collect();
+    match versions.is_empty() {
+        true => Err(Error::input("the address must allow TLSv1.2 or TLSv1.3, and allows neither")),
+        false => Ok(versions),
     }
 }
 

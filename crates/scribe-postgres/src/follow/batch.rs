@@ -16,6 +16,9 @@ const ENTRIES_MAX: usize = TRANSACTION_OPERATIONS_MAX - 2;
 /// With its position, a request stays below 1 MiB, the default limit of nginx. Only a large row goes beyond.
 pub(super) const BYTES_MAX: usize = 960 << 10;
 
+/// Characters of `source-migration`. The metadata of an entry has a limit.
+const MIGRATION_LENGTH_MAX: usize = 250;
+
 pub(super) type Metadata = BTreeMap<String, String>;
 
 /// A put or a tombstone.
@@ -42,6 +45,14 @@ impl Entry {
     pub(super) fn spelled<T: Spelled>(name: &Name, value: &T) -> Vec<Entry> {
         let tombstones = spelled::keys(value, name).into_iter().map(Entry::tombstone);
         tombstones.chain([Entry::json(name.key(T::KEY), value)]).collect()
+    }
+
+    /// Says that a migration has changed these columns.
+    pub(super) fn mark_migration(&mut self, columns: &[String]) {
+        let names = scribe_proof::readable::line(&columns.join(", "));
+        let mut text: String = names.chars().take(MIGRATION_LENGTH_MAX).collect();
+        text.extend((text.len() < names.len()).then_some('…'));
+        self.metadata.insert("source-migration".to_owned(), text);
     }
 
     /// About its bytes in a request.

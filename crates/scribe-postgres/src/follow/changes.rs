@@ -13,6 +13,7 @@ use std::collections::HashMap;
 use serde::{Deserialize, Serialize};
 
 use super::batch::{Entry, Metadata};
+use crate::database::charset::bad_bytes;
 use crate::database::pgoutput::{Change, Old};
 use crate::ledger::Value;
 use crate::lsn::Lsn;
@@ -21,6 +22,16 @@ use crate::row::{Cell, ERASED, Layout, sha256};
 
 /// Longest list of rows that wait for one key, in bytes.
 const ASIDE_LENGTH_MAX: usize = 1 << 20;
+
+/// In the metadata of a row with bytes that have no character.
+pub(super) const BAD_BYTES: &str = "source-bad-bytes";
+
+pub(super) fn bad_bytes_warning(entry: &Entry) -> String {
+    format!(
+        "warning: {} has bytes without a Unicode character; the ledger has U+F700 plus each byte instead",
+        scribe_proof::readable::show_key(&entry.key)
+    )
+}
 
 /// The current values of some keys, with the entries that are not yet appended.
 pub(super) type Known = HashMap<Vec<u8>, Value<String>>;
@@ -51,6 +62,8 @@ pub(super) struct Origin {
     pub commit: Lsn,
     pub metadata: Metadata,
     pub row_length_max: usize,
+    /// The follower has converted the texts itself.
+    pub is_converted: bool,
 }
 
 impl Origin {
@@ -68,10 +81,27 @@ impl Origin {
         operation: &str,
     ) -> Entry {
         let encoded = layout.encode(row, self.row_length_max);
+        let bad = if self.is_converted { bad_bytes(&encoded.json) } else { 0 };
         let mut entry = self.put(key, encoded.json, operation);
+        if bad > 0 {
+            entry.metadata.insert(BAD_BYTES.to_owned(), bad.to_string());
+        }
         if encoded.hashed > 0 {
             entry.metadata.insert("source-hashed-columns".to_owned(), encoded.hashed.to_string());
         }
+        entry
+    }
+
+    /// A row as a migration of these columns has left it.
+    pub(super) fn migrated(
+        &self,
+        key: impl Into<Vec<u8>>,
+        layout: &Layout,
+        row: &[Cell],
+        columns: &[String],
+    ) -> Entry {
+        let mut entry = self.row(key, layout, row, "copy");
+        entry.mark_migration(columns);
         entry
     }
 
@@ -152,12 +182,19 @@ impl<'a> RowChange<'a> {
         self.whole_old().is_some_and(|old| self.layout.differences(old, value).is_empty())
     }
 
+    /// Apart from what a migration has changed.
+    fn was_old(&self, value: &str) -> bool {
+        let differences = |old| self.layout.differences(old, value);
+        self.whole_old().is_some_and(|old| self.layout.unexplained(&differences(old)).is_empty())
+    }
+
     /// Which of the rows that wait is the old one. An erased row equals any, so the key's own row goes first.
     fn waiting(&self, aside: &[String], current: Option<&str>) -> Option<usize> {
         let old = |erased| {
             aside.iter().position(|row| row.contains(ERASED) == erased && self.is_old(row))
         };
-        old(false).or_else(|| old(true).filter(|_| !current.is_some_and(|row| self.is_old(row))))
+        let inexact = || old(true).or_else(|| aside.iter().position(|row| self.was_old(row)));
+        old(false).or_else(|| inexact().filter(|_| !current.is_some_and(|row| self.is_old(row))))
     }
 
     /// What waits in the place of an erased row: only its key.
@@ -214,26 +251,34 @@ impl<'a> RowChange<'a> {
     pub(super) fn check(&self, known: &Known, origin: &Origin) -> Step {
         let mut step = Step::default();
         let (Some(key), Some(old)) = (&self.old_key, self.whole_old()) else { return step };
-        let message = match value(known, key).map(|value| self.layout.differences(old, value)) {
-            Some(columns) if columns.is_empty() => return step,
-            _ if is_erased(known, key) => return step,
-            _ if self.aside(key, known, origin).0.iter().any(|row| self.is_old(row)) => {
-                return step;
-            }
-            Some(columns) => format!("changed unseen in {}", columns.join(", ")),
-            None => "inserted unseen".to_owned(),
+        let differences = value(known, key).map(|value| self.layout.differences(old, value));
+        if differences.as_ref().is_some_and(Vec::is_empty)
+            || is_erased(known, key)
+            || self.aside(key, known, origin).0.iter().any(|row| self.was_old(row))
+        {
+            return step;
+        }
+        let mut unseen = |what: String| {
+            step.findings.push(Finding::new(
+                "row",
+                key,
+                format!("{what}, before {}", origin.commit),
+            ));
+            origin.row(key.as_str(), self.layout, old, "unseen")
         };
-        step.findings.push(Finding::new(
-            "row",
-            key,
-            format!("{message}, before {}", origin.commit),
-        ));
+        let mut entry = match differences.map(|all| (self.layout.unexplained(&all), all)) {
+            Some((hidden, all)) if hidden.is_empty() => {
+                origin.migrated(key.as_str(), self.layout, old, &all)
+            }
+            Some((hidden, _)) => unseen(format!("changed unseen in {}", hidden.join(", "))),
+            None if self.layout.moves_keys() => {
+                origin.migrated(key.as_str(), self.layout, old, &self.layout.migrating())
+            }
+            None => unseen("inserted unseen".to_owned()),
+        };
         // Neither the time nor the author of that change is known.
-        let mut unseen = origin.row(key.as_str(), self.layout, old, "unseen");
-        unseen
-            .metadata
-            .retain(|name, _| name == "source-operation" || name == "source-hashed-columns");
-        step.entries.push(unseen);
+        entry.metadata.retain(|name, _| !origin.metadata.contains_key(name));
+        step.entries.push(entry);
         step
     }
 
@@ -250,6 +295,7 @@ impl<'a> RowChange<'a> {
             Some(current) if displaces && self.layout.is_deferrable => {
                 aside.push(current.to_owned())
             }
+            Some(_) if self.layout.moves_keys() => {}
             Some(_) if displaces => step.findings.push(Finding::new(
                 "row",
                 key,
@@ -258,7 +304,7 @@ impl<'a> RowChange<'a> {
             None if is_erased(known, key) => {
                 aside.extend((displaces && self.layout.is_deferrable).then(|| self.erased_row(new)))
             }
-            None if !displaces => step.findings.push(Finding::new(
+            None if !displaces && !self.layout.moves_keys() => step.findings.push(Finding::new(
                 "row",
                 key,
                 format!("inserted unseen, before {}", origin.commit),
@@ -312,6 +358,7 @@ impl<'a> RowChange<'a> {
                 (None, Some(stored)) => {
                     step.entries.push(origin.again(key.as_str(), self.layout, stored, "delete"))
                 }
+                (None, None) if self.layout.moves_keys() => {}
                 (None, None) => step.findings.push(Finding::new(
                     "row",
                     key,

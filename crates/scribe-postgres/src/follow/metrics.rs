@@ -11,7 +11,12 @@ pub(super) struct Counts {
     /// The ledger has each commit up to this time, in microseconds since 1970.
     pub complete_us: Option<i64>,
     pub lag_bytes: u64,
+    pub kept_bytes: u64,
     pub changes: u64,
+    pub migrated: u64,
+    pub unfollowed: u64,
+    /// When the last comparison was recorded, in microseconds since 1970.
+    pub compared_us: Option<i64>,
     pub copied: u64,
     pub uncopied_tables: u64,
     pub findings: u64,
@@ -52,9 +57,10 @@ impl Metrics {
     #[must_use]
     pub fn render(&self, name: &Name) -> String {
         let counts = self.counts().clone();
-        let lag = now_us().saturating_sub(counts.complete_us.unwrap_or(self.started_us)).max(0)
-            as f64
-            / 1e6;
+        let age = |time_us: Option<i64>| {
+            now_us().saturating_sub(time_us.unwrap_or(self.started_us)).max(0) as f64 / 1e6
+        };
+        let lag = age(counts.complete_us);
         let new_findings = counts.findings.saturating_sub(counts.findings_compared);
         let metrics = [
             (
@@ -71,6 +77,26 @@ impl Metrics {
                 "scribe_postgres_lag_bytes",
                 "WAL that the follower has not read",
                 counts.lag_bytes as f64,
+            ),
+            (
+                "scribe_postgres_kept_bytes",
+                "WAL that the slot keeps on the database's disk",
+                counts.kept_bytes as f64,
+            ),
+            (
+                "scribe_postgres_migrated_rows_total",
+                "Rows that were written again after a migration",
+                counts.migrated as f64,
+            ),
+            (
+                "scribe_postgres_unfollowed_names",
+                "Tables and columns that are expected, and not followed",
+                counts.unfollowed as f64,
+            ),
+            (
+                "scribe_postgres_compared_age_seconds",
+                "Time since the last comparison in the ledger, or without one since the start",
+                age(counts.compared_us),
             ),
             (
                 "scribe_postgres_changes_total",

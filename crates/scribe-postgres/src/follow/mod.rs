@@ -14,6 +14,7 @@
 
 mod batch;
 mod changes;
+mod copy;
 pub(crate) mod metrics;
 pub(crate) mod options;
 mod session;

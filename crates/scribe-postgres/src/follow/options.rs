@@ -16,8 +16,10 @@ use crate::row::ROW_LENGTH_MAX;
 pub struct FollowOptions {
     /// Columns to leave out: `COLUMN`, `TABLE.COLUMN` or `SCHEMA.TABLE.COLUMN`. The ledger remembers them.
     pub exclude: Vec<String>,
-    /// If the slot cannot be continued: record the gap, take a new slot and repair all tables.
+    /// If the slot cannot be continued: record the gap, and repair all tables.
     pub start_again: bool,
+    /// Read `money` in the locale of the database from now on, and copy the rows again that then differ.
+    pub database_money: bool,
     /// In a longer row, the longest columns are replaced by their hashes.
     pub row_length_max: usize,
     /// The follower counts here.
@@ -29,6 +31,7 @@ impl Default for FollowOptions {
         FollowOptions {
             exclude: Vec::new(),
             start_again: false,
+            database_money: false,
             row_length_max: ROW_LENGTH_MAX,
             metrics: Metrics::default(),
         }

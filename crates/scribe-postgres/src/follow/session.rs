@@ -8,7 +8,7 @@ use scribe_client::wire::KEYS_GET_MAX;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::batch::{Entry, Metadata};
-use super::changes::{Known, Origin, RowChange, Step};
+use super::changes::{BAD_BYTES, Known, Origin, RowChange, Step, bad_bytes_warning};
 use super::metrics::now_us;
 use super::options::Follower;
 use super::start::{Started, broken, with_slot_hint};
@@ -34,6 +34,9 @@ const MINUTE: Duration = Duration::from_secs(60);
 const RENEWAL_MS: u64 = 24 * 3_600 * 1_000;
 /// A rewritten column makes a finding of each row that changes. The ledger gets all, the log only so many a minute.
 const FINDINGS_SAID_MAX: u32 = 10;
+
+/// How long all changes wait for the first try of a snapshot. Each failure doubles that, up to 64 times.
+const SNAPSHOT_PATIENCE: Duration = Duration::from_secs(10);
 
 /// The transaction that the stream is in.
 struct Open {
@@ -65,11 +68,15 @@ pub(super) struct Session<'a> {
     /// Where the WAL ended at some time.
     sample: Option<(Lsn, i64)>,
     findings_said: u32,
+    is_converted: bool,
+    /// The leaf index of the comparison whose time the metrics have.
+    compared_index: Option<u64>,
 }
 
 impl<'a> Session<'a> {
     pub(super) fn new(follower: &'a Follower<'a>, started: Started) -> Session<'a> {
-        let (Started { stream, sql, writer, schema, expected }, now) = (started, Instant::now());
+        let (Started { stream, sql, writer, schema, expected, is_converted }, now) =
+            (started, Instant::now());
         Session {
             follower,
             stream,
@@ -88,6 +95,8 @@ impl<'a> Session<'a> {
             minute_due: now,
             sample: None,
             findings_said: 0,
+            is_converted,
+            compared_index: None,
         }
     }
 
@@ -135,7 +144,10 @@ impl<'a> Session<'a> {
     /// No event is handled meanwhile, so the stream cannot pass the snapshot's LSN.
     async fn take_snapshot(&mut self) -> Result<()> {
         let Follower { address, name, say, .. } = *self.follower;
-        match Snapshot::take(address, name, "copy", &self.tables.schema.oids(), say).await {
+        let patience = SNAPSHOT_PATIENCE * (1 << self.snapshots_failed.min(6));
+        match Snapshot::take(address, name, "copy", &self.tables.schema.watched(), patience, say)
+            .await
+        {
             Ok(snapshot)
                 if snapshot.database != self.writer.saved.database
                     || snapshot.lsn < self.place().lsn =>
@@ -196,6 +208,7 @@ impl<'a> Session<'a> {
         }
         if is_minute || pulse.awaited.is_some() {
             self.tables.refresh(&mut self.writer).await?;
+            self.tables.look_for_strays().await?;
         }
         let is_awaited =
             pulse.awaited.is_some_and(|lsn| lsn == Lsn(0) || lsn > self.writer.saved.place.lsn);
@@ -213,9 +226,16 @@ impl<'a> Session<'a> {
         if self.snapshot.is_none() {
             self.tables.repair = request.filter(|(_, index)| *index > self.writer.saved.repaired);
         }
+        let index = compared.as_ref().map(|found| found.1);
+        if index.is_some() && std::mem::replace(&mut self.compared_index, index) != index {
+            let written_ms = ledger::written_ms(client, &name.key(COMPARED)).await?;
+            options.metrics.counts().compared_us =
+                written_ms.map(|ms| ms.cast_signed().saturating_mul(1_000));
+        }
         let (lsn, mut counts) = (self.place().lsn, options.metrics.counts());
         let compared = compared.map(|found| found.0).unwrap_or_default();
         (counts.findings_compared, counts.differing) = (compared.findings, compared.differing);
+        counts.kept_bytes = pulse.kept_bytes;
         counts.lag_bytes = pulse.flushed.0.saturating_sub(lsn.0);
         for (end, time_us) in self.sample.take().into_iter().chain([(pulse.flushed, time_us)]) {
             match lsn >= end {
@@ -252,8 +272,11 @@ impl<'a> Session<'a> {
                 });
                 self.reach(end).await?;
             }
-            (Event::Relation(relation), _) => self.tables.meet(relation, &mut self.writer).await?,
-            (Event::Change(change), Some(_)) => self.change(&change).await?,
+            (Event::Relation(relation), open) => {
+                let transaction = open.map(|open| open.commit.transaction);
+                self.tables.meet(relation, transaction, &mut self.writer).await?;
+            }
+            (Event::Change(change), Some(_)) => while !self.change(&change).await? {},
             (Event::Truncate(oids), Some(_)) => {
                 for oid in oids {
                     self.truncate(oid).await?;
@@ -263,6 +286,15 @@ impl<'a> Session<'a> {
                 if self.tables.schema.publication.trusts_authors =>
             {
                 open.origin.metadata.insert("source-author".to_owned(), author);
+            }
+            (Event::User(user), Some(open)) => {
+                open.origin.metadata.remove("source-user");
+                open.origin
+                    .metadata
+                    .extend((!user.is_empty()).then(|| ("source-user".to_owned(), user)));
+            }
+            (Event::Origin(origin), Some(open)) => {
+                open.origin.metadata.insert("source-origin".to_owned(), origin);
             }
             (Event::Keepalive { .. } | Event::Author(_) | Event::Other, _) => {}
             _ => return Err(Error::protocol("the messages of a transaction are out of order")),
@@ -312,6 +344,7 @@ impl<'a> Session<'a> {
             commit: commit.lsn,
             metadata,
             row_length_max: self.follower.options.row_length_max,
+            is_converted: self.is_converted,
         };
         self.open = Some(Open { commit, origin, steps: 0, done });
         Ok(())
@@ -348,17 +381,20 @@ impl<'a> Session<'a> {
                 *known = entry.value.clone().into();
             }
         }
-        for finding in &step.findings {
+        let bad = step.entries.iter().filter(|entry| entry.metadata.contains_key(BAD_BYTES));
+        for line in step.findings.iter().map(ToString::to_string).chain(bad.map(bad_bytes_warning))
+        {
             self.findings_said = self.findings_said.saturating_add(1);
             if self.findings_said <= FINDINGS_SAID_MAX {
-                (self.follower.say)(&finding.to_string());
+                (self.follower.say)(&line);
             }
         }
         let done = self.place().done.map(|done| done + u64::from(ends));
         self.writer.add(step.entries, &step.findings, Place { done, ..self.place() }).await
     }
 
-    async fn change(&mut self, change: &Change) -> Result<()> {
+    /// Returns false if the change must be tried again, because the schema has changed.
+    async fn change(&mut self, change: &Change) -> Result<bool> {
         let layout = self.tables.layout(change.oid);
         let mut row = layout.as_ref().and_then(|layout| RowChange::new(layout, change));
         for is_first in [true, false] {
@@ -369,8 +405,17 @@ impl<'a> Session<'a> {
             if let Some(row) = &row {
                 self.fetch(row.keys()).await?;
                 step = if is_first {
+                    let check = row.check(&self.known, self.origin()?);
+                    let open = self.open.as_mut().ok_or_else(no_transaction)?;
+                    // The stream says nothing of some migrations, such as a renamed value of an enum.
+                    if !check.findings.is_empty()
+                        && self.tables.catch_up(open.commit.transaction, &mut self.writer).await?
+                    {
+                        open.steps -= 1;
+                        return Ok(false);
+                    }
                     self.follower.options.metrics.counts().changes += 1;
-                    self.add(row.check(&self.known, self.origin()?), false).await?;
+                    self.add(check, false).await?;
                     row.arrive(&self.known, self.origin()?)
                 } else {
                     row.leave(&self.known, self.origin()?)
@@ -388,7 +433,7 @@ impl<'a> Session<'a> {
             }
             self.add(step, true).await?;
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Reads the values of `keys`, and in the same request those for the changes that wait.

@@ -13,7 +13,7 @@ use crate::lsn::Lsn;
 use crate::position::{
     COMPARED, Commit, Compared, FORMAT, Finding, Identity, POSITION, Place, Position, SCHEMA,
 };
-use crate::schema::Schema;
+use crate::schema::{Schema, Table};
 
 pub(super) struct Started {
     pub stream: Stream,
@@ -22,15 +22,20 @@ pub(super) struct Started {
     pub schema: Schema,
     /// The last transaction that the ledger has, if the stream must begin with it.
     pub expected: Option<Commit>,
+    /// The follower converts the texts of the stream itself.
+    pub is_converted: bool,
 }
 
 /// Marks an error that `--start-again` settles.
 pub(super) const BROKEN: &str = "broken";
 
+/// How long a new slot waits for each open transaction. It keeps WAL meanwhile.
+const NEW_SLOT_PATIENCE: &str = "10min";
+
 /// The stream cannot continue where the ledger is.
 pub(super) fn broken(why: impl Into<String>) -> Error {
     let error = Error { state: BROKEN.to_owned(), ..Error::input(why) };
-    error.hint("if this is the right database and ledger, --start-again records the gap, takes a new slot and repairs the rows")
+    error.hint("if this is the right database and ledger, --start-again records the gap and repairs the rows")
 }
 
 /// With PostgreSQL's own state for that, for which a follower waits a moment also at its start.
@@ -98,7 +103,7 @@ pub(super) async fn start(
         ))
         .hint("one follower is enough; `scribe postgres status` shows it"));
     }
-    let Own { position, index, schema, is_schema_stored, erased } = Own::read(follower).await?;
+    let Own { mut position, index, schema, is_schema_stored, erased } = Own::read(follower).await?;
     // After the position: a follower that has just ended may have passed an earlier end of the WAL.
     let (database, end) = identify(&mut replication).await?;
     if follower.starts.get() > 0
@@ -110,38 +115,72 @@ pub(super) async fn start(
     }
     let mut schema = schema.unwrap_or_default();
     let recorded = is_schema_stored.then(|| schema.clone());
-    let failure = erased.or(failure);
-    let failure = failure.or_else(|| why_broken(position.as_ref(), slot.as_ref(), &database, end));
-    if let Some(why) = &failure {
-        if !may_start_again {
-            return Err(broken(why));
-        }
-        schema.start_again();
+    let fork = match &position {
+        Some(position) => server::fork(&mut replication, &position.database, &database).await?,
+        None => None,
+    };
+    if let (Some(position), Some(fork)) = (&mut position, fork)
+        && slot.is_some()
+        && position.place.last.is_none_or(|last| last.lsn < fork)
+        && position.since <= fork
+    {
+        // The new primary has each commit that the ledger has. Beyond the fork, the ledger saw only other WAL.
+        (follower.say)(&format!(
+            "the database is on timeline {} since {fork}; nothing is missing",
+            database.timeline
+        ));
+        (position.database, position.place.lsn) = (database.clone(), position.place.lsn.min(fork));
     }
-    let catalog = catalog::read(&mut sql, name, &schema.oids()).await?;
+    // After these, the slot cannot be read, or nobody knows what the ledger has of it.
+    let is_slot_useless = erased.is_some() || failure.is_some();
+    let mut failure =
+        erased.or(failure).or_else(|| why_broken(position.as_ref(), slot.as_ref(), &database, end));
+    if let Some(why) = failure.as_ref().filter(|_| !may_start_again) {
+        return Err(broken(why));
+    }
+    let money = server::money_locale(&mut sql).await?;
+    if options.database_money || (position.is_none() && recorded.is_none()) {
+        schema.chosen.money.clone_from(&money);
+    }
+    let mut watched = schema.watched();
+    watched.patterns.extend(options.exclude.iter().cloned());
+    let catalog = catalog::read(&mut sql, name, &watched).await?;
+    warn_of_money(follower, &schema, &catalog, money);
+    let resumed = match (&failure, &position, &slot) {
+        (Some(_), Some(position), Some(slot)) if !is_slot_useless => {
+            resumption(position, slot, fork, &schema, &catalog)
+        }
+        _ => None,
+    };
     schema.exclude(&options.exclude, &catalog)?;
     let mut position =
         Position { format: FORMAT, writer: follower.id.clone(), ..position.unwrap_or_default() };
+    let gap = failure.as_ref().map(|why| {
+        Finding::new("gap", &name.slot(), format!("started again, changes may be missing: {why}"))
+    });
+    if let Some(lsn) = resumed {
+        failure = None;
+        // An upgrade gives the publication new stamps. The gap stands for all that they could show.
+        schema.merge(&catalog, name);
+        schema.tables.iter_mut().for_each(|table| table.work.repairs = table.is_copied);
+        position.place = Place { lsn, last: None, done: None, ..position.place };
+        (position.since, position.database) = (lsn, database.clone());
+    } else if failure.is_some() {
+        schema.start_again();
+    }
     let is_new = failure.is_some() || position.place.lsn == Lsn(0);
     if is_new {
         check_publication(follower, &catalog, &schema)?;
         position.place = Place { findings: position.place.findings, ..Place::default() };
         position.database = database;
     }
+    gap.iter().for_each(|gap| (follower.say)(&gap.to_string()));
     let mut writer = Writer::new(client, name, &options.metrics, position, index);
     if is_new {
         if failure.is_some() && slot.take().is_some() {
             // Crash here: the slot is missing, which needs --start-again once more.
             replication.query(&format!("DROP_REPLICATION_SLOT {}", name.slot())).await?;
         }
-        let gap = failure.map(|why| {
-            Finding::new(
-                "gap",
-                &name.slot(),
-                format!("started again, changes may be missing: {why}"),
-            )
-        });
-        gap.iter().for_each(|gap| (follower.say)(&gap.to_string()));
         writer.add(Entry::spelled(name, &schema), gap.as_slice(), writer.batch.place).await?;
         // Crash here: the position has no LSN, so the next follower may take a slot that it finds. It is also known by
         // now that the ledger accepts this follower, before a slot begins to hold WAL.
@@ -151,16 +190,23 @@ pub(super) async fn start(
                 "making the slot {}, which waits for open transactions",
                 name.slot()
             ));
+            let how = if replication.version >= 17 {
+                "(SNAPSHOT 'nothing', FAILOVER)"
+            } else {
+                "NOEXPORT_SNAPSHOT"
+            };
+            replication.query(&format!("SET lock_timeout = '{NEW_SLOT_PATIENCE}'")).await?;
             replication
-                .query(&format!(
-                    "CREATE_REPLICATION_SLOT {} LOGICAL pgoutput NOEXPORT_SNAPSHOT",
-                    name.slot()
-                ))
+                .query(&format!("CREATE_REPLICATION_SLOT {} LOGICAL pgoutput {how}", name.slot()))
                 .await?;
+            replication.query("SET lock_timeout = 0").await?;
             slot = server::slot(&mut sql, name).await?;
         }
-    } else if Some(&schema) != recorded.as_ref() {
-        writer.add(Entry::spelled(name, &schema), &[], writer.batch.place).await?;
+    } else if gap.is_some() || Some(&schema) != recorded.as_ref() {
+        writer.add(Entry::spelled(name, &schema), gap.as_slice(), writer.batch.place).await?;
+    }
+    if replication.version >= 17 && slot.as_ref().is_some_and(|slot| !slot.fails_over) {
+        replication.query(&format!("ALTER_REPLICATION_SLOT {} (FAILOVER)", name.slot())).await?;
     }
     let moved = || in_use(format!("another program uses the slot {}", name.slot()));
     let confirmed = slot.and_then(|slot| slot.confirmed).ok_or_else(moved)?;
@@ -185,6 +231,8 @@ pub(super) async fn start(
     // The stream repeats what the slot still has, from the last transaction on. That shows a restored database.
     let expected = writer.batch.place.last.filter(|last| last.lsn >= confirmed);
     let from = expected.map_or(confirmed.max(writer.saved.since), |last| last.lsn);
+    replication.show_money_in(schema.chosen.money.as_deref()).await?;
+    let is_converted = replication.converts();
     let stream = Stream::start(replication, name, from).await.map_err(with_slot_hint)?;
     // The server starts at the slot's own LSN if that is later, and does not say so.
     if server::slot(&mut sql, name).await?.and_then(|slot| slot.confirmed) != Some(confirmed) {
@@ -192,7 +240,50 @@ pub(super) async fn start(
     }
     // From here on, a late request of an earlier follower fails.
     writer.flush_all().await?;
-    Ok(Started { stream, sql, writer, schema, expected })
+    Ok(Started { stream, sql, writer, schema, expected, is_converted })
+}
+
+/// Where a slot that can still be read has only changes that the ledger lacks, if that is known.
+fn resumption(
+    position: &Position,
+    slot: &Slot,
+    fork: Option<Lsn>,
+    schema: &Schema,
+    catalog: &Catalog,
+) -> Option<Lsn> {
+    let confirmed = slot.confirmed.filter(|_| !slot.is_lost && position.place.lsn != Lsn(0))?;
+    if let Some(fork) = fork {
+        return Some(confirmed.max(fork.min(position.place.lsn)));
+    }
+    // `pg_upgrade` makes another system, with the same OIDs and the same slot.
+    let is_there = |table: &Table| {
+        catalog
+            .table(table.catalog.oid)
+            .is_some_and(|found| found.facts.full_name() == table.catalog.full_name())
+    };
+    let has_tables = schema.tables.iter().filter(|table| table.is_published()).all(is_there);
+    (has_tables && confirmed >= position.place.lsn).then_some(confirmed)
+}
+
+/// `locale` is the database's, if its money has other decimals than `C`.
+fn warn_of_money(
+    follower: &Follower<'_>,
+    schema: &Schema,
+    catalog: &Catalog,
+    locale: Option<String>,
+) {
+    let has_money = catalog
+        .tables
+        .iter()
+        .flat_map(|table| &table.columns)
+        .any(|column| column.kind.contains("money"));
+    if has_money && locale != schema.chosen.money && follower.starts.get() == 0 {
+        (follower.say)(&format!(
+            "warning: the ledger has `money` in the locale {}, whose decimals may not be those of the database\n\
+             hint: --database-money takes the database's locale, and copies those rows again",
+            schema.chosen.money.as_deref().unwrap_or("C")
+        ));
+    }
 }
 
 /// The stream fails for good if its WAL is gone, or if the publication was missing at some point.

@@ -2,25 +2,28 @@
 
 use std::collections::HashMap;
 use std::rc::Rc;
+use std::time::Duration;
 
-use scribe_client::Client;
-use scribe_client::wire::KEYS_GET_MAX;
+use tokio::time::{Instant, sleep};
 
-use super::batch::{BYTES_MAX, Entry, Metadata};
-use super::changes::Origin;
+use super::batch::Entry;
+use super::copy::copy_rows;
 use super::options::Follower;
 use super::writer::Writer;
-use crate::database::catalog;
+use crate::database::catalog::{self, Seen};
 use crate::database::connection::Connection;
 use crate::database::pgoutput::Relation;
-use crate::database::snapshot::Snapshot;
+use crate::database::snapshot::{Snapshot, give_way};
 use crate::error::Result;
-use crate::ledger::{self, Value, Values};
-use crate::pairs::{Pair, Pairs, Source};
-use crate::position::Finding;
-use crate::progress::{Progress, counted};
+use crate::ledger::Keys;
+use crate::position::{Finding, GIVE_UP};
 use crate::row::Layout;
-use crate::schema::{Schema, Table};
+use crate::schema::{DROPPED, Schema, Table, Unfollowed};
+
+/// The schema is written whole. So the tables that are copied within this time share one version of it.
+const GROUP: Duration = Duration::from_secs(30);
+/// The stream can have a commit before other sessions see it, as while it waits for a synchronous standby.
+const VISIBLE_WITHIN: Duration = Duration::from_secs(2);
 
 pub(super) struct Tables<'a> {
     follower: &'a Follower<'a>,
@@ -30,11 +33,25 @@ pub(super) struct Tables<'a> {
     relations: HashMap<u32, (Vec<String>, Option<Rc<Layout>>)>,
     /// The folders that `compare --repair` has asked for, and the leaf index of that request.
     pub repair: Option<(Vec<String>, u64)>,
+    /// The transactions whose changes of the catalog the schema has, and the last one that was waited for.
+    seen: Seen,
+    awaited: Option<u32>,
+    /// What the log has named.
+    unfollowed: Vec<Unfollowed>,
 }
 
 impl<'a> Tables<'a> {
     pub(super) fn new(follower: &'a Follower<'a>, sql: Connection, schema: Schema) -> Tables<'a> {
-        Tables { follower, sql, schema, relations: HashMap::new(), repair: None }
+        Tables {
+            follower,
+            sql,
+            schema,
+            relations: HashMap::new(),
+            repair: None,
+            seen: Seen::default(),
+            awaited: None,
+            unfollowed: Vec::new(),
+        }
     }
 
     pub(super) fn layout(&self, oid: u32) -> Option<Rc<Layout>> {
@@ -46,19 +63,45 @@ impl<'a> Tables<'a> {
         self.schema.table(oid).is_some_and(|table| table.is_copied)
     }
 
-    pub(super) async fn meet(&mut self, relation: Relation, writer: &mut Writer) -> Result<()> {
+    /// PostgreSQL describes a table again after each change of it. `transaction` is the one that the stream is in.
+    pub(super) async fn meet(
+        &mut self,
+        relation: Relation,
+        transaction: Option<u32>,
+        writer: &mut Writer,
+    ) -> Result<()> {
         let Relation { oid, columns } = relation;
-        let is_partition = |table: &Table| table.catalog.partitions.contains_key(&oid.to_string());
-        let is_known = match self.schema.table(oid) {
-            Some(table) => table.has_columns(&columns),
-            None => self.schema.tables.iter().any(is_partition),
-        };
-        if !is_known {
-            self.refresh(writer).await?;
+        match transaction {
+            Some(transaction) => drop(self.catch_up(transaction, writer).await?),
+            None => self.refresh(writer).await?,
+        }
+        let table = self.schema.table(oid).filter(|table| !table.has_columns(&columns));
+        if let Some(misplaced) = table.map(|table| table.misplaced(&columns)) {
+            let edit = |tables: &mut Vec<Table>| {
+                tables
+                    .iter_mut()
+                    .filter(|table| table.catalog.oid == oid)
+                    .for_each(|table| table.migrate(&misplaced));
+            };
+            self.edit(None, writer, edit).await?;
         }
         let layout = self.bind(oid, &columns);
         self.relations.insert(oid, (columns, layout));
         Ok(())
+    }
+
+    /// Records the migrations up to this transaction. Returns false if they were recorded already.
+    pub(super) async fn catch_up(&mut self, transaction: u32, writer: &mut Writer) -> Result<bool> {
+        if self.seen.has(transaction) || self.awaited.replace(transaction) == Some(transaction) {
+            return Ok(false);
+        }
+        let end = Instant::now() + VISIBLE_WITHIN;
+        self.refresh(writer).await?;
+        while !self.seen.has(transaction) && Instant::now() < end {
+            sleep(VISIBLE_WITHIN / 100).await;
+            self.refresh(writer).await?;
+        }
+        Ok(true)
     }
 
     fn bind(&self, oid: u32, columns: &[String]) -> Option<Rc<Layout>> {
@@ -66,20 +109,25 @@ impl<'a> Tables<'a> {
         let mut layout = table.layout_of(columns, self.follower.name)?;
         // A column may have come and gone before the schema recorded it.
         for field in &mut layout.fields {
-            field.is_kept &= !self
-                .schema
-                .exclude
-                .iter()
-                .any(|pattern| crate::schema::means(pattern, &table.catalog, &field.name));
+            field.is_kept &= !self.schema.excludes(&table.catalog, &field.name);
         }
         Some(Rc::new(layout))
     }
 
     /// Reads the catalog, and records what has changed.
     pub(super) async fn refresh(&mut self, writer: &mut Writer) -> Result<()> {
-        let catalog = catalog::read(&mut self.sql, self.follower.name, &self.schema.oids()).await?;
+        let catalog =
+            catalog::read(&mut self.sql, self.follower.name, &self.schema.watched()).await?;
         let mut schema = self.schema.clone();
         let mut findings = schema.merge(&catalog, self.follower.name);
+        for at in (0..findings.len()).rev() {
+            if findings[at].message == DROPPED
+                && self.was_empty(&findings[at].about, &schema).await?
+            {
+                findings.remove(at);
+            }
+        }
+        self.seen = catalog.seen;
         // Crash between two of these: some findings are recorded twice, and none is lost.
         while findings.len() > 1 {
             let finding = findings.remove(0);
@@ -87,6 +135,42 @@ impl<'a> Tables<'a> {
             writer.add(Vec::new(), &[finding], writer.batch.place).await?;
         }
         self.record(schema, findings.pop(), writer).await
+    }
+
+    /// Whether the dropped table with this key has no row in the ledger, and no successor. Rows that the stream still
+    /// brings will be differences.
+    async fn was_empty(&self, key: &str, merged: &Schema) -> Result<bool> {
+        let Follower { client, name, .. } = *self.follower;
+        let is_it = |table: &&Table| name.key(&table.folder) == key;
+        let is_gone =
+            merged.tables.iter().filter(is_it).all(|table| table.is_dropped && table.is_copied);
+        Ok(is_gone && Keys::new(&format!("{key}/")).next_page(client).await?.is_empty())
+    }
+
+    /// Counts the names that are expected and not followed, and says the new ones.
+    pub(super) async fn look_for_strays(&mut self) -> Result<()> {
+        let Follower { name, options, say, .. } = *self.follower;
+        let chosen = &self.schema.chosen;
+        let strays = catalog::strays(&mut self.sql, name, &chosen.names, &chosen.schemas).await?;
+        let unfollowed = self.schema.unfollowed(strays);
+        for new in unfollowed.iter().filter(|one| !self.unfollowed.contains(one)) {
+            say(&format!("warning: {new}"));
+        }
+        options.metrics.counts().unfollowed = unfollowed.len() as u64;
+        self.unfollowed = unfollowed;
+        Ok(())
+    }
+
+    /// Gives up the names of a request. A second call changes nothing.
+    async fn give_up_names(&mut self, writer: &mut Writer) -> Result<()> {
+        let mut schema = self.schema.clone();
+        let items = self.repair.iter().flat_map(|(items, _)| items);
+        items.filter_map(|item| item.strip_prefix(GIVE_UP)).for_each(|name| schema.give_up(name));
+        if schema != self.schema {
+            self.record(schema, None, writer).await?;
+            self.refresh(writer).await?;
+        }
+        Ok(())
     }
 
     async fn record(
@@ -144,19 +228,20 @@ impl<'a> Tables<'a> {
         self.edit(Some(finding), writer, edit).await
     }
 
+    fn is_asked(&self, table: &Table) -> bool {
+        self.repair.as_ref().is_some_and(|(folders, _)| folders.contains(&table.folder))
+    }
+
     /// The tables that need a copy or a repair.
     fn wanted(&self) -> Vec<Table> {
         let tables = &self.schema.tables;
-        let is_asked = |table: &Table| {
-            self.repair.as_ref().is_some_and(|(folders, _)| folders.contains(&table.folder))
-        };
         let can_repair = |table: &Table| match table.is_dropped {
             true => tables.iter().all(|other| other.is_dropped || other.folder != table.folder),
-            false => table.is_published() && table.unfit().is_none(),
+            false => table.is_readable(),
         };
         tables
             .iter()
-            .filter(|table| table.wants_copy() || (is_asked(table) && can_repair(table)))
+            .filter(|table| table.wants_copy() || (self.is_asked(table) && can_repair(table)))
             .cloned()
             .collect()
     }
@@ -174,7 +259,8 @@ impl<'a> Tables<'a> {
     ) -> Result<bool> {
         let name = self.follower.name;
         self.refresh(writer).await?;
-        let wanted = self.wanted();
+        self.give_up_names(writer).await?;
+        let mut wanted = self.wanted();
         // The snapshot must know each table as the schema does. Else the stream would not have all its later changes.
         let mut as_of_snapshot = self.schema.clone();
         as_of_snapshot.merge(&snapshot.catalog, name);
@@ -191,36 +277,28 @@ impl<'a> Tables<'a> {
             Err(error) if error.may_pass() => return Ok(false),
             held => held?,
         }
-        for mut table in wanted {
-            let (oid, folder) = (table.catalog.oid, table.folder.clone());
-            if !table.is_dropped {
-                table.is_copied &= table.key == table.catalog.primary_key;
-                (table.key, table.was_deferrable) =
-                    (table.catalog.primary_key.clone(), table.catalog.is_deferrable);
+        for table in wanted.iter_mut().filter(|table| !table.is_dropped) {
+            table.is_copied &= table.key == table.catalog.primary_key;
+            (table.key, table.was_deferrable) =
+                (table.catalog.primary_key.clone(), table.catalog.is_deferrable);
+        }
+        let edit = |tables: &mut Vec<Table>| {
+            for table in wanted.iter().filter(|table| !table.is_dropped) {
                 // The stream is past the end of each former table with these keys.
-                let edit = |tables: &mut Vec<Table>| {
-                    tables.retain(|other| !other.is_dropped || other.folder != folder);
-                    tables
-                        .iter_mut()
-                        .filter(|other| other.catalog.oid == oid)
-                        .for_each(|other| *other = table.clone());
-                };
-                self.edit(None, writer, edit).await?;
-            }
-            writer.flush_all().await?;
-            // Crash here: the table still wants its copy, or the request is still open. The next follower takes a new
-            // snapshot, and writes only the rows that differ.
-            self.copy_rows(&table, &mut snapshot, writer).await?;
-            let edit = |tables: &mut Vec<Table>| {
-                tables.retain(|other| !other.is_dropped || other.folder != folder);
+                tables.retain(|other| !other.is_dropped || other.folder != table.folder);
                 tables
                     .iter_mut()
-                    .filter(|other| other.folder == folder)
-                    .for_each(|other| other.is_copied = true);
-            };
-            self.edit(None, writer, edit).await?;
-        }
+                    .filter(|other| other.folder == table.folder)
+                    .for_each(|other| *other = table.clone());
+            }
+        };
+        self.edit(None, writer, edit).await?;
         writer.flush_all().await?;
+        let (address, process) = (self.follower.address, snapshot.process);
+        tokio::select! {
+            copied = self.copy_all(&wanted, &mut snapshot, writer) => copied?,
+            error = give_way(address, process) => return Err(error),
+        }
         if let Some((_, request)) = self.repair.take() {
             writer.saved.repaired = request;
             writer.flush_all().await?;
@@ -228,108 +306,33 @@ impl<'a> Tables<'a> {
         Ok(true)
     }
 
-    async fn copy_rows(
-        &self,
-        table: &Table,
+    async fn copy_all(
+        &mut self,
+        wanted: &[Table],
         snapshot: &mut Snapshot,
         writer: &mut Writer,
     ) -> Result<()> {
-        let Follower { client, name, options, say, .. } = *self.follower;
-        let layout = table.layout(name);
-        let (lsn, estimate) = (snapshot.lsn, snapshot.rows_estimate(table.catalog.oid));
-        let metadata = Metadata::from([("source-lsn".to_owned(), lsn.to_string())]);
-        let origin = Origin { commit: lsn, metadata, row_length_max: options.row_length_max };
-        let source = Source::plain(client, &table.prefix(name));
-        let mut pairs =
-            Pairs::new(snapshot, (!table.is_dropped).then_some((&table.catalog, &layout)), source)
-                .await?;
-        // A repair that was asked for is marked as one, also in a ledger without rows.
-        let is_copy = pairs.is_first_copy && !table.is_copied;
-        let (operation, doing, done) = if is_copy {
-            ("copy", "copying", "copied")
-        } else {
-            ("repair", "repairing", "repaired")
-        };
-        let (mut progress, mut written) =
-            (Progress::new(say, format!("{doing} {}", table.folder), estimate), 0);
-        let mut unlisted = ledger::may_have_erasures(client).await?.then(Unlisted::default);
-        while let Some(Pair { key, row, value }) = pairs.next().await? {
-            let step = match row {
-                Some(row) => {
-                    progress.count();
-                    options.metrics.counts().copied += 1;
-                    let entry = || origin.row(key, &layout, &row, operation);
-                    match (value, &mut unlisted) {
-                        (Value::Present(value), _)
-                            if layout.differences(&row, &value).is_empty() =>
-                        {
-                            continue;
-                        }
-                        (Value::Erased(_), _) => continue,
-                        (Value::Absent, Some(unlisted)) => {
-                            if unlisted.push(entry()) {
-                                written += unlisted.write(client, writer).await?;
-                            }
-                            continue;
-                        }
-                        _ => vec![entry()],
-                    }
-                }
-                // A tombstone has no metadata, so a last version says that a repair made it.
-                None => match value {
-                    Value::Present(value) => {
-                        let last = origin.again(key.clone(), &layout, &value, "repair-delete");
-                        vec![last, Entry::tombstone(key)]
-                    }
-                    Value::Absent | Value::Erased(_) => vec![Entry::tombstone(key)],
-                },
-            };
-            writer.copy(step).await?;
-            written += 1;
-        }
-        if let Some(unlisted) = &mut unlisted {
-            written += unlisted.write(client, writer).await?;
-        }
-        writer.send_copies(0).await?;
-        say(&format!(
-            "{done} {}: {} as of {lsn}, {} written",
-            table.folder,
-            counted(progress.rows, "row"),
-            counted(written, "key")
-        ));
-        Ok(())
-    }
-}
-
-/// Rows whose keys are not in the ledger's list. An erasure may have deleted them, and then they must stay out.
-#[derive(Default)]
-struct Unlisted {
-    entries: Vec<Entry>,
-    bytes: usize,
-}
-
-impl Unlisted {
-    /// Returns whether it is full.
-    fn push(&mut self, entry: Entry) -> bool {
-        self.bytes += entry.value.as_ref().map_or(0, String::len);
-        self.entries.push(entry);
-        self.entries.len() >= KEYS_GET_MAX || self.bytes > BYTES_MAX
-    }
-
-    /// Copies those that are not erased, and returns their number.
-    async fn write(&mut self, client: &Client, writer: &mut Writer) -> Result<u64> {
-        let (mut values, mut written) = (Values::new(), 0);
-        while !self.entries.is_empty() {
-            let keys: Vec<&[u8]> = self.entries.iter().map(|entry| &entry.key[..]).collect();
-            let found = values.first(client, &keys, None).await?;
-            for (entry, value) in self.entries.drain(..found.len()).zip(found) {
-                if !matches!(value, Value::Erased(_)) {
-                    writer.copy(vec![entry]).await?;
-                    written += 1;
-                }
+        let (mut first, mut since) = (0, Instant::now());
+        for (at, table) in wanted.iter().enumerate() {
+            // Crash here: the tables of this group still want their copy, or the request is still open. The next
+            // follower takes a new snapshot, and writes only the rows that differ.
+            copy_rows(self.follower, table, self.is_asked(table), snapshot, writer).await?;
+            if at + 1 < wanted.len() && since.elapsed() < GROUP {
+                continue;
             }
+            let is_done =
+                |table: &Table| wanted[first..=at].iter().any(|done| done.folder == table.folder);
+            let edit = |tables: &mut Vec<Table>| {
+                tables.retain(|table| !table.is_dropped || !is_done(table));
+                for table in tables.iter_mut().filter(|table| is_done(table)) {
+                    (table.is_copied, table.work.purges, table.work.repairs) = (true, false, false);
+                    table.work.migrating.clear();
+                }
+            };
+            self.edit(None, writer, edit).await?;
+            writer.flush_all().await?;
+            (first, since) = (at + 1, Instant::now());
         }
-        self.bytes = 0;
-        Ok(written)
+        Ok(())
     }
 }

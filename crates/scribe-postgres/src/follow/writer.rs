@@ -46,6 +46,11 @@ impl Writer {
         }
     }
 
+    /// The tree size after the position that was written last.
+    pub(super) fn tree_size(&self) -> u64 {
+        self.index.map_or(0, |index| index + 1)
+    }
+
     /// Adds entries that go into the ledger together, with the findings about them. `place` is the place after them.
     pub(super) async fn add(
         &mut self,

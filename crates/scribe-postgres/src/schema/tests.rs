@@ -48,7 +48,79 @@ fn a_secret_column_stays_out_under_each_name() {
     );
     assert_eq!(kept(&schema, 1, &["id", "second", "note"]).unwrap(), ["id", "note"]);
     assert_eq!(kept(&schema, 1, &["key", "third", "note"]).unwrap(), ["key", "note"]);
-    assert_eq!(kept(&schema, 1, &["unknown", "third", "note"]), None);
+    assert_eq!(kept(&schema, 1, &["unknown", "third", "note"]).unwrap(), ["unknown", "note"]);
+    assert_eq!(kept(&schema, 1, &["third", "note"]), None);
     merge(&mut schema, vec![found(2, "u", &["key", "", "third"])]);
     assert_eq!(kept(&schema, 2, &["key", "third"]).unwrap(), ["key"]);
+}
+
+fn started_again(before: &[&str], after: &[&str]) -> Schema {
+    let mut schema = Schema { exclude: ["t.secret".to_owned()].into(), ..Schema::default() };
+    merge(&mut schema, vec![found(1, "t", before)]);
+    schema.start_again();
+    merge(&mut schema, vec![found(2, "t", after)]);
+    schema
+}
+
+#[test]
+fn a_copy_waits_while_a_secret_may_have_another_name() {
+    let waits = |after: &[&str]| {
+        !started_again(&["id", "secret", "note"], after).table(2).unwrap().wants_copy()
+    };
+    assert!(waits(&["id", "hash", "note"]) && waits(&["id", "note"]));
+    assert!(waits(&["id", "hash", "note", "secret"]));
+    assert!(!waits(&["id", "note", "secret"]) && !waits(&["id", "secret", "note", "more"]));
+    let mut schema = started_again(&["id", "secret"], &["id", "hash"]);
+    schema.exclude.insert("t.hash".to_owned());
+    merge(&mut schema, vec![found(2, "t", &["id", "hash"])]);
+    let table = schema.table(2).unwrap();
+    assert!(table.wants_copy() && !table.work.purges);
+    assert_eq!(kept(&schema, 2, &["id", "hash"]).unwrap(), ["id"]);
+}
+
+#[test]
+fn a_secret_cannot_borrow_the_name_of_another_column() {
+    let mut schema = Schema { exclude: ["t.secret".to_owned()].into(), ..Schema::default() };
+    merge(&mut schema, vec![found(1, "t", &["id", "secret", "note"])]);
+    assert_eq!(kept(&schema, 1, &["id", "note", "secret"]).unwrap(), ["id"]);
+    merge(&mut schema, vec![found(1, "t", &["id", "hash", ""])]);
+    assert_eq!(kept(&schema, 1, &["id", "note"]).unwrap(), ["id"]);
+}
+
+#[test]
+fn only_a_type_that_may_change_the_text_migrates() {
+    for (old, new, migrates) in [
+        ("integer", "bigint", false),
+        ("character varying(20)", "text", false),
+        ("numeric", "numeric(8,2)", true),
+        ("text", "jsonb", true),
+    ] {
+        let with_kind = |kind: &str| {
+            let mut table = found(1, "t", &["id", "value"]);
+            kind.clone_into(&mut table.columns[1].kind);
+            vec![table]
+        };
+        let mut schema = Schema::default();
+        merge(&mut schema, with_kind(old));
+        schema.tables[0].is_copied = true;
+        assert_eq!(merge(&mut schema, with_kind(new)), 0);
+        assert_eq!(schema.tables[0].wants_copy(), migrates, "{old} to {new}");
+    }
+}
+
+#[test]
+fn a_table_that_is_renamed_during_a_gap_keeps_its_secret() {
+    // With the same OID, and with another one as after a dump.
+    for oid in [1, 2] {
+        let renamed = |columns: &[&str]| {
+            let mut schema =
+                Schema { exclude: ["t.secret".to_owned()].into(), ..Schema::default() };
+            merge(&mut schema, vec![found(1, "t", &["id", "secret"])]);
+            schema.start_again();
+            merge(&mut schema, vec![found(oid, "u", columns)]);
+            schema
+        };
+        assert_eq!(kept(&renamed(&["id", "secret"]), oid, &["id", "secret"]).unwrap(), ["id"]);
+        assert!(!renamed(&["id", "hash"]).table(oid).unwrap().wants_copy());
+    }
 }

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use scribe_client::{MemoryPin, VerifyingClient};
 use scribe_postgres::{
-    Address, CompareOptions, ErrorKind, FollowOptions, Line, Name, ROW_LENGTH_MAX,
+    Address, CompareOptions, ErrorKind, FollowOptions, Line, Name, ROW_LENGTH_MAX, Row,
+    SetupOptions,
 };
 use scribe_proof::Policy;
 
@@ -43,6 +44,7 @@ enum Verb {
     Setup(Setup),
     Follow(Follow),
     Compare(Compare),
+    Rows(Rows),
     Status(Status),
     Stop(Stop),
 }
@@ -79,6 +81,16 @@ struct Setup {
     /// A table to follow, as TABLE or SCHEMA.TABLE; may be repeated
     #[arg(long = "table", value_name = "TABLE")]
     tables: Vec<String>,
+    /// Follow each table of this schema, and let compare report a later one; may be repeated
+    #[arg(long = "schema", value_name = "SCHEMA")]
+    schemas: Vec<String>,
+    /// A table of such a schema that is neither followed nor reported; may be repeated
+    #[arg(long = "exclude-table", value_name = "TABLE")]
+    exclude_tables: Vec<String>,
+    /// Keep a column out of the ledger, also with a follower that runs: COLUMN, TABLE.COLUMN or SCHEMA.TABLE.COLUMN; may
+    /// be repeated
+    #[arg(long = "exclude-column", value_name = "COLUMN")]
+    exclude_columns: Vec<String>,
     /// Add triggers that name the database role of each statement
     #[arg(long)]
     who: bool,
@@ -100,10 +112,14 @@ struct Follow {
     /// ledger remembers it
     #[arg(long = "exclude-column", value_name = "COLUMN")]
     exclude: Vec<String>,
-    /// If the slot is lost, or the database was restored or failed over: record the gap, take a new slot, and repair
-    /// the rows
+    /// If the slot is lost, or the database was restored, upgraded or lost commits in a failover: record the gap, and
+    /// repair the rows
     #[arg(long)]
     start_again: bool,
+    /// Read the type money in the database's locale from now on, and copy the rows again that then differ. A new
+    /// follower does that by itself
+    #[arg(long)]
+    database_money: bool,
     /// Of a longer row, the ledger keeps the SHA-256 of the longest columns
     #[arg(long, value_name = "SIZE", default_value = "8MiB", value_parser = parse_row_length)]
     row_length_max: usize,
@@ -114,7 +130,7 @@ struct Follow {
     client: ClientArgs,
 }
 
-/// Compare the tables with the ledger; exit 3 means a difference or a new finding
+/// Compare the tables with the ledger; exit 3 means a difference, a table that is not followed, or a new finding
 ///
 /// Both sides are read as of the same commit, while the application writes and the follower runs. Each row of the ledger
 /// is proved, and so is that none is missing. A finding is a sign that a change did not reach the ledger; it is new until
@@ -130,6 +146,10 @@ struct Compare {
     /// Let the follower append the rows that differ, marked as repairs, and compare again. The exit code is still 3
     #[arg(long)]
     repair: bool,
+    /// First stop expecting this table or column, which compare has reported as not followed; may be repeated. The
+    /// ledger records that. It needs --write NAME/repair
+    #[arg(long, value_name = "NAME")]
+    give_up: Vec<String>,
     /// Public key of the ledger, or a file that holds it [default: the keys that the node names]
     #[arg(long, value_name = "VKEY", conflicts_with = "policy")]
     vkey: Option<String>,
@@ -139,9 +159,31 @@ struct Compare {
     /// Name at most so many differences, and so many findings
     #[arg(long, value_name = "N", default_value_t = 100)]
     limit: u64,
-    /// How long to wait for a follower that does not run, a node that is unavailable, or a table that is locked
+    /// How long to wait for a follower that does not run, a node that is unavailable, an open transaction, or a lock
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse_duration)]
     wait: Duration,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+/// Print the rows that a table had at a time of the database
+///
+/// The time is that of the commits, however late the follower read them. Each line has a key, a tab and the row. The
+/// command needs no database, and proves nothing: it names the tree size and the entries that it has read. Its token
+/// needs --read NAME/.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: the payments at the end of a Tuesday
+  $ scribe postgres rows --name shop --table payments --as-of 2026-03-10T23:59:59Z")]
+struct Rows {
+    /// Name of the follower
+    #[arg(long, value_name = "NAME")]
+    name: Name,
+    /// The table as it was called then: TABLE or SCHEMA.TABLE
+    #[arg(long, value_name = "TABLE")]
+    table: String,
+    /// A time with its zone, such as 2026-03-10T23:59:59Z
+    #[arg(long, value_name = "TIME")]
+    as_of: jiff::Timestamp,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -223,10 +265,24 @@ fn tell(line: &str) {
 /// The database or the ledger refuses or is away; a comparison finds a difference (exit 3).
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
-        Verb::Setup(Setup { database, tables, who }) => print_document(
-            &scribe_postgres::setup(&database.address()?, &database.name, &tables, who, &tell)
-                .await?,
-        ),
+        Verb::Setup(Setup { database, tables, schemas, exclude_tables, exclude_columns, who }) => {
+            let mut options = SetupOptions::default();
+            (options.tables, options.schemas, options.who) = (tables, schemas, who);
+            (options.exclude_tables, options.exclude_columns) = (exclude_tables, exclude_columns);
+            print_document(
+                &scribe_postgres::setup_with(&database.address()?, &database.name, &options, &tell)
+                    .await?,
+            )
+        }
+        Verb::Rows(Rows { name, table, as_of, client }) => {
+            let (output, unprinted) = (client.output(), RefCell::new(Ok(())));
+            let show = |row: &Row| {
+                *unprinted.borrow_mut() = output.print(row, row);
+                unprinted.borrow().is_ok()
+            };
+            scribe_postgres::rows(&client.connect()?, &name, &table, as_of, &tell, &show).await?;
+            unprinted.into_inner()
+        }
         Verb::Follow(arguments) => follow(arguments).await,
         Verb::Compare(arguments) => compare(arguments).await,
         Verb::Status(Status { database, client }) => {
@@ -252,6 +308,7 @@ async fn follow(arguments: Follow) -> Result<(), Failure> {
     let mut options = FollowOptions::default();
     options.exclude = arguments.exclude;
     options.start_again = arguments.start_again;
+    options.database_money = arguments.database_money;
     options.row_length_max = arguments.row_length_max;
     if let Some(address) = arguments.metrics_addr {
         let listener = http::bind_at(address).await;
@@ -289,6 +346,7 @@ async fn compare(arguments: Compare) -> Result<(), Failure> {
     let mut options = CompareOptions::default();
     (options.repair, options.patience, options.limit) =
         (arguments.repair, arguments.wait, arguments.limit);
+    options.give_up = arguments.give_up;
     let unprinted = RefCell::new(None);
     let show = |line: &Line| {
         // A closed pipe must not turn a difference into exit 0.
@@ -299,6 +357,8 @@ async fn compare(arguments: Compare) -> Result<(), Failure> {
         }
     };
     match scribe_postgres::compare(&address, &verifying, name, &options, &tell, &show).await? {
+        (first, again) if first.unfollowed > 0 && again.as_ref().unwrap_or(&first).differing == 0 => Err(Failure::verification("the ledger lacks tables or columns that are expected")
+            .hint("`scribe postgres setup --table TABLE` prints the SQL that follows a table; --give-up NAME stops expecting it")),
         (_, Some(again)) if again.differing == 0 => Err(Failure::verification("the tables differed from the ledger, which is repaired now")),
         (first, _) if first.differing > 0 => Err(Failure::verification("the tables differ from the ledger")
             .hint("`scribe history KEY` shows what the ledger saw; --repair appends the rows as they are now")),

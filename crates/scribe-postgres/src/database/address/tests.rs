@@ -83,6 +83,9 @@ fn a_wrong_address_is_refused_without_its_password() {
         "password=secret sslmode=require sslrootcert=system",
         "password=secret require_auth=scram-sha-256",
         "password=secret gssencmode=require",
+        "password=secret ssl_min_protocol_version=TLS1.3",
+        "password=secret ssl_max_protocol_version=TLSv1.1",
+        "password=secret sslcertmode=require",
         "password=secret host=a,b port=1,2,3",
     ] {
         let error = parse(text, &[("USER", "me")]).unwrap_err();

@@ -7,8 +7,12 @@ use crate::row::tests::{cells, layout};
 
 /// Returns the findings.
 fn apply(layout: &Layout, known: &mut Known, old: Old, new: Option<Vec<Cell>>) -> usize {
-    let origin =
-        Origin { commit: Lsn(1), metadata: Metadata::new(), row_length_max: ROW_LENGTH_MAX };
+    let origin = Origin {
+        commit: Lsn(1),
+        metadata: Metadata::new(),
+        row_length_max: ROW_LENGTH_MAX,
+        is_converted: false,
+    };
     let change = Change { oid: 1, old, new };
     let change = RowChange::new(layout, &change).unwrap();
     let mut findings = 0;

@@ -1,0 +1,253 @@
+//! The rows of a table at a time of the database. The ledger's own time is later by the follower's lag.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+
+use jiff::Timestamp;
+use scribe_client::Client;
+use scribe_client::wire::At;
+use scribe_proof::readable::{line, show_key};
+use serde::Serialize;
+
+use crate::error::{Error, Result};
+use crate::ledger::{self, Keys, Value, Values, parse};
+use crate::name::Name;
+use crate::position::{POSITION, Position, SCHEMA};
+use crate::progress::{Say, counted};
+use crate::schema::{Schema, Table};
+
+/// A row that [`rows`] has found.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Row {
+    /// Its key in the ledger.
+    pub key: String,
+    /// Its columns. `None` if that version is erased.
+    pub row: Option<serde_json::Value>,
+}
+
+impl fmt::Display for Row {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let row = self.row.as_ref().map_or("erased".to_owned(), |row| line(&row.to_string()));
+        write!(f, "{}\t{row}", show_key(self.key.as_bytes()))
+    }
+}
+
+/// One version of `NAME/position`.
+struct Version {
+    position: Position,
+    index: u64,
+    written_ms: u64,
+}
+
+struct Positions<'a> {
+    client: &'a Client,
+    key: String,
+    /// The tree size after the newest one.
+    end: u64,
+}
+
+impl Positions<'_> {
+    /// The newest one among the first `size` entries. `None` also if it is erased.
+    async fn at(&self, size: u64) -> Result<Option<Version>> {
+        let found =
+            ledger::unless_erased(self.client.get(&self.key).at(At::Size(size)).send().await)?;
+        let Some(found) = found else { return Ok(None) };
+        let position = parse(&self.key, &found.bytes)?;
+        Ok(Some(Version { position, index: found.head.index, written_ms: found.head.timestamp_ms }))
+    }
+
+    /// The first one that satisfies `is_late`, and the one before it. Retention erases the oldest, so erased ones count as early.
+    async fn split(
+        &self,
+        is_late: impl Fn(&Version) -> bool,
+    ) -> Result<(Option<Version>, Option<Version>)> {
+        let (mut low, mut high, mut early, mut late) = (0, self.end + 1, None, None);
+        while low + 1 < high {
+            let size = low + (high - low) / 2;
+            match self.at(size).await? {
+                Some(found) if is_late(&found) => (high, late) = (found.index + 1, Some(found)),
+                found => (low, early) = (size, found),
+            }
+        }
+        Ok((early, late))
+    }
+
+    /// The entries of the commits up to `time`, in the transaction that `late` ends.
+    async fn earlier_commits(&self, late: &Version, time: Timestamp) -> Result<Range<u64>> {
+        let count: u64 = late.position.parts.iter().map(|part| part.1).sum();
+        let first = late.index.saturating_sub(count);
+        let (mut start, mut end, mut is_exact) = (first, first, true);
+        for (_, length) in &late.position.parts {
+            let (mut committed, mut is_erased) = (None, false);
+            for index in start..start + length {
+                let entry = self.client.entry(index).with_erasures().send().await?;
+                is_erased |= entry.erased_by.is_some();
+                let text = entry.version.metadata.get("source-time");
+                committed = text.and_then(|text| text.parse::<Timestamp>().ok());
+                if committed.is_some() {
+                    break;
+                }
+            }
+            start += length;
+            match committed {
+                Some(committed) if committed > time => break,
+                Some(_) => (end, is_exact) = (start, true),
+                None => is_exact &= !is_erased,
+            }
+        }
+        match is_exact {
+            true => Ok(first..end),
+            false => Err(Error::input("the time of a commit near that time is erased")
+                .hint("ask for a time a little earlier or later")),
+        }
+    }
+
+    /// The entries before the end of the range have each commit up to `time`, and the copies up to then. Those in the
+    /// range share a transaction with later commits, so no tree size shows them alone.
+    async fn locate(&self, time: Timestamp, say: Say<'_>) -> Result<Range<u64>> {
+        let is_later = |one: &Version| {
+            one.position.place.last.is_some_and(|last| last.time_us > time.as_microsecond())
+        };
+        let (early, late) = self.split(is_later).await?;
+        let Some(early) = early else { return Err(too_early(time)) };
+        match &late {
+            Some(late) => {
+                let earlier = self.earlier_commits(late, time).await?;
+                if !earlier.is_empty() {
+                    return Ok(earlier);
+                }
+            }
+            None => say(
+                "warning: the ledger has no commit after that time, so a follower that lags or is down may lack some before it\n\
+                 hint: `scribe postgres status` shows whether it has read all",
+            ),
+        }
+        // Copies may lie between the last commit and the next one. The ledger's time says which had begun.
+        let last = early.position.place.last;
+        let has_last = |one: &Version| {
+            let place = one.position.place;
+            one.index >= early.index || (place.last == last && place.done.is_none())
+        };
+        let committed = match last {
+            Some(_) => self.split(has_last).await?.1.map_or(0, |one| one.index + 1),
+            None => 0,
+        };
+        let is_written_later =
+            |one: &Version| i128::from(one.written_ms) > time.as_millisecond().into();
+        let written = self.split(is_written_later).await?.0.map_or(0, |one| one.index + 1);
+        let size = committed.max(written).min(early.index + 1);
+        Ok(size..size)
+    }
+}
+
+fn too_early(time: Timestamp) -> Error {
+    Error::input(format!(
+        "the ledger has no copy as of {time}, or its position of that time is erased"
+    ))
+    .hint("a table's history begins when its first copy is complete")
+}
+
+/// The table that had this name.
+fn choose<'a>(schema: &'a Schema, table: &str, time: Timestamp) -> Result<&'a Table> {
+    let followed = || schema.tables.iter().filter(|one| one.is_published() && one.is_copied);
+    let fits = |one: &&Table| one.catalog.name == table || one.catalog.full_name() == table;
+    match followed().filter(fits).collect::<Vec<_>>()[..] {
+        [one] => Ok(one),
+        _ => {
+            let names: Vec<String> = followed().map(|one| one.catalog.full_name()).collect();
+            let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+            Err(Error::input(format!(
+                "`{table}` must name one table that the ledger had as of {time}"
+            ))
+            .hint(format!("it had: {names}")))
+        }
+    }
+}
+
+/// Shows the rows that a table had after the last commit at or before `time`, until `show` returns false. Nothing is
+/// proved.
+///
+/// # Errors
+/// The ledger cannot be asked, or did not have the table then.
+pub async fn rows(
+    client: &Client,
+    name: &Name,
+    table: &str,
+    time: Timestamp,
+    say: Say<'_>,
+    show: &dyn Fn(&Row) -> bool,
+) -> Result<()> {
+    let Some((newest, index)) = ledger::position(client, name).await? else {
+        return Err(Error::input(format!("the ledger has no position of a follower `{name}`"))
+            .hint("`scribe postgres follow` writes one"));
+    };
+    let positions = Positions { client, key: name.key(POSITION), end: index + 1 };
+    let (tail, key) = (positions.locate(time, say).await?, name.key(SCHEMA));
+    let (size, mut newer) = (tail.start, BTreeMap::new());
+    for index in tail.clone() {
+        let entry = client.entry(index).with_erasures().send().await?;
+        let key = entry.version.key_bytes().map_err(|error| Error::other(error.to_string()))?;
+        newer.insert(key, Value::of(entry)?);
+    }
+    let schema = match newer.remove(key.as_bytes()) {
+        Some(schema) => Some(schema),
+        None => Values::new().first(client, &[&key], Some(size)).await?.pop(),
+    };
+    let Some(Value::Present(schema)) = schema else { return Err(too_early(time)) };
+    let schema: Schema = parse(&key, &schema)?;
+    let table = choose(&schema, table, time)?;
+    if newest.place.findings > 0 {
+        say(&format!(
+            "warning: the follower has {}, so changes may be missing\nhint: `scribe history {name}/findings` has them",
+            counted(newest.place.findings, "finding")
+        ));
+    }
+    if table.wants_copy() {
+        say("warning: a migration or a repair of this table was not yet recorded then");
+    }
+    let prefix = table.prefix(name);
+    newer.retain(|key, _| key.starts_with(prefix.as_bytes()));
+    let (mut keys, mut values, mut count) = (Keys::at(&prefix, size), Values::new(), 0);
+    let (mut listed, is_whole) = (Vec::new(), newer.is_empty());
+    loop {
+        if listed.is_empty() {
+            listed = keys.next_page(client).await?;
+        }
+        let found = values.first(client, &listed, Some(size)).await?;
+        let mut page: BTreeMap<_, _> = listed.drain(..found.len()).zip(found).collect();
+        let last = page.keys().next_back().cloned();
+        while let Some(entry) =
+            newer.first_entry().filter(|entry| last.as_ref().is_none_or(|last| entry.key() <= last))
+        {
+            page.extend([entry.remove_entry()]);
+        }
+        for (key, value) in page {
+            let key = String::from_utf8_lossy(&key).into_owned();
+            let row = match value {
+                Value::Present(value) => Some(parse(&key, &value)?),
+                Value::Erased(_) => None,
+                Value::Absent => continue,
+            };
+            count += 1;
+            if !show(&Row { key, row }) {
+                return Ok(());
+            }
+        }
+        if last.is_none() {
+            break;
+        }
+    }
+    let more = if is_whole {
+        String::new()
+    } else {
+        format!(", and its entries {size} to {}", tail.end - 1)
+    };
+    say(&format!(
+        "{} of {} as of {time}: the ledger at size {size}{more}",
+        counted(count, "row"),
+        line(&table.catalog.full_name())
+    ));
+    Ok(())
+}

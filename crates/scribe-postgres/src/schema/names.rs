@@ -1,0 +1,98 @@
+//! The names that the user chose. The stream follows OIDs, but an application reads names. Pure.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use super::{Column, Schema, Table};
+use crate::database::catalog::{Stray, Wishes};
+use crate::row::unescaped;
+
+/// A table or a column that the user expects in the ledger, and that is not followed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Unfollowed {
+    /// `SCHEMA.TABLE` or `SCHEMA.TABLE.COLUMN`.
+    pub name: String,
+    /// Why it is expected, or what keeps it out.
+    pub reason: String,
+}
+
+impl fmt::Display for Unfollowed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let line = format!("{}   not followed: {}", self.name, self.reason);
+        f.write_str(&scribe_proof::readable::line(&line))
+    }
+}
+
+impl Schema {
+    /// Adds today's name of each published table.
+    pub(super) fn remember_names(&mut self) {
+        // Earlier releases recorded no names. The folder is the name that the user chose then.
+        let is_first = self.chosen.names.is_empty();
+        for table in self.tables.iter().filter(|table| table.is_published()) {
+            let first = Some(unescaped(&table.folder)).filter(|_| is_first);
+            self.chosen.names.extend(first.filter(|name| !self.chosen.left_out.contains(name)));
+            self.chosen.left_out.remove(&table.catalog.full_name());
+            self.chosen.names.insert(table.catalog.full_name());
+        }
+    }
+
+    /// The database's administrator writes these. So they can add to what is expected, but take no name away.
+    pub(super) fn take_wishes(&mut self, wishes: &Wishes) {
+        self.chosen.schemas.extend(wishes.schemas.iter().cloned());
+        self.chosen.left_out.extend(wishes.excluded_tables.iter().cloned());
+    }
+
+    /// The user no longer expects this table or column, or says that this excluded column is gone.
+    pub(crate) fn give_up(&mut self, name: &str) {
+        self.chosen.names.remove(name);
+        self.chosen.pending.remove(name);
+        self.chosen.left_out.insert(name.to_owned());
+        for table in &mut self.tables {
+            table.work.lost.retain(|column| column != name);
+        }
+    }
+
+    /// All that is expected and not followed. `strays` are the database's candidates.
+    pub(crate) fn unfollowed(&self, strays: Vec<Stray>) -> Vec<Unfollowed> {
+        let mut all = Vec::new();
+        for Stray { name, parent, is_table } in strays {
+            let reason = match parent {
+                _ if self.chosen.names.contains(&name) && is_table => {
+                    "a followed table had this name, and this one is not in the publication"
+                        .to_owned()
+                }
+                _ if self.chosen.names.contains(&name) => {
+                    "a followed table had this name, which is now a view or a foreign table"
+                        .to_owned()
+                }
+                _ if self.chosen.left_out.contains(&name) => continue,
+                Some(parent) => format!("it inherits from {parent}, whose SELECT shows its rows"),
+                None => "it is in a schema that setup has named".to_owned(),
+            };
+            all.push(Unfollowed { name, reason });
+        }
+        for table in self.tables.iter().filter(|table| table.is_published()) {
+            let name = table.catalog.full_name();
+            all.extend(table.why_held().map(|reason| Unfollowed { name: name.clone(), reason }));
+            for column in table.live_columns().filter(|column| self.hides_name(table, column)) {
+                let name = format!("{name}.{}", column.names[0]);
+                if !self.chosen.left_out.contains(&name) {
+                    let reason =
+                        "a followed column had this name, and this one is generated or excluded";
+                    all.push(Unfollowed { name, reason: reason.to_owned() });
+                }
+            }
+        }
+        all
+    }
+
+    /// Whether a column that is left out has taken the name of one that was recorded.
+    fn hides_name(&self, table: &Table, column: &Column) -> bool {
+        let name = &column.names[0];
+        !column.is_kept()
+            && !self.excludes(&table.catalog, name)
+            && table.columns.iter().any(|other| other.is_kept() && other.names.contains(name))
+    }
+}
