@@ -36,3 +36,28 @@ groups:
           summary: The tables differ from the ledger.
           description: "In the last comparison of {{ $labels.name }}, {{ $value }} rows differed."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribepostgresdiffers
+      - alert: ScribePostgresUnfollowed
+        # A deployment has this long to run `setup` after its migrations.
+        expr: scribe_postgres_unfollowed_names > 0
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: A table that is expected does not reach the ledger.
+          description: "The follower {{ $labels.name }} lacks {{ $value }} tables or columns."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribepostgresunfollowed
+      - alert: ScribePostgresKeepsWal
+        # Keep this well below max_slot_wal_keep_size, and below the free space for WAL.
+        expr: scribe_postgres_kept_bytes > 4 * 1024 ^ 3
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The slot keeps more than 4 GiB of WAL on the database's disk.
+          description: "The slot of {{ $labels.name }} keeps {{ $value | humanize1024 }}B."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribepostgreskeepswal
+      - alert: ScribePostgresNotCompared
+        expr: scribe_postgres_compared_age_seconds > 2 * 24 * 3600
+        labels: { severity: warning }
+        annotations:
+          summary: No comparison was recorded for two days.
+          description: "The last comparison of {{ $labels.name }} is {{ $value | humanizeDuration }} old."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribepostgresnotcompared

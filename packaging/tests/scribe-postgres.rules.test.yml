@@ -36,3 +36,21 @@ tests:
       - { series: 'scribe_postgres_differing_rows{job="f",name="shop"}', values: 0 0 1 }
     alert_rule_test: [{ alertname: ScribePostgresDiffers, eval_time: 1m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribePostgresDiffers",alertstate="firing"})', eval_time: 2m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribePostgresUnfollowed, after 15 minutes
+    interval: 1m
+    input_series:
+      - { series: 'scribe_postgres_unfollowed_names{job="f",name="shop"}', values: 0 1x20 }
+    alert_rule_test: [{ alertname: ScribePostgresUnfollowed, eval_time: 15m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribePostgresUnfollowed",alertstate="firing"})', eval_time: 16m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribePostgresKeepsWal, after 15 minutes
+    interval: 1m
+    input_series:
+      - { series: 'scribe_postgres_kept_bytes{job="f",name="shop"}', values: 4e9 5e9x20 }
+    alert_rule_test: [{ alertname: ScribePostgresKeepsWal, eval_time: 15m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribePostgresKeepsWal",alertstate="firing"})', eval_time: 16m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribePostgresNotCompared, after two days
+    interval: 1m
+    input_series:
+      - { series: 'scribe_postgres_compared_age_seconds{job="f",name="shop"}', values: 172740+60x5 }
+    alert_rule_test: [{ alertname: ScribePostgresNotCompared, eval_time: 1m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribePostgresNotCompared",alertstate="firing"})', eval_time: 2m, exp_samples: [{ value: 1, labels: '{}' }] }]
