@@ -152,7 +152,7 @@ audit-tables *arguments="--seeds 500":
     cargo build --release
     tests/interop/postgres/run target/release/scribe {{arguments}}
 
-# `scribe postgres` between real servers: cases, seeds, pgbench, copy, transaction or hot; see tests/interop/postgres/follow --help
+# `scribe postgres` between real servers: cases, seeds, migrations, wagtail, or a load such as pgbench; see tests/interop/postgres/follow --help
 [group("other programs")]
 follow scribe="target/release/scribe" *arguments="cases":
     tests/interop/postgres/follow {{scribe}} {{arguments}}

@@ -36,7 +36,8 @@ def template() -> tempfile.TemporaryDirectory[str]:
 class Postgres:
     """A server that ends with the stack. `admin` may do all, and `follower` may only log in."""
 
-    def __init__(self, stack: ExitStack, **settings: object) -> None:
+    def __init__(self, stack: ExitStack, variables: dict[str, str] | None = None, **settings: object) -> None:
+        self.variables = variables or {}
         self.home, self.port = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="scribe-"))), free_port()
         self.data = self.home / "data"
         self.settings = {"wal_level": "logical", "fsync": "off", "max_replication_slots": 99, "max_wal_senders": 40} | settings
@@ -50,13 +51,29 @@ class Postgres:
     def start(self) -> None:
         settings = [f"--{name}={value}" for name, value in self.settings.items()]
         command = ["postgres", "-D", self.data, "-k", self.home, "-h", "127.0.0.1", "-p", self.port, *settings]
-        self.process = Process(command, self.home, **OWNER)
+        self.process = Process(command, self.home, variables=self.variables, **OWNER)
         ready = ["pg_isready", "-qd", self.dsn("postgres")]
         self.process.wait_for("PostgreSQL starts", lambda: subprocess.run(ready).returncode == 0, 120)
 
     def stop(self, how: signal.Signals = signal.SIGQUIT) -> None:
         """SIGQUIT ends all its processes without a checkpoint, as a crash does."""
         self.process.stop(how, 120)
+
+    def copy_files(self) -> Path:
+        """Restarts, and returns a copy of the files in between, with the slots."""
+        self.stop(signal.SIGINT)
+        copy = Path(shutil.copytree(self.data, tempfile.mkdtemp(dir=self.home), dirs_exist_ok=True))
+        self.start()
+        return copy
+
+    def promote_again(self, data: Path | None = None) -> None:
+        """Restarts as a standby, from other files if they are given, and takes a new timeline."""
+        self.stop(signal.SIGINT)
+        self.data = data or self.data
+        (self.data / "standby.signal").touch()
+        give_away(self.home)
+        self.start()
+        self.sql("SELECT pg_promote()")
 
     def dsn(self, database: str, user: str = "admin") -> str:
         return f"host={self.home} port={self.port} dbname={database} user={user}"

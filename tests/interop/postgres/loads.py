@@ -12,8 +12,8 @@ from contextlib import ExitStack
 from datetime import datetime
 from pathlib import Path
 
-from rig.postgres import Postgres
-from shops import SCRIBE, Ledger, Shop, directory, run
+from rig.postgres import Postgres, give_away
+from shops import SCRIBE, Ledger, Shop, directory, run, wait
 from test_logins import certify, use
 
 MEMORY_MAX_MIB, LAG_MAX_S, RATIO_MAX, HOUR_S = 128, 2, 2, 3600
@@ -32,13 +32,16 @@ def processor_s(process: subprocess.Popen[bytes] | None) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def compare(shop: Shop) -> None:
+def compare(shop: Shop) -> float:
+    """Returns the processor time of the command and of the first node."""
+    before = processor_s(shop.ledger.processes[1])
     command = [SCRIBE, "postgres", "compare", shop.dsn, "--name", shop.name]
     started, process = time.monotonic(), subprocess.Popen(command, env=os.environ | shop.variables, stderr=subprocess.DEVNULL)
     _, status, usage = os.wait4(process.pid, 0)
     assert status == 0, f"compare ended with {os.waitstatus_to_exitcode(status)}"
     figure("compare", time.monotonic() - started, "s")
     figure("compare's memory", usage.ru_maxrss / 1024, "MiB", MEMORY_MAX_MIB)
+    return usage.ru_utime + usage.ru_stime + processor_s(shop.ledger.processes[1]) - before
 
 
 def catch_up(shop: Shop) -> float:
@@ -98,6 +101,59 @@ def pgbench(shop: Shop, arguments: argparse.Namespace) -> None:
     compare(shop)
 
 
+def failover(stack: ExitStack, shop: Shop, seconds: int) -> None:
+    """The primary crashes under pgbench, and its standby is promoted. Nobody touches the follower."""
+    primary, standby = shop.postgres, Postgres(stack, hot_standby_feedback="on", sync_replication_slots="on")
+    assert primary.version >= 17, "slots fail over from PostgreSQL 17 on; hint: set POSTGRES_VERSION"
+    run("pgbench", "-iq", primary.dsn(shop.database))
+    shop.sql("ALTER TABLE pgbench_history ADD id bigserial PRIMARY KEY")
+    shop.setup("pgbench_accounts", "pgbench_history")
+    standby.stop()
+    standby.data = standby.home / "standby"
+    run("pg_basebackup", "-d", primary.dsn("postgres"), "-D", standby.data, "-R", "-N", "-cfast", "-C", "-Sstandby")
+    give_away(standby.home)
+    standby.start()
+    primary.sql("ALTER SYSTEM SET synchronized_standby_slots = standby; SELECT pg_reload_conf()")
+    shop.dsn += f" host={primary.home},{standby.home} port={primary.port},{standby.port}"
+    shop.follow(seconds=HOUR_S)
+    shop.first = shop.ledger.size()
+
+    def pgbench_command(postgres: Postgres, seconds: int) -> list[str]:
+        return ["pgbench", "-n", "-c4", "-R200", f"-T{seconds}", postgres.dsn(shop.database)]
+
+    with subprocess.Popen(pgbench_command(primary, HOUR_S), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
+        end, synced = time.monotonic() + seconds / 2, "SELECT count(*) FROM pg_replication_slots WHERE synced AND NOT temporary"
+        try:
+            wait("the standby has the slot", lambda: time.monotonic() > end and standby.sql(synced) == "1", seconds + 300)
+        finally:
+            primary.stop()
+    standby.sql("SELECT pg_promote()")
+    shop.postgres, count = standby, "SELECT count(*) FROM pgbench_history"
+    before = int(shop.sql(count))
+    run(*pgbench_command(standby, seconds // 2))
+    catch_up(shop)
+    entries, ids = shop.entries("public.pgbench_"), shop.sql("SELECT id FROM pgbench_history").split()
+    assert sorted(entry["key"].rpartition("/")[2] for entry in entries if "_history/" in entry["key"]) == sorted(ids)
+    # Each transaction updates one account, too.
+    changed = [entry["metadata"]["source-transaction"] for entry in entries if "_accounts/" in entry["key"]]
+    assert len(changed) == len(set(changed)) == len(ids) > before > 0 and not shop.entries("findings")
+    print(f"{before:,} transactions before the failover, {len(ids) - before:,} after it: each is there once, with no finding")
+    compare(shop)
+
+
+def tables(stack: ExitStack, postgres: Postgres) -> None:
+    written = []
+    for count in 20, 200:
+        shop, columns = Shop(stack, postgres, Ledger(stack)), ", ".join(f"column_{number} text" for number in range(12))
+        shop.sql("".join(f"CREATE TABLE table_{number} (id int PRIMARY KEY, {columns});" for number in range(count)))
+        shop.setup(flags=("--schema=public",))
+        shop.follow()
+        entries = shop.entries()
+        written.append(sum(len(entry["key"]) + entry["value_length"] for entry in entries))
+        print(f"{count} empty tables: {written[-1]:,} bytes of keys and values in {len(entries):,} entries")
+    figure("200 tables / 20 tables", written[1] / written[0], "times", 15)
+
+
 def fill(rows: int) -> str:
     return f"INSERT INTO t SELECT n, 0, repeat(md5(n::text), 2) FROM generate_series(1, {rows}) AS n;"
 
@@ -123,7 +179,8 @@ def copy(shop: Shop, rows: int) -> None:
     figure("the follower's processor time", processor_s(shop.process), "s")
     figure("the first copy / import", copied / imported, "times", RATIO_MAX)
     figure("the follower's memory", shop.peak_mib(), "MiB", MEMORY_MAX_MIB)
-    compare(shop)
+    copy_s = processor_s(shop.ledger.processes[1]) + processor_s(shop.process)
+    figure("processor time of compare / the first copy", compare(shop) / copy_s, "times")
 
 
 def transaction(shop: Shop, rows: int) -> None:
@@ -159,7 +216,7 @@ def hot(shop: Shop, rows: int) -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("run", choices=["pgbench", "copy", "transaction", "hot"])
+    parser.add_argument("run", choices=["pgbench", "copy", "transaction", "hot", "failover", "tables"])
     parser.add_argument("--rows", type=int)
     parser.add_argument("--seconds", type=int, default=600)
     parser.add_argument("--scale", type=int, default=10)
@@ -173,6 +230,10 @@ def main() -> int:
         shop.setup("mark", "t")
         if arguments.run == "pgbench":
             pgbench(shop, arguments)
+        elif arguments.run == "failover":
+            failover(stack, shop, arguments.seconds)
+        elif arguments.run == "tables":
+            tables(stack, shop.postgres)
         else:
             load, rows = {"copy": (copy, 10**7), "transaction": (transaction, 10**6), "hot": (hot, 10**5)}[arguments.run]
             load(shop, arguments.rows or rows)

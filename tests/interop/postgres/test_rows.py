@@ -120,6 +120,10 @@ def test_another_encoding(_: ExitStack, shop: Shop) -> None:
     shop.sql("INSERT INTO t VALUES ('é')")
     shop.same()
     assert shop.row("public.t/é") == {"id": "é"} and shop.row("public.t/€")
+    # These bytes have no character. They come by the stream, and by the snapshot of a repair.
+    shop.sql(r"INSERT INTO t VALUES (E'\x9d'), (E'\x81z'); ALTER TABLE t ADD chance float DEFAULT random()")
+    shop.same()
+    assert shop.entries("public.t/\uf79d")[0]["metadata"]["source-bad-bytes"] == "1" and "U+F700" in shop.log.read_text()
     shop.dsn = shop.postgres.dsn(f"{shop.database}_bytes")
     assert "SQL_ASCII" in shop.refusal("setup", "--table=t")
 
@@ -150,8 +154,8 @@ def test_columns_are_added_renamed_and_dropped(_: ExitStack, shop: Shop) -> None
     shop.sql("VACUUM FULL t")
     shop.same()
     shop.sql("ALTER TABLE t ADD chance float DEFAULT random()")
-    assert shop.compare("--repair") == [f"public.t/{n}   differs in chance" for n in (1, 2, 3)]
     shop.same()
+    assert [entry["metadata"].get("source-migration") for entry in shop.entries("public.t/")][-3:] == 3 * ["chance"]
 
 
 def test_tables_are_added_renamed_and_dropped(_: ExitStack, shop: Shop) -> None:
