@@ -62,6 +62,8 @@ pub struct Erasures {
     ranges: Reach,
     /// Apart from `ranges`: a daily step over a wide range would be copied into each narrow one.
     retention: Reach,
+    /// The ranges of the entries that record a loss of more than one version.
+    lost_ranges: Vec<Keys>,
     /// Holds, rules of retention and rights that are in force.
     rules: BTreeSet<LeafIndex>,
     guard: Option<LeafIndex>,
@@ -103,6 +105,7 @@ impl Erasures {
             }
             Action::Erase { below, ground, .. } => {
                 self.erases.push(index);
+                self.lost_ranges.extend((ground == Ground::Lost).then(|| erasure.keys.clone()));
                 let reach = match ground {
                     Ground::Retention => &mut self.retention,
                     _ => &mut self.ranges,

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use scribe_client::Client;
 use scribe_client::wire::{ErasureRequest, ErasureView};
 
-use super::common::covers::{tell_entry, tell_keys};
+use super::common::covers::{tell_entry, tell_keys, warn_of_later};
 use super::common::erasing::{FollowArgs, show_progress, write_list};
 use super::common::erasures::{
     NodeArgs, ReferenceArgs, author, entries, expect_in_force, in_words, parse_age, print, send,
@@ -159,6 +159,13 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             }
             let outcome = send(&client, &request).await?;
             tell_keys(&outcome);
+            // Single versions come by the thousand, and have no later values.
+            for entry in &outcome.entries {
+                match client.erasure(*entry).await {
+                    Ok(view) if view.only_index.is_none() => warn_of_later(&client, &view).await,
+                    _ => break,
+                }
+            }
             follow.report(&client, node.output(), &outcome, "").await
         }
         Verb::Cancel { index, reference, dry, node } => {
@@ -213,6 +220,7 @@ async fn status(index: Option<u64>, follow: &FollowArgs, node: &NodeArgs) -> Res
     node.output().print(text, &view)?;
     if view.state == "requested" {
         tell_entry(&client, "the request covers", &view).await;
+        warn_of_later(&client, &view).await;
     }
     match !is_erasure && follow.is_given() {
         true => Err(Failure::user(format!(

@@ -221,3 +221,36 @@ fn at_level_6_an_erasure_clears_the_shared_keys_of_its_own_stream_only() {
     ));
     assert_eq!(code, 0, "{said}");
 }
+
+#[test]
+fn repeated_erasure_names_the_newest_entry_that_has_done_its_work() {
+    let node = with_keys(&["c/1/name", "c/1/card"]);
+    run(&node, 0, "erase c/1/card --no-delete --yes");
+    let erase = "erase --prefix c/1/ --no-delete --yes";
+    let newest = json(&node, erase)["entries"][0].clone();
+    assert_eq!(json(&node, erase)["entries"][1], newest);
+}
+
+#[test]
+fn request_to_forget_also_covers_a_lost_value_which_a_copy_may_have() {
+    let node = with_keys(&["c/1/a"]);
+    let version = json(&node, "put c/2/a x")["index"].clone();
+    run(&node, 0, "erase c/1/a --ground lost --no-delete --yes");
+    run(&node, 0, &format!("erase c/2/a --index {version} --ground lost --no-delete --yes"));
+    assert_eq!(json(&node, "erase --prefix c/ --ground lost --no-delete --yes")["written"], false);
+    let first = json(&node, "erase --prefix c/ --yes");
+    assert_eq!((&first["values"], &first["written"]), (&2.into(), &true.into()));
+    assert_eq!(json(&node, "erase --prefix c/ --yes")["written"], false);
+}
+
+#[test]
+fn confirmation_warns_of_values_that_came_after_the_request() {
+    let node = with_keys(&["c/1/a"]);
+    run(&node, 0, "erasure guard --delay 1ms");
+    let (_, outcome, _) = node.run(&["erase", "--prefix", "c/1/", "--yes", "--json"]);
+    let request = serde_json::from_str::<serde_json::Value>(&outcome).unwrap()["entries"][0].clone();
+    run(&node, 0, "put c/1/a later");
+    for verb in ["status", "confirm"] {
+        says(&node, 0, &format!("erasure {verb} {request}"), "got 1 value after the request");
+    }
+}

@@ -9,7 +9,7 @@ use scribe_proof::leaf::LeafKind;
 use scribe_store::internal::CompactErasures as _;
 
 use super::order::{Kept, OrderError, Scope};
-use super::survey::{Erased, Survey, Versions, key_of_put, size_at_age};
+use super::survey::{Erased, Survey, Versions, counts_lost, key_of_put, size_at_age};
 use crate::limits;
 use crate::node::Node;
 use crate::node::error::ReadError;
@@ -153,10 +153,10 @@ impl Planner {
             };
             let survey =
                 |erased| Survey::of_range(&self.store, &part, (TreeSize::EMPTY, below), erased);
-            let mut found = survey(Erased::Current)?;
+            let mut found = survey(Erased::Current { counts_lost: counts_lost(&self.whole) })?;
             let has_erased = self.store.with_erasures(|all| !all.reached(&part).is_empty())?;
-            if found.values == 0 && found.earlier.is_empty() && has_erased {
-                // The response names an entry that has done the work.
+            if found.values == 0 && has_erased {
+                // The response names each entry that has done the work: the caller waits for the newest.
                 found = survey(Erased::All)?;
             }
             // No further than needed: a hold with an age looks at the last leaf.
@@ -182,10 +182,10 @@ impl Planner {
         };
         for hold in &holds {
             let kept = versions.iter().filter(|version| keeps(hold, version)).cloned().collect();
-            self.held.insert(hold.0, Survey::of_versions(&self.store, &kept)?.0);
+            self.held.insert(hold.0, Survey::of_versions(&self.store, &kept, false)?.0);
         }
         versions.retain(|version| !holds.iter().any(|hold| keeps(hold, version)));
-        let (found, left) = Survey::of_versions(&self.store, &versions)?;
+        let (found, left) = Survey::of_versions(&self.store, &versions, counts_lost(&self.whole))?;
         let entry = |(key, index): &(Vec<u8>, LeafIndex)| {
             self.entry(Keys::one(key), index.tree_size(), true)
         };

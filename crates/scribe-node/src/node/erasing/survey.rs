@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use scribe_proof::erasure::{Action, Erasure, Keys};
+use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 use scribe_store::internal::{CompactErasures as _, Put, fold_puts};
@@ -45,9 +45,15 @@ pub(in crate::node) struct Survey {
 pub(super) enum Erased {
     Skip,
     /// Which of them are current.
-    Current,
+    Current { counts_lost: bool },
     /// Which entries have erased them.
     All,
+}
+
+/// Whether a value that is only recorded as lost counts. It does for an order to erase, which a copy of the ledger must
+/// be able to repeat: that copy may have the value.
+pub(super) fn counts_lost(erasure: &Erasure) -> bool {
+    matches!(erasure.action, Action::Erase { ground, .. } if ground != Ground::Lost)
 }
 
 /// A part of a rule's range with values that are due.
@@ -67,13 +73,15 @@ impl Survey {
         (from, below): (TreeSize, TreeSize),
         erased: Erased,
     ) -> io::Result<Survey> {
+        let counts_lost = erased == Erased::Current { counts_lost: true };
         let from = match erased {
             Erased::All => from,
+            _ if counts_lost && store.with_erasures(|all| all.has_lost_range(keys))? => from,
             _ => from.max(store.with_erasures(|all| all.reached(keys))?),
         };
-        let count = |sum: &mut Survey, put: Put<'_>| sum.count(store, put).map(drop);
+        let count = |sum: &mut Survey, put: Put<'_>| sum.count(store, put, counts_lost).map(drop);
         let found =
-            fold_puts(store, keys, from.get()..below.get(), erased == Erased::Current, count)?;
+            fold_puts(store, keys, from.get()..below.get(), matches!(erased, Erased::Current { .. }), count)?;
         Ok(Survey { below, ..found })
     }
 
@@ -81,13 +89,14 @@ impl Survey {
     pub(super) fn of_versions(
         store: &Store,
         versions: &Versions,
+        counts_lost: bool,
     ) -> io::Result<(Survey, Versions)> {
         let (mut survey, size) = (Survey::default(), store.applied_size());
         let mut left = Vec::new();
         for (key, index) in versions {
             let is_current = store.latest(key, size)?.is_some_and(|newest| newest.index == *index);
             survey.below = survey.below.max(index.tree_size());
-            if survey.count(store, Put { key, index: *index, is_current })? {
+            if survey.count(store, Put { key, index: *index, is_current }, counts_lost)? {
                 left.push((key.clone(), *index));
             }
         }
@@ -109,9 +118,10 @@ impl Survey {
         &mut self,
         store: &Store,
         Put { key, index, is_current }: Put<'_>,
+        counts_lost: bool,
     ) -> io::Result<bool> {
         self.deletable += u64::from(is_current);
-        if let Some(by) = store.with_erasures(|all| all.erased_by(key, index))? {
+        if let Some(by) = store.with_erasures(|all| all.erased_by(key, index).filter(|_| !(counts_lost && all.is_only_lost(key, index))))? {
             self.earlier.insert(by);
             if self.earlier.len() > limits::ERASURES_AT_ONCE_MAX {
                 self.earlier.pop_first();
@@ -170,7 +180,7 @@ impl Node {
     pub(super) async fn survey_entries(&self, entries: Vec<Erasure>) -> Result<Survey, ReadError> {
         let (store, now_ms) = (self.inner.store.clone(), self.ledger_time_ms());
         let found = blocking::io(move || {
-            let (mut total, mut versions) = (Survey::default(), Vec::new());
+            let (mut total, mut versions, mut has_lost) = (Survey::default(), Vec::new(), false);
             for mut erasure in entries {
                 let mut has_ended = false;
                 // The end of a request for the end of a hold is about that hold's keys.
@@ -179,6 +189,7 @@ impl Node {
                     let Some(ended) = ended else { break };
                     (has_ended, erasure) = (!ended.requested, ended);
                 }
+                has_lost |= counts_lost(&erasure);
                 let Erasure { action, keys, .. } = erasure;
                 match action {
                     Action::Erase { below, only_last: true, .. } => {
@@ -188,7 +199,7 @@ impl Node {
                         &store,
                         &keys,
                         (TreeSize::EMPTY, below),
-                        Erased::Current,
+                        Erased::Current { counts_lost: has_lost },
                     )?),
                     Action::Retain { age_ms } if !has_ended => {
                         total.add(due(&store, &keys, age_ms, now_ms)?.1)
@@ -202,7 +213,7 @@ impl Node {
                     _ => {}
                 }
             }
-            total.add(Survey::of_versions(&store, &versions)?.0);
+            total.add(Survey::of_versions(&store, &versions, has_lost)?.0);
             Ok(total)
         });
         Ok(found.await?)

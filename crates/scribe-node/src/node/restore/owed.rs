@@ -21,6 +21,8 @@ pub struct LaterEntries {
     entries: Vec<Numbered>,
     fold: Erasures,
     is_listed: bool,
+    /// The copy's own holds and rules of retention, as far as the leaves have them.
+    earlier_rules: Vec<LeafIndex>,
 }
 
 /// The entries that the copy lacks. Their order is that of the fields.
@@ -46,7 +48,13 @@ impl LaterEntries {
             fold.fold(*index, &leaf);
             entries.extend(Erasure::of_leaf(&leaf, *index).map(|erasure| (*index, erasure)));
         }
-        Self { size, entries, fold, is_listed: false }
+        let is_rule = |(index, leaf): &&(LeafIndex, Bytes)| {
+            let entry = Leaf::parse(leaf).ok().and_then(|leaf| Erasure::of_leaf(&leaf, *index).ok());
+            entry.is_some_and(|it| !it.requested && matches!(it.action, Action::Hold { .. } | Action::Retain { .. }))
+        };
+        let earlier = leaves.iter().take_while(|(index, _)| size.contains(*index));
+        let earlier_rules = earlier.filter(is_rule).map(|(index, _)| *index).collect();
+        Self { size, entries, fold, is_listed: false, earlier_rules }
     }
 
     /// The leaves of a list that an operator has named, ascending, for a copy of `size` entries.
@@ -102,8 +110,23 @@ impl LaterEntries {
             _ => false,
         };
         owed.left.extend(self.entries.iter().filter(is_open).cloned());
+        owed.left.extend(self.withdrawals(own));
         owed.left.sort_by_key(|(index, _)| *index);
         owed
+    }
+
+    /// The later entries that cancel a request of the copy, or end one of its rights. One stands for a transaction.
+    fn withdrawals(&self, own: &[Numbered]) -> Vec<Numbered> {
+        let ended = |(_, entry): &Numbered| match entry.action {
+            Action::End { of } if !entry.requested && self.size.contains(of) => Some(of),
+            _ => None,
+        };
+        let is_rule = |of| self.earlier_rules.contains(&of) || own.iter().any(|(index, _)| *index == of);
+        let is_next = |one: &Numbered, next: &Numbered| {
+            one.0.next() == next.0 && ended(one).is_some_and(|of| !is_rule(of) && Some(of.next()) == ended(next))
+        };
+        let firsts = self.entries.chunk_by(is_next).map(|together| &together[0]);
+        firsts.filter(|first| ended(first).is_some_and(|of| !is_rule(of))).cloned().collect()
     }
 
     /// The later rules of retention in force that the copy lacks. A narrow one comes before the wide one that it restrains.
@@ -238,6 +261,12 @@ mod tests {
         assert_eq!(owed.left, numbered(SIZE, &[rule("a/1/", 9)]));
         let own = [numbered(1, &[rule("a/", 1)]), numbered(20, &[stop])].concat();
         assert_eq!(later.owed(&own).rules, [rule("a/1/", 9), ends(20)]);
+    }
+
+    #[test]
+    fn cancelled_request_and_ended_right_of_the_copy_are_named() {
+        let owed = listed(&[ends(3), ends(4), ends(1), ends(7)]).owed(&numbered(1, &[hold("c/")]));
+        assert_eq!(owed.left, [numbered(SIZE, &[ends(3)]), numbered(13, &[ends(7)])].concat());
     }
 
     #[test]

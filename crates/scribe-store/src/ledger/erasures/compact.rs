@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use scribe_proof::erasure::{Action, Keys};
+use scribe_proof::erasure::{Action, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use super::{Erasures, Logged};
@@ -20,6 +20,12 @@ pub trait CompactErasures {
 
     /// Each put of these keys among so many leaves is erased.
     fn reached(&self, keys: &Keys) -> TreeSize;
+
+    /// Whether an entry records the loss of a range that has some of these keys.
+    fn has_lost_range(&self, keys: &Keys) -> bool;
+
+    /// Whether a put is recorded as lost, and no entry orders its erasure. An older copy of the ledger may still have it.
+    fn is_only_lost(&self, key: &[u8], index: LeafIndex) -> bool;
 
     /// The parts of a range that no hold covers for good, each with the age at which its values may go.
     fn unheld(&self, keys: &Keys) -> Vec<(Keys, u64)>;
@@ -46,6 +52,21 @@ impl CompactErasures for Erasures {
 
     fn reached(&self, keys: &Keys) -> TreeSize {
         self.ranges.least(keys).max(self.retention.least(keys))
+    }
+
+    fn has_lost_range(&self, keys: &Keys) -> bool {
+        self.lost_ranges.iter().any(|lost| lost.overlaps(keys))
+    }
+
+    fn is_only_lost(&self, key: &[u8], index: LeafIndex) -> bool {
+        let is_loss = |entry: &Logged| matches!(entry.erasure.action, Action::Erase { ground: Ground::Lost, .. });
+        let Some(by) = self.erased_by(key, index).filter(|by| self.head(*by).is_some_and(is_loss)) else {
+            return false;
+        };
+        let orders = |entry: &Logged| !is_loss(entry) && entry.erasure.covers_put(key, index);
+        let mut of_version = self.versions.range((index, by)..(index.next(), index));
+        !self.orders_from(by).iter().any(orders)
+            && !of_version.any(|(_, entry)| self.entry(*entry).is_some_and(|entry| orders(&entry)))
     }
 
     fn unheld(&self, keys: &Keys) -> Vec<(Keys, u64)> {

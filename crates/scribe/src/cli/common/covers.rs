@@ -52,6 +52,25 @@ pub(crate) async fn tell_entry(client: &Client, lead: &str, view: &ErasureView) 
     }
 }
 
+/// Warns if the keys of a requested or confirmed erasure have values that came after its request.
+pub(crate) async fn warn_of_later(client: &Client, view: &ErasureView) {
+    let keys = view.keys().ok().flatten().filter(|_| view.action == "erase" && view.only_index.is_none());
+    let Some(keys) = keys else { return };
+    // Only the message depends on these requests.
+    let values = async |below| {
+        let mut request = ErasureRequest::erase(&keys);
+        (request.below, request.except_held) = (below, true);
+        count(client, &request).await.map_or(0, |found| found.values)
+    };
+    let later = values(None).await.saturating_sub(values(view.below).await);
+    if later > 0 {
+        say(format_args!(
+            "warning: {keys} got {} after the request, which this erasure leaves; those need a request of their own",
+            counted(later, "value")
+        ));
+    }
+}
+
 /// Says what stays because of holds, and why.
 pub(crate) async fn tell_held(client: &Client, outcome: &ErasureOutcome) {
     for held in &outcome.held {

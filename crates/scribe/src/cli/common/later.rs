@@ -94,8 +94,12 @@ pub(crate) fn describe(Owed { erasures, holds, rules, .. }: &Owed) -> String {
 pub(crate) fn warn_of_left(left: &[Numbered]) {
     for (index, entry) in left.iter().take(NAMED_MAX) {
         let request = if entry.requested { "a request to " } else { "" };
+        let still = match entry.action {
+            scribe_proof::erasure::Action::End { of } if !entry.requested => format!(", so entry {of} still counts in this copy"),
+            _ => String::new(),
+        };
         say(format_args!(
-            "warning: later entry {index} is not repeated: {request}{}",
+            "warning: later entry {index} is not repeated: {request}{}{still}",
             words(entry)
         ));
     }
