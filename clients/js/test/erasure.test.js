@@ -42,12 +42,13 @@ describe('erasure with a real node', { skip: !SCRIBE && 'SCRIBE does not name th
   after(() => rig.close());
 
   test('[ERASE-7] loss is called loss', async () => {
+    const node = await rig.node(), own = await connect(node.url, { vkey: node.vkey });
     for (const [key, ground, message] of [['gone/1', 'lost', /is lost/], ['gone/2', 'request', /was erased/]]) {
-      const { index } = await ledger.put(key, 'value'), lost = ground === 'lost';
-      await ledger.erase({ key, ground });
-      await assert.rejects(ledger.get(key, { index }), { lost, message });
-      await assert.rejects(ledger.unverified.get(key, { index }), { lost, message });
-      assert.equal((await collect(ledger.unverified.history(key))).at(-1).lost ?? false, lost);
+      const { index } = await own.put(key, 'value'), lost = ground === 'lost';
+      await own.erase({ key, ground });
+      await assert.rejects(own.get(key, { index }), { lost, message });
+      await assert.rejects(own.unverified.get(key, { index }), { lost, message });
+      assert.equal((await collect(own.unverified.history(key))).at(-1).lost ?? false, lost);
     }
   });
 
