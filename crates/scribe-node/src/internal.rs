@@ -6,11 +6,13 @@ use std::sync::Arc;
 use scribe_client::wire::MemberLink;
 use scribe_proof::erasure::{Action, Ground};
 use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_store::internal::CompactErasures as _;
 
 use crate::consensus::NodeId;
+use crate::ledger::level::{Feature, FormatLevel};
 use crate::node::{
-    AppendError, Appended, MemberStatus, Node, Published, ReadError, Transaction,
-    TransactionAppended, Write,
+    AdminError, AppendError, Appended, ErasureOrder, MemberStatus, Node, OrderError, Ordered,
+    Published, ReadError, Transaction, TransactionAppended, Write,
 };
 use crate::sequencer::order::Order;
 
@@ -49,12 +51,39 @@ pub mod unsearched {
     }
 }
 
+/// Raises the ledger's format level for an operator. With `dry_run`, only checks that each member knows it.
+pub async fn raise_level(node: &Node, level: u32, dry_run: bool) -> Result<(), AdminError> {
+    let feature = Feature::new("`raise-level`", FormatLevel::new(level));
+    node.barrier().await.map_err(|error| AdminError::Unavailable(error.to_string()))?;
+    match dry_run {
+        _ if node.format_level() >= feature.level => Ok(()),
+        true => node.expect_all_know(feature).await,
+        false => node.require_level(feature).await,
+    }
+}
+
+pub use crate::node::erasing::order::Scope;
+
+/// As [`Node::order_erasure`], around holds or for all versions of some keys.
+pub async fn order_erasure(
+    node: &Node,
+    order: ErasureOrder,
+    scope: Scope,
+) -> Result<Ordered, OrderError> {
+    node.order_within(order, scope).await
+}
+
+/// How many requests one confirmation of the erasure entry at `index` carries out.
+pub fn requests_with(node: &Node, index: LeafIndex) -> usize {
+    node.requests_with(index).map_or(0, |requests| requests.len())
+}
+
 /// Whether the erase entry `by` records a loss, and no order to erase.
 ///
 /// # Errors
 /// The key index is being rebuilt.
 pub fn is_loss(node: &Node, by: LeafIndex) -> Result<bool, ReadError> {
-    let action = node.with_erasures(|all| all.get(by).map(|entry| entry.erasure.action))?;
+    let action = node.with_erasures(|all| all.entry(by).map(|entry| entry.erasure.action))?;
     Ok(matches!(action, Some(Action::Erase { ground: Ground::Lost, .. })))
 }
 

@@ -15,8 +15,8 @@ use crate::limits::IDEMPOTENCY_WINDOW_MS;
 
 /// Ends the fingerprint of a write whose idempotency key is derived from its values.
 pub const DERIVED: [u8; 4] = *b"drvd";
-/// The same, where the key is derived from the values of other writes, too. Nothing names those, so each erasure
-/// removes the key.
+/// The same, where the key is derived from the values of other writes to its stream, too. Nothing names those, so each
+/// erasure in that stream removes the key. Before format level 6, each erasure at all does.
 pub const SHARED: [u8; 4] = *b"shrd";
 
 /// Whether the hash of a write's idempotency key confirms a guess of values.
@@ -24,7 +24,7 @@ pub fn is_derived(fingerprint: &[u8; 16]) -> bool {
     fingerprint.ends_with(&DERIVED) || fingerprint.ends_with(&SHARED)
 }
 
-/// Which erasures to carry out.
+/// Which erasures to carry out, as at format level 5.
 #[derive(Debug, Clone, Copy)]
 pub struct Filter<'a> {
     /// All that are known.
@@ -36,31 +36,73 @@ pub struct Filter<'a> {
     pub strays: bool,
 }
 
+/// A [`Filter`], with what format level 6 adds.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FullFilter<'a> {
+    pub erasures: &'a Erasures,
+    pub size: TreeSize,
+    pub strays: bool,
+    /// Writes among so many leaves lose a [`SHARED`] key to any erasure, as before format level 6.
+    pub shared_below: TreeSize,
+    /// The time of the newest erase entry or sweep of format level 6; 0 without one.
+    pub swept_ms: u64,
+}
+
 /// Whether an erasure also removes the hash of a write's idempotency key. The hash lets a retry find its outcome, but
 /// it also confirms a guess if the key is made from the value.
 pub fn forgets_key(fingerprint: &[u8; 16], written_ms: u64, erased_ms: u64) -> bool {
     is_derived(fingerprint) || erased_ms.saturating_sub(written_ms) > IDEMPOTENCY_WINDOW_MS
 }
 
-impl Filter<'_> {
+impl<'a> Filter<'a> {
     /// The new private part of a frame whose leaves the tree took from `first` on; `None` if nothing changes.
     pub fn entries(&self, batch: &Batch, first: LeafIndex) -> Option<Bytes> {
+        self.full().entries(batch, first)
+    }
+
+    /// The same for a void frame.
+    pub fn void(&self, batch: &Batch) -> Option<Bytes> {
+        self.full().void(batch)
+    }
+
+    /// The same for a frame of refusals.
+    pub fn refusals(&self, private: &[u8], digests: &[IdempotencyDigest]) -> Option<Bytes> {
+        self.full().refusals(private, digests)
+    }
+
+    pub(crate) fn full(&self) -> FullFilter<'a> {
+        let Filter { erasures, size, strays } = *self;
+        FullFilter { erasures, size, strays, shared_below: TreeSize::new(u64::MAX), swept_ms: 0 }
+    }
+}
+
+impl<'a> FullFilter<'a> {
+    /// Removes all that these erasures may remove at any level, now or later.
+    pub(crate) fn widest(erasures: &'a Erasures) -> Self {
+        let all = TreeSize::new(u64::MAX);
+        Self { erasures, size: all, strays: true, shared_below: all, swept_ms: u64::MAX }
+    }
+
+    pub(crate) fn entries(&self, batch: &Batch, first: LeafIndex) -> Option<Bytes> {
         let mut part = Part { old: batch.private_part(), new: None };
         for (place, digest) in batch.digests().enumerate() {
-            if self.strays && digest.fingerprint.ends_with(&SHARED) {
+            let is_shared = self.strays && digest.fingerprint.ends_with(&SHARED);
+            if is_shared
+                && (self.shared_below.contains(first) || self.erases_stream(batch, first, &digest))
+            {
                 part.clear_digest(place, true);
             }
         }
-        // For each covered slot: the times of its leaf and of its erasure.
+        // For each covered slot: the times of its leaf and of its erasure or a later sweep.
         let mut covered = Vec::new();
         for slot in 0..batch.count() {
             let leaf = batch.leaf_bytes(slot).and_then(|leaf| Leaf::parse(leaf).ok());
             let Some(leaf) = leaf.filter(|leaf| leaf.kind == LeafKind::Put) else { continue };
             let by = self.erasures.erased_by(leaf.key, LeafIndex::new(first.get() + slot as u64));
-            let by = by.filter(|by| self.size.contains(*by)).and_then(|by| self.erasures.get(by));
-            if let Some(by) = by {
+            let by = by.filter(|by| self.size.contains(*by));
+            if let Some(erased_ms) = by.and_then(|by| self.erasures.time_of(by)) {
                 part.mark(batch.record_range(slot).unwrap_or_default());
-                covered.push((slot, leaf.timestamp_ms, by.timestamp_ms));
+                covered.push((slot, leaf.timestamp_ms, erased_ms.max(self.swept_ms)));
             }
         }
         for (place, digest) in batch.digests().enumerate().filter(|_| !covered.is_empty()) {
@@ -74,8 +116,12 @@ impl Filter<'_> {
         part.finish()
     }
 
-    /// The same for a void frame.
-    pub fn void(&self, batch: &Batch) -> Option<Bytes> {
+    fn erases_stream(&self, batch: &Batch, first: LeafIndex, write: &IdempotencyDigest) -> bool {
+        let leaf = batch.leaf_bytes(write.first.into()).and_then(|leaf| Leaf::parse(leaf).ok());
+        leaf.is_some_and(|leaf| self.erasures.erases_key(leaf.key, first, self.size))
+    }
+
+    pub(crate) fn void(&self, batch: &Batch) -> Option<Bytes> {
         let mut part = Part { old: batch.private_part(), new: None };
         if self.strays {
             (0..batch.count())
@@ -86,8 +132,7 @@ impl Filter<'_> {
         part.finish()
     }
 
-    /// The same for a frame of refusals.
-    pub fn refusals(&self, private: &[u8], digests: &[IdempotencyDigest]) -> Option<Bytes> {
+    pub(crate) fn refusals(&self, private: &[u8], digests: &[IdempotencyDigest]) -> Option<Bytes> {
         let mut part = Part { old: private, new: None };
         for (place, digest) in digests.iter().enumerate().filter(|_| self.strays) {
             part.clear_digest(place, digest.fingerprint.ends_with(&DERIVED));

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use scribe_proof::erasure::Erasure;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Leaf;
+use scribe_store::internal::CompactErasures as _;
 
 use super::kept::{in_force, of_lines, read_if_there, to_lines};
 use super::owed::{LaterEntries, Owed};
@@ -107,7 +108,7 @@ fn owed(store: &Store, leaves: &[(LeafIndex, Bytes)], size: TreeSize) -> io::Res
     let mut owed = LaterEntries::listed(leaves, size).owed(&in_force(store)?);
     let bytes = |erasure: &Erasure| (erasure.keys.start.clone(), erasure.to_body());
     let there: HashSet<_> = store.with_erasures(|own| {
-        own.since(size.next_index()).iter().map(|one| bytes(&one.erasure)).collect()
+        own.entries_from(size.next_index()).map(|one| bytes(&one.erasure)).collect()
     })?;
     owed.erasures.retain(|erasure| !there.contains(&bytes(erasure)));
     Ok(owed)

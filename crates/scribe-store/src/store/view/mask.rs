@@ -5,19 +5,18 @@
 use std::io;
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
-use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::LeafKind;
+use scribe_proof::index::TreeSize;
+use scribe_proof::leaf::{Leaf, LeafKind};
 use tokio::sync::watch;
 
 use super::mask_table::fold_into;
 use super::types::Entry;
 use super::{Store, View};
 use crate::ledger::erasures::Erasures;
-use crate::ledger::filter::Filter;
+use crate::ledger::filter::FullFilter;
 use crate::ledger::level::Feature;
 use crate::store::damage::CheckError;
-use crate::store::segment::erased::filter_frame;
+use crate::store::segment::erased::{filtered_frame, sealed_filter};
 use crate::store::segment::reader::PlacedFrame;
 
 impl View {
@@ -45,9 +44,7 @@ impl View {
         if level < Some(Feature::ERASURE.level) && self.mask.is_known.load(Ordering::Acquire) {
             return;
         }
-        let loaded = self.sealed_erasure_leaves(size).map(|leaves| {
-            let mut erasures = Erasures::default();
-            fold_into(&mut erasures, &leaves);
+        let loaded = self.fold_sealed_erasures(size).map(|mut erasures| {
             let view = self.view.read();
             for open in view.complete.iter().map(|open| &**open).chain(&view.current) {
                 fold_into(&mut erasures, open.erasures());
@@ -79,12 +76,17 @@ impl View {
         self.mask.read(|_| ())
     }
 
-    fn sealed_erasure_leaves(&self, size: TreeSize) -> io::Result<Vec<(LeafIndex, Bytes)>> {
-        let mut leaves = self.index()?.erasures()?;
-        leaves.retain(|(index, _)| size.contains(*index));
-        // A wrong entry would destroy values, so the index alone is not believed.
-        leaves.iter().try_for_each(|(index, leaf)| self.check_sealed_leaf(*index, leaf))?;
-        Ok(leaves)
+    fn fold_sealed_erasures(&self, size: TreeSize) -> io::Result<Erasures> {
+        let mut erasures = Erasures::default();
+        self.index()?.visit_erasures(&mut |index, leaf| {
+            if size.contains(index) {
+                // A wrong entry would destroy values, so the index alone is not believed.
+                self.check_sealed_leaf(index, leaf)?;
+                Leaf::parse(leaf).iter().for_each(|leaf| erasures.fold(index, leaf));
+            }
+            Ok(())
+        })?;
+        Ok(erasures)
     }
 
     /// The filter for a sealed segment, with the erasures among the first `size` leaves. `size` is 0, or the end of a segment.
@@ -92,13 +94,14 @@ impl View {
         &self,
         segment: u32,
         size: TreeSize,
-        work: impl FnOnce(&Filter<'_>) -> Option<T>,
+        work: impl FnOnce(&FullFilter<'_>) -> Option<T>,
     ) -> io::Result<Option<T>> {
         let newest = size.last_index().and_then(|last| self.sealed_segment_of(last));
         if newest.is_none_or(|newest| newest.number < segment) {
             return Ok(None);
         }
-        self.mask.read(|erasures| work(&Filter { erasures, size, strays: true }))
+        let sealed = self.log.sealed();
+        self.mask.read(|erasures| work(&sealed_filter(erasures, &sealed, size)))
     }
 
     /// Refuses a frame of a sealed segment with a mark that no erasure covers, if the erasures are known.
@@ -122,7 +125,8 @@ impl View {
     pub(crate) fn judge_erased(&self, placed: &PlacedFrame) -> Result<(), CheckError> {
         self.judge_marks(placed)?;
         let size = TreeSize::new(self.mask.carried_out.load(Ordering::Acquire));
-        let change = |filter: &Filter<'_>| filter_frame(&placed.frame, placed.tree_size, filter);
+        let change =
+            |filter: &FullFilter<'_>| filtered_frame(&placed.frame, placed.tree_size, filter);
         match self.with_filter(placed.position.segment, size, change) {
             Ok(Some(_)) => Err(placed.damage("the frame has bytes that were erased").into()),
             _ => Ok(()),
@@ -133,11 +137,9 @@ impl View {
         if self.mask.is_idle() {
             return Ok(TreeSize::EMPTY);
         }
-        let sealed = self.view.read().sealed.tree_size;
-        let newest =
-            self.mask.read(|all| all.erases_between(TreeSize::EMPTY, sealed).last().copied())?;
-        let segment = newest.and_then(|newest| self.sealed_segment_of(newest));
-        Ok(segment.map_or(TreeSize::EMPTY, |segment| segment.footer.end_size))
+        let size = self.view.read().sealed.tree_size;
+        let sealed = self.log.sealed();
+        self.mask.read(|all| sealed_filter(all, &sealed, size).size)
     }
 }
 
@@ -155,7 +157,7 @@ impl Store {
         self.0.mask.changed.subscribe()
     }
 
-    /// The tree size at the end of the newest sealed segment with an erase entry; 0 if there is none.
+    /// The tree size at the end of the newest sealed segment with an erase entry or a sweep; 0 if there is none.
     ///
     /// # Errors
     /// As [`Store::with_erasures`].

@@ -513,15 +513,69 @@ impl KeyIndex for FjallIndex {
         })
     }
 
-    fn erasures(&self) -> io::Result<Vec<(LeafIndex, Bytes)>> {
+    fn visit_among(
+        &self,
+        range: &ScanRange,
+        leaves: &std::ops::Range<u64>,
+        visit: &mut dyn FnMut(&[u8], Version) -> io::Result<bool>,
+    ) -> io::Result<()> {
+        let (mut low, high) = bounds(range);
         self.read(|open| {
-            let parse = |item: fjall::Guard| {
+            'seek: while low < high {
+                let (mut current, mut steps) = (Vec::new(), 0);
+                for item in open.versions.range(low.as_slice()..high.as_slice()) {
+                    let (index_key, value) = item.into_inner().map_err(index_error)?;
+                    let (key, index) =
+                        parse_version_key(&index_key).ok_or_else(|| damaged("a key"))?;
+                    let version =
+                        parse_version(index, &value).ok_or_else(|| damaged("a version"))?;
+                    if !visit(&key, version)? {
+                        break;
+                    }
+                    if current != key {
+                        (current, steps) = (key, 0);
+                    }
+                    steps += usize::from(!leaves.contains(&index.get()));
+                    if steps > SCAN_STEPS_MAX {
+                        // Many versions: seek to the wanted ones, or behind the key's last one.
+                        low = index_key[..index_key.len() - 8].to_vec();
+                        match leaves.start < leaves.end && leaves.end <= index.get() {
+                            true => low.extend_from_slice(&(!(leaves.end - 1)).to_be_bytes()),
+                            false => low.extend_from_slice(&[0xff; 9]),
+                        }
+                        continue 'seek;
+                    }
+                }
+                break;
+            }
+            Ok(())
+        })
+    }
+
+    fn erasures(&self) -> io::Result<Vec<(LeafIndex, Bytes)>> {
+        let mut all = Vec::new();
+        self.visit_erasures(&mut |index, leaf| {
+            all.push((index, Bytes::copy_from_slice(leaf)));
+            Ok(())
+        })?;
+        Ok(all)
+    }
+
+    fn visit_erasures(
+        &self,
+        visit: &mut dyn FnMut(LeafIndex, &[u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
+        // An error of `visit` is no damage of the index.
+        self.read(|open| {
+            for item in open.versions.range([TAG_ERASURE]..[TAG_ERASURE + 1]) {
                 let (key, leaf) = item.into_inner().map_err(index_error)?;
                 let index = key[1..].try_into().map_err(|_| damaged("the key of an erasure"))?;
-                Ok((LeafIndex::new(u64::from_be_bytes(index)), Bytes::copy_from_slice(&leaf)))
-            };
-            open.versions.range([TAG_ERASURE]..[TAG_ERASURE + 1]).map(parse).collect()
-        })
+                if let Err(error) = visit(LeafIndex::new(u64::from_be_bytes(index)), &leaf) {
+                    return Ok(Err(error));
+                }
+            }
+            Ok(Ok(()))
+        })?
     }
 
     fn erase(&self, forgotten: Arc<Forgotten>) -> io::Result<()> {
@@ -621,250 +675,4 @@ fn version_of(index_key: &[u8], prefix: usize, value: &[u8]) -> io::Result<Versi
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn answers_like_the_model() {
-        let dir = tempfile::tempdir().unwrap();
-        let index = FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
-        crate::store::view::index::tests::check_like_model(&index);
-    }
-
-    #[test]
-    fn garbage_in_the_directory_is_an_error_not_a_panic() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("index");
-        drop(FjallIndex::open(&path, IndexOptions::default()).unwrap());
-        // The second open waits until the first instance has closed.
-        FjallIndex::open(&path, IndexOptions::default()).unwrap().close();
-        drop(FjallIndex::open(&path, IndexOptions::default()).unwrap());
-        let mut files = vec![path.clone()];
-        while let Some(file) = files.pop() {
-            if file.is_dir() {
-                files.extend(std::fs::read_dir(&file).unwrap().map(|e| e.unwrap().path()));
-            } else if file.file_name().is_some_and(|name| name != "lock") {
-                std::fs::write(&file, b"not a database").unwrap();
-            }
-        }
-        assert!(FjallIndex::open(&path, IndexOptions::default()).is_err());
-        FjallIndex::remove(&path).unwrap();
-        FjallIndex::open(&path, IndexOptions::default()).unwrap();
-    }
-
-    #[test]
-    fn any_flipped_bit_of_a_list_of_tables_is_an_error() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("index");
-        drop(FjallIndex::open(&path, IndexOptions::default()).unwrap());
-        for keyspace in ["0", "1", "2"] {
-            let keyspace = path.join("keyspaces").join(keyspace);
-            let current = keyspace.join("current");
-            let number = u64::from_le_bytes(*fs::read(&current).unwrap().first_chunk().unwrap());
-            for file in [current, keyspace.join(format!("v{number}"))] {
-                let good = fs::read(&file).unwrap();
-                for at in 0..good.len() {
-                    let mut bad = good.clone();
-                    bad[at] ^= 0x10;
-                    fs::write(&file, &bad).unwrap();
-                    assert!(check_lists(&path).is_err(), "{file:?} {at}");
-                }
-                fs::write(&file, &good).unwrap();
-            }
-        }
-        assert!(check_lists(&path).unwrap());
-        let open = FjallIndex::open(&path, IndexOptions::default()).unwrap();
-        assert!(!check_lists(&path).unwrap(), "another instance has it open");
-        drop(open);
-        FjallIndex::open(&path, IndexOptions::default()).unwrap();
-    }
-
-    fn ingest(index: &FjallIndex, number: u32) {
-        let segment = IndexedSegment {
-            number,
-            end_size: TreeSize::new(u64::from(number) + 1),
-            end_root: scribe_proof::hash::Hash([1; 32]),
-            versions: 0,
-        };
-        let batch = SegmentBatch {
-            segment,
-            versions: &mut std::iter::empty(),
-            remembered: &mut std::iter::once((
-                [9; 16],
-                Remembered {
-                    first: LeafIndex::new(u64::from(number)),
-                    count: 1,
-                    fingerprint: [1; 16],
-                    timestamp_ms: 1_000,
-                },
-            )),
-            erasures: &[],
-            expired: TreeSize::EMPTY,
-        };
-        index.ingest(batch).unwrap();
-    }
-
-    fn key(number: u32) -> Vec<u8> {
-        format!("key\0{number:05}").into_bytes()
-    }
-
-    fn ingest_keys(index: &FjallIndex, number: u32) {
-        let keys: Vec<_> = (number * 1_000..(number + 1) * 1_000).map(key).collect();
-        let version = crate::store::view::index::tests::version(number.into());
-        let end_size = TreeSize::new(u64::from(number) + 1);
-        let batch = SegmentBatch {
-            segment: IndexedSegment {
-                number,
-                end_size,
-                end_root: Default::default(),
-                versions: 1_000,
-            },
-            versions: &mut keys.iter().map(|key| (key.as_slice(), version)),
-            remembered: &mut std::iter::empty(),
-            erasures: &[],
-            expired: TreeSize::EMPTY,
-        };
-        index.ingest(batch).unwrap();
-    }
-
-    #[test]
-    fn new_tables_wait_for_more_until_they_are_many_or_often_searched() {
-        let dir = tempfile::tempdir().unwrap();
-        let open = || FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
-        // A drop waits for the merge.
-        let new_tables_after = |numbers: std::ops::Range<u32>, searches| {
-            numbers.for_each(|number| ingest_keys(&open(), number));
-            let index = open();
-            for number in 0..searches as u32 {
-                assert!(index.latest(&key(number * 70), TreeSize::new(99)).unwrap().is_some());
-            }
-            drop(index);
-            open().handle().unwrap().versions.tree.l0_run_count()
-        };
-        // The first table moves to the last level.
-        assert_eq!(new_tables_after(0..16, merge::SEARCHES_MAX - 1), 15);
-        assert_eq!(new_tables_after(16..17, 0), 0);
-        assert_eq!(new_tables_after(17..21, merge::SEARCHES_MAX), 0);
-    }
-
-    #[test]
-    fn replaced_tables_leave_the_disk_without_a_later_merge() {
-        let dir = tempfile::tempdir().unwrap();
-        let open = || FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
-        (0..16).for_each(|number| ingest_keys(&open(), number));
-        let (index, started) = (open(), Instant::now());
-        ingest_keys(&index, 16);
-        let tables = index.handle().unwrap().versions.path().join("tables");
-        while fs::read_dir(&tables).unwrap().count() > 1 {
-            assert!(started.elapsed() < CLOSE_WAIT, "replaced tables stay");
-            std::thread::sleep(Duration::from_millis(1));
-        }
-    }
-
-    #[test]
-    fn no_key_is_missed_before_during_or_after_the_filter_is_read() {
-        let dir = tempfile::tempdir().unwrap();
-        let open = || FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
-        let found = |index: &FjallIndex, numbers: std::ops::Range<u32>| {
-            numbers.filter(|number| index.may_have(&key(*number))).count()
-        };
-        let index = open();
-        (0..3).for_each(|number| ingest_keys(&index, number));
-        assert_eq!((found(&index, 0..3_000), found(&index, 9_000..9_100)), (3_000, 0));
-        drop(index);
-
-        let index = open();
-        ingest_keys(&index, 3);
-        assert_eq!(found(&index, 0..4_000), 4_000);
-        ingest_keys(&index, 4);
-        let started = Instant::now();
-        while !index.handle().unwrap().keys.is_complete() {
-            assert!(started.elapsed() < CLOSE_WAIT, "the tables were not read");
-            std::thread::sleep(Duration::from_millis(1));
-        }
-        assert_eq!((found(&index, 0..5_000), found(&index, 9_000..9_100)), (5_000, 0));
-    }
-
-    fn tables(index: &FjallIndex) -> usize {
-        index.handle().unwrap().remembered.table_count()
-    }
-
-    #[test]
-    fn tables_are_merged_after_a_failure_and_spare_the_reserve() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("index");
-        let without_room = IndexOptions { disk_reserve_bytes: u64::MAX, ..IndexOptions::default() };
-        let index = FjallIndex::open(&path, without_room).unwrap();
-        (0..20).for_each(|number| ingest(&index, number));
-        assert_eq!(tables(&index), 20);
-        drop(index);
-
-        let index = FjallIndex::open(&path, IndexOptions::default()).unwrap();
-        let failed = index.handle().unwrap().merger.failed.clone();
-        failed.store(true, Ordering::Release);
-        let mut number = 20;
-        while tables(&index) > 10 {
-            ingest(&index, number);
-            number += 1;
-            assert!(number < 200, "nothing is merged");
-        }
-        assert!(!index.handle().unwrap().merger.failed.load(Ordering::Acquire));
-        assert_eq!(index.segments().unwrap().len(), number as usize);
-    }
-
-    #[test]
-    fn one_keyspace_without_the_other_is_damage() {
-        let dir = tempfile::tempdir().unwrap();
-        let index = FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
-        let segment = IndexedSegment {
-            number: 0,
-            end_size: TreeSize::new(1),
-            end_root: scribe_proof::hash::Hash([1; 32]),
-            versions: 0,
-        };
-        let remembered = Remembered {
-            first: LeafIndex::new(0),
-            count: 1,
-            fingerprint: [1; 16],
-            timestamp_ms: 1_000,
-        };
-        // Keys on both sides of the watermark.
-        let hashes = [[0; 16], [9; 16]];
-        for _ in 0..2 {
-            index
-                .ingest(SegmentBatch {
-                    segment,
-                    versions: &mut std::iter::empty(),
-                    remembered: &mut hashes.map(|hash| (hash, remembered)).into_iter(),
-                    erasures: &[],
-                    expired: TreeSize::EMPTY,
-                })
-                .unwrap();
-        }
-        assert_eq!(index.segments().unwrap(), [segment]);
-        for hash in &hashes {
-            assert_eq!(index.remembered(hash).unwrap(), Some(remembered));
-        }
-        index.forget_remembered();
-        let error = index.segments().unwrap_err();
-        assert_eq!(error.kind(), io::ErrorKind::InvalidData);
-        assert!(error.to_string().contains("idempotency keys of segment 0"));
-    }
-
-    #[test]
-    fn open_finishes_an_interrupted_deletion() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("index");
-        let left = dir.path().join("index.deleting");
-        drop(FjallIndex::open(&path, IndexOptions::default()).unwrap());
-        std::fs::create_dir_all(left.join("versions")).unwrap();
-        FjallIndex::remove(&path).unwrap();
-        assert!(!path.exists() && !left.exists());
-        std::fs::create_dir_all(left.join("versions")).unwrap();
-        let index = FjallIndex::open(&path, IndexOptions::default()).unwrap();
-        assert!(path.exists() && !left.exists());
-        index.clear().unwrap();
-        assert!(path.exists() && !left.exists());
-        assert_eq!(index.segments().unwrap(), []);
-    }
-}
+mod tests;

@@ -1,0 +1,82 @@
+//! The leader's part of an erasure: the roll before the passes, the done entry after them, and a day later a sweep.
+
+use std::io;
+use std::time::Duration;
+
+use scribe_proof::erasure::{Action, Erasure, InArchive, Keys};
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_store::internal::{CompactErasures as _, SWEEPS, is_sweep_due};
+
+use super::erase::{BACKOFF, IDLE_PAUSE, first_erasure, text};
+use crate::consensus::Proposal;
+use crate::node::Node;
+use crate::node::duties::duty::{Backoff, Duty, Step, Wake};
+
+pub(crate) struct FinishErasures;
+
+impl Duty for FinishErasures {
+    const NAME: &'static str = "finish erasures";
+    const BACKOFF: Backoff = BACKOFF;
+
+    fn first(&self, node: &Node) -> Wake {
+        first_erasure(node)
+    }
+
+    async fn step(&mut self, node: &Node) -> Step {
+        if let Some(term) = node.leading_term() {
+            node.lead_erasures(term).await?;
+        }
+        Ok(Wake::after(IDLE_PAUSE))
+    }
+
+    fn log(problem: &str) {
+        tracing::debug!(problem, "an erasure is not done yet");
+    }
+}
+
+impl Node {
+    async fn lead_erasures(&self, term: u64) -> io::Result<()> {
+        let store = &self.inner.store;
+        let (done, is_pending, sweep) = store.with_erasures(|all| {
+            (all.done(), all.oldest_pending().is_some(), all.newest_sweep())
+        })?;
+        let is_open = |sweep: LeafIndex| !store.open_segment_start().contains(sweep);
+        let has_sweep = self.format_level() >= SWEEPS.level && sweep.is_some_and(is_open);
+        if has_sweep || self.roll_wait()? == Some(Duration::ZERO) {
+            // A second roll, after an unknown outcome, only costs a short segment.
+            self.inner.consensus.propose(Proposal::Roll, term).await.result().await;
+        }
+        let is_time_sure = self.inner.time.unsure().is_none();
+        if !is_pending && !(is_time_sure && is_sweep_due(store, self.ledger_time_ms())?) {
+            return Ok(());
+        }
+        let own = match self.has_archive() {
+            true => self.erased_in_archive(),
+            false => Some((TreeSize::new(u64::MAX), InArchive::NoArchive)),
+        };
+        let (files, index) = store.carried_out();
+        let own = own.map(|(size, archive)| (size.min(files).min(index), archive));
+        let is_far_enough = |size: TreeSize| size > done || (size == done && !is_pending);
+        let Some((mut below, archive)) = own.filter(|(size, _)| is_far_enough(*size)) else {
+            return Ok(());
+        };
+        // After the archive: a member that has rebuilt its index from old objects says so now.
+        for member in self.cluster_status().await {
+            let id = member.member.node_id;
+            let unreached = |error| io::Error::other(format!("node {id} does not answer: {error}"));
+            below = below.min(TreeSize::new(member.status.map_err(unreached)?.erased));
+        }
+        if !is_far_enough(below) || !self.is_archive_as_left().await? {
+            return Ok(());
+        }
+        // A done entry that reaches no further than the one before is a sweep.
+        let below = if is_pending { below } else { done };
+        let entry = Erasure::new(Action::Done { below, archive }, Keys::default());
+        self.append_as_ledger(vec![entry]).await.map_err(|error| io::Error::other(text(error)))?;
+        match is_pending {
+            true => tracing::info!(%below, "erasures are done"),
+            false => tracing::info!("a sweep removes the idempotency keys of erased writes"),
+        }
+        Ok(())
+    }
+}
