@@ -409,6 +409,12 @@ impl<'a> Comparison<'a> {
                 }
                 outcome => {
                     let folders = outcome?;
+                    if !folders.is_empty()
+                        && !snapshot.reshaped(&mut self.sql, self.name).await?.is_empty()
+                    {
+                        return Err(Error::passing("a type was altered during the comparison, so the differences may be false")
+                            .hint("try again after the migration"));
+                    }
                     let shown = unfollowed.into_iter().zip(0..self.options.limit);
                     shown.for_each(|(one, _)| (self.show)(&Line::Unfollowed(one)));
                     break (cut, compared, folders);

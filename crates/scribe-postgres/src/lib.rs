@@ -10,7 +10,7 @@
 //! | `spelled` | position and schema in keys, where they outlast an erasure |
 //! | `ledger`, `proved`, `pairs` | reading the ledger, and merging it with a table |
 //! | `follow/` | the one writer; its module says why no change is lost or doubled |
-//! | `setup`, `compare`, `status`, `as_of` | the other commands |
+//! | `setup`, `compare`, `status`, `as_of`, `history` | the other commands |
 
 #![deny(missing_docs)]
 #![warn(unreachable_pub)]
@@ -24,6 +24,7 @@ mod follow;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
+mod history;
 mod ledger;
 mod lsn;
 mod name;
@@ -44,6 +45,7 @@ pub use error::{Error, ErrorKind};
 pub use follow::follow;
 pub use follow::metrics::Metrics;
 pub use follow::options::FollowOptions;
+pub use history::{ColumnChange, RowVersion, history};
 pub use name::Name;
 pub use position::{Compared, Finding};
 pub use progress::Say;

@@ -239,6 +239,11 @@ impl Schema {
         });
         let mut table = Table { folder, key: found.facts.primary_key.clone(), ..Table::default() };
         table.update(found, &BTreeSet::new());
+        let first_name = catalog.wishes.tables.get(&found.facts.oid);
+        table
+            .work
+            .former_names
+            .extend(first_name.filter(|name| **name != found.facts.full_name()).cloned());
         self.inherit_secrets(&mut table, catalog);
         table
     }

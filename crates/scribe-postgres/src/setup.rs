@@ -268,14 +268,22 @@ async fn choose(
     let mut watched = Watched { patterns: options.exclude_columns.clone(), ..Watched::default() };
     let before = catalog::read(connection, name, &watched).await?;
     let (mut wishes, mut optional) = (before.wishes.clone(), Vec::new());
-    for pattern in
-        options.exclude_columns.iter().filter(|one| !before.wishes.excluded_columns.contains(*one))
-    {
+    for pattern in &options.exclude_columns {
+        // The follower keeps to a column that is renamed since.
+        if !wishes.patterns.insert(pattern.clone()) && !before.has_column(pattern) {
+            continue;
+        }
         let columns =
             check_pattern(pattern, &before.named)?.into_iter().filter(|column| !column.is_key);
         wishes.excluded_columns.extend(columns.map(|column| column.name.clone()));
     }
-    for table in &options.exclude_tables {
+    // Such a table may be dropped by now.
+    let is_known = |table: &&String| {
+        let known = &before.wishes.excluded_tables;
+        known.contains(*table)
+            || known.iter().any(|one| one.split_once('.').is_some_and(|(_, name)| name == *table))
+    };
+    for table in options.exclude_tables.iter().filter(|table| !is_known(table)) {
         let relation = find(connection, name, table).await?;
         if before.table(relation.oid).is_some() {
             return Err(Error::input(format!("--exclude-table must name a table that is not published, found {}", relation.sql()))
@@ -332,7 +340,7 @@ pub async fn setup_with(
                 WHERE proname = 'pg_logical_emit_message' AND pronamespace = 'pg_catalog'::regnamespace) AS emitters
         FROM pg_roles WHERE rolname = session_user";
     let server: Server = connection.record(sql).await?;
-    let (catalog, optional, wishes) = choose(&mut connection, name, options).await?;
+    let (catalog, optional, mut wishes) = choose(&mut connection, name, options).await?;
     if catalog.tables.is_empty() {
         return Err(
             Error::input("no table is named or published").hint("--table or --schema names one")
@@ -368,11 +376,6 @@ pub async fn setup_with(
         || !connection.query(&lacks_generated).await?.is_empty()
     {
         first.push(format!("ALTER PUBLICATION {publication} SET ({settings})"));
-    }
-    if wishes != catalog.wishes {
-        let comment =
-            serde_json::to_string(&wishes).map_err(|error| Error::other(error.to_string()))?;
-        first.push(format!("COMMENT ON PUBLICATION {publication} IS {}", literal(&comment)));
     }
     let (mut groups, mut has_policies, mut oids) = (Vec::new(), false, Vec::new());
     for found in &catalog.tables {
@@ -413,14 +416,25 @@ pub async fn setup_with(
         if facts.stamp.is_none() {
             last.push(format!("ALTER PUBLICATION {publication} ADD TABLE ONLY {}", root.sql()));
         } else if found.columns.iter().any(is_secret) {
+            say(&format!(
+                "warning: {} is published already, so the ledger may have values of the column that is now excluded\n\
+                 hint: the follower's log will have the `scribe erase` command for them; `compare` shows one finding",
+                root.sql()
+            ));
             // PostgreSQL then describes the table again, and the follower reads the comment before the next change.
             last.extend(
                 tree.iter().map(|relation| format!("GRANT SELECT ON {} TO {role}", relation.sql())),
             );
         }
         groups.push(last);
+        wishes.tables.extend(facts.stamp.is_none().then(|| (oid, facts.full_name())));
         has_policies |= root.has_policies;
         oids.push(oid.to_string());
+    }
+    if wishes != catalog.wishes {
+        let comment =
+            serde_json::to_string(&wishes).map_err(|error| Error::other(error.to_string()))?;
+        first.push(format!("COMMENT ON PUBLICATION {publication} IS {}", literal(&comment)));
     }
     if has_policies && !server.bypasses_policies {
         say(

@@ -60,6 +60,14 @@ def test_a_name_is_reported_until_it_is_followed_or_given_up(_: ExitStack, shop:
     assert unfollowed(shop) == ["public.orders", "public.old.amount"]
 
 
+def test_a_table_is_swapped_before_the_follower_sees_it(_: ExitStack, shop: Shop) -> None:
+    shop.sql(ORDERS)
+    shop.setup("orders")
+    shop.sql("ALTER TABLE orders RENAME TO old;" + ORDERS)
+    shop.follow()
+    assert unfollowed(shop) == ["public.orders"]
+
+
 def test_setup_takes_a_schema_and_a_secret(_: ExitStack, shop: Shop) -> None:
     shop.sql(ORDERS + "CREATE TABLE bare (n int); CREATE TABLE sessions (key text PRIMARY KEY)")
     assert "no primary key" in shop.setup(flags=("--schema=public", "--exclude-table=sessions"))
@@ -67,7 +75,8 @@ def test_setup_takes_a_schema_and_a_secret(_: ExitStack, shop: Shop) -> None:
     shop.sql(USERS)
     assert unfollowed(shop) == ["public.bare", "public.users"]
     shop.setup(flags=("--schema=public", "--exclude-table=bare", "--exclude-column=password"))
-    shop.sql("ALTER TABLE users ADD token text")
+    shop.sql("ALTER TABLE users ADD token text;" + USERS.replace("users", "later"))
+    shop.setup("later")
     shop.same()
     # The follower knows the new column by now, and still learns of its exclusion before the next change.
     shop.setup(flags=("--exclude-column=users.token",))
@@ -86,7 +95,7 @@ def test_a_copy_waits_for_a_secret_that_is_renamed(_: ExitStack, shop: Shop) -> 
     shop.sql("ALTER TABLE users RENAME password TO hash; ALTER TABLE cards RENAME TO plastic")
     shop.setup("plastic")
     shop.start("--start-again")
-    shop.until("it says why", lambda: "public.users.password may have another name" in shop.log.read_text())
+    shop.until("it says why", lambda: "may have the secret public.users.password" in shop.log.read_text())
     assert unfollowed(shop) == ["public.plastic", "public.users"]
     shop.setup(flags=("--exclude-column=users.hash",))
     shop.sql("ALTER TABLE plastic DROP pin")
@@ -184,6 +193,10 @@ def test_users_origins_and_the_table_at_a_time(_: ExitStack, shop: Shop) -> None
     shop.same()
     pairs = [entry["metadata"] for entry in shop.entries("public.orders/1")][1:]
     assert [(one.get("source-user"), one.get("source-origin")) for one in pairs] == [("Zoë", None), ("Ann", None), (None, shop.name)]
+    lines = scribe(shop, "postgres", "history", f"{shop.name}/public.orders/2").splitlines()
+    changes = [line.strip() if line.startswith(" ") else line.split("Z  ")[1] for line in lines]
+    assert changes[:4] == ["delete", 'amount: was "21.0"', 'id: was "2"', 'note: was "paid"'], lines
+    assert changes[4:7] == ['update  user "Zoë"', 'note: "new" -> "paid"', "copy"], lines
     for time, notes in zip(times, [3 * ["new"], 3 * ["paid"], 2 * ["paid"]], strict=True):
         lines = scribe(shop, "postgres", "rows", "--name", shop.name, "--table=orders", f"--as-of={time}", "--output=json")
         assert [json.loads(line)["row"]["note"] for line in lines.splitlines()] == notes, (time, lines)

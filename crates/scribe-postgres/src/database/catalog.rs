@@ -38,9 +38,14 @@ pub(crate) struct Watched {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Wishes {
+    /// By OID, the name under which a table was published. It may be renamed before the follower sees it.
+    pub tables: BTreeMap<u32, String>,
     pub schemas: BTreeSet<String>,
     pub excluded_tables: BTreeSet<String>,
+    /// `SCHEMA.TABLE.COLUMN` of columns that existed.
     pub excluded_columns: BTreeSet<String>,
+    /// As they were typed, for later tables.
+    pub patterns: BTreeSet<String>,
 }
 
 /// A column that a pattern means, in any table.
@@ -170,7 +175,7 @@ pub(crate) async fn read(
     let wishes: Wishes =
         comment.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
     let patterns: BTreeSet<&String> =
-        watched.patterns.iter().chain(&wishes.excluded_columns).collect();
+        watched.patterns.iter().chain(&wishes.excluded_columns).chain(&wishes.patterns).collect();
     let named = named(connection, &publication, patterns).await?;
     let also = watched.oids.iter().map(u32::to_string).collect::<Vec<_>>().join(",");
     // Only partitions have the defaults of added columns, not their root.

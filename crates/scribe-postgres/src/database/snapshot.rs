@@ -127,6 +127,20 @@ impl Snapshot {
         }
     }
 
+    /// The tables with an enum or a composite type that has changed since. Neither a snapshot nor a lock keeps the
+    /// text of such values. `now` is another connection.
+    pub(crate) async fn reshaped(&self, now: &mut Connection, name: &Name) -> Result<Vec<u32>> {
+        let watched = Watched { money: self.money.clone(), ..Watched::default() };
+        let catalog = catalog::read(now, name, &watched).await?;
+        let is_reshaped = |old: &&catalog::Found| {
+            let columns = || catalog.table(old.facts.oid).into_iter().flat_map(|new| &new.columns);
+            old.columns
+                .iter()
+                .any(|old| columns().any(|new| new.number == old.number && new.shape != old.shape))
+        };
+        Ok(self.catalog.tables.iter().filter(is_reshaped).map(|found| found.facts.oid).collect())
+    }
+
     pub(crate) fn rows_estimate(&self, oid: u32) -> u64 {
         self.catalog
             .tables

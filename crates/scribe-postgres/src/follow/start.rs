@@ -152,6 +152,14 @@ pub(super) async fn start(
         }
         _ => None,
     };
+    for pattern in options.exclude.iter().filter(|pattern| !schema.exclude.contains(*pattern)) {
+        let mut columns = catalog.named.iter().filter(|column| column.pattern == *pattern);
+        if catalog.has_column(pattern) && !columns.any(|column| column.is_published) {
+            (follower.say)(&format!(
+                "warning: --exclude-column {pattern} fits only tables that are not published yet"
+            ));
+        }
+    }
     schema.exclude(&options.exclude, &catalog)?;
     let mut position =
         Position { format: FORMAT, writer: follower.id.clone(), ..position.unwrap_or_default() };
@@ -314,7 +322,7 @@ fn why_broken(
         None if lsn == Lsn(0) => return None,
         _ if position.database != *database => {
             format!(
-                "the ledger follows {}, found {database}: it was restored, failed over, or is another one",
+                "the ledger follows {}, found {database}: it was restored or upgraded, has failed over without the slot or without some commits, or is another one",
                 position.database
             )
         }

@@ -320,13 +320,17 @@ impl<'a> Tables<'a> {
             if at + 1 < wanted.len() && since.elapsed() < GROUP {
                 continue;
             }
+            let reshaped = snapshot.reshaped(&mut self.sql, self.follower.name).await?;
             let is_done =
                 |table: &Table| wanted[first..=at].iter().any(|done| done.folder == table.folder);
             let edit = |tables: &mut Vec<Table>| {
                 tables.retain(|table| !table.is_dropped || !is_done(table));
                 for table in tables.iter_mut().filter(|table| is_done(table)) {
                     (table.is_copied, table.work.purges, table.work.repairs) = (true, false, false);
-                    table.work.migrating.clear();
+                    // Its rows differed in one more column, and so were left as they were.
+                    if !reshaped.contains(&table.catalog.oid) {
+                        table.work.migrating.clear();
+                    }
                 }
             };
             self.edit(None, writer, edit).await?;

@@ -40,6 +40,8 @@ impl Schema {
 
     /// The database's administrator writes these. So they can add to what is expected, but take no name away.
     pub(super) fn take_wishes(&mut self, wishes: &Wishes) {
+        let named = wishes.tables.values().filter(|name| !self.chosen.left_out.contains(*name));
+        self.chosen.names.extend(named.cloned());
         self.chosen.schemas.extend(wishes.schemas.iter().cloned());
         self.chosen.left_out.extend(wishes.excluded_tables.iter().cloned());
     }

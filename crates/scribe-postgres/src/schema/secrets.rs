@@ -64,7 +64,8 @@ impl Schema {
     /// Adds the exclusions of `setup`. Returns those that take a column from a table that the ledger has.
     pub(super) fn exclude_wished(&mut self, catalog: &Catalog) -> Vec<String> {
         let mut taken = Vec::new();
-        for pattern in &catalog.wishes.excluded_columns {
+        let wishes = &catalog.wishes;
+        for pattern in wishes.excluded_columns.iter().chain(&wishes.patterns) {
             if !self.exclude.contains(pattern) {
                 let is_taken = |table: &Table| {
                     let found = catalog.table(table.catalog.oid).filter(|_| table.is_copied);
@@ -81,7 +82,9 @@ impl Schema {
                     (is_unknown || self.tables.iter().any(is_taken)).then(|| pattern.clone()),
                 );
                 self.exclude.insert(pattern.clone());
-                self.expect_secret(pattern, catalog);
+                if wishes.excluded_columns.contains(pattern) {
+                    self.expect_secret(pattern, catalog);
+                }
             }
         }
         taken
@@ -116,10 +119,14 @@ impl Schema {
     /// A new table takes the secrets of the tables that had its name or its keys, or that it may be under another name.
     pub(super) fn inherit_secrets(&self, table: &mut Table, catalog: &Catalog) {
         let (name, mut lost) = (table.catalog.full_name(), BTreeSet::new());
+        let has_had = |other: &Table, name: &String| {
+            other.folder == escaped(name)
+                || other.catalog.full_name() == *name
+                || other.work.former_names.contains(name)
+        };
         let is_former = |other: &&Table| {
-            [escaped(&name), table.folder.clone()].contains(&other.folder)
-                || other.catalog.full_name() == name
-                || other.work.former_names.contains(&name)
+            other.folder == table.folder
+                || table.work.former_names.iter().chain([&name]).any(|name| has_had(other, name))
         };
         let mut formers: Vec<&Table> = self.tables.iter().filter(is_former).collect();
         // Of those, only the last one can lose a secret: the user has answered for the others.
@@ -152,6 +159,16 @@ impl Schema {
                 if !table.columns.iter().any(is_it) {
                     lost.insert(format!("{name}.{}", secret.names[0]));
                 }
+            }
+        }
+        // A migration may have made it as a copy of another table.
+        for other in self.tables.iter().filter(|other| other.is_copied && formers.is_empty()) {
+            let find = |old: &Column| table.columns.iter().find(|column| was(column, old));
+            if 2 * other.live_columns().filter_map(find).count() > other.live_columns().count() {
+                let suspects = other.live_columns().filter(|old| old.is_excluded).filter_map(find);
+                let suspects =
+                    suspects.filter(|column| !self.excludes(&table.catalog, &column.names[0]));
+                lost.extend(suspects.map(|column| format!("{name}.{}", column.names[0])));
             }
         }
         table.work.lost = lost.into_iter().collect();
@@ -195,8 +212,8 @@ impl Table {
     pub(crate) fn why_held(&self) -> Option<String> {
         let secret = self.awaited_secrets().next()?;
         Some(format!(
-            "its copy waits, because the excluded column {secret} may have another name now; \
-             name that with --exclude-column, or pass `--give-up {secret}` to compare if no other column has its values"
+            "its copy waits, because it may have the secret {secret}, also under another name; \
+             name that column with --exclude-column, or pass `--give-up {secret}` to compare if there is none"
         ))
     }
 }

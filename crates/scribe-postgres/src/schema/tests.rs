@@ -124,3 +124,17 @@ fn a_table_that_is_renamed_during_a_gap_keeps_its_secret() {
         assert!(!renamed(&["id", "hash"]).table(oid).unwrap().wants_copy());
     }
 }
+
+#[test]
+fn a_table_that_looks_like_one_with_a_secret_waits() {
+    let users = || found(1, "t", &["id", "secret", "note"]);
+    let mut schema = Schema { exclude: ["t.secret".to_owned()].into(), ..Schema::default() };
+    merge(&mut schema, vec![users()]);
+    schema.tables[0].is_copied = true;
+    let others =
+        [found(2, "shadow", &["id", "secret", "note"]), found(3, "other", &["key", "secret"])];
+    merge(&mut schema, [users()].into_iter().chain(others).collect());
+    assert!(!schema.table(2).unwrap().wants_copy() && schema.table(3).unwrap().wants_copy());
+    schema.give_up("s.shadow.secret");
+    assert!(schema.table(2).unwrap().wants_copy());
+}

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use scribe_client::{MemoryPin, VerifyingClient};
 use scribe_postgres::{
-    Address, CompareOptions, ErrorKind, FollowOptions, Line, Name, ROW_LENGTH_MAX, Row,
+    Address, CompareOptions, ErrorKind, FollowOptions, Line, Name, ROW_LENGTH_MAX, Row, RowVersion,
     SetupOptions,
 };
 use scribe_proof::Policy;
 
-use super::args::{ClientArgs, parse_duration};
+use super::args::{ClientArgs, KeyArgs, parse_duration};
 use super::common::signals::stop_signal;
 use super::common::trust::trusted_policy;
 use super::output::{Exit, Failure, print_document, say};
@@ -44,6 +44,7 @@ enum Verb {
     Setup(Setup),
     Follow(Follow),
     Compare(Compare),
+    History(History),
     Rows(Rows),
     Status(Status),
     Stop(Stop),
@@ -166,6 +167,21 @@ struct Compare {
     client: ClientArgs,
 }
 
+/// Print who changed a row, when, and how; the newest change first
+///
+/// Each change has its leaf index, the time of its commit, the application's user and the database's role if they are
+/// known, and the columns that it changed. A version without a commit has the time when the ledger saw it. The command
+/// needs no database, and proves nothing: `scribe get KEY --index INDEX --proved` does. With --output json, no value is cut.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: the changes of payment 4
+  $ scribe postgres history shop/public.payments/4")]
+struct History {
+    #[command(flatten)]
+    key: KeyArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
 /// Print the rows that a table had at a time of the database
 ///
 /// The time is that of the commits, however late the follower read them. Each line has a key, a tab and the row. The
@@ -273,6 +289,15 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 &scribe_postgres::setup_with(&database.address()?, &database.name, &options, &tell)
                     .await?,
             )
+        }
+        Verb::History(History { key, client }) => {
+            let (output, unprinted) = (client.output(), RefCell::new(Ok(())));
+            let show = |version: &RowVersion| {
+                *unprinted.borrow_mut() = output.print(version, version);
+                unprinted.borrow().is_ok()
+            };
+            scribe_postgres::history(&client.connect()?, &key.bytes()?, &show).await?;
+            unprinted.into_inner()
         }
         Verb::Rows(Rows { name, table, as_of, client }) => {
             let (output, unprinted) = (client.output(), RefCell::new(Ok(())));
