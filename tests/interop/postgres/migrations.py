@@ -187,7 +187,6 @@ class Story:
         unfollowed = {line["unfollowed"]["name"]: line["unfollowed"]["reason"] for line in lines if "unfollowed" in line}
         held = [table for table in self.tables if "its copy waits" in unfollowed.get(f"public.{table.name}", "")]
         expected = {f"public.{name}" for name in [*(one.name for one in self.tables if not one.is_published), *self.heirs]}
-        # A table that was swapped out has a name of its own, and nobody answers for its secret.
         found = {name for name, reason in unfollowed.items() if "its copy waits" not in reason}
         assert found == expected, f"not followed: {unfollowed}, expected {expected}"
         entries, schema = self.shop.entries(), self.shop.row("schema")
@@ -214,7 +213,8 @@ class Story:
 
     def check_rows(self, table: Table, schema: Any, entries: list[Any], differing: set[str]) -> None:
         """Each row that `compare` has passed must be in the ledger as the application reads it."""
-        (folder,) = [one["folder"] for one in schema["tables"] if not one["is_dropped"] and one["catalog"]["name"] == table.name]
+        present = [one for one in schema["tables"] if not one["is_dropped"]]
+        (folder,) = [one["folder"] for one in present if one["catalog"]["name"] == table.name]
         prefix, columns = f"{self.shop.name}/{folder}/", [column for column in table.names if column != "password"]
         latest = {entry["key"]: entry.get("value") for entry in entries if entry["key"].startswith(prefix)}
         stored = {key: json.loads(value) for key, value in latest.items() if value}

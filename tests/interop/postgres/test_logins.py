@@ -83,8 +83,8 @@ def test_tls_passwords_urls_and_variables(stack: ExitStack, shared: Shop) -> Non
     check(f"user=holder sslcert={own}/holder.crt sslkey={own}/holder.key")
     # Before OpenSSL 3.2, this makes a certificate of version 1.
     run("openssl", "req", "-new", "-key", own / "holder.key", "-subj", "/CN=holder", "-out", "holder.csr", cwd=home)
-    run("openssl", "x509", "-req", "-in", "holder.csr", "-CA", "ca.crt", "-CAkey", "ca.key", "-out", own / "first.crt", cwd=home)
-    check(f"user=holder sslcert={own}/first.crt sslkey={own}/holder.key")
+    run("openssl", "x509", "-req", "-in", "holder.csr", "-CA", "ca.crt", "-CAkey", "ca.key", "-out", own / "v1.crt", cwd=home)
+    check(f"user=holder sslcert={own}/v1.crt sslkey={own}/holder.key")
     check(f"sslcert={own}/missing.crt ssl_max_protocol_version=TLSv1.2 krbsrvname=postgres sslpassword=unused")
     check("ssl_min_protocol_version=TLS1.3", "a version of TLS")
     check("", "password authentication failed", PGPASSWORD="wrong")

@@ -117,7 +117,7 @@ def test_a_late_exclusion_names_the_erasure(stack: ExitStack, shared: Shop) -> N
 
 
 def test_a_migration_is_recorded_and_hides_no_other_change(_: ExitStack, shop: Shop) -> None:
-    orders(shop, "CREATE TYPE state AS ENUM ('open'); ALTER TABLE orders ADD state state DEFAULT 'open'; UPDATE orders SET id = id")
+    orders(shop, "CREATE TYPE state AS ENUM ('open'); ALTER TABLE orders ADD state state DEFAULT 'open'")
     shop.sql("""ALTER TABLE orders ADD cents bigint; UPDATE orders SET cents = amount * 100;
         BEGIN; ALTER TABLE orders DROP amount; ALTER TABLE orders RENAME cents TO amount; COMMIT;
         BEGIN; ALTER TABLE orders ADD active bool NOT NULL DEFAULT true; ALTER TABLE orders ALTER id TYPE bigint; COMMIT;
@@ -192,7 +192,8 @@ def test_users_origins_and_the_table_at_a_time(_: ExitStack, shop: Shop) -> None
     shop.follow()
     shop.same()
     pairs = [entry["metadata"] for entry in shop.entries("public.orders/1")][1:]
-    assert [(one.get("source-user"), one.get("source-origin")) for one in pairs] == [("Zoë", None), ("Ann", None), (None, shop.name)]
+    names = [(one.get("source-user"), one.get("source-origin")) for one in pairs]
+    assert names == [("Zoë", None), ("Ann", None), (None, shop.name)]
     lines = scribe(shop, "postgres", "history", f"{shop.name}/public.orders/2").splitlines()
     changes = [line.strip() if line.startswith(" ") else line.split("Z  ")[1] for line in lines]
     assert changes[:4] == ["delete", 'amount: was "21.0"', 'id: was "2"', 'note: was "paid"'], lines

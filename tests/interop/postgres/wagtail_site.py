@@ -25,7 +25,11 @@ class Stepwise(Command):
 django.setup()
 call_command(Stepwise(), verbosity=0, skip_checks=True)
 """
-TABLES = "SELECT string_agg(oid::text, ',' ORDER BY oid) FROM pg_class WHERE relkind = 'r' AND relnamespace = 'public'::regnamespace"
+TABLES = """SELECT string_agg(oid::text, ',' ORDER BY oid) FROM pg_class
+    WHERE relkind = 'r' AND relnamespace = 'public'::regnamespace"""
+# A new site has no revision, and a later migration makes `jsonb` of this text.
+REVISION = """INSERT INTO wagtailcore_pagerevision (submitted_for_moderation, created_at, content_json, page_id)
+    SELECT false, now(), '{"title":"Root",   "pk":1}', min(id) FROM wagtailcore_page"""
 
 
 def main() -> int:
@@ -43,6 +47,8 @@ def main() -> int:
             assert django.stdin and django.stdout
             for migration in django.stdout:
                 count += 1
+                if migration.startswith("wagtailcore.0040_"):
+                    shop.sql(REVISION)
                 # As a deployment does: `setup` after each migration that makes a table.
                 if tables != (tables := shop.sql(TABLES)):
                     shop.setup(flags=("--schema=public",))

@@ -1,6 +1,6 @@
 //! The tables as of exactly one LSN, by the snapshot of a temporary slot.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::address::Address;
@@ -127,18 +127,28 @@ impl Snapshot {
         }
     }
 
-    /// The tables with an enum or a composite type that has changed since. Neither a snapshot nor a lock keeps the
-    /// text of such values. `now` is another connection.
-    pub(crate) async fn reshaped(&self, now: &mut Connection, name: &Name) -> Result<Vec<u32>> {
+    /// By table, the columns with an enum or a composite type that has changed since. Neither a snapshot nor a lock
+    /// keeps the text of such values. `now` is another connection.
+    pub(crate) async fn reshaped(
+        &self,
+        now: &mut Connection,
+        name: &Name,
+    ) -> Result<BTreeMap<u32, BTreeSet<i16>>> {
         let watched = Watched { money: self.money.clone(), ..Watched::default() };
-        let catalog = catalog::read(now, name, &watched).await?;
-        let is_reshaped = |old: &&catalog::Found| {
-            let columns = || catalog.table(old.facts.oid).into_iter().flat_map(|new| &new.columns);
-            old.columns
-                .iter()
-                .any(|old| columns().any(|new| new.number == old.number && new.shape != old.shape))
-        };
-        Ok(self.catalog.tables.iter().filter(is_reshaped).map(|found| found.facts.oid).collect())
+        let mut reshaped = BTreeMap::<u32, BTreeSet<i16>>::new();
+        for table in catalog::read(now, name, &watched).await?.tables {
+            for old in self.catalog.table(table.facts.oid).into_iter().flat_map(|old| &old.columns)
+            {
+                if table
+                    .columns
+                    .iter()
+                    .any(|new| new.number == old.number && new.shape != old.shape)
+                {
+                    reshaped.entry(table.facts.oid).or_default().insert(old.number);
+                }
+            }
+        }
+        Ok(reshaped)
     }
 
     pub(crate) fn rows_estimate(&self, oid: u32) -> u64 {

@@ -327,9 +327,10 @@ impl<'a> Tables<'a> {
                 tables.retain(|table| !table.is_dropped || !is_done(table));
                 for table in tables.iter_mut().filter(|table| is_done(table)) {
                     (table.is_copied, table.work.purges, table.work.repairs) = (true, false, false);
-                    // Its rows differed in one more column, and so were left as they were.
-                    if !reshaped.contains(&table.catalog.oid) {
-                        table.work.migrating.clear();
+                    match reshaped.get(&table.catalog.oid) {
+                        // Some rows have the new text already, and some were left because of it.
+                        Some(columns) => table.migrate(columns),
+                        None => table.work.migrating.clear(),
                     }
                 }
             };
