@@ -320,13 +320,18 @@ impl<'a> Tables<'a> {
             if at + 1 < wanted.len() && since.elapsed() < GROUP {
                 continue;
             }
+            let reshaped = snapshot.reshaped(&mut self.sql, self.follower.name).await?;
             let is_done =
                 |table: &Table| wanted[first..=at].iter().any(|done| done.folder == table.folder);
             let edit = |tables: &mut Vec<Table>| {
                 tables.retain(|table| !table.is_dropped || !is_done(table));
                 for table in tables.iter_mut().filter(|table| is_done(table)) {
                     (table.is_copied, table.work.purges, table.work.repairs) = (true, false, false);
-                    table.work.migrating.clear();
+                    match reshaped.get(&table.catalog.oid) {
+                        // Some rows have the new text already, and some were left because of it.
+                        Some(columns) => table.migrate(columns),
+                        None => table.work.migrating.clear(),
+                    }
                 }
             };
             self.edit(None, writer, edit).await?;
