@@ -23,7 +23,9 @@ pub mod derived {
 
 /// The erasures, holds and rules that came after an older copy of the ledger.
 pub mod later {
-    pub use crate::node::restore::listed::{List, ListError, keep_for_start, repeat_now};
+    pub use crate::node::restore::listed::{
+        List, ListError, keep_for_start, repeat_now, too_small,
+    };
     pub use crate::node::restore::owed::{LaterEntries, Numbered, Owed, is_guard};
 }
 
@@ -71,6 +73,11 @@ pub async fn order_erasure(
     scope: Scope,
 ) -> Result<Ordered, OrderError> {
     node.order_within(order, scope).await
+}
+
+/// Why retention has stopped, by the leader's word.
+pub async fn retention_problem(node: &Node) -> Option<String> {
+    node.leaders_retention_problem().await
 }
 
 /// How many requests one confirmation of the erasure entry at `index` carries out.

@@ -548,6 +548,9 @@ pub struct ErasureList {
     pub next: Option<u64>,
     /// The tree size the page was read at.
     pub tree_size: u64,
+    /// Whether the page leaves out an entry that the caller may not see.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
     /// Why retention has stopped, if it has. Only for callers who may see all names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention_problem: Option<String>,

@@ -202,6 +202,9 @@ pub struct StatusAnswer {
     /// Bytes of the log that it has applied. Older versions do not send it.
     #[prost(uint64, optional, tag = "27")]
     pub applied_bytes: Option<u64>,
+    /// From the leader: why retention has stopped; empty if it has not. Older versions do not send it.
+    #[prost(string, optional, tag = "28")]
+    pub retention_problem: Option<String>,
 }
 
 /// The voters that a node has just failed to reach.

@@ -438,9 +438,15 @@ fn same_entries(all: &Erasures, entries: &[Erasure]) -> Option<Vec<LeafIndex>> {
                 .state(entry.index)
                 .is_some_and(|(state, _)| matches!(state, State::Requested | State::InForce))
     };
+    // A hold whose end is requested does not stand for a new one.
+    let is_ending = |hold: &Logged| {
+        let ends = |it: &Logged| it.erasure.action == Action::End { of: hold.index } && stands(it);
+        matches!(hold.erasure.action, Action::Hold { .. })
+            && all.orders_from(hold.index).iter().any(ends)
+    };
     let Some(first) = entries.first() else { return Some(Vec::new()) };
     let orders = all.orders_from(LeafIndex::FIRST).iter();
-    orders.filter(|order| order.erasure == *first).find_map(|order| {
+    orders.filter(|order| order.erasure == *first && !is_ending(order)).find_map(|order| {
         let following = all.entries_from(order.index).zip(entries);
         let same = following.take_while(|(one, other)| one.erasure == **other && stands(one));
         Some(same.map(|(one, _)| one.index).collect::<Vec<_>>())

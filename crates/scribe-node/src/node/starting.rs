@@ -274,7 +274,7 @@ impl Node {
             node.keep_archive_facts().await;
         }
         match follow {
-            Some(options) => node.start_duty(follow::Follow(options)),
+            Some(options) => node.start_duty(follow::Follow::new(options)),
             None => node.start_duty(upkeep::Upkeep),
         }
         if let Some(archive) = archive.filter(|archive| archive.options.tiles) {

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use scribe_client::Client;
-use scribe_client::wire::{ErasureRequest, ErasureView};
+use scribe_client::wire::{ErasureList, ErasureRequest, ErasureView};
 
 use super::common::covers::{tell_entry, tell_keys, warn_of_later};
 use super::common::erasing::{FollowArgs, show_progress, write_list};
 use super::common::erasures::{
     NodeArgs, ReferenceArgs, author, entries, expect_in_force, in_words, parse_age, print, send,
-    show_age, show_state,
+    show_age, show_state, whole_list,
 };
 use super::common::rules::{DryRunArgs, dry_run, end_rule, write_rule};
 use super::common::search::counted;
@@ -121,10 +121,16 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.verb {
         Verb::List { out, node } => {
             let client = node.connect()?;
-            let (all, _) = entries(&client, None).await?;
+            let ErasureList { erasures: all, partial, .. } = whole_list(&client, None).await?;
+            if partial {
+                say(
+                    "warning: this list is not whole: it leaves out erasures and rules of keys outside your rights. Do not \
+                     keep it for a recovery; an operator, or a principal with the right `audit`, gets the whole list",
+                );
+            }
             if let Some(path) = out {
                 let indexes: Vec<u64> = all.iter().map(|view| view.index).collect();
-                write_list(&client, &path, "", &indexes).await?;
+                write_list(&client, &path, "", &indexes, partial).await?;
                 let receipts = counted(indexes.len() as u64, "receipt");
                 say(format_args!("{receipts} written to {}", path.display()));
                 return Ok(());

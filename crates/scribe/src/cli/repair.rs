@@ -120,7 +120,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         let kept = tokio::task::spawn_blocking(move || keep_for_start(&options, &list, size));
         let owed = kept.await.map_err(stopped)?.map_err(later::refused)?;
-        later::warn_of_left(&owed.left);
+        later::warn_of(&owed);
         let summary = format!("the next start repeats {}", later::describe(&owed));
         return show(&arguments, RepairOutcome { summary, damage: Vec::new() });
     }

@@ -248,9 +248,66 @@ fn confirmation_warns_of_values_that_came_after_the_request() {
     let node = with_keys(&["c/1/a"]);
     run(&node, 0, "erasure guard --delay 1ms");
     let (_, outcome, _) = node.run(&["erase", "--prefix", "c/1/", "--yes", "--json"]);
-    let request = serde_json::from_str::<serde_json::Value>(&outcome).unwrap()["entries"][0].clone();
+    let request =
+        serde_json::from_str::<serde_json::Value>(&outcome).unwrap()["entries"][0].clone();
     run(&node, 0, "put c/1/a later");
     for verb in ["status", "confirm"] {
         says(&node, 0, &format!("erasure {verb} {request}"), "got 1 value after the request");
     }
+}
+
+#[test]
+fn end_names_the_rule_that_takes_over_and_a_hold_that_is_ending_does_not_serve_again() {
+    let node = with_keys(&["shop/invoices/1"]);
+    let narrow = json(&node, "retention set shop/invoices/ --after 10y --yes")["index"].clone();
+    run(&node, 0, "retention set shop/ --after 90d --yes");
+    says(
+        &node,
+        0,
+        &format!("retention end {narrow} --dry-run"),
+        "after 90d) can take these values",
+    );
+    let hold = json(&node, "hold add --prefix shop/")["index"].clone();
+    says(&node, 0, "hold add --prefix shop/", "nothing was written");
+    run(&node, 0, "erasure guard --delay 1h");
+    run(&node, 2, &format!("hold end {hold}"));
+    assert_ne!(json(&node, "hold add --prefix shop/")["index"], hold);
+}
+
+#[test]
+fn list_or_size_that_cannot_be_right_is_refused_or_named() {
+    let node = with_keys(&["c/7/name", "c/7/address"]);
+    fs::write(node.path("token"), node.ok(&["access", "add", "desk", "--erase", "c/"])).unwrap();
+    for line in [
+        "hold add --prefix logs/",
+        "export --out old",
+        "erase --prefix c/7/ --yes",
+        "erasure list --out whole",
+    ] {
+        run(&node, 0, line);
+    }
+    says(&node, 0, "erasure list --out partial --token-file token", "not whole");
+    let origin = json(&node, "checkpoint")["origin"].as_str().unwrap().to_owned();
+    let whole = fs::read_to_string(node.path("whole")).unwrap();
+    fs::write(node.path("stale"), whole.split_once('\n').unwrap().1).unwrap();
+    let import = |list: &str| {
+        format!("import old --data-dir {list}-data --key-dir {list}-keys --erasures {list}")
+    };
+    says(&node, 1, &import("partial"), "not the whole list");
+    says(&node, 0, &import("stale"), "the list lacks entry");
+    let size = json(&node, "import old --data-dir copy/scribe-data --key-dir copy/scribe-keys")["tree_size"].clone();
+    let repair = |size: &dyn std::fmt::Display| {
+        format!("repair --erasures whole --below {size} --of {origin} --data-dir copy/scribe-data")
+    };
+
+    let copy = Served::start_with(node.stop(), "copy", &["serve", "--http-addr", "127.0.0.1:0"]);
+    says(&copy, 0, &format!("erase --again whole --of {origin} --below 3"), "--below is too small");
+    run(&copy, 0, "hold add --prefix c/ --reference lawsuit");
+    let home = copy.stop();
+    let line = repair(&size);
+    let (code, _, said) = crate::processes::outcome(&mut crate::processes::command(
+        home.path(),
+        &line.split(' ').collect::<Vec<_>>(),
+    ));
+    assert!(code == 1 && said.contains("of this copy keeps"), "{said}");
 }

@@ -58,6 +58,17 @@ async fn read_replica_of_an_archive_that_has_moved_is_not_ready_unless_the_archi
     ledger.put("a", "2").await;
     archive_all(&ledger.node).await;
     eventually("the replica is ready again", async || replica.ready().is_ok()).await;
+
+    // The store goes back behind the replica, so a restored ledger would go on before its place.
+    ledger.node.shutdown().await;
+    let (place, piece) = pieces(&bucket).await.pop_last().unwrap();
+    let has_all = async || replica.applied_size() >= ledger.node.archived_size().unwrap();
+    eventually("the replica has all", has_all).await;
+    bucket.replace(&place.name(), vec![0; piece.len()].into()).await.unwrap();
+    eventually("the replica notices", async || {
+        replica.ready().is_err_and(|why| why.contains("gone back"))
+    })
+    .await;
     replica.shutdown().await;
 }
 
@@ -147,4 +158,19 @@ async fn sweep_removes_the_key_hash_that_level_5_has_left_and_only_once() {
     assert_eq!(sweeps(&ledger.node), 4, "only the erasure and its done entry are new");
     ledger.node.shutdown().await;
     crate::audit_erasures::audit(ledger.directory.path(), 0, "data");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_takes_the_leaders_word_on_retention() {
+    let mut cluster = crate::test_cluster::TestCluster::new(3).await;
+    let leader = cluster.leader().await;
+    set_rule(cluster.node(leader), Action::Retain { age_ms: DAY_MS }, "mail/").await;
+    let follower = cluster.node(leader % 3 + 1).clone();
+    follower.barrier().await.unwrap();
+    let problem = async || scribe_node::internal::retention_problem(&follower).await;
+    eventually("the leader says that all is well", async || problem().await.is_none()).await;
+    for other in (1..=3).filter(|id| *id != follower.health().node_id) {
+        cluster.stop(other).await;
+    }
+    assert!(problem().await.is_some());
 }

@@ -3,17 +3,54 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::time::Instant;
 
 use crate::archive::bucket::{BucketError, CHECKPOINT};
-use crate::archive::cursor::Unit;
+use crate::archive::cursor::{Place, Unit};
 use crate::archive::fetch::FetchError;
 use crate::node::Node;
 use crate::node::duties::duty::{Duty, Step, Wake};
 use crate::node::options::FollowOptions;
+use crate::store::segment::format::SEGMENT_HEADER_LENGTH;
 use crate::store::segment::frame::Frame;
 
-pub(crate) struct Follow(pub(crate) FollowOptions);
+pub(crate) struct Follow(FollowOptions, Option<LastPiece>);
+
+impl Follow {
+    pub(crate) fn new(options: FollowOptions) -> Follow {
+        Follow(options, None)
+    }
+}
+
+/// The place of the last piece that the replica has taken, and its [`head`].
+type LastPiece = (Place, Bytes);
+
+/// The bytes that tell a piece from one of another history: up to the private CRC of its first frame, which an erasure
+/// changes.
+fn head(place: Place) -> usize {
+    56 + if place.offset == 0 { SEGMENT_HEADER_LENGTH } else { 0 }
+}
+
+/// Whether the archive still has the last piece that the replica has taken. If not, the ledger may go on before it.
+async fn has_last_piece(Follow(follow, last): &mut Follow) -> Result<bool, BucketError> {
+    let (bucket, end) = (&follow.bucket, follow.cursor.place);
+    if let Some((place, taken)) = last {
+        let found = bucket.read_range(&place.name(), 0..taken.len() as u64).await?;
+        return Ok(found.as_ref() == Some(taken));
+    }
+    // The start has read the archive up to here.
+    let Some(segment) = end.segment.checked_sub(u32::from(end.offset == 0)) else {
+        return Ok(true);
+    };
+    let pieces = bucket.pieces(&Place::folder(segment)).await?;
+    let Some((place, length)) = pieces.into_iter().rfind(|(place, _)| *place < end) else {
+        return Ok(false);
+    };
+    let found = bucket.read_range(&place.name(), 0..length.min(head(place) as u64)).await?;
+    *last = found.map(|bytes| (place, bytes));
+    Ok(last.is_some())
+}
 
 impl Duty for Follow {
     const NAME: &'static str = "follow";
@@ -22,7 +59,7 @@ impl Duty for Follow {
         // In one step: the last problem counts until the replica has all of the archive.
         let mut took = Ok(true);
         while took == Ok(true) {
-            took = node.take_next(&mut self.0).await;
+            took = node.take_next(self).await;
         }
         if took.is_ok() {
             *node.inner.archiving.followed_at.lock() = Instant::now();
@@ -66,19 +103,23 @@ async fn sign_of_loss(follow: &FollowOptions) -> Result<Option<String>, BucketEr
 
 impl Node {
     /// As [`Self::take_piece`], but a piece that the store has lost is an error.
-    async fn take_next(&self, follow: &mut FollowOptions) -> Result<bool, String> {
+    async fn take_next(&self, follow: &mut Follow) -> Result<bool, String> {
         if self.take_piece(follow).await? {
             return Ok(true);
         }
-        match sign_of_loss(follow).await.map_err(|error| error.message)? {
+        match sign_of_loss(&follow.0).await.map_err(|error| error.message)? {
             // The leader may have created the piece meanwhile.
             Some(loss) => self.take_piece(follow).await?.then_some(true).ok_or(loss),
-            None => Ok(false),
+            None if has_last_piece(follow).await.map_err(|error| error.message)? => Ok(false),
+            None => Err(
+                "the archive has gone back behind this read replica, which may miss later entries and erasures; if that \
+                 lasts, start the replica with an empty data directory".to_owned(),
+            ),
         }
     }
 
     /// Takes the next piece. `false` if there is none yet.
-    async fn take_piece(&self, follow: &mut FollowOptions) -> Result<bool, String> {
+    async fn take_piece(&self, Follow(follow, last): &mut Follow) -> Result<bool, String> {
         let text = |error: &dyn std::fmt::Display| error.to_string();
         let consensus = &self.inner.consensus;
         let name = follow.cursor.place.name();
@@ -97,6 +138,8 @@ impl Node {
         });
         read.map_err(|error| text(&FetchError::from(error)))?;
         consensus.take_committed(&frames).await.map_err(|error| text(&error))?;
+        let place = follow.cursor.place;
+        *last = Some((place, Bytes::copy_from_slice(&piece[..piece.len().min(head(place))])));
         follow.cursor = cursor;
         Ok(true)
     }

@@ -213,7 +213,12 @@ impl Node {
         };
         let (below, sealed) = (store.sealed_erasures().map_err(text)?, store.log().sealed());
         let known = state.lock().filter(|known| known.term == term);
-        let is_fresh = |known: ArchiveState| known.read_at.elapsed() < NOTE_INTERVAL;
+        // The upload lists the archive again when it finds that the store has lost something.
+        let listed =
+            self.inner.archiving.archive.as_ref().and_then(|archive| *archive.listed.lock());
+        let is_fresh = |known: ArchiveState| {
+            known.read_at.elapsed() < NOTE_INTERVAL && listed <= Some(known.read_at)
+        };
         if below.is_empty()
             || known.is_some_and(|known| known.note.pass.from >= below && is_fresh(known))
         {

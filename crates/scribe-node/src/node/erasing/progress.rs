@@ -155,6 +155,25 @@ impl Node {
         self.inner.erasing.retention_problem.lock().clone()
     }
 
+    /// The same by the leader's word, at any member. A read replica runs no retention, and says nothing.
+    pub(crate) async fn leaders_retention_problem(&self) -> Option<String> {
+        let health = self.health();
+        let has_rules =
+            self.with_erasures(|all| all.retentions().next().is_some()).unwrap_or(false);
+        if health.is_leader || !has_rules || self.follows_archive() {
+            return self.retention_problem();
+        }
+        let Some(leader) = health.current_leader else {
+            return Some("there is no leader".to_owned());
+        };
+        match self.ask_status(leader).await {
+            Ok(said) => said.retention_problem.filter(|problem| !problem.is_empty()),
+            Err(error) => {
+                Some(format!("it may have: node {leader} leads, and does not answer ({error})"))
+            }
+        }
+    }
+
     /// Counters of erasures.
     pub fn erasure_stats(&self) -> &ErasureStats {
         &self.inner.erasing.stats
@@ -173,6 +192,7 @@ impl Node {
             erase_problem: self.inner.tasks.problem(IN_FILES),
             archive_erased: self.erased_in_archive().map_or(0, |(size, _)| size.get()),
             archive_erase_problem: self.inner.tasks.problem(IN_ARCHIVE),
+            retention_problem: Some(self.retention_problem().unwrap_or_default()),
             ..status
         }
     }

@@ -45,7 +45,9 @@ pub(in crate::node) struct Survey {
 pub(super) enum Erased {
     Skip,
     /// Which of them are current.
-    Current { counts_lost: bool },
+    Current {
+        counts_lost: bool,
+    },
     /// Which entries have erased them.
     All,
 }
@@ -80,8 +82,13 @@ impl Survey {
             _ => from.max(store.with_erasures(|all| all.reached(keys))?),
         };
         let count = |sum: &mut Survey, put: Put<'_>| sum.count(store, put, counts_lost).map(drop);
-        let found =
-            fold_puts(store, keys, from.get()..below.get(), matches!(erased, Erased::Current { .. }), count)?;
+        let found = fold_puts(
+            store,
+            keys,
+            from.get()..below.get(),
+            matches!(erased, Erased::Current { .. }),
+            count,
+        )?;
         Ok(Survey { below, ..found })
     }
 
@@ -121,7 +128,9 @@ impl Survey {
         counts_lost: bool,
     ) -> io::Result<bool> {
         self.deletable += u64::from(is_current);
-        if let Some(by) = store.with_erasures(|all| all.erased_by(key, index).filter(|_| !(counts_lost && all.is_only_lost(key, index))))? {
+        if let Some(by) = store.with_erasures(|all| {
+            all.erased_by(key, index).filter(|_| !(counts_lost && all.is_only_lost(key, index)))
+        })? {
             self.earlier.insert(by);
             if self.earlier.len() > limits::ERASURES_AT_ONCE_MAX {
                 self.earlier.pop_first();

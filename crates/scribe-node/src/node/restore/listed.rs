@@ -4,10 +4,10 @@ use std::collections::HashSet;
 use std::io;
 
 use bytes::Bytes;
-use scribe_proof::erasure::Erasure;
+use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Leaf;
-use scribe_store::internal::CompactErasures as _;
+use scribe_store::internal::{CompactErasures as _, fold_puts};
 
 use super::kept::{in_force, of_lines, read_if_there, to_lines};
 use super::owed::{LaterEntries, Owed};
@@ -39,6 +39,14 @@ pub enum ListError {
     /// The directory is no older copy of the list's ledger, or not of that size.
     #[error("{0}")]
     Foreign(String),
+    /// The copy has set a hold of its own.
+    #[error("hold {hold} of this copy keeps {keys}, and the list erases there")]
+    Held {
+        /// Its entry.
+        hold: LeafIndex,
+        /// What it holds.
+        keys: Keys,
+    },
     /// The directory cannot be opened.
     #[error(transparent)]
     Start(#[from] StartError),
@@ -66,11 +74,11 @@ pub fn keep_for_start(
     let store = open_stopped(options, identity)?.store;
     let keep = || {
         consensus::replay(&store)?;
-        expect_older(&store, list, size)?;
         let later = to_lines(list.leaves.iter().filter(|(index, _)| !size.contains(*index)))?;
         let text = [format!("{size}\n").as_bytes(), &later].concat();
+        let owed = planned(&store, list, size)?;
         put_private(&data_dir.join(FILE), &text).map_err(StartError::from)?;
-        Ok(owed(&store, &list.leaves, size)?)
+        Ok(owed)
     };
     let kept = keep();
     store.shutdown();
@@ -83,11 +91,8 @@ pub fn keep_for_start(
 /// See [`ListError`]. A repetition appends what is missing.
 pub async fn repeat_now(node: &Node, list: List, size: TreeSize) -> Result<Owed, ListError> {
     let store = node.inner.store.clone();
-    let planned = blocking::run(move || {
-        expect_older(&store, &list, size)?;
-        Ok::<_, ListError>(owed(&store, &list.leaves, size)?)
-    });
-    let owed = planned.await.map_err(io::Error::other)??;
+    let planning = blocking::run(move || planned(&store, &list, size));
+    let owed = planning.await.map_err(io::Error::other)??;
     node.append_owed(&owed).await?;
     Ok(owed)
 }
@@ -101,6 +106,74 @@ pub(super) fn due(store: &Store) -> io::Result<Owed> {
         io::Error::other(format!("`{FILE}` must begin with a size: repeat `scribe repair`"))
     })?;
     owed(store, &of_lines(lines.as_bytes(), FILE)?, TreeSize::new(size))
+}
+
+/// What the copy owes to a list, once the list is checked against it. Blocks.
+fn planned(store: &Store, list: &List, size: TreeSize) -> Result<Owed, ListError> {
+    expect_older(store, list, size)?;
+    let mut owed = owed(store, &list.leaves, size)?;
+    // The newer ledger has never judged its erasures by a hold that the copy has set by itself.
+    let is_listed = |hold: &Erasure| parsed(list).any(|(_, listed, _)| listed == *hold);
+    let own_hold = in_force(store)?.into_iter().find(|(index, rule)| {
+        matches!(rule.action, Action::Hold { .. })
+            && !size.contains(*index)
+            && !is_listed(rule)
+            && owed.erasures.iter().any(|erasure| erasure.keys.overlaps(&rule.keys))
+    });
+    if let Some((hold, Erasure { keys, .. })) = own_hold {
+        return Err(ListError::Held { hold, keys });
+    }
+    owed.doubts = doubts(store, list, size)?;
+    Ok(owed)
+}
+
+/// The entries of a list, each with its index and its time.
+fn parsed(list: &List) -> impl Iterator<Item = (LeafIndex, Erasure, u64)> {
+    list.leaves.iter().filter_map(|(index, leaf)| {
+        let leaf = Leaf::parse(leaf).ok()?;
+        Some((*index, Erasure::of_leaf(&leaf, *index).ok()?, leaf.timestamp_ms))
+    })
+}
+
+fn doubts(store: &Store, list: &List, size: TreeSize) -> io::Result<Vec<String>> {
+    let mut doubts = Vec::new();
+    let has = |index| list.leaves.binary_search_by_key(&index, |(listed, _)| *listed).is_ok();
+    let lacking = store.with_erasures(|own| {
+        let own = own.orders_from(LeafIndex::FIRST).iter().map(|entry| entry.index);
+        own.take_while(|index| size.contains(*index)).find(|index| !has(*index))
+    })?;
+    match lacking {
+        _ if list.leaves.is_empty() => doubts.push("the list is empty, so it has no later erasure or hold".to_owned()),
+        // The file of a restore has only later entries.
+        Some(index) if list.origin.is_some() => doubts.push(format!(
+            "the list lacks entry {index}, which this copy has. So it is older than the copy, or not whole, and may \
+             lack later erasures and holds"
+        )),
+        _ => {}
+    }
+    let mut spared = 0;
+    for (_, erasure, time_ms) in parsed(list).filter(|(_, entry, _)| entry.erases()) {
+        let Action::Erase { below, .. } = erasure.action else { continue };
+        if below > size && store.applied_size() > size {
+            let leaves = size.get()..below.min(store.size_at_time(time_ms)?).get();
+            spared += fold_puts(store, &erasure.keys, leaves, false, |count: &mut u64, put| {
+                let is_there =
+                    store.with_erasures(|own| own.erased_by(put.key, put.index).is_none())?;
+                *count += u64::from(is_there && erasure.covers_put(put.key, put.index));
+                Ok(())
+            })?;
+        }
+    }
+    doubts.extend((spared > 0).then(|| too_small(size.get(), spared)));
+    Ok(doubts)
+}
+
+/// Says that a size leaves out values which the list's erasures would cover.
+pub fn too_small(size: u64, values: u64) -> String {
+    format!(
+        "not erased, because they are behind entry {size}: {values} of the values that the list's erasures would cover. \
+         If this copy has not written them itself, --below is too small"
+    )
 }
 
 /// Leaves out the erasures that an earlier run has appended.

@@ -37,6 +37,8 @@ pub struct Owed {
     pub rules: Vec<Erasure>,
     /// Later entries that still count in the newer ledger, and that are not repeated.
     pub left: Vec<Numbered>,
+    /// Signs that the list or the size is not the right one, in words.
+    pub doubts: Vec<String>,
 }
 
 impl LaterEntries {
@@ -49,8 +51,11 @@ impl LaterEntries {
             entries.extend(Erasure::of_leaf(&leaf, *index).map(|erasure| (*index, erasure)));
         }
         let is_rule = |(index, leaf): &&(LeafIndex, Bytes)| {
-            let entry = Leaf::parse(leaf).ok().and_then(|leaf| Erasure::of_leaf(&leaf, *index).ok());
-            entry.is_some_and(|it| !it.requested && matches!(it.action, Action::Hold { .. } | Action::Retain { .. }))
+            let entry =
+                Leaf::parse(leaf).ok().and_then(|leaf| Erasure::of_leaf(&leaf, *index).ok());
+            entry.is_some_and(|it| {
+                !it.requested && matches!(it.action, Action::Hold { .. } | Action::Retain { .. })
+            })
         };
         let earlier = leaves.iter().take_while(|(index, _)| size.contains(*index));
         let earlier_rules = earlier.filter(is_rule).map(|(index, _)| *index).collect();
@@ -121,9 +126,11 @@ impl LaterEntries {
             Action::End { of } if !entry.requested && self.size.contains(of) => Some(of),
             _ => None,
         };
-        let is_rule = |of| self.earlier_rules.contains(&of) || own.iter().any(|(index, _)| *index == of);
+        let is_rule =
+            |of| self.earlier_rules.contains(&of) || own.iter().any(|(index, _)| *index == of);
         let is_next = |one: &Numbered, next: &Numbered| {
-            one.0.next() == next.0 && ended(one).is_some_and(|of| !is_rule(of) && Some(of.next()) == ended(next))
+            one.0.next() == next.0
+                && ended(one).is_some_and(|of| !is_rule(of) && Some(of.next()) == ended(next))
         };
         let firsts = self.entries.chunk_by(is_next).map(|together| &together[0]);
         firsts.filter(|first| ended(first).is_some_and(|of| !is_rule(of))).cloned().collect()

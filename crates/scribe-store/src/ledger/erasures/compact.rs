@@ -59,8 +59,11 @@ impl CompactErasures for Erasures {
     }
 
     fn is_only_lost(&self, key: &[u8], index: LeafIndex) -> bool {
-        let is_loss = |entry: &Logged| matches!(entry.erasure.action, Action::Erase { ground: Ground::Lost, .. });
-        let Some(by) = self.erased_by(key, index).filter(|by| self.head(*by).is_some_and(is_loss)) else {
+        let is_loss = |entry: &Logged| {
+            matches!(entry.erasure.action, Action::Erase { ground: Ground::Lost, .. })
+        };
+        let Some(by) = self.erased_by(key, index).filter(|by| self.head(*by).is_some_and(is_loss))
+        else {
             return false;
         };
         let orders = |entry: &Logged| !is_loss(entry) && entry.erasure.covers_put(key, index);

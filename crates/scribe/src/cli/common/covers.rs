@@ -54,7 +54,8 @@ pub(crate) async fn tell_entry(client: &Client, lead: &str, view: &ErasureView) 
 
 /// Warns if the keys of a requested or confirmed erasure have values that came after its request.
 pub(crate) async fn warn_of_later(client: &Client, view: &ErasureView) {
-    let keys = view.keys().ok().flatten().filter(|_| view.action == "erase" && view.only_index.is_none());
+    let keys =
+        view.keys().ok().flatten().filter(|_| view.action == "erase" && view.only_index.is_none());
     let Some(keys) = keys else { return };
     // Only the message depends on these requests.
     let values = async |below| {

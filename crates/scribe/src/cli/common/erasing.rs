@@ -10,7 +10,7 @@ use scribe_proof::Receipt;
 use serde::{Deserialize, Serialize};
 
 use super::draft::Draft;
-use super::erasures::{entries, expect_in_force};
+use super::erasures::{entries, expect_in_force, in_words};
 use super::files::read_text;
 use super::search::counted;
 use crate::cli::args::parse_duration;
@@ -42,6 +42,9 @@ pub(crate) struct Line {
     pub(crate) index: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) leaf_base64: Option<String>,
+    /// Whether the writer of this list could not see all entries.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) partial: bool,
 }
 
 /// The lines of a list of erasures, each with its number.
@@ -63,6 +66,7 @@ pub(crate) async fn write_list(
     path: &Path,
     before: &str,
     indexes: &[u64],
+    partial: bool,
 ) -> Result<(), Failure> {
     let mut draft = Draft::create(path)?;
     draft.write(before.as_bytes())?;
@@ -70,7 +74,7 @@ pub(crate) async fn write_list(
         .with_finish(indicatif::ProgressFinish::AndClear);
     for index in indexes {
         let erasure = Some(client.erasure_receipt(*index).await?.to_text());
-        let line = serde_json::to_string(&Line { erasure, ..Line::default() });
+        let line = serde_json::to_string(&Line { erasure, partial, ..Line::default() });
         draft.write((line.unwrap_or_default() + "\n").as_bytes())?;
         bar.inc(1);
     }
@@ -106,7 +110,7 @@ impl FollowArgs {
         let view =
             view.map_err(|error| Failure::from(error).after(format!("entry {last} is in force")))?;
         if view.action != "erase" {
-            return tell(format!("entry {last} is in force"));
+            return tell(format!("entry {last} is in force: {}", in_words(&view)));
         }
         let erased = match outcome.written || outcome.deleted > 0 {
             true => format!(
@@ -187,7 +191,7 @@ impl FollowArgs {
             receipts.filter_map(|text| Some(Receipt::parse(&text).ok()?.index.get())).collect();
         let new: Vec<u64> = entries.iter().copied().filter(|index| !kept.contains(index)).collect();
         let before: String = before.lines().flat_map(|line| [line, "\n"]).collect();
-        write_list(client, &path, &before, &new).await
+        write_list(client, &path, &before, &new, false).await
     }
 
     async fn keep_one(&self, client: &Client, name: &str, index: u64) -> Result<(), Failure> {

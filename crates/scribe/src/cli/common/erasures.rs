@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
+use scribe_client::wire::{ErasureList, ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, Error, Keys};
 
 use super::search::counted;
@@ -167,15 +167,27 @@ pub(crate) async fn entries(
     client: &Client,
     action: Option<&str>,
 ) -> Result<(Vec<ErasureView>, Option<String>), Error> {
-    let (mut all, mut from) = (Vec::new(), 0);
+    whole_list(client, action).await.map(|list| (list.erasures, list.retention_problem))
+}
+
+/// All pages as one.
+pub(crate) async fn whole_list(
+    client: &Client,
+    action: Option<&str>,
+) -> Result<ErasureList, Error> {
+    let (mut all, mut from, mut partial) = (Vec::new(), 0, false);
     loop {
         let request = client.erasures(from).limit(PAGE_LIMIT_MAX as u64);
         let page = action.into_iter().fold(request, |request, name| request.action(name)).send();
-        let page = page.await?;
-        all.extend(page.erasures);
+        let mut page = page.await?;
+        all.append(&mut page.erasures);
+        partial |= page.partial;
         match page.next.filter(|next| *next > from) {
             Some(next) => from = next,
-            None => return Ok((all, page.retention_problem)),
+            None => {
+                (page.erasures, page.partial) = (all, partial);
+                return Ok(page);
+            }
         }
     }
 }

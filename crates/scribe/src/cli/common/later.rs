@@ -20,9 +20,26 @@ use crate::cli::output::{Failure, say};
 const NAMED_MAX: usize = 20;
 pub(crate) const NAME_IT: &str = "if this is a copy of that ledger, name it with --of";
 
-/// Reads the file of `scribe erasure list --out`, or that of a restore.
+/// Reads the file of `scribe erasure list --out`, or that of a restore. Refuses one that is marked as not whole.
 pub(crate) fn read(path: &Path) -> Result<List, Failure> {
+    match read_any(path)? {
+        (list, None) => Ok(list),
+        (_, Some(partial)) => Err(Failure::user(partial)
+            .hint("nothing was erased; an operator, or a principal with the right `audit`, writes a whole list")),
+    }
+}
+
+/// The same, but returns what is to be said of a list that is not whole.
+pub(crate) fn read_any(path: &Path) -> Result<(List, Option<String>), Failure> {
     let (text, mut origin, mut leaves) = (read_list(path)?, None, BTreeMap::new());
+    let is_partial =
+        parse_lines(&text).next().is_some_and(|(_, line)| line.is_ok_and(|line| line.partial));
+    let partial = is_partial.then(|| {
+        format!(
+            "`{}` is not the whole list: its writer could not see all erasures and holds",
+            path.display()
+        )
+    });
     for (number, line) in parse_lines(&text) {
         let (index, leaf) = line.and_then(|line| entry(&line, &mut origin)).map_err(|error| {
             Failure::user(format!("`{}` line {number}: {error}", path.display()))
@@ -30,7 +47,7 @@ pub(crate) fn read(path: &Path) -> Result<List, Failure> {
         })?;
         leaves.insert(index, leaf);
     }
-    Ok(List { origin, leaves: leaves.into_iter().collect() })
+    Ok((List { origin, leaves: leaves.into_iter().collect() }, partial))
 }
 
 fn entry(line: &Line, origin: &mut Option<String>) -> Result<(LeafIndex, Bytes), String> {
@@ -71,6 +88,9 @@ pub(crate) fn refused(error: ListError) -> Failure {
         ListError::Foreign(rule) => Failure::user(rule).hint(
             "nothing of the list was repeated; the copy must be the beginning of the ledger that wrote it",
         ),
+        ListError::Held { .. } => Failure::user(error.to_string()).hint(
+            "nothing of the list was repeated; on the running node, `scribe erase --again FILE --except-held` erases around the hold",
+        ),
         ListError::Start(error) => start_failure(&error),
         error => Failure::unexpected(error.to_string()),
     }
@@ -90,12 +110,20 @@ pub(crate) fn describe(Owed { erasures, holds, rules, .. }: &Owed) -> String {
     format!("{erasures}, {held} and {changes} of rules{named}")
 }
 
+/// Says what may be wrong with a list, and what it leaves to the operator.
+pub(crate) fn warn_of(owed: &Owed) {
+    owed.doubts.iter().for_each(|doubt| say(format_args!("warning: {doubt}")));
+    warn_of_left(&owed.left);
+}
+
 /// Names the later entries that an operator must repeat by hand.
 pub(crate) fn warn_of_left(left: &[Numbered]) {
     for (index, entry) in left.iter().take(NAMED_MAX) {
         let request = if entry.requested { "a request to " } else { "" };
         let still = match entry.action {
-            scribe_proof::erasure::Action::End { of } if !entry.requested => format!(", so entry {of} still counts in this copy"),
+            scribe_proof::erasure::Action::End { of } if !entry.requested => {
+                format!(", so entry {of} still counts in this copy")
+            }
             _ => String::new(),
         };
         say(format_args!(

@@ -2,14 +2,17 @@
 
 mod rules;
 
+use std::ops::Range;
 use std::path::Path;
 
 use scribe_client::wire::{At, ERASURE_INDEXES_MAX, ErasureRequest};
 use scribe_client::{Client, ErrorCode};
+use scribe_node::internal::later::too_small;
 use scribe_proof::erasure::{Action, Erasure, Ground};
 use scribe_proof::{Leaf, LeafIndex};
 
 use super::Arguments;
+use crate::cli::common::covers::count;
 use crate::cli::common::later;
 use crate::cli::output::{Failure, say, show_key, show_time};
 
@@ -22,7 +25,12 @@ pub(super) async fn requests(
     arguments: &Arguments,
     path: &Path,
 ) -> Result<Vec<ErasureRequest>, Failure> {
-    let (list, origin) = (later::read(path)?, client.ledger().await?.origin);
+    let ((list, partial), origin) = (later::read_any(path)?, client.ledger().await?.origin);
+    if let Some(partial) = partial {
+        say(format_args!(
+            "warning: {partial}. The others are not repeated, so retention may erase values that were held"
+        ));
+    }
     later::expect_of(&list, arguments.of.as_ref().unwrap_or(&origin), later::NAME_IT)?;
     let read = |(index, leaf): &(LeafIndex, bytes::Bytes)| {
         let leaf = Leaf::parse(leaf).ok()?;
@@ -42,7 +50,7 @@ async fn erasures(
     arguments: &Arguments,
     listed: &[Listed],
 ) -> Result<Vec<ErasureRequest>, Failure> {
-    let (mut requests, mut size_then) = (Vec::<ErasureRequest>::new(), None);
+    let (mut requests, mut size_then, mut spared) = (Vec::<ErasureRequest>::new(), None, 0);
     for (erasure, _, timestamp_ms) in listed.iter().filter(|(erasure, ..)| erasure.erases()) {
         let Action::Erase { ground, below, only_last } = erasure.action else { continue };
         if ground == Ground::Lost {
@@ -57,7 +65,11 @@ async fn erasures(
             _ => size_at(client, &erasure.keys.start, *timestamp_ms).await?,
         };
         size_then = Some((*timestamp_ms, size));
-        let size = size.min(arguments.below.unwrap_or(u64::MAX));
+        let (reached, size) =
+            (below.get().min(size), size.min(arguments.below.unwrap_or(u64::MAX)));
+        if reached > size {
+            spared += behind(client, erasure, size..reached).await;
+        }
         let mut request = arguments.request(&erasure.keys);
         request.ground = Some(Ground::Again.name().to_owned());
         request.reference.get_or_insert_with(|| erasure.reference.clone());
@@ -85,7 +97,25 @@ async fn erasures(
             }
         }
     }
+    if let Some(size) = arguments.below.filter(|_| spared > 0) {
+        say(format_args!("warning: {}", too_small(size, spared)));
+    }
     Ok(requests)
+}
+
+/// How many values among these entries of the copy an erasure would cover. Only a warning depends on it.
+async fn behind(client: &Client, erasure: &Erasure, entries: Range<u64>) -> u64 {
+    let values = async |below, index| {
+        let mut request = ErasureRequest::erase(&erasure.keys);
+        (request.below, request.index, request.except_held) = (Some(below), index, true);
+        count(client, &request).await.map_or(0, |found| found.values)
+    };
+    match erasure.action {
+        Action::Erase { below, only_last: true, .. } => {
+            values(entries.end, Some(below.get() - 1)).await
+        }
+        _ => values(entries.end, None).await.saturating_sub(values(entries.start, None).await),
+    }
 }
 
 /// How many entries of this copy are not newer than an erasure. It limits the harm of a `--below` that is too large.

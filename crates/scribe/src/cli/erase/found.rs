@@ -110,13 +110,11 @@ async fn in_pieces(client: &Client, search: &Search) -> Result<Vec<Version>, Fai
     let take = |page: &[EntryView]| {
         for entry in page.iter().filter(|entry| !pieces.take(&version_of(entry).0, entry)) {
             unsearched.insert(entry.index);
-            alike.extend(
-                entry
-                    .value
-                    .as_ref()
-                    .filter(|text| text.contains(&search.value))
-                    .map(|_| entry.index),
-            );
+            if String::from_utf8_lossy(&entry.value_bytes().unwrap_or_default())
+                .contains(&search.value)
+            {
+                alike.insert(entry.index);
+            }
         }
         events.extend(pieces.join(&path, false));
     };

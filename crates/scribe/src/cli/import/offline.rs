@@ -131,7 +131,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
     match &owed {
         Some(owed) => {
             say(format_args!("repeated from the list: {}", later::describe(owed)));
-            later::warn_of_left(&owed.left);
+            later::warn_of(owed);
         }
         None if rules > 0 && summary.end.is_some() => say(format_args!(
             "warning: the ledger has {} of retention, and the first start erases what is due. Holds and changes of rules \

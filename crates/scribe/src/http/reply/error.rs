@@ -404,7 +404,7 @@ impl ApiError {
                 "nothing was appended now; a new idempotency key would write the value again",
             ),
             AppendError::Held { hold, rule } => ApiError::new(ErrorCode::Held, rule).hint(format!(
-                "nothing was erased; an operator ends the hold with `scribe hold end {hold}`"
+                "nothing was erased; `scribe erase --except-held` erases around holds, and an operator ends this one with `scribe hold end {hold}`"
             )),
             AppendError::RateLimited { retry_after_ms, .. } => {
                 ApiError::rate_limited(format!("{error}; nothing was appended"), retry_after_ms)

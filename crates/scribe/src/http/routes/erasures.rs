@@ -9,7 +9,7 @@ use scribe_client::wire::{
     ArchiveErasure, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, HeldValues,
     NodeErasure, json,
 };
-use scribe_node::internal::{Scope, order_erasure, requests_with};
+use scribe_node::internal::{Scope, order_erasure, requests_with, retention_problem};
 use scribe_proof::erasure::Erasure;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::readable::show_key;
@@ -164,15 +164,18 @@ pub(crate) async fn list(
                 page.next = Some(logged.index.get());
                 break;
             }
-            if action.is_none_or(|action| action == ErasureView::name_of(&logged.erasure.action))
-                && sees(&caller, erasures, &logged.erasure)
-            {
-                page.erasures.push(view(erasures, &logged));
+            if action.is_none_or(|action| action == ErasureView::name_of(&logged.erasure.action)) {
+                match sees(&caller, erasures, &logged.erasure) {
+                    true => page.erasures.push(view(erasures, &logged)),
+                    false => page.partial = true,
+                }
             }
         }
     })?;
-    page.retention_problem =
-        app.node.retention_problem().filter(|_| caller.check(Needs::Names).is_ok());
+    // Each page would ask the leader.
+    if page.next.is_none() && caller.check(Needs::Names).is_ok() {
+        page.retention_problem = retention_problem(&app.node).await;
+    }
     Ok(fresh(json_reply(&page)))
 }
 
