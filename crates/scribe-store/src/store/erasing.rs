@@ -33,6 +33,9 @@ use crate::world::disk::{DiskFile, Open};
 /// Bytes of a copy that are written at once, and synced: the log's own syncs must not wait behind a whole segment.
 const STEP_BYTES: usize = 2 * limits::MIB;
 
+/// A frame, and its new bytes if the filter changes it.
+type Filtered = (PlacedFrame, Option<Vec<u8>>);
+
 impl Store {
     /// The erasures among so many leaves are carried out in segments and field indexes, and in the key index.
     pub fn carried_out(&self) -> (TreeSize, TreeSize) {
@@ -176,13 +179,13 @@ impl View {
         })
     }
 
-    /// The next frame, and its new bytes if the filter changes it. Damage counts as none if it is confined to values that
+    /// The next frame. Damage counts as none if it is confined to values that
     /// go anyway: each other record then opens its commitment.
     fn next_filtered(
         &self,
         frames: &mut Frames<'_>,
         below: TreeSize,
-    ) -> Result<Option<(PlacedFrame, Option<Vec<u8>>)>, CheckError> {
+    ) -> Result<Option<Filtered>, CheckError> {
         let damage = match frames.next_frame() {
             Ok(None) => return Ok(None),
             Ok(Some(placed)) => {

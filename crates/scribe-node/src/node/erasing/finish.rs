@@ -47,7 +47,7 @@ impl Node {
             self.inner.consensus.propose(Proposal::Roll, term).await.result().await;
         }
         let is_time_sure = self.inner.time.unsure().is_none();
-        if !is_pending && !(is_time_sure && is_sweep_due(store, self.ledger_time_ms())?) {
+        if !(is_pending || is_time_sure && is_sweep_due(store, self.ledger_time_ms())?) {
             return Ok(());
         }
         let own = match self.has_archive() {

@@ -123,7 +123,10 @@ async fn in_pieces(client: &Client, search: &Search) -> Result<Vec<Version>, Fai
     let (mut found, mut count) = (Vec::new(), 0);
     for (versions, text) in events {
         match text {
-            Some(text) if text == search.value => (count, ()) = (count + 1, found.extend(versions)),
+            Some(text) if text == search.value => {
+                count += 1;
+                found.extend(versions);
+            }
             Some(_) => {}
             None => unsearched.extend(versions.into_iter().map(|(_, index)| index)),
         }
@@ -165,7 +168,9 @@ async fn take_partly(
     for request in in_requests(request, found) {
         names.extend(count(client, &request).await?.partly);
     }
-    let partly: Found = found.extract_if(.., |key, _| names.contains(&show_key(key))).collect();
+    let partly: Found;
+    (partly, *found) =
+        std::mem::take(found).into_iter().partition(|(key, _)| names.contains(&show_key(key)));
     let first: Vec<_> = partly.keys().take(NAMED_MAX).map(|key| show_key(key)).collect();
     if let Some(keys) = show_keys(&first, partly.len() as u64) {
         say(format_args!("note: these keys keep other versions, and are not deleted: {keys}"));
