@@ -42,7 +42,7 @@ describe('erasure with a real node', { skip: !SCRIBE && 'SCRIBE does not name th
   after(() => rig.close());
 
   test('[ERASE-7] loss is called loss', async () => {
-    const node = await rig.node(), own = await connect(node.url, { vkey: node.vkey });
+    const node = await rig.node('--data-dir', 'loss-data', '--key-dir', 'loss-keys'), own = await connect(node.url, { vkey: node.vkey });
     for (const [key, ground, message] of [['gone/1', 'lost', /is lost/], ['gone/2', 'request', /was erased/]]) {
       const { index } = await own.put(key, 'value'), lost = ground === 'lost';
       await own.erase({ key, ground });

@@ -7,6 +7,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::cli_node::Served;
+use crate::files::copy_dir;
 use crate::processes::{command, outcome};
 
 const DIRECTORIES: &str = "--data-dir scribe-data --key-dir scribe-keys";
@@ -60,6 +61,8 @@ impl Kept {
         for key in ["mail/7/1", "c/1/name", "c/2/name", "c/3/name"] {
             run(&node, 0, &format!("put {key} value"));
         }
+        run(&node, 0, "put stream event");
+        run(&node, 0, "erase stream --no-delete --yes");
         run(&node, 0, "retention set mail/ --after 3d --yes");
         run(&node, 0, "retention set logs/ --after 3d --yes");
         let ended = index_of(&node, "hold add --prefix c/1/");
@@ -139,6 +142,8 @@ fn import_and_repair_repeat_a_list_before_the_first_start() {
     assert!(offline(home.path(), 0, &repair).contains("the next start repeats 2 erasures"));
     let node = serve(home);
     assert!(!node.path("scribe-data/LISTED-ERASURES").exists());
+    run(&node, 0, &format!("erase --again list {} --yes", kept.below));
+    assert!(!node.ok(&["list"]).contains("c/2/name"), "this command also deletes the keys");
     kept.expect_repeated(node);
 }
 
@@ -153,6 +158,7 @@ fn erase_again_repeats_holds_and_rules_around_its_erasures() {
     assert_eq!(in_force(&node), before);
     run(&node, 0, &format!("{again} --yes"));
     assert!(!run(&node, 0, &format!("{again} --yes")).contains("repeated: hold"));
+    assert!(node.ok(&["list"]).contains("stream"), "an earlier erasure has kept this key");
     kept.expect_repeated(node);
 }
 
@@ -171,4 +177,22 @@ fn under_the_guard_of_the_copy_holds_come_first_and_a_repair_does_the_rest() {
     let home = node.stop();
     offline(home.path(), 0, &format!("repair --erasures list {}", kept.below));
     expect_erased(serve(home));
+}
+
+#[test]
+fn archive_with_objects_of_an_older_copy_is_not_called_good() {
+    let folder = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", folder.path().display());
+    let serve = ["serve", "--http-addr", "127.0.0.1:0", "--archive", &url];
+    let node = Served::start_with(tempfile::tempdir().unwrap(), ".", &serve);
+    run(&node, 0, "put c/1 value --wait archived");
+    let (log, old) = (folder.path().join("log"), node.path("old"));
+    copy_dir(&log, &old);
+    run(&node, 0, "erase c/1 --yes --wait 60s");
+    run(&node, 0, "put c/2 value --wait archived");
+    let home = node.stop();
+    copy_dir(&old, &log);
+    let checked = outcome(&mut command(home.path(), &["archive", "check", &url]));
+    let said = expect("archive check", 3, checked);
+    assert!(said.contains("has erased values") && !said.contains("is good"), "{said}");
 }

@@ -43,7 +43,7 @@ async fn erasures(
     listed: &[Listed],
 ) -> Result<Vec<ErasureRequest>, Failure> {
     let (mut requests, mut size_then) = (Vec::<ErasureRequest>::new(), None);
-    for (erasure, _, timestamp_ms) in listed.iter().filter(|(erasure, ..)| erasure.erases()) {
+    for (erasure, index, timestamp_ms) in listed.iter().filter(|(erasure, ..)| erasure.erases()) {
         let Action::Erase { ground, below, only_last } = erasure.action else { continue };
         if ground == Ground::Lost {
             let key = show_key(&erasure.keys.start);
@@ -61,7 +61,8 @@ async fn erasures(
         let mut request = arguments.request(&erasure.keys);
         request.ground = Some(Ground::Again.name().to_owned());
         request.reference.get_or_insert_with(|| erasure.reference.clone());
-        if only_last || ground == Ground::Retention {
+        // The copy has an earlier erasure already, with its tombstones or on purpose without them.
+        if only_last || ground == Ground::Retention || index.get() < size {
             request.tombstones = Some(false);
         }
         if !only_last {
