@@ -35,6 +35,10 @@ impl Life<'_> {
                 self.erase_in_archive()?;
             }
         }
+        // An emptied archive begins again only with a key that each member has. The leader's hint says so.
+        if self.is(State::Encrypted) {
+            voters.iter().for_each(|n| self.nodes[*n].settings.clone_from(&self.settings));
+        }
         self.start(&voters)?;
         // The new leader has not said yet what the archive holds.
         let (wanted, n) = (self.chronicle.archived_size(), self.other_machine()?);
