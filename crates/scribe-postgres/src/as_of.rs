@@ -49,6 +49,14 @@ struct Positions<'a> {
 }
 
 impl Positions<'_> {
+    /// Whether the follower read the catalog between `time` and the schema at `index`. It does so each minute.
+    async fn has_looked(&self, time: Timestamp, index: u64) -> Result<bool> {
+        // The last position before the schema may be that of a start, before the first look.
+        let Some(last) = self.at(index).await? else { return Ok(false) };
+        let before = self.at(last.index).await?;
+        Ok(before.is_some_and(|one| one.written_ms.cast_signed() > time.as_millisecond() + 120_000))
+    }
+
     /// The newest one among the first `size` entries. `None` also if it is erased.
     async fn at(&self, size: u64) -> Result<Option<Version>> {
         let found =
@@ -149,6 +157,35 @@ fn too_early(time: Timestamp) -> Error {
     .hint("a table's history begins when its first copy is complete")
 }
 
+/// The last schema that was recorded up to `time`, and the index and time of each later one, the oldest first. A
+/// follower that was down records today's schema before older commits, so a tree size does not find it.
+async fn schemas(client: &Client, key: &str, time: Timestamp) -> Result<(Schema, Vec<(u64, u64)>)> {
+    let (mut cursor, mut later) = (None::<String>, Vec::new());
+    loop {
+        let mut request = client.history(key);
+        if let Some(cursor) = &cursor {
+            request = request.cursor(cursor);
+        }
+        let page = request.send().await?;
+        for version in &page.versions {
+            if version.timestamp_ms.cast_signed() <= time.as_millisecond() {
+                let schema = schema_at(client, key, version.index).await?;
+                later.reverse();
+                return Ok((schema.ok_or_else(|| too_early(time))?, later));
+            }
+            later.push((version.index, version.timestamp_ms));
+        }
+        cursor = Some(page.next.ok_or_else(|| too_early(time))?);
+    }
+}
+
+async fn schema_at(client: &Client, key: &str, index: u64) -> Result<Option<Schema>> {
+    match Value::of(client.entry(index).with_erasures().send().await?)? {
+        Value::Present(value) => parse(key, &value).map(Some),
+        Value::Absent | Value::Erased(_) => Ok(None),
+    }
+}
+
 /// The table that had this name.
 fn choose<'a>(schema: &'a Schema, table: &str, time: Timestamp) -> Result<&'a Table> {
     let followed = || schema.tables.iter().filter(|one| one.is_published() && one.is_copied);
@@ -191,13 +228,29 @@ pub async fn rows(
         let key = entry.version.key_bytes().map_err(|error| Error::other(error.to_string()))?;
         newer.insert(key, Value::of(entry)?);
     }
-    let schema = match newer.remove(key.as_bytes()) {
-        Some(schema) => Some(schema),
-        None => Values::new().first(client, &[&key], Some(size)).await?.pop(),
-    };
-    let Some(Value::Present(schema)) = schema else { return Err(too_early(time)) };
-    let schema: Schema = parse(&key, &schema)?;
+    let (schema, later) = schemas(client, &key, time).await?;
     let table = choose(&schema, table, time)?;
+    // A start may record the schema once before it reads the catalog.
+    for (index, written_ms) in later.into_iter().take(3) {
+        let next = schema_at(client, &key, index).await?;
+        let is_same =
+            next.as_ref().and_then(|next| next.table(table.catalog.oid)).is_some_and(|next| {
+                next.catalog.full_name() == table.catalog.full_name()
+                    && next.is_published()
+                    && !next.wants_copy()
+            });
+        if !is_same {
+            if !positions.has_looked(time, index).await? {
+                let seen =
+                    Timestamp::from_millisecond(written_ms.cast_signed()).unwrap_or_default();
+                say(&format!(
+                    "warning: the table was renamed, dropped or migrated at some time before {seen:.3}; \
+                     if that was before {time}, the database showed other rows under this name than these"
+                ));
+            }
+            break;
+        }
+    }
     if newest.place.findings > 0 {
         say(&format!(
             "warning: the follower has {}, so changes may be missing\nhint: `scribe history {name}/findings` has them",

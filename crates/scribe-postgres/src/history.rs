@@ -42,6 +42,8 @@ pub struct ColumnChange {
     /// `None` if this version lacks the column, or deletes the row.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub new: Option<Value>,
+    /// Only one of the two versions has the column. A migration did that, and perhaps not this change.
+    pub is_migrated: bool,
 }
 
 impl fmt::Display for RowVersion {
@@ -66,13 +68,18 @@ impl fmt::Display for RowVersion {
             let cut = text.char_indices().nth(SHOWN_MAX).map(|(at, _)| format!("{}…", &text[..at]));
             cut.unwrap_or(text)
         };
-        for ColumnChange { name, old, new } in &self.columns {
+        for ColumnChange { name, old, new, is_migrated } in &self.columns {
             let change = match (old.as_ref().map(short), new.as_ref().map(short)) {
                 (Some(old), Some(new)) => format!("{old} -> {new}"),
                 (Some(old), None) => format!("was {old}"),
                 (None, new) => new.unwrap_or_default(),
             };
-            write!(f, "\n    {}", line(&format!("{name}: {change}")))?;
+            let note = if *is_migrated {
+                "  (a migration added, dropped or renamed this column)"
+            } else {
+                ""
+            };
+            write!(f, "\n    {}{note}", line(&format!("{name}: {change}")))?;
         }
         Ok(())
     }
@@ -113,6 +120,9 @@ fn describe(version: &Version, before: Option<&Version>) -> Option<RowVersion> {
         name: name.clone(),
         old: old.get(name).cloned(),
         new: new.get(name).cloned(),
+        is_migrated: !old.is_empty()
+            && !new.is_empty()
+            && old.contains_key(name) != new.contains_key(name),
     };
     let EntryView { index, timestamp_ms, ref metadata, .. } = version.version;
     let (operation, metadata) = (operation(version).to_owned(), metadata.clone());

@@ -107,6 +107,9 @@ pub(crate) struct Column {
     pub names: Vec<String>,
     #[serde(rename = "type")]
     pub kind: String,
+    /// OID and modifier of that type.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub type_id: Option<(u32, i32)>,
     /// What else decides the text of its values, such as the labels of an enum.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shape: Option<String>,
@@ -147,7 +150,7 @@ impl Schema {
             for table in &mut tables {
                 table.work = Work::default();
                 for column in &mut table.columns {
-                    column.shape = None;
+                    (column.shape, column.type_id) = (None, None);
                     column.missing.take_if(|_| column.is_excluded);
                 }
             }

@@ -275,7 +275,10 @@ async fn choose(
         }
         let columns =
             check_pattern(pattern, &before.named)?.into_iter().filter(|column| !column.is_key);
-        wishes.excluded_columns.extend(columns.map(|column| column.name.clone()));
+        for column in columns {
+            wishes.excluded_columns.insert(column.name.clone());
+            wishes.places.insert(column.name.clone(), column.place);
+        }
     }
     // Such a table may be dropped by now.
     let is_known = |table: &&String| {
@@ -290,10 +293,12 @@ async fn choose(
                 .hint(format!("ALTER PUBLICATION {} DROP TABLE takes it out, and `compare --give-up` accepts that", name.slot())));
         }
         wishes.excluded_tables.insert(relation.full_name());
+        wishes.excluded_oids.insert(relation.oid);
     }
     for table in &options.tables {
         let relation = find(connection, name, table).await?;
         wishes.excluded_tables.remove(&relation.full_name());
+        wishes.excluded_oids.remove(&relation.oid);
         watched.oids.push(relation.oid);
     }
     for schema in &options.schemas {
@@ -311,7 +316,11 @@ async fn choose(
     for relation in relations(connection, name, &in_schemas).await? {
         let is_chosen =
             watched.oids.contains(&relation.oid) || before.table(relation.oid).is_some();
-        if !is_chosen && !wishes.excluded_tables.contains(&relation.full_name()) {
+        if !is_chosen && wishes.excluded_oids.contains(&relation.oid) {
+            wishes.excluded_tables.insert(relation.full_name());
+        } else if !is_chosen && wishes.excluded_tables.contains(&relation.full_name()) {
+            wishes.excluded_oids.insert(relation.oid);
+        } else if !is_chosen {
             optional.push(relation.oid);
         }
     }

@@ -170,6 +170,7 @@ fn shorten_table(table: Table) -> ShortTable {
             names,
             kind: _,
             shape: _,
+            type_id: _,
             missing: _,
             is_excluded,
             is_generated,

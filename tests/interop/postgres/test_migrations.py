@@ -14,7 +14,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from rig.postgres import Postgres
-from shops import LOCK, Reply, Shop, run, wait
+from shops import LOCK, SCRIBE, Reply, Shop, run, wait
 from test_erasure import own_ledger, scribe
 from test_failures import COUNT, counted, counter
 
@@ -132,6 +132,27 @@ def test_a_migration_is_recorded_and_hides_no_other_change(_: ExitStack, shop: S
         ALTER note TYPE varchar USING CASE id WHEN 2 THEN 'hidden' ELSE note END""")
     assert shop.compare() == ["public.orders/2   differs in note, amount"]
     assert shop.row("public.orders/3")["amount"] == "3150.00"
+
+
+def test_migrations_while_the_follower_is_down(_: ExitStack, shop: Shop) -> None:
+    shop.sql(ORDERS + USERS + "CREATE TABLE sessions (key int PRIMARY KEY); INSERT INTO sessions VALUES (1)")
+    flags = "--schema=public", "--exclude-table=sessions", "--exclude-column=users.password"
+    shop.setup(flags=flags)
+    shop.follow()
+    shop.release()
+    # Two are taken back, and a secret is renamed before the follower has heard of it.
+    shop.sql("""ALTER TABLE orders ALTER amount TYPE numeric(9, 3), ADD state text; UPDATE orders SET state = 'a' WHERE id = 1;
+        ALTER TABLE orders ALTER amount TYPE numeric, DROP state; ALTER TABLE orders ADD state text;
+        ALTER TABLE users ADD token text; ALTER TABLE sessions RENAME TO logins""")
+    shop.setup(flags=(*flags, "--exclude-column=users.token"))
+    time = shop.sql("UPDATE users SET token = 'hunter'; SELECT to_json(clock_timestamp()) #>> '{}'")
+    shop.sql("""ALTER TABLE users RENAME token TO key; ALTER TABLE users RENAME TO accounts; ALTER TABLE accounts DROP password;
+        ALTER TABLE accounts ADD password text; UPDATE accounts SET password = 'hunter'""")
+    shop.follow()
+    (finding,) = shop.compare()
+    assert "its comment excludes" in finding and "hunter" not in str(shop.entries()) and not shop.entries("public.logins")
+    done = run(SCRIBE, "postgres", "rows", "--name", shop.name, "--table=users", f"--as-of={time}", "--server", shop.ledger.url)
+    assert "public.users/1" in done.stdout and "was renamed, dropped or migrated" in done.stderr, done.stderr
 
 
 def test_the_key_moves_while_the_follower_is_down(_: ExitStack, shop: Shop) -> None:

@@ -29,7 +29,7 @@ TABLES = """SELECT string_agg(oid::text, ',' ORDER BY oid) FROM pg_class
     WHERE relkind = 'r' AND relnamespace = 'public'::regnamespace"""
 # A new site has no revision, and a later migration makes `jsonb` of this text.
 REVISION = """INSERT INTO wagtailcore_pagerevision (submitted_for_moderation, created_at, content_json, page_id)
-    SELECT false, now(), '{"title":"Root",   "pk":1}', min(id) FROM wagtailcore_page"""
+    SELECT false, now(), '{"title":"Root",   "content_type":1}', min(id) FROM wagtailcore_page"""
 
 
 def main() -> int:

@@ -44,6 +44,10 @@ pub(crate) struct Wishes {
     pub excluded_tables: BTreeSet<String>,
     /// `SCHEMA.TABLE.COLUMN` of columns that existed.
     pub excluded_columns: BTreeSet<String>,
+    /// For those: the OID of the table, and the number. A column may be renamed before the follower sees it.
+    pub places: BTreeMap<String, (u32, i16)>,
+    /// The OIDs of the excluded tables, so that `setup` knows one that is renamed.
+    pub excluded_oids: BTreeSet<u32>,
     /// As they were typed, for later tables.
     pub patterns: BTreeSet<String>,
 }
@@ -54,6 +58,7 @@ pub(crate) struct Named {
     pub pattern: String,
     /// `SCHEMA.TABLE.COLUMN`.
     pub name: String,
+    pub place: (u32, i16),
     pub is_key: bool,
     pub is_published: bool,
 }
@@ -139,6 +144,8 @@ pub(crate) struct FoundColumn {
     pub number: i16,
     pub name: String,
     pub kind: String,
+    /// OID and modifier of the type, as the stream has them.
+    pub type_id: (u32, i32),
     /// A hash of the enums and composite types inside its type, and the locale of `money`.
     pub shape: Option<String>,
     /// Empty, or `s` for stored, or `v` for virtual.
@@ -190,6 +197,7 @@ pub(crate) async fn read(
             c.relkind = 'p' AS is_partitioned, coalesce(tree.partitions, '{{}}') AS partitions, tree.files, tree.rows_estimate,
             (SELECT coalesce(json_agg(json_build_object('number', a.attnum, 'name', a.attname,
                     'kind', format_type(a.atttypid, a.atttypmod), 'generated', a.attgenerated,
+                    'type_id', ARRAY[a.atttypid::int8, a.atttypmod],
                     'shape', CASE WHEN a.atttypid >= 16384 OR a.atttypid IN ('money'::regtype, 'money[]'::regtype) THEN (
                         WITH RECURSIVE inside (oid) AS (
                             SELECT a.atttypid
@@ -232,7 +240,7 @@ async fn named(
         return Ok(Vec::new());
     }
     let sql = format!(
-        "SELECT pattern, n.nspname || '.' || c.relname || '.' || a.attname AS name,
+        "SELECT pattern, n.nspname || '.' || c.relname || '.' || a.attname AS name, ARRAY[c.oid::int8, a.attnum] AS place,
             EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p' AND a.attnum = ANY (conkey)) AS is_key,
             EXISTS (SELECT FROM pg_publication_rel r JOIN pg_publication p ON p.oid = r.prpubid
                 WHERE p.pubname = {publication} AND r.prrelid = c.oid) AS is_published

@@ -50,6 +50,8 @@ pub(crate) enum Event {
 pub(crate) struct Relation {
     pub oid: u32,
     pub columns: Vec<String>,
+    /// For each column, the OID and the modifier of its type.
+    pub types: Vec<(u32, i32)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -131,13 +133,13 @@ async fn message<R: AsyncRead + Unpin>(body: &mut Body<'_, R>) -> Result<Event> 
             let oid = body.u32().await?;
             let (_schema, _table) = (body.string().await?, body.string().await?);
             let _replica_identity = body.u8().await?;
-            let mut columns = Vec::new();
+            let (mut columns, mut types) = (Vec::new(), Vec::new());
             for _ in 0..body.u16().await? {
                 let _flags = body.u8().await?;
                 columns.push(body.string().await?);
-                let _type_and_modifier = body.array::<8>().await?;
+                types.push((body.u32().await?, body.u32().await?.cast_signed()));
             }
-            Event::Relation(Relation { oid, columns })
+            Event::Relation(Relation { oid, columns, types })
         }
         tag @ (b'I' | b'U' | b'D') => Event::Change(change(body, tag).await?),
         b'T' => {

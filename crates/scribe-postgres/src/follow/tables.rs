@@ -70,13 +70,16 @@ impl<'a> Tables<'a> {
         transaction: Option<u32>,
         writer: &mut Writer,
     ) -> Result<()> {
-        let Relation { oid, columns } = relation;
+        let Relation { oid, columns, types } = relation;
         match transaction {
             Some(transaction) => drop(self.catch_up(transaction, writer).await?),
             None => self.refresh(writer).await?,
         }
-        let table = self.schema.table(oid).filter(|table| !table.has_columns(&columns));
-        if let Some(misplaced) = table.map(|table| table.misplaced(&columns)) {
+        let changed = self
+            .schema
+            .table(oid)
+            .map(|table| &table.misplaced(&columns) | &table.retyped(&columns, &types));
+        if let Some(misplaced) = changed.filter(|changed| !changed.is_empty()) {
             let edit = |tables: &mut Vec<Table>| {
                 tables
                     .iter_mut()

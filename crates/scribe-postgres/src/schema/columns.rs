@@ -57,6 +57,7 @@ impl Table {
         for column in &mut self.columns {
             column.is_dropped = found.columns.iter().all(|found| found.number != column.number);
         }
+        let mut follows_gap = false;
         for new in &found.columns {
             let at = self.columns.partition_point(|column| column.number < new.number);
             let is_new = self.columns.get(at).is_none_or(|column| column.number != new.number);
@@ -64,8 +65,14 @@ impl Table {
                 self.columns.insert(at, Column { number: new.number, ..Column::default() });
                 self.work.files = Some(found.files.clone());
             }
+            // A column before it came and went unseen, perhaps with the same name.
+            follows_gap |= is_new
+                && self.columns[..at].last().is_some_and(|last| last.number + 1 != new.number);
             let column = &mut self.columns[at];
-            if column.is_recast(new) || (is_new && is_rewritten && new.missing.is_none()) {
+            if follows_gap
+                || column.is_recast(new)
+                || (is_new && is_rewritten && new.missing.is_none())
+            {
                 migrating.insert(new.number);
             }
             if column.names.first() != Some(&new.name) {
@@ -74,6 +81,7 @@ impl Table {
                 column.names.insert(0, new.name.clone());
             }
             column.kind.clone_from(&new.kind);
+            column.type_id = Some(new.type_id);
             column.shape.clone_from(&new.shape);
             column.missing = new.missing.clone().or(column.missing.take());
             column.is_generated = !new.generated.is_empty();
@@ -100,11 +108,7 @@ impl Table {
         self.columns.iter().filter(|column| !column.is_dropped)
     }
 
-    /// Whether the stream has today's columns. It has generated ones only from PostgreSQL 18 on.
-    pub(crate) fn has_columns(&self, names: &[String]) -> bool {
-        self.current(names).is_some()
-    }
-
+    /// `None` unless the stream has today's columns. It has generated ones only from PostgreSQL 18 on.
     fn current(&self, names: &[String]) -> Option<Vec<Option<&Column>>> {
         let sent = |column: &&Column| !column.is_generated || names.contains(&column.names[0]);
         let columns: Vec<&Column> = self.live_columns().filter(sent).collect();
@@ -174,12 +178,29 @@ impl Table {
         self.live_columns().map(|column| column.number).filter(|one| !sure.contains(one)).collect()
     }
 
+    /// The columns that had another type in the stream than they have now, as before a migration was taken back.
+    pub(crate) fn retyped(&self, names: &[String], types: &[(u32, i32)]) -> BTreeSet<i16> {
+        // The OIDs of the integers, and those of `text` and `varchar`. See `keeps_text`.
+        let families: [&[u32]; 2] = [&[20, 21, 23], &[25, 1_043]];
+        let differs = |now: (u32, i32), then: (u32, i32)| {
+            now != then
+                && !families.iter().any(|oids| oids.contains(&now.0) && oids.contains(&then.0))
+        };
+        let pairs = self.place(names).into_iter().zip(types);
+        pairs
+            .filter_map(|(column, then)| differs(column?.type_id?, *then).then_some(column?.number))
+            .collect()
+    }
+
     /// The layout of rows with today's columns. Only a dropped table can lack its key by the time of its copy.
     pub(crate) fn layout(&self, name: &Name) -> Layout {
         let names: Vec<String> =
             self.live_columns().map(|column| column.names[0].clone()).collect();
-        self.layout_of(&names, name)
-            .unwrap_or_else(|| Layout { prefix: self.prefix(name), ..Layout::default() })
+        let mut layout = self
+            .layout_of(&names, name)
+            .unwrap_or_else(|| Layout { prefix: self.prefix(name), ..Layout::default() });
+        layout.fields.iter_mut().for_each(|field| field.is_migrating &= !self.is_dropped);
+        layout
     }
 
     /// The layout of rows from a time when the columns had these names. `None` if no key is among them.
@@ -204,8 +225,9 @@ impl Table {
                 .collect(),
             missing: column.map(|column| column.missing.clone().map_or(Cell::Null, Cell::Text)),
             is_kept: !may_be_secret && column.is_none_or(Column::is_kept),
-            // Nobody can say any more what became of a column that is unknown or dropped.
+            // Nobody can say any more what became of an unknown column, or of a dropped column or table.
             is_migrating: is_rekeyed
+                || self.is_dropped
                 || column
                     .is_none_or(|one| one.is_dropped || self.work.migrating.contains(&one.number)),
         };

@@ -44,6 +44,14 @@ fn closest<'a>(lost: impl Iterator<Item = &'a String>, name: &str) -> Option<Str
     lost.filter(is_near).max_by_key(shared).cloned()
 }
 
+/// Today's name of a column that `setup` has excluded, if that is another one.
+fn renamed(name: &str, catalog: &Catalog) -> Option<String> {
+    let (oid, number) = catalog.wishes.places.get(name)?;
+    let table = catalog.table(*oid)?;
+    let column = table.columns.iter().find(|column| column.number == *number)?;
+    Some(format!("{}.{}", table.facts.full_name(), column.name)).filter(|today| today != name)
+}
+
 impl Schema {
     pub(crate) fn excludes(&self, table: &Facts, column: &str) -> bool {
         self.exclude.iter().any(|pattern| means(pattern, table, column))
@@ -67,6 +75,8 @@ impl Schema {
         let wishes = &catalog.wishes;
         for pattern in wishes.excluded_columns.iter().chain(&wishes.patterns) {
             if !self.exclude.contains(pattern) {
+                let (typed, today) = (pattern, renamed(pattern, catalog));
+                let (pattern, is_renamed) = (today.as_ref().unwrap_or(typed), today.is_some());
                 let is_taken = |table: &Table| {
                     let found = catalog.table(table.catalog.oid).filter(|_| table.is_copied);
                     found.is_some_and(|found| {
@@ -77,12 +87,12 @@ impl Schema {
                     })
                 };
                 // One that fits no column yet could take a column later.
-                let is_unknown = !catalog.has_column(pattern);
+                let is_unknown = taken.is_empty() && !catalog.has_column(pattern) && !is_renamed;
                 taken.extend(
                     (is_unknown || self.tables.iter().any(is_taken)).then(|| pattern.clone()),
                 );
-                self.exclude.insert(pattern.clone());
-                if wishes.excluded_columns.contains(pattern) {
+                self.exclude.extend([typed.clone(), pattern.clone()]);
+                if wishes.excluded_columns.contains(typed) {
                     self.expect_secret(pattern, catalog);
                 }
             }
@@ -184,10 +194,27 @@ impl Table {
     /// Returns the columns that were not excluded before.
     pub(super) fn apply_exclusions(&mut self, patterns: &BTreeSet<String>) -> Vec<i16> {
         let mut new = Vec::new();
+        // A pattern names the table as it was called then.
+        let gone = self.columns.iter().filter(|column| column.is_excluded && column.is_dropped);
+        let gone: Vec<String> = gone.flat_map(|column| column.names.clone()).collect();
+        let former = self.work.former_names.iter().filter_map(|name| name.split_once('.'));
+        let former = former.map(|(schema, name)| Facts {
+            schema: schema.to_owned(),
+            name: name.to_owned(),
+            ..Facts::default()
+        });
+        let former: Vec<Facts> = former.collect();
         for column in &mut self.columns {
             let name = &column.names[0];
-            let fitting = || patterns.iter().filter(|pattern| means(pattern, &self.catalog, name));
-            if !column.is_excluded && !column.is_dropped && fitting().next().is_some() {
+            let fitting = || {
+                patterns.iter().filter(|pattern| {
+                    former.iter().chain([&self.catalog]).any(|table| means(pattern, table, name))
+                })
+            };
+            if !column.is_excluded
+                && !column.is_dropped
+                && (fitting().next().is_some() || gone.contains(name))
+            {
                 // Only a pattern that names this table says where its lost secret is.
                 if fitting().any(|pattern| pattern != name) {
                     let full = format!("{}.{name}", self.catalog.full_name());
