@@ -24,7 +24,7 @@ pub(crate) fn check_pattern<'a>(pattern: &str, columns: &'a [Named]) -> Result<V
         ))
         .hint("write COLUMN, TABLE.COLUMN or SCHEMA.TABLE.COLUMN, without quotes"));
     }
-    // A bare name may also fit the key of a table that nobody wants to follow.
+    // A bare name may also fit the key of a table that the user does not follow.
     let is_meant = |column: &&&Named| column.is_published || found.iter().all(|one| one.is_key);
     match found.iter().filter(is_meant).find(|column| column.is_key) {
         Some(key) => Err(Error::input(format!(

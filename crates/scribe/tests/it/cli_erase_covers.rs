@@ -277,7 +277,6 @@ fn end_names_the_rule_that_takes_over_and_a_hold_that_is_ending_does_not_serve_a
 #[test]
 fn list_or_size_that_cannot_be_right_is_refused_or_named() {
     let node = with_keys(&["c/7/name", "c/7/address"]);
-    fs::write(node.path("token"), node.ok(&["access", "add", "desk", "--erase", "c/"])).unwrap();
     for line in [
         "hold add --prefix logs/",
         "export --out old",
@@ -286,8 +285,9 @@ fn list_or_size_that_cannot_be_right_is_refused_or_named() {
     ] {
         run(&node, 0, line);
     }
-    says(&node, 0, "erasure list --out partial --token-file token", "not whole");
     let origin = json(&node, "checkpoint")["origin"].as_str().unwrap().to_owned();
+    fs::write(node.path("token"), node.ok(&["access", "add", "desk", "--erase", "c/"])).unwrap();
+    says(&node, 0, "erasure list --out partial --token-file token", "not whole");
     let whole = fs::read_to_string(node.path("whole")).unwrap();
     fs::write(node.path("stale"), whole.split_once('\n').unwrap().1).unwrap();
     let import = |list: &str| {

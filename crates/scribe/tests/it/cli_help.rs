@@ -31,7 +31,7 @@ fn help_of_every_verb() {
     let cluster = names(command.find_subcommand("cluster").expect("verb"));
     assert_eq!(
         cluster.join(" "),
-        "init up status token promote remove replace transfer rotate-key renew"
+        "init up status token promote remove replace transfer rotate-key raise-level renew"
     );
     for verb in &cluster {
         let help = help_of(&["cluster", verb]);

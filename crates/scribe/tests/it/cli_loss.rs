@@ -85,6 +85,8 @@ fn loss_is_called_loss() {
 
     // The directory then has only the older values, and the audit says how that came.
     run(&node, 0, "put s d");
+    // An export ends at the newest checkpoint.
+    run(&node, 0, "prove s --out newest.proof");
     assert!(run(&node, 0, "export --tiles tiles").contains("`scribe audit` fails"));
     assert!(run(&node, 3, &format!("audit tiles {trust}")).contains("had no --values"));
 }

@@ -323,15 +323,18 @@ async fn retry_confirms_no_guess_before_the_pass_has_ended() {
 
 pub const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
+/// A clock that is so many milliseconds ahead.
+#[derive(Debug)]
+pub struct Ahead(pub Arc<AtomicU64>);
+
+impl scribe::world::Clock for Ahead {
+    fn now_ms(&self) -> u64 {
+        scribe::world::World::real().now_ms() + self.0.load(Ordering::Relaxed)
+    }
+}
+
 /// A ledger whose clock the test moves ahead.
 pub async fn with_clock() -> (TestLedger, Arc<AtomicU64>) {
-    #[derive(Debug)]
-    struct Ahead(Arc<AtomicU64>);
-    impl scribe::world::Clock for Ahead {
-        fn now_ms(&self) -> u64 {
-            scribe::world::World::real().now_ms() + self.0.load(Ordering::Relaxed)
-        }
-    }
     let ahead = Arc::new(AtomicU64::new(0));
     let set = |options: &mut NodeOptions| {
         options.world = options.world.with_clock(Arc::new(Ahead(Arc::clone(&ahead))));

@@ -1,15 +1,18 @@
 //! Erasure over the years: an archive that goes back or moves, the end of a hold, a full disk, and format level 6.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use scribe::archive::Bucket;
 use scribe::node::{ErasureOrder, Node, Order, OrderError, ReadError, Write, Writer};
-use scribe_node::internal::raise_level;
+use scribe_node::internal::{raise_level, retention_problem};
 use scribe_proof::erasure::{Action, Keys};
 
 use crate::archive::{archive, store};
 use crate::archive_erasure::{SECRET, archive_all, holds, pieces, start_copy};
-use crate::erasure::{DAY_MS, move_clock, with_clock};
+use crate::erasure::{Ahead, DAY_MS, move_clock, with_clock};
 use crate::erasure_support::*;
-use crate::test_cluster::eventually;
+use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, options, put};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -161,16 +164,28 @@ async fn sweep_removes_the_key_hash_that_level_5_has_left_and_only_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn follower_takes_the_leaders_word_on_retention() {
-    let mut cluster = crate::test_cluster::TestCluster::new(3).await;
-    let leader = cluster.leader().await;
-    set_rule(cluster.node(leader), Action::Retain { age_ms: DAY_MS }, "mail/").await;
-    let follower = cluster.node(leader % 3 + 1).clone();
-    follower.barrier().await.unwrap();
-    let problem = async || scribe_node::internal::retention_problem(&follower).await;
-    eventually("the leader says that all is well", async || problem().await.is_none()).await;
-    for other in (1..=3).filter(|id| *id != follower.health().node_id) {
-        cluster.stop(other).await;
+async fn each_member_says_that_retention_has_stopped() {
+    let ahead = Arc::new(AtomicU64::new(0));
+    let mut cluster = TestCluster::with(3, |options| {
+        options.world = options.world.with_clock(Arc::new(Ahead(Arc::clone(&ahead))));
+        options.clock_is_right = true;
+    })
+    .await;
+    let leader = cluster.node(cluster.leader().await).clone();
+    leader.append(put("mail/1", "x")).await.unwrap();
+    set_rule(&leader, Action::Retain { age_ms: DAY_MS }, "mail/").await;
+    drop(leader);
+    for id in 1..=3 {
+        cluster.stop(id).await;
     }
-    assert!(problem().await.is_some());
+    ahead.store(30 * DAY_MS, Ordering::Relaxed);
+    for id in 1..=3 {
+        cluster.start(id).await;
+    }
+    for id in 1..=3 {
+        let says_so = async || {
+            retention_problem(cluster.node(id)).await.is_some_and(|why| why.contains("overdue"))
+        };
+        eventually("the member says so", says_so).await;
+    }
 }

@@ -299,7 +299,7 @@ async fn commands_say_what_is_erased_and_the_audit_holds() {
                 place,
                 &format!("audit {source} --policy policy --evidence {file}"),
                 0,
-                "1 erased value could not",
+                "1 erased or lost value could not",
             );
         }
     };

@@ -37,9 +37,10 @@ impl Duty for FinishErasures {
 impl Node {
     async fn lead_erasures(&self, term: u64) -> io::Result<()> {
         let store = &self.inner.store;
-        let (done, is_pending, sweep) = store.with_erasures(|all| {
-            (all.done(), all.oldest_pending().is_some(), all.newest_sweep())
+        let (done, pending, sweep) = store.with_erasures(|all| {
+            (all.done(), all.oldest_pending().map(|it| it.index), all.newest_sweep())
         })?;
+        let is_pending = pending.is_some();
         let is_open = |sweep: LeafIndex| !store.open_segment_start().contains(sweep);
         let has_sweep = self.format_level() >= SWEEPS.level && sweep.is_some_and(is_open);
         if has_sweep || self.roll_wait()? == Some(Duration::ZERO) {
@@ -56,7 +57,9 @@ impl Node {
         };
         let (files, index) = store.carried_out();
         let own = own.map(|(size, archive)| (size.min(files).min(index), archive));
-        let is_far_enough = |size: TreeSize| size > done || (size == done && !is_pending);
+        // The pass of a sweep gets further than `done`, too, and that alone needs no entry.
+        let is_far_enough =
+            |size: TreeSize| pending.map_or(size >= done, |index| size.contains(index));
         let Some((mut below, archive)) = own.filter(|(size, _)| is_far_enough(*size)) else {
             return Ok(());
         };
