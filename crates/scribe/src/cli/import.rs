@@ -68,7 +68,8 @@ Example: copy a ledger to another machine
   $ scribe import ledger.ndjson --data-dir ./copy-data --key-dir ./copy-keys
 
 Example: come back from an export, with the erasures and holds that came after it
-  $ scribe import ledger.ndjson --data-dir ./scribe-data --key-dir ./scribe-keys --erasures erasures.jsonl
+  $ scribe import ledger.ndjson --data-dir ./scribe-data --key-dir ./scribe-keys \\
+      --erasures erasures.jsonl
 
 Example: import the keys of Consul
   $ consul kv export | scribe convert consul - | scribe import -")]
