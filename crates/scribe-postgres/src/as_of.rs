@@ -230,6 +230,11 @@ pub async fn rows(
     }
     let (schema, later) = schemas(client, &key, time).await?;
     let table = choose(&schema, table, time)?;
+    if later.is_empty() && !positions.has_looked(time, positions.end).await? {
+        say(
+            "warning: the follower may not have read the catalog since that time, so a migration in the minute before it may be missing",
+        );
+    }
     // A start may record the schema once before it reads the catalog.
     for (index, written_ms) in later.into_iter().take(3) {
         let next = schema_at(client, &key, index).await?;

@@ -36,7 +36,7 @@ impl<'a, R: AsyncRead + Unpin> Body<'a, R> {
         Body { charset, ..self }
     }
 
-    /// The text of a message in the WAL. Nobody has converted it, and its sender may have chosen UTF-8.
+    /// The text of a message in the WAL. The server does not convert it, and its sender may have chosen UTF-8.
     pub(crate) async fn message_text(&mut self, length: usize) -> Result<String> {
         Ok(match (String::from_utf8(self.bytes(length).await?), self.charset) {
             (Ok(text), _) => text,

@@ -37,7 +37,7 @@ pub(crate) enum Event {
     Truncate(Vec<u32>),
     /// The role whose statement makes the next changes.
     Author(String),
-    /// Whom the application names for the next changes. Empty for nobody.
+    /// Whom the application names for the next changes. An empty name ends that.
     User(String),
     /// The replication origin of the session, which may have chosen the time of the commit.
     Origin(String),

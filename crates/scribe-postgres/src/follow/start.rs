@@ -131,7 +131,7 @@ pub(super) async fn start(
         ));
         (position.database, position.place.lsn) = (database.clone(), position.place.lsn.min(fork));
     }
-    // After these, the slot cannot be read, or nobody knows what the ledger has of it.
+    // After these, the slot cannot be read, or the follower cannot tell what the ledger has of it.
     let is_slot_useless = erased.is_some() || failure.is_some();
     let mut failure =
         erased.or(failure).or_else(|| why_broken(position.as_ref(), slot.as_ref(), &database, end));

@@ -225,7 +225,7 @@ impl Table {
                 .collect(),
             missing: column.map(|column| column.missing.clone().map_or(Cell::Null, Cell::Text)),
             is_kept: !may_be_secret && column.is_none_or(Column::is_kept),
-            // Nobody can say any more what became of an unknown column, or of a dropped column or table.
+            // The catalog no longer says what became of an unknown column, or of a dropped column or table.
             is_migrating: is_rekeyed
                 || self.is_dropped
                 || column

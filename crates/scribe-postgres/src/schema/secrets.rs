@@ -24,7 +24,7 @@ pub(crate) fn check_pattern<'a>(pattern: &str, columns: &'a [Named]) -> Result<V
         ))
         .hint("write COLUMN, TABLE.COLUMN or SCHEMA.TABLE.COLUMN, without quotes"));
     }
-    // A bare name may also fit the key of a table that nobody wants to follow.
+    // A bare name may also fit the key of a table that the user does not want to follow.
     let is_meant = |column: &&&Named| column.is_published || found.iter().all(|one| one.is_key);
     match found.iter().filter(is_meant).find(|column| column.is_key) {
         Some(key) => Err(Error::input(format!(
@@ -194,9 +194,9 @@ impl Table {
     /// Returns the columns that were not excluded before.
     pub(super) fn apply_exclusions(&mut self, patterns: &BTreeSet<String>) -> Vec<i16> {
         let mut new = Vec::new();
-        // A pattern names the table as it was called then.
-        let gone = self.columns.iter().filter(|column| column.is_excluded && column.is_dropped);
-        let gone: Vec<String> = gone.flat_map(|column| column.names.clone()).collect();
+        // A pattern names table and column as they were called then.
+        let secrets = self.columns.iter().filter(|column| column.is_excluded);
+        let secrets: Vec<String> = secrets.flat_map(|column| column.names.clone()).collect();
         let former = self.work.former_names.iter().filter_map(|name| name.split_once('.'));
         let former = former.map(|(schema, name)| Facts {
             schema: schema.to_owned(),
@@ -213,7 +213,7 @@ impl Table {
             };
             if !column.is_excluded
                 && !column.is_dropped
-                && (fitting().next().is_some() || gone.contains(name))
+                && (fitting().next().is_some() || secrets.contains(name))
             {
                 // Only a pattern that names this table says where its lost secret is.
                 if fitting().any(|pattern| pattern != name) {
