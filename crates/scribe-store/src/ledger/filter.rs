@@ -54,7 +54,7 @@ pub fn forgets_key(fingerprint: &[u8; 16], written_ms: u64, erased_ms: u64) -> b
     is_derived(fingerprint) || erased_ms.saturating_sub(written_ms) > IDEMPOTENCY_WINDOW_MS
 }
 
-impl<'a> Filter<'a> {
+impl Filter<'_> {
     /// The new private part of a frame whose leaves the tree took from `first` on; `None` if nothing changes.
     pub fn entries(&self, batch: &Batch, first: LeafIndex) -> Option<Bytes> {
         self.full().entries(batch, first)
@@ -70,7 +70,7 @@ impl<'a> Filter<'a> {
         self.full().refusals(private, digests)
     }
 
-    pub(crate) fn full(&self) -> FullFilter<'a> {
+    pub(crate) fn full(&self) -> FullFilter<'_> {
         let Filter { erasures, size, strays } = *self;
         FullFilter { erasures, size, strays, shared_below: TreeSize::new(u64::MAX), swept_ms: 0 }
     }
