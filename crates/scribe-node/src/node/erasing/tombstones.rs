@@ -2,6 +2,8 @@
 //!
 //! That follows the erase entry. So a refused erasure changes nothing, and the same order again deletes what is left.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use scribe_proof::erasure::Erasure;
 use scribe_proof::index::LeafIndex;
@@ -12,6 +14,9 @@ use crate::limits;
 use crate::node::{AppendError, Condition, Node, Operation, ReadError, Transaction, Writer};
 use crate::store::ScanRange;
 use crate::world::blocking;
+
+/// The keys are deleted also if no checkpoint comes, so the response waits no longer for one.
+const CHECKPOINT_WAIT: Duration = Duration::from_secs(5);
 
 impl Node {
     /// Deletes each key whose newest version is among what `covers` names, and returns how many. The erasure `entry` has
@@ -31,12 +36,26 @@ impl Node {
         });
         let stopped = |error| (0, Err(AppendError::Unavailable(format!("{error}")).into()));
         match deleting.await.unwrap_or_else(stopped) {
-            (deleted, Ok(())) => Ok(deleted),
+            (deleted, Ok(())) => {
+                // A client reads on from the erase entry's index, and must find the tombstones behind it.
+                let _ = tokio::time::timeout(CHECKPOINT_WAIT, self.announce()).await;
+                Ok(deleted)
+            }
             (deleted, Err(cause)) => {
                 tracing::warn!(%entry, deleted, %cause, "an erasure is in force, but has not deleted all its keys");
                 Err(OrderError::Unfinished { entry, deleted, cause: Box::new(cause) })
             }
         }
+    }
+
+    /// Puts all that is committed below a checkpoint, and into the archive.
+    async fn announce(&self) {
+        let Some(size) = self.barrier().await.ok().filter(|_| !self.inner.options.importing) else {
+            return;
+        };
+        self.inner.archiving.archive.iter().for_each(|archive| archive.ask(size));
+        let node = self.clone();
+        let _ = tokio::spawn(async move { node.publish(size).await.map(drop) }).await;
     }
 
     async fn delete_current(
