@@ -1,5 +1,7 @@
 //! The rows of a table at a time of the database. The ledger's own time is later by the follower's lag.
 
+mod doubts;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
@@ -46,6 +48,8 @@ struct Positions<'a> {
     key: String,
     /// The tree size after the newest one.
     end: u64,
+    /// That of the table's rows.
+    prefix: String,
 }
 
 impl Positions<'_> {
@@ -83,15 +87,23 @@ impl Positions<'_> {
     }
 
     /// The entries of the commits up to `time`, in the transaction that `late` ends.
-    async fn earlier_commits(&self, late: &Version, time: Timestamp) -> Result<Range<u64>> {
+    async fn earlier_commits(
+        &self,
+        late: &Version,
+        time: Timestamp,
+        say: Say<'_>,
+    ) -> Result<Range<u64>> {
         let count: u64 = late.position.parts.iter().map(|part| part.1).sum();
         let first = late.index.saturating_sub(count);
-        let (mut start, mut end, mut is_exact) = (first, first, true);
+        let (mut start, mut end, mut undated) = (first, first, Vec::new());
         for (_, length) in &late.position.parts {
-            let (mut committed, mut is_erased) = (None, false);
+            let (mut committed, mut keys) = (None, Vec::new());
             for index in start..start + length {
                 let entry = self.client.entry(index).with_erasures().send().await?;
-                is_erased |= entry.erased_by.is_some();
+                keys.extend(entry.version.key.filter(|key| {
+                    key.starts_with(&self.prefix)
+                        || self.prefix.strip_suffix('/') == Some(key.as_str())
+                }));
                 let text = entry.version.metadata.get("source-time");
                 committed = text.and_then(|text| text.parse::<Timestamp>().ok());
                 if committed.is_some() {
@@ -101,15 +113,21 @@ impl Positions<'_> {
             start += length;
             match committed {
                 Some(committed) if committed > time => break,
-                Some(_) => (end, is_exact) = (start, true),
-                None => is_exact &= !is_erased,
+                Some(_) => (end, undated) = (start, Vec::new()),
+                // An erasure takes the time with the value, and the delete of an erased row has only a tombstone.
+                None => undated.extend(keys),
             }
         }
-        match is_exact {
-            true => Ok(first..end),
-            false => Err(Error::input("the time of a commit near that time is erased")
-                .hint("ask for a time a little earlier or later")),
+        undated.sort_unstable();
+        undated.dedup();
+        if let Some(key) = undated.first() {
+            say(&format!(
+                "warning: a change near that time is left out, because the time of its commit is erased; it has {}, the first is {}",
+                counted(undated.len() as u64, "key"),
+                show_key(key.as_bytes())
+            ));
         }
+        Ok(first..end)
     }
 
     /// The entries before the end of the range have each commit up to `time`, and the copies up to then. Those in the
@@ -122,7 +140,7 @@ impl Positions<'_> {
         let Some(early) = early else { return Err(too_early(time)) };
         match &late {
             Some(late) => {
-                let earlier = self.earlier_commits(late, time).await?;
+                let earlier = self.earlier_commits(late, time, say).await?;
                 if !earlier.is_empty() {
                     return Ok(earlier);
                 }
@@ -169,20 +187,13 @@ async fn schemas(client: &Client, key: &str, time: Timestamp) -> Result<(Schema,
         let page = request.send().await?;
         for version in &page.versions {
             if version.timestamp_ms.cast_signed() <= time.as_millisecond() {
-                let schema = schema_at(client, key, version.index).await?;
+                let schema = ledger::read_at::<Schema>(client, key, version.index).await?;
                 later.reverse();
                 return Ok((schema.ok_or_else(|| too_early(time))?, later));
             }
             later.push((version.index, version.timestamp_ms));
         }
         cursor = Some(page.next.ok_or_else(|| too_early(time))?);
-    }
-}
-
-async fn schema_at(client: &Client, key: &str, index: u64) -> Result<Option<Schema>> {
-    match Value::of(client.entry(index).with_erasures().send().await?)? {
-        Value::Present(value) => parse(key, &value).map(Some),
-        Value::Absent | Value::Erased(_) => Ok(None),
     }
 }
 
@@ -220,24 +231,28 @@ pub async fn rows(
         return Err(Error::input(format!("the ledger has no position of a follower `{name}`"))
             .hint("`scribe postgres follow` writes one"));
     };
-    let positions = Positions { client, key: name.key(POSITION), end: index + 1 };
-    let (tail, key) = (positions.locate(time, say).await?, name.key(SCHEMA));
+    let key = name.key(SCHEMA);
+    let (schema, later) = schemas(client, &key, time).await?;
+    let table = choose(&schema, table, time)?;
+    let positions =
+        Positions { client, key: name.key(POSITION), end: index + 1, prefix: table.prefix(name) };
+    let tail = positions.locate(time, say).await?;
     let (size, mut newer) = (tail.start, BTreeMap::new());
     for index in tail.clone() {
         let entry = client.entry(index).with_erasures().send().await?;
         let key = entry.version.key_bytes().map_err(|error| Error::other(error.to_string()))?;
         newer.insert(key, Value::of(entry)?);
     }
-    let (schema, later) = schemas(client, &key, time).await?;
-    let table = choose(&schema, table, time)?;
     if later.is_empty() && !positions.has_looked(time, positions.end).await? {
         say(
             "warning: the follower may not have read the catalog since that time, so a migration in the minute before it may be missing",
         );
     }
-    // A start may record the schema once before it reads the catalog.
-    for (index, written_ms) in later.into_iter().take(3) {
-        let next = schema_at(client, &key, index).await?;
+    for (index, written_ms) in later {
+        if positions.has_looked(time, index).await? {
+            break;
+        }
+        let next = ledger::read_at::<Schema>(client, &key, index).await?;
         let is_same =
             next.as_ref().and_then(|next| next.table(table.catalog.oid)).is_some_and(|next| {
                 next.catalog.full_name() == table.catalog.full_name()
@@ -245,14 +260,11 @@ pub async fn rows(
                     && !next.wants_copy()
             });
         if !is_same {
-            if !positions.has_looked(time, index).await? {
-                let seen =
-                    Timestamp::from_millisecond(written_ms.cast_signed()).unwrap_or_default();
-                say(&format!(
-                    "warning: the table was renamed, dropped or migrated at some time before {seen:.3}; \
+            let seen = Timestamp::from_millisecond(written_ms.cast_signed()).unwrap_or_default();
+            say(&format!(
+                "warning: the table was renamed, dropped or migrated at some time before {seen:.3}; \
                      if that was before {time}, the database showed other rows under this name than these"
-                ));
-            }
+            ));
             break;
         }
     }
@@ -265,10 +277,15 @@ pub async fn rows(
     if table.wants_copy() {
         say("warning: a migration or a repair of this table was not yet recorded then");
     }
+    let repaired = positions.at(size).await?.map_or(0, |then| then.position.repaired);
+    doubts::warn_of_differences(client, name, table, time, repaired, say).await?;
     let prefix = table.prefix(name);
     newer.retain(|key, _| key.starts_with(prefix.as_bytes()));
     let (mut keys, mut values, mut count) = (Keys::at(&prefix, size), Values::new(), 0);
     let (mut listed, is_whole) = (Vec::new(), newer.is_empty());
+    for (key, value) in doubts::deleted_by_erasures(client, &prefix, size, tail.end).await? {
+        newer.entry(key).or_insert(value);
+    }
     loop {
         if listed.is_empty() {
             listed = keys.next_page(client).await?;
@@ -283,8 +300,8 @@ pub async fn rows(
         }
         for (key, value) in page {
             let key = String::from_utf8_lossy(&key).into_owned();
-            let row = match value {
-                Value::Present(value) => Some(parse(&key, &value)?),
+            let row = match value.into_text() {
+                Value::Present(value) => Some(parse(&key, value.as_bytes())?),
                 Value::Erased(_) => None,
                 Value::Absent => continue,
             };

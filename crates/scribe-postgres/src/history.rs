@@ -3,13 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use scribe_client::Client;
-use scribe_client::wire::{EntryView, Kind, WithErasure};
+use scribe_client::wire::{EntryView, Kind, PrevView, WithErasure};
+use scribe_client::{Client, ErrorCode};
 use scribe_proof::readable::{line, show_key};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::error::{Error, Result};
+use crate::ledger;
+use crate::position::SCHEMA;
+use crate::schema::{Schema, Table};
 
 /// Characters of a value in a line for people.
 const SHOWN_MAX: usize = 60;
@@ -42,7 +45,7 @@ pub struct ColumnChange {
     /// `None` if this version lacks the column, or deletes the row.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub new: Option<Value>,
-    /// Only one of the two versions has the column. A migration did that, and perhaps not this change.
+    /// Only one of the two versions has the column. So it is unknown whether this change has set its value.
     pub is_migrated: bool,
 }
 
@@ -74,10 +77,10 @@ impl fmt::Display for RowVersion {
                 (Some(old), None) => format!("was {old}"),
                 (None, new) => new.unwrap_or_default(),
             };
-            let note = if *is_migrated {
-                "  (a migration added, dropped or renamed this column)"
-            } else {
-                ""
+            let note = match (is_migrated, new) {
+                (false, _) => "",
+                (true, Some(_)) => "  (the version before has no column of this name)",
+                (true, None) => "  (this version has no column of this name)",
             };
             write!(f, "\n    {}{note}", line(&format!("{name}: {change}")))?;
         }
@@ -106,13 +109,103 @@ fn columns(version: &Version) -> Map<String, Value> {
     text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }
 
+/// An older row under the names of a newer one. With `is_checked`, the follower has found the database's old row equal to
+/// it, so the columns that it lacks had their defaults.
+fn carried_over(
+    mut old: Map<String, Value>,
+    new: &Map<String, Value>,
+    table: &Table,
+    is_checked: bool,
+) -> Map<String, Value> {
+    let column = |name: &String| {
+        let having = table.columns.iter().filter(|column| column.names.contains(name));
+        having.min_by_key(|column| (column.is_dropped, column.names[0] != *name))
+    };
+    let mut known: Vec<_> = new.keys().filter_map(|name| Some((name, column(name)?))).collect();
+    known.sort_by_key(|(_, column)| column.number);
+    let mut carried = Map::new();
+    for (name, column) in known {
+        // Each stored field serves once: a new column may have the former name of an older one.
+        let stored = std::iter::once(name).chain(&column.names).find_map(|name| old.remove(name));
+        let default =
+            || is_checked.then(|| column.missing.clone().map_or(Value::Null, Value::String));
+        carried.extend(stored.or_else(default).map(|value| (name.clone(), value)));
+    }
+    old.extend(carried);
+    old
+}
+
+/// What the follower's other keys say about a row.
+struct Context<'a> {
+    client: &'a Client,
+    name: &'a str,
+    folder: &'a str,
+    /// By key, the indexes of its puts.
+    puts: BTreeMap<String, Vec<u64>>,
+}
+
+impl Context<'_> {
+    /// The last put of `NAME/rest` before this index. `None` also if the token may read only the row.
+    async fn last(&mut self, rest: &str, index: u64) -> Result<Option<u64>> {
+        let key = format!("{}/{rest}", self.name);
+        if !self.puts.contains_key(&key) {
+            let puts = match ledger::puts(self.client, &key, |_, _| true).await {
+                Err(error) if error.ledger_code() == Some(ErrorCode::Forbidden) => Vec::new(),
+                puts => puts?,
+            };
+            self.puts.insert(key.clone(), puts);
+        }
+        Ok(self.puts[&key].iter().copied().find(|put| *put < index))
+    }
+
+    async fn describe(
+        &mut self,
+        version: &Version,
+        before: Option<&Version>,
+    ) -> Result<Option<RowVersion>> {
+        let Some(mut plain) = describe(version, before, None) else { return Ok(None) };
+        if plain.columns.iter().any(|column| column.is_migrated)
+            && let Some(index) = self.last(SCHEMA, plain.index).await?
+            && let Ok(Some(schema)) = ledger::read_at::<Schema>(self.client, SCHEMA, index).await
+        {
+            let table = schema.tables.iter().find(|table| table.folder == self.folder);
+            return Ok(describe(version, before, table));
+        }
+        // An erasure's tombstone names the version before it.
+        if plain.operation == "tombstone"
+            && !matches!(version.version.prev, PrevView::Version(_))
+            && let Some(index) = self.last(self.folder, plain.index).await?
+            && before.is_some_and(|before| before.version.index < index)
+        {
+            "truncate".clone_into(&mut plain.operation);
+            if let Ok(note) = self.client.entry(index).with_erasures().send().await {
+                plain.metadata = note.version.metadata;
+            }
+        }
+        Ok(Some(plain))
+    }
+}
+
 /// `None` for the tombstone of a delete, which has a version of its own.
-fn describe(version: &Version, before: Option<&Version>) -> Option<RowVersion> {
+fn describe(
+    version: &Version,
+    before: Option<&Version>,
+    table: Option<&Table>,
+) -> Option<RowVersion> {
     let (old, new) = match operation(version) {
         "tombstone" if before.is_some_and(is_delete) => return None,
         "erased" => (Map::new(), Map::new()),
         _ if is_delete(version) => (columns(version), Map::new()),
         _ => (before.map(columns).unwrap_or_default(), columns(version)),
+    };
+    let old = match table {
+        Some(table) => carried_over(
+            old,
+            &new,
+            table,
+            table.catalog.sends_old_rows && operation(version) == "update",
+        ),
+        None => old,
     };
     let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let changed = names.into_iter().filter(|name| old.get(*name) != new.get(*name));
@@ -145,9 +238,10 @@ pub async fn history(
     show: &dyn Fn(&RowVersion) -> bool,
 ) -> Result<()> {
     let (mut cursor, mut newer) = (None::<String>, None::<Version>);
-    let goes_on = |newer: &Option<Version>, before: Option<&Version>| {
-        newer.as_ref().and_then(|newer| describe(newer, before)).is_none_or(|one| show(&one))
-    };
+    let text = String::from_utf8_lossy(key);
+    let mut parts = text.split('/');
+    let (name, folder) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+    let mut context = Context { client, name, folder, puts: BTreeMap::new() };
     loop {
         let mut request = client.history(key);
         if let Some(cursor) = &cursor {
@@ -160,14 +254,19 @@ pub async fn history(
         })?;
         for listed in &page.versions {
             let version = client.entry(listed.index).with_erasures().send().await?;
-            if !goes_on(&newer, Some(&version)) {
+            if let Some(newer) = &newer
+                && let Some(one) = context.describe(newer, Some(&version)).await?
+                && !show(&one)
+            {
                 return Ok(());
             }
             newer = Some(version);
         }
         cursor = page.next;
         if cursor.is_none() {
-            goes_on(&newer, None);
+            if let Some(first) = newer.and_then(|first| describe(&first, None, None)) {
+                show(&first);
+            }
             return Ok(());
         }
     }

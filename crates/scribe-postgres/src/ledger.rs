@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use crate::error::{Error, Result};
 use crate::name::Name;
 use crate::position::{FORMAT, POSITION, Position};
+use crate::row::is_stand_in;
 use crate::spelled::{self, Spelled};
 
 pub(crate) fn parse<T: DeserializeOwned>(key: &str, value: &[u8]) -> Result<T> {
@@ -25,6 +26,41 @@ pub(crate) async fn read<T: DeserializeOwned>(
 ) -> Result<Option<(T, u64)>> {
     let Some(value) = unless_erased(client.get(key).send().await)? else { return Ok(None) };
     Ok(Some((parse(key, &value.bytes)?, value.head.index)))
+}
+
+/// The version at this index of one of the follower's own values. `None` if it is erased.
+pub(crate) async fn read_at<T: DeserializeOwned>(
+    client: &Client,
+    key: &str,
+    index: u64,
+) -> Result<Option<T>> {
+    match Value::of(client.entry(index).with_erasures().send().await?)? {
+        Value::Present(value) => parse(key, &value).map(Some),
+        Value::Absent | Value::Erased(_) => Ok(None),
+    }
+}
+
+/// The leaf indexes of a key's puts, the newest first, as long as `goes_on` holds for index and time.
+pub(crate) async fn puts(
+    client: &Client,
+    key: &str,
+    goes_on: impl Fn(u64, u64) -> bool,
+) -> Result<Vec<u64>> {
+    let (mut request, mut indexes) = (client.history(key), Vec::new());
+    loop {
+        let page = match request.send().await {
+            Err(error) if error.is_not_found() => return Ok(indexes),
+            page => page?,
+        };
+        for version in page.versions.iter().filter(|version| version.kind != Kind::Delete) {
+            if !goes_on(version.index, version.timestamp_ms) {
+                return Ok(indexes);
+            }
+            indexes.push(version.index);
+        }
+        let Some(cursor) = page.next else { return Ok(indexes) };
+        request = client.history(key).cursor(cursor);
+    }
 }
 
 pub(crate) async fn position(client: &Client, name: &Name) -> Result<Option<(Position, u64)>> {
@@ -100,11 +136,16 @@ impl Value {
         }
     }
 
-    /// A value that another writer made may be no text. It then equals no row.
+    /// A value that another writer made may be no text. It then equals no row. A stand-in counts as erased.
     pub(crate) fn into_text(self) -> Value<String> {
         match self {
             Value::Absent => Value::Absent,
-            Value::Present(value) => Value::Present(String::from_utf8(value).unwrap_or_default()),
+            Value::Present(value) => match String::from_utf8(value).unwrap_or_default() {
+                text if is_stand_in(&text) => {
+                    Value::Erased(Erased { index: 0, by: None, is_deleted: false })
+                }
+                text => Value::Present(text),
+            },
             Value::Erased(erased) => Value::Erased(erased),
         }
     }

@@ -14,6 +14,14 @@ const HASHED_LENGTH: usize = 108;
 /// The JSON of a [`Cell::Erased`]. No text of a row has its quotes.
 pub(crate) const ERASED: &str = r#"{"erased":true}"#;
 
+/// Whether a value stands for a row that was erased in a table that its own has replaced. No other lacks its key.
+pub(crate) fn is_stand_in(value: &str) -> bool {
+    value.strip_suffix('}').is_some_and(|rest| rest.ends_with(ERASED))
+        && serde_json::from_str::<Map<String, Value>>(value).is_ok_and(|row| {
+            row.into_iter().all(|(_, cell)| Cell::from_json(cell) == Some(Cell::Erased))
+        })
+}
+
 /// One column of one row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Cell {
@@ -123,7 +131,7 @@ impl Layout {
                 Cell::Text(text) if !text.contains(['%', '/']) => key.push_str(text),
                 Cell::Text(text) => key.push_str(&escaped(text)),
                 Cell::Hashed { sha256, .. } => key.push_str(sha256),
-                // Only after the primary key was dropped.
+                // The follower writes no such row.
                 Cell::Null | Cell::Unchanged | Cell::Erased => key.push_str("%00"),
             }
         }

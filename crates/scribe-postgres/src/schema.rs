@@ -4,6 +4,7 @@
 
 mod columns;
 mod names;
+mod places;
 mod secrets;
 #[cfg(test)]
 mod tests;
@@ -13,8 +14,10 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 pub use self::names::Unfollowed;
+pub(crate) use self::places::Sent;
 pub(crate) use self::secrets::check_pattern;
 use crate::database::catalog::{Catalog, Facts, Found, Publication, Watched};
+use crate::lsn::Lsn;
 use crate::name::Name;
 use crate::position::Finding;
 use crate::row::escaped;
@@ -44,6 +47,9 @@ pub(crate) struct Chosen {
     /// Tables and columns that are not expected.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub left_out: BTreeSet<String>,
+    /// The OIDs of the tables that were given up, which may be renamed.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub given_up: BTreeSet<u32>,
     /// Excluded columns of tables that are not followed yet.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub pending: BTreeSet<String>,
@@ -79,6 +85,21 @@ pub(crate) struct Work {
     /// [`Found::files`] when the newest column was seen first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub files: Option<String>,
+    /// The number of each dropped column, and an LSN from which on no commit has it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub gone: Vec<(i16, Lsn)>,
+    /// Ordinary columns that older rows of the stream may lack.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub once_generated: BTreeSet<i16>,
+    /// Columns that may have had an excluded name. They are excluded until a person decides.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub suspects: BTreeSet<i16>,
+    /// The folders of the tables whose name it has taken, the oldest first. The command line reads this and the next.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replaces: Vec<String>,
+    /// Its rows have had the keys of another primary key.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub was_rekeyed: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -163,6 +184,7 @@ impl Schema {
     pub(crate) fn start_again(&mut self) {
         self.remember_names();
         self.publication = Publication::default();
+        self.chosen.given_up.clear();
         for table in &mut self.tables {
             if !table.is_dropped {
                 table.work.former_oid = Some(table.catalog.oid);
@@ -193,9 +215,15 @@ impl Schema {
         }
         self.publication = catalog.publication.clone();
         self.remember_names();
+        let declined = self.decline(catalog);
         self.take_wishes(&catalog.wishes);
         for table in self.tables.iter_mut().filter(|table| !table.is_dropped) {
             let messages = match catalog.table(table.catalog.oid) {
+                Some(found) if declined.contains(&found.facts.oid) => {
+                    let facts = Facts { stamp: None, ..found.facts.clone() };
+                    table.is_copied = false;
+                    table.update(&Found { facts, ..found.clone() }, &self.exclude)
+                }
                 Some(found) => table.update(found, &self.exclude),
                 None => {
                     (table.is_dropped, table.catalog.stamp) = (true, None);
@@ -207,7 +235,7 @@ impl Schema {
                 .extend(messages.into_iter().map(|message| Finding::new("table", &about, message)));
         }
         for found in catalog.tables.iter().filter(|found| found.facts.stamp.is_some()) {
-            if self.table(found.facts.oid).is_none() {
+            if self.table(found.facts.oid).is_none() && !declined.contains(&found.facts.oid) {
                 let table = self.new_table(found, catalog);
                 let unfit = table.unfit().map(|why| format!("the table cannot be followed: {why}"));
                 findings.extend(
@@ -218,6 +246,7 @@ impl Schema {
         }
         self.remember_names();
         self.tables.iter_mut().for_each(|table| table.work.former_oid = None);
+        self.link_replaced();
         self.hold_copies(catalog);
         findings
     }

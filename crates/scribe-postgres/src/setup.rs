@@ -67,6 +67,8 @@ struct Relation {
     has_trigger: bool,
     /// Another publication leaves out some of its columns.
     forbids_full: bool,
+    /// The names and types of its columns.
+    columns: Option<String>,
 }
 
 impl Relation {
@@ -88,6 +90,8 @@ async fn relations(
         "SELECT c.oid::int8 AS oid, nspname AS schema, relname AS name, relkind AS kind, relpersistence = 'p' AS is_logged,
             relispartition AS is_partition, relreplident = 'f' AS is_full, relrowsecurity AS has_policies,
             has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT') AS may_read,
+            (SELECT string_agg(attname || ' ' || atttypid, ',' ORDER BY attname) FROM pg_attribute
+                WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) AS columns,
             EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND tgname = '{0}_author') AS has_trigger,
             EXISTS (SELECT FROM pg_publication p WHERE p.pubname <> '{0}' AND (pubupdate OR pubdelete) AND (
                 EXISTS (SELECT FROM pg_publication_rel r
@@ -104,8 +108,8 @@ async fn relations(
     connection.records(&sql).await
 }
 
-/// Finds `TABLE` or `SCHEMA.TABLE`: as it is written, or else as SQL would read it.
-async fn find(connection: &mut Connection, name: &Name, table: &str) -> Result<Relation> {
+/// All that `TABLE` or `SCHEMA.TABLE` means: as it is written, or else as SQL would read it.
+async fn find_all(connection: &mut Connection, name: &Name, table: &str) -> Result<Vec<Relation>> {
     let text = literal(table);
     let exact = format!("{text} IN (relname::text, nspname || '.' || relname)");
     let mut found = relations(connection, name, &exact).await?;
@@ -123,6 +127,11 @@ async fn find(connection: &mut Connection, name: &Name, table: &str) -> Result<R
         );
         found = relations(connection, name, &as_sql).await?;
     }
+    Ok(found)
+}
+
+async fn find(connection: &mut Connection, name: &Name, table: &str) -> Result<Relation> {
+    let mut found = find_all(connection, name, table).await?;
     let names = found.iter().map(Relation::sql).collect::<Vec<_>>().join(", ");
     let relation = match (found.pop(), found.is_empty()) {
         (Some(relation), true) => relation,
@@ -259,11 +268,79 @@ pub async fn setup(
     setup_with(address, name, &options, say).await
 }
 
+/// Adds all that the exclusions of this run and of earlier ones mean today: by name, by OID, and as partition or heir.
+async fn exclude_tables(
+    connection: &mut Connection,
+    name: &Name,
+    options: &SetupOptions,
+    before: &Catalog,
+    wishes: &mut Wishes,
+    say: Say<'_>,
+) -> Result<Vec<Relation>> {
+    wishes.table_patterns.extend(options.exclude_tables.iter().cloned());
+    let is_published = |relation: &Relation| {
+        let mut tables = before.tables.iter().map(|found| &found.facts);
+        tables.any(|one| {
+            one.oid == relation.oid || one.partitions.contains_key(&relation.oid.to_string())
+        })
+    };
+    for pattern in &wishes.table_patterns {
+        let (published, others): (Vec<_>, Vec<_>) =
+            find_all(connection, name, pattern).await?.into_iter().partition(is_published);
+        // A table that was excluded before may be dropped by now.
+        let is_wrong = others.is_empty()
+            && !before.wishes.table_patterns.contains(pattern)
+            && !before
+                .wishes
+                .excluded_tables
+                .iter()
+                .any(|one| one == pattern || one.ends_with(&format!(".{pattern}")));
+        let hint = format!(
+            "ALTER PUBLICATION {} DROP TABLE takes it out, and `compare --give-up` accepts that",
+            name.slot()
+        );
+        for table in
+            published.iter().filter(|_| options.exclude_tables.contains(pattern)).map(Relation::sql)
+        {
+            if is_wrong {
+                return Err(Error::input(format!(
+                    "--exclude-table must name a table that is not published, found {table}"
+                ))
+                .hint(hint));
+            }
+            say(&format!(
+                "warning: --exclude-table does not leave out {table}, which is published already\nhint: {hint}"
+            ));
+        }
+        if is_wrong {
+            return Err(Error::input(format!("the database has no table `{pattern}`")));
+        }
+        wishes.excluded_oids.extend(others.iter().map(|relation| relation.oid));
+    }
+    let oids: Vec<String> = wishes.excluded_oids.iter().map(u32::to_string).collect();
+    let below = format!(
+        "c.oid IN (WITH RECURSIVE below (oid) AS (
+            SELECT t.oid FROM pg_class t JOIN pg_namespace s ON s.oid = t.relnamespace
+                WHERE t.oid = ANY ('{{{}}}'::oid[]) OR s.nspname || '.' || t.relname = ANY ({})
+            UNION SELECT inhrelid FROM below JOIN pg_inherits ON inhparent = below.oid) TABLE below)",
+        oids.join(","),
+        sql::texts(&wishes.excluded_tables)
+    );
+    let mut excluded = relations(connection, name, &below).await?;
+    excluded.retain(|relation| !is_published(relation));
+    wishes.excluded_oids = excluded.iter().map(|relation| relation.oid).collect();
+    wishes
+        .excluded_tables
+        .extend(excluded.iter().filter(|one| !one.is_partition).map(Relation::full_name));
+    Ok(excluded)
+}
+
 /// The tables to follow, the OIDs of those that only a schema has brought in, and what the follower must be told.
 async fn choose(
     connection: &mut Connection,
     name: &Name,
     options: &SetupOptions,
+    say: Say<'_>,
 ) -> Result<(Catalog, Vec<u32>, Wishes)> {
     let mut watched = Watched { patterns: options.exclude_columns.clone(), ..Watched::default() };
     let before = catalog::read(connection, name, &watched).await?;
@@ -280,25 +357,12 @@ async fn choose(
             wishes.places.insert(column.name.clone(), column.place);
         }
     }
-    // Such a table may be dropped by now.
-    let is_known = |table: &&String| {
-        let known = &before.wishes.excluded_tables;
-        known.contains(*table)
-            || known.iter().any(|one| one.split_once('.').is_some_and(|(_, name)| name == *table))
-    };
-    for table in options.exclude_tables.iter().filter(|table| !is_known(table)) {
-        let relation = find(connection, name, table).await?;
-        if before.table(relation.oid).is_some() {
-            return Err(Error::input(format!("--exclude-table must name a table that is not published, found {}", relation.sql()))
-                .hint(format!("ALTER PUBLICATION {} DROP TABLE takes it out, and `compare --give-up` accepts that", name.slot())));
-        }
-        wishes.excluded_tables.insert(relation.full_name());
-        wishes.excluded_oids.insert(relation.oid);
-    }
+    let excluded = exclude_tables(connection, name, options, &before, &mut wishes, say).await?;
     for table in &options.tables {
         let relation = find(connection, name, table).await?;
         wishes.excluded_tables.remove(&relation.full_name());
         wishes.excluded_oids.remove(&relation.oid);
+        wishes.unnamed.remove(&relation.oid);
         watched.oids.push(relation.oid);
     }
     for schema in &options.schemas {
@@ -316,14 +380,25 @@ async fn choose(
     for relation in relations(connection, name, &in_schemas).await? {
         let is_chosen =
             watched.oids.contains(&relation.oid) || before.table(relation.oid).is_some();
-        if !is_chosen && wishes.excluded_oids.contains(&relation.oid) {
-            wishes.excluded_tables.insert(relation.full_name());
-        } else if !is_chosen && wishes.excluded_tables.contains(&relation.full_name()) {
-            wishes.excluded_oids.insert(relation.oid);
-        } else if !is_chosen {
-            optional.push(relation.oid);
+        if is_chosen || wishes.excluded_oids.contains(&relation.oid) {
+            continue;
+        }
+        // A backup, or a partition that was made and detached since the last run.
+        let is_source = |one: &&Relation| {
+            one.columns == relation.columns && before.wishes.excluded_oids.contains(&one.oid)
+        };
+        match excluded.iter().find(is_source).filter(|_| !wishes.tables.contains_key(&relation.oid))
+        {
+            Some(source) => say(&format!(
+                "warning: {} is left out, because it has the columns of the excluded table {}\n\
+                 hint: name it with --table, or with --exclude-table; else `compare` reports it",
+                relation.sql(),
+                source.sql()
+            )),
+            None => optional.push(relation.oid),
         }
     }
+    wishes.unnamed.extend(&optional);
     watched.oids.extend(&optional);
     Ok((catalog::read(connection, name, &watched).await?, optional, wishes))
 }
@@ -349,7 +424,7 @@ pub async fn setup_with(
                 WHERE proname = 'pg_logical_emit_message' AND pronamespace = 'pg_catalog'::regnamespace) AS emitters
         FROM pg_roles WHERE rolname = session_user";
     let server: Server = connection.record(sql).await?;
-    let (catalog, optional, mut wishes) = choose(&mut connection, name, options).await?;
+    let (catalog, optional, mut wishes) = choose(&mut connection, name, options, say).await?;
     if catalog.tables.is_empty() {
         return Err(
             Error::input("no table is named or published").hint("--table or --schema names one")

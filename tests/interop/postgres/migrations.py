@@ -83,6 +83,31 @@ class Story:
     def rename_secret(self, table: Table) -> None:
         self.rename(table, "password")
 
+    def rehash_secret(self, table: Table) -> None:
+        """A new column takes the secret's name, and the migration is taken back."""
+        alter, name, old = f"ALTER TABLE {table.name}", table["password"], f"former{next(self.numbers)}"
+        # Under a name that nobody has excluded, the new column would be a copy of which the follower cannot know.
+        if name == "password":
+            self.sql(f"{alter} RENAME {name} TO {old}; {alter} ADD {name} text; UPDATE {table.name} SET {name} = {old} || 'x'")
+            self.sql(f"{alter} DROP {name}; {alter} RENAME {old} TO {name}")
+            # A column that is added before the follower has read this could be that secret, and would wait for a person.
+            self.settle()
+
+    def rename_label_and_back(self, table: Table) -> None:
+        old = self.label
+        self.rename_label(table)
+        self.change(table)
+        self.sql(f"ALTER TYPE state RENAME VALUE '{self.label}' TO '{old}'")
+        self.label = old
+
+    def widen_key(self, table: Table) -> None:
+        if self.heirs:
+            return
+        alter, name, old = f"ALTER TABLE {table.name}", table["id"], f"small{next(self.numbers)}"
+        self.sql(f"""BEGIN; {alter} RENAME {name} TO {old}; {alter} ADD {name} bigint; UPDATE {table.name} SET {name} = {old};
+            {alter} DROP {old}; {alter} ADD PRIMARY KEY ({name}); COMMIT""")
+        self.true_findings |= {"the primary key was changed", "lacks the columns of its key"}
+
     def swap_column(self, table: Table) -> None:
         alter, old, new = f"ALTER TABLE {table.name}", table["amount"], f"cents{next(self.numbers)}"
         self.sql(f"{alter} ADD {new} numeric; UPDATE {table.name} SET {new} = {old} * 100")
@@ -191,6 +216,7 @@ class Story:
         assert found == expected, f"not followed: {unfollowed}, expected {expected}"
         entries, schema = self.shop.entries(), self.shop.row("schema")
         assert "SECRET" not in json.dumps(entries), "a secret is stored"
+        assert not any(entry["key"].endswith("/%00") for entry in entries), "a row has no key"
         dropped = tuple(f"{self.shop.name}/{table['folder']}/" for table in schema["tables"] if table["is_dropped"])
         for line in lines:
             ((kind, about),) = line.items()
@@ -232,6 +258,7 @@ class Story:
         often = [self.stop_or_start, self.stop_or_start, self.rename_column, self.rename_secret, self.swap_column]
         often += [self.add_column, self.retype, self.rename_label, self.swap_table]
         steps = 2 * often + [self.move_key, self.inherit, self.hide, self.hide, self.lose_slot, self.fail_over, self.fail_over]
+        steps += [self.rehash_secret, self.rehash_secret, self.rename_label_and_back, self.widen_key]
         for _ in range(self.random.randint(3, 8)):
             step, table = self.random.choice(steps), self.random.choice(self.tables)
             step(table)

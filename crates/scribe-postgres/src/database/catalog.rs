@@ -50,6 +50,10 @@ pub(crate) struct Wishes {
     pub excluded_oids: BTreeSet<u32>,
     /// As they were typed, for later tables.
     pub patterns: BTreeSet<String>,
+    /// Each `--exclude-table` as it was typed, for later schemas.
+    pub table_patterns: BTreeSet<String>,
+    /// The OIDs of the tables that only `--schema` has brought in.
+    pub unnamed: BTreeSet<u32>,
 }
 
 /// A column that a pattern means, in any table.
@@ -117,6 +121,8 @@ pub(crate) struct Found {
     /// A hash of the files of table and partitions. `TRUNCATE` and a rewrite change them.
     pub files: String,
     pub rows_estimate: u64,
+    /// The highest number of a column, also of a dropped one.
+    pub width: i16,
 }
 
 /// What the ledger records of a table, beside its columns.
@@ -146,7 +152,8 @@ pub(crate) struct FoundColumn {
     pub kind: String,
     /// OID and modifier of the type, as the stream has them.
     pub type_id: (u32, i32),
-    /// A hash of the enums and composite types inside its type, and the locale of `money`.
+    /// A hash of the enums and composite types inside its type, and the locale of `money`. It also differs after a
+    /// change that was taken back.
     pub shape: Option<String>,
     /// Empty, or `s` for stored, or `v` for virtual.
     pub generated: String,
@@ -191,7 +198,7 @@ pub(crate) async fn read(
             SELECT r.prrelid, r.oid || '/' || r.xmin AS stamp,
                 coalesce(to_json(r) ->> 'prqual', to_json(r) ->> 'prattrs') IS NOT NULL AS is_filtered
             FROM pg_publication_rel r JOIN pg_publication p ON p.oid = r.prpubid WHERE p.pubname = {publication})
-        SELECT c.oid::int8 AS oid, n.nspname AS schema, c.relname AS name, member.stamp,
+        SELECT c.oid::int8 AS oid, n.nspname AS schema, c.relname AS name, member.stamp, c.relnatts AS width,
             coalesce(member.is_filtered, false) AS is_filtered, c.relreplident = 'f' AS sends_old_rows,
             coalesce(k.conkey, '{{}}') AS primary_key, coalesce(k.condeferrable, false) AS is_deferrable,
             c.relkind = 'p' AS is_partitioned, coalesce(tree.partitions, '{{}}') AS partitions, tree.files, tree.rows_estimate,
@@ -205,9 +212,9 @@ pub(crate) async fn read(
                                 || ARRAY(SELECT atttypid FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0))
                             FROM inside JOIN pg_type t USING (oid))
                         SELECT string_agg(coalesce(
-                            (SELECT left(encode(sha256(convert_to(string_agg(enumlabel, ',' ORDER BY e.oid), 'UTF8')), 'hex'), 16) FROM pg_enum e WHERE enumtypid = t.oid),
-                            (SELECT string_agg(attnum::text, ' ' ORDER BY attnum) FROM pg_attribute
-                                WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped),
+                            (SELECT left(encode(sha256(convert_to(string_agg(enumlabel || '/' || e.xmin, ',' ORDER BY e.oid), 'UTF8')), 'hex'), 16) FROM pg_enum e WHERE enumtypid = t.oid),
+                            (SELECT string_agg(attnum || CASE WHEN attisdropped THEN '-' ELSE '' END, ' ' ORDER BY attnum) FROM pg_attribute
+                                WHERE attrelid = t.typrelid AND attnum > 0),
                             CASE WHEN t.oid = 'money'::regtype THEN '{MONEY}' || nullif(current_setting('lc_monetary'), 'C') END
                         ), ',' ORDER BY t.oid) FROM inside JOIN pg_type t USING (oid)) END,
                     'missing', (SELECT array_to_string(m.attmissingval, '') FROM pg_attribute m
@@ -258,6 +265,7 @@ async fn named(
 /// Something that an application can read, and that is not published.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Stray {
+    pub oid: u32,
     /// `SCHEMA.TABLE`.
     pub name: String,
     /// A published table from which it inherits.
@@ -277,7 +285,7 @@ pub(crate) async fn strays(
             SELECT r.prrelid AS oid FROM pg_publication_rel r JOIN pg_publication p ON p.oid = r.prpubid WHERE p.pubname = {}),
         below (oid, root) AS (
             SELECT oid, oid FROM member UNION SELECT i.inhrelid, root FROM below JOIN pg_inherits i ON i.inhparent = below.oid)
-        SELECT n.nspname || '.' || c.relname AS name, c.relkind IN ('r', 'p') AS is_table, above.parent
+        SELECT n.nspname || '.' || c.relname AS name, c.relkind IN ('r', 'p') AS is_table, c.oid::int8 AS oid, above.parent
         FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
         LEFT JOIN (SELECT oid, min(root::regclass::text) AS parent FROM below GROUP BY oid) AS above ON above.oid = c.oid
         WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f') AND {OF_USERS} AND c.oid NOT IN (TABLE member) AND CASE

@@ -53,6 +53,7 @@ pub(crate) struct Connection {
     pub(super) charset: Option<Arc<Charset>>,
     /// The rows that come are not converted by the server.
     is_raw: bool,
+    server: Box<(Address, Host)>,
 }
 
 impl Connection {
@@ -99,6 +100,7 @@ impl Connection {
             money: None,
             charset: None,
             is_raw: false,
+            server: Box::new((address.clone(), host.clone())),
         };
         if replication {
             connection.query(&settings(None, false)).await?;
@@ -185,7 +187,25 @@ impl Connection {
     }
 
     pub(crate) async fn query(&mut self, sql: &str) -> Result<Vec<Vec<Cell>>> {
-        self.start(sql).await?;
+        match self.query_once(sql).await {
+            // `idle_session_timeout` ended the session before this query. A shared connection has no state to lose.
+            Err(error) if self.is_shared && error.state == "57P05" => {
+                let (address, host) = &*self.server;
+                let again =
+                    tokio::time::timeout(address.timeout, Box::pin(log_in(address, host, false)));
+                self.wire = again.await.map_err(|_| error)??;
+                self.query_once(sql).await
+            }
+            outcome => outcome,
+        }
+    }
+
+    async fn query_once(&mut self, sql: &str) -> Result<Vec<Vec<Cell>>> {
+        if let Err(error) = self.start(sql).await {
+            // The server may have said why it closed the connection.
+            let last = futures::FutureExt::now_or_never(self.next_row()).and_then(Result::err);
+            return Err(last.filter(|last| !last.state.is_empty()).unwrap_or(error));
+        }
         let mut rows = Vec::new();
         while let Some(row) = self.next_row().await? {
             rows.push(row);

@@ -133,9 +133,11 @@ impl<'a> RowChange<'a> {
         if old.into_iter().chain(new).any(|row| row.len() != layout.fields.len()) {
             return None;
         }
-        // The replica identity may be another index than the primary key.
-        if matches!(&change.old, Old::Key(old) if layout.key.iter().any(|at| old[*at] == Cell::Null))
-        {
+        // A null is no key: all such rows would share it. The replica identity may be another index than the primary key,
+        // or a migration has not filled the key's column yet. Only an update that fills it can be recorded.
+        let lacks_key = |row: &[Cell]| layout.key.iter().any(|at| row[*at] == Cell::Null);
+        let may_fill = new.is_some() && matches!(change.old, Old::Whole(_)) && layout.moves_keys();
+        if new.is_some_and(lacks_key) || (old.is_some_and(lacks_key) && !may_fill) {
             return None;
         }
         let new_key = match (new, old) {
@@ -155,7 +157,7 @@ impl<'a> RowChange<'a> {
         let old_key = if change.old == Old::SameKey {
             new_key.clone()
         } else {
-            old.map(|old| layout.key(old))
+            old.filter(|old| !lacks_key(old)).map(|old| layout.key(old))
         };
         Some(RowChange { layout, change, old_key, new_key })
     }
@@ -312,7 +314,8 @@ impl<'a> RowChange<'a> {
             _ => {}
         }
         let filled = new.contains(&Cell::Unchanged).then(|| self.filled(new, known));
-        let operation = if self.old_key.is_some() { "update" } else { "insert" };
+        let is_update = self.old_key.is_some() || self.change.old.cells().is_some();
+        let operation = if is_update { "update" } else { "insert" };
         step.entries.push(origin.row(
             key.as_str(),
             self.layout,

@@ -12,7 +12,7 @@ use crate::error::Result;
 use crate::ledger::{self, Value, Values};
 use crate::pairs::{Pair, Pairs, Source};
 use crate::progress::{Progress, counted};
-use crate::row::{Cell, Layout};
+use crate::row::{Cell, KEY_LENGTH_MAX, Layout};
 use crate::schema::Table;
 
 /// Decides what each key gets. Pure.
@@ -100,7 +100,16 @@ pub(super) async fn copy_rows(
     let plan = Plan { origin, layout: &layout, is_whole, purges: table.work.purges, operation };
     let mut progress = Progress::new(say, format!("{doing} {}", table.folder), estimate);
     let (mut written, mut has_bad_bytes) = (0, false);
-    let mut unlisted = ledger::may_have_erasures(client).await?.then(Unlisted::default);
+    let mut unlisted = ledger::may_have_erasures(client).await?.then(|| {
+        let replaced = table.work.replaces.iter().rev().filter(|_| !table.is_copied);
+        let erased = vec![Cell::Erased; layout.fields.len()];
+        Unlisted {
+            prefix_length: prefix.len(),
+            replaced: replaced.map(|folder| name.key(&format!("{folder}/"))).collect(),
+            stand_in: layout.encode(&erased, usize::MAX).json,
+            ..Unlisted::default()
+        }
+    });
     while let Some(Pair { key, row, value }) = pairs.next().await? {
         let mut step = match &row {
             Some(row) => {
@@ -157,6 +166,11 @@ pub(super) async fn copy_rows(
 struct Unlisted {
     entries: Vec<Entry>,
     bytes: usize,
+    prefix_length: usize,
+    /// The prefixes of the tables that this one replaces, the newest first.
+    replaced: Vec<String>,
+    /// The value for a row that is erased there.
+    stand_in: String,
 }
 
 impl Unlisted {
@@ -167,8 +181,34 @@ impl Unlisted {
         self.entries.len() >= KEYS_GET_MAX || self.bytes > BYTES_MAX
     }
 
+    /// An erased row must not come back because its table was rebuilt. The newest table that has its key decides.
+    async fn keep_erased(&mut self, client: &Client) -> Result<()> {
+        let (mut open, mut values) = (self.entries.iter_mut().collect::<Vec<_>>(), Values::new());
+        for prefix in &self.replaced {
+            let former =
+                |entry: &Entry| [prefix.as_bytes(), &entry.key[self.prefix_length..]].concat();
+            let mut asked;
+            (asked, open) = open
+                .into_iter()
+                .partition::<Vec<_>, _>(|entry| former(entry).len() <= KEY_LENGTH_MAX);
+            while !asked.is_empty() {
+                let keys: Vec<Vec<u8>> = asked.iter().map(|entry| former(entry)).collect();
+                let found = values.first(client, &keys, None).await?;
+                for (entry, value) in asked.drain(..found.len()).zip(found) {
+                    match value.into_text() {
+                        Value::Erased(_) => entry.value = Some(self.stand_in.clone()),
+                        Value::Absent => open.push(entry),
+                        Value::Present(_) => {}
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Copies those that are not erased, and returns their number.
     async fn write(&mut self, client: &Client, writer: &mut Writer) -> Result<u64> {
+        self.keep_erased(client).await?;
         let (mut values, mut written) = (Values::new(), 0);
         while !self.entries.is_empty() {
             let keys: Vec<&[u8]> = self.entries.iter().map(|entry| &entry.key[..]).collect();

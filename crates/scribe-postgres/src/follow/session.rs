@@ -273,8 +273,8 @@ impl<'a> Session<'a> {
                 self.reach(end).await?;
             }
             (Event::Relation(relation), open) => {
-                let transaction = open.map(|open| open.commit.transaction);
-                self.tables.meet(relation, transaction, &mut self.writer).await?;
+                let commit = open.map(|open| open.commit);
+                self.tables.meet(relation, commit, &mut self.writer).await?;
             }
             (Event::Change(change), Some(_)) => while !self.change(&change).await? {},
             (Event::Truncate(oids), Some(_)) => {

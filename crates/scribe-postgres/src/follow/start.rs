@@ -170,7 +170,11 @@ pub(super) async fn start(
         failure = None;
         // An upgrade gives the publication new stamps. The gap stands for all that they could show.
         schema.merge(&catalog, name);
-        schema.tables.iter_mut().for_each(|table| table.work.repairs = table.is_copied);
+        for table in &mut schema.tables {
+            // Its LSNs may be of another history.
+            table.work.gone.clear();
+            table.work.repairs = table.is_copied;
+        }
         position.place = Place { lsn, last: None, done: None, ..position.place };
         (position.since, position.database) = (lsn, database.clone());
     } else if failure.is_some() {

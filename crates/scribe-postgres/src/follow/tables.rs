@@ -1,6 +1,6 @@
 //! Keeps `NAME/schema` up to date, and copies or repairs tables.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -15,22 +15,28 @@ use crate::database::connection::Connection;
 use crate::database::pgoutput::Relation;
 use crate::database::snapshot::{Snapshot, give_way};
 use crate::error::Result;
-use crate::ledger::Keys;
-use crate::position::{Finding, GIVE_UP};
+use crate::ledger::{Keys, may_have_erasures};
+use crate::position::{Commit, Finding, GIVE_UP};
 use crate::row::Layout;
-use crate::schema::{DROPPED, Schema, Table, Unfollowed};
+use crate::schema::{DROPPED, Schema, Sent, Table, Unfollowed};
 
 /// The schema is written whole. So the tables that are copied within this time share one version of it.
 const GROUP: Duration = Duration::from_secs(30);
 /// The stream can have a commit before other sessions see it, as while it waits for a synchronous standby.
 const VISIBLE_WITHIN: Duration = Duration::from_secs(2);
 
+/// Where the WAL ends.
+#[derive(serde::Deserialize)]
+struct End {
+    lsn: String,
+}
+
 pub(super) struct Tables<'a> {
     follower: &'a Follower<'a>,
     pub sql: Connection,
     pub schema: Schema,
     /// By OID: the columns that the stream has named last, and their layout if the table's changes apply.
-    relations: HashMap<u32, (Vec<String>, Option<Rc<Layout>>)>,
+    relations: HashMap<u32, (Sent, Option<Rc<Layout>>)>,
     /// The folders that `compare --repair` has asked for, and the leaf index of that request.
     pub repair: Option<(Vec<String>, u64)>,
     /// The transactions whose changes of the catalog the schema has, and the last one that was waited for.
@@ -63,33 +69,44 @@ impl<'a> Tables<'a> {
         self.schema.table(oid).is_some_and(|table| table.is_copied)
     }
 
-    /// PostgreSQL describes a table again after each change of it. `transaction` is the one that the stream is in.
+    /// PostgreSQL describes a table again after each change of it. `commit` is the one that the stream is in.
     pub(super) async fn meet(
         &mut self,
         relation: Relation,
-        transaction: Option<u32>,
+        commit: Option<Commit>,
         writer: &mut Writer,
     ) -> Result<()> {
         let Relation { oid, columns, types } = relation;
-        match transaction {
-            Some(transaction) => drop(self.catch_up(transaction, writer).await?),
+        match commit {
+            Some(commit) => drop(self.catch_up(commit.transaction, writer).await?),
             None => self.refresh(writer).await?,
         }
-        let changed = self
-            .schema
-            .table(oid)
-            .map(|table| &table.misplaced(&columns) | &table.retyped(&columns, &types));
-        if let Some(misplaced) = changed.filter(|changed| !changed.is_empty()) {
-            let edit = |tables: &mut Vec<Table>| {
-                tables
-                    .iter_mut()
-                    .filter(|table| table.catalog.oid == oid)
-                    .for_each(|table| table.migrate(&misplaced));
-            };
-            self.edit(None, writer, edit).await?;
+        let sent = Sent {
+            names: columns,
+            commit: commit.map_or(writer.batch.place.lsn, |commit| commit.lsn),
+            is_ahead: commit.is_some_and(|commit| !self.seen.has(commit.transaction)),
+        };
+        if let Some(at) = self.schema.tables.iter().position(|table| table.catalog.oid == oid) {
+            let mut table = self.schema.tables[at].clone();
+            let doubtful = table.meet(&sent, &types, &self.schema).join(", ");
+            let is_news = self.relations.get(&oid).is_none_or(|(last, _)| last.names != sent.names);
+            if is_news && table.is_copied && !doubtful.is_empty() {
+                let message = format!(
+                    "changes from {} on lack {}: an excluded column may have had that name then",
+                    sent.commit,
+                    scribe_proof::readable::line(&doubtful)
+                );
+                let finding =
+                    Finding::new("table", &self.follower.name.key(&table.folder), message);
+                (self.follower.say)(&finding.to_string());
+                writer.add(Vec::new(), &[finding], writer.batch.place).await?;
+            }
+            if table != self.schema.tables[at] {
+                self.edit(None, writer, |tables| tables[at] = table).await?;
+            }
         }
-        let layout = self.bind(oid, &columns);
-        self.relations.insert(oid, (columns, layout));
+        let layout = self.bind(oid, &sent);
+        self.relations.insert(oid, (sent, layout));
         Ok(())
     }
 
@@ -107,14 +124,9 @@ impl<'a> Tables<'a> {
         Ok(true)
     }
 
-    fn bind(&self, oid: u32, columns: &[String]) -> Option<Rc<Layout>> {
+    fn bind(&self, oid: u32, sent: &Sent) -> Option<Rc<Layout>> {
         let table = self.schema.table(oid).filter(|table| table.is_copied)?;
-        let mut layout = table.layout_of(columns, self.follower.name)?;
-        // A column may have come and gone before the schema recorded it.
-        for field in &mut layout.fields {
-            field.is_kept &= !self.schema.excludes(&table.catalog, &field.name);
-        }
-        Some(Rc::new(layout))
+        table.layout_of(sent, &self.schema.exclude, self.follower.name).map(Rc::new)
     }
 
     /// Reads the catalog, and records what has changed.
@@ -128,6 +140,13 @@ impl<'a> Tables<'a> {
                 && self.was_empty(&findings[at].about, &schema).await?
             {
                 findings.remove(at);
+            }
+        }
+        // After the catalog: each row with a column that it shows as dropped was committed before this.
+        let End { lsn } = self.sql.record("SELECT pg_current_wal_insert_lsn() AS lsn").await?;
+        for table in &mut schema.tables {
+            if let Some(found) = catalog.table(table.catalog.oid) {
+                table.note_gone(found.width, lsn.parse()?);
             }
         }
         self.seen = catalog.seen;
@@ -168,10 +187,35 @@ impl<'a> Tables<'a> {
     async fn give_up_names(&mut self, writer: &mut Writer) -> Result<()> {
         let mut schema = self.schema.clone();
         let items = self.repair.iter().flat_map(|(items, _)| items);
-        items.filter_map(|item| item.strip_prefix(GIVE_UP)).for_each(|name| schema.give_up(name));
+        let names: BTreeSet<String> =
+            items.filter_map(|item| item.strip_prefix(GIVE_UP)).map(str::to_owned).collect();
+        names.iter().for_each(|name| schema.give_up(name));
         if schema != self.schema {
+            let strays =
+                catalog::strays(&mut self.sql, self.follower.name, &names, &BTreeSet::new())
+                    .await?;
+            let tables = strays.iter().filter(|stray| names.contains(&stray.name));
+            schema.chosen.given_up.extend(tables.map(|stray| stray.oid));
             self.record(schema, None, writer).await?;
             self.refresh(writer).await?;
+        }
+        Ok(())
+    }
+
+    /// An erasure holds for a key. Says so where rows get other keys, and the follower cannot keep the erased ones out.
+    async fn warn_of_moved_rows(&self, schema: &Schema) -> Result<()> {
+        let Follower { client, name, say, .. } = *self.follower;
+        for table in schema.tables.iter().filter(|table| !table.is_dropped) {
+            let has_moved = self.schema.table(table.catalog.oid).is_some_and(|old| {
+                old.key != table.key || (old.is_copied && old.work.replaces != table.work.replaces)
+            });
+            if has_moved && may_have_erasures(client).await? {
+                say(&format!(
+                    "warning: rows that were erased under their former keys may be stored again below {}\n\
+                     hint: if the table still has such rows, erase their new keys, too",
+                    scribe_proof::readable::line(&table.prefix(name))
+                ));
+            }
         }
         Ok(())
     }
@@ -188,6 +232,7 @@ impl<'a> Tables<'a> {
         if schema == self.schema {
             return Ok(());
         }
+        self.warn_of_moved_rows(&schema).await?;
         self.schema = schema;
         let mut relations = std::mem::take(&mut self.relations);
         for (oid, (columns, layout)) in &mut relations {
@@ -281,6 +326,8 @@ impl<'a> Tables<'a> {
             held => held?,
         }
         for table in wanted.iter_mut().filter(|table| !table.is_dropped) {
+            table.work.was_rekeyed |=
+                !table.key.is_empty() && table.key != table.catalog.primary_key;
             table.is_copied &= table.key == table.catalog.primary_key;
             (table.key, table.was_deferrable) =
                 (table.catalog.primary_key.clone(), table.catalog.is_deferrable);

@@ -5,7 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{Column, Table};
+use super::places::Place;
+use super::{Column, Sent, Table};
 use crate::database::catalog::{Found, FoundColumn, MONEY};
 use crate::name::Name;
 use crate::row::{Cell, Field, Layout};
@@ -17,17 +18,6 @@ fn keeps_text(old: &str, new: &str) -> bool {
         kind == "text" || (kind.starts_with("character varying") && !kind.ends_with("[]"))
     };
     old == new || (is_integer(old) && is_integer(new)) || (is_text(old) && is_text(new))
-}
-
-/// The one unknown place that the column with this number can have, between the places that are known.
-fn only_place(placed: &[Option<&Column>], number: i16) -> Option<usize> {
-    let numbers =
-        || placed.iter().enumerate().filter_map(|(at, column)| Some((at, (*column)?.number)));
-    let before = numbers().rfind(|(_, other)| *other <= number);
-    let (first, previous) = before.map_or((0, 0), |(at, other)| (at + 1, other));
-    let end = numbers().find(|(_, other)| *other > number).map_or(placed.len(), |(at, _)| at);
-    (previous != number && first < end && (first + 1 == end || previous + 1 == number))
-        .then_some(first)
 }
 
 impl Column {
@@ -84,6 +74,9 @@ impl Table {
             column.type_id = Some(new.type_id);
             column.shape.clone_from(&new.shape);
             column.missing = new.missing.clone().or(column.missing.take());
+            if column.is_generated && new.generated.is_empty() {
+                self.work.once_generated.insert(new.number);
+            }
             column.is_generated = !new.generated.is_empty();
         }
         // A stored row does not say which column a name meant.
@@ -108,85 +101,50 @@ impl Table {
         self.columns.iter().filter(|column| !column.is_dropped)
     }
 
-    /// `None` unless the stream has today's columns. It has generated ones only from PostgreSQL 18 on.
-    fn current(&self, names: &[String]) -> Option<Vec<Option<&Column>>> {
-        let sent = |column: &&Column| !column.is_generated || names.contains(&column.names[0]);
-        let columns: Vec<&Column> = self.live_columns().filter(sent).collect();
-        columns
-            .iter()
-            .map(|column| &column.names[0])
-            .eq(names)
-            .then(|| columns.into_iter().map(Some).collect())
-    }
-
-    /// The column for each name of the stream. `None` for a name that came and went between two reads of the catalog.
-    fn place(&self, names: &[String]) -> Vec<Option<&Column>> {
-        self.current(names).unwrap_or_else(|| {
-            // The stream has the columns in the order of their numbers.
-            let mut after = 0;
-            let column = |name| {
-                let mut later = self.columns.iter().filter(|column| column.number > after);
-                let column = later.find(|column| column.names.contains(name))?;
-                after = column.number;
-                Some(column)
-            };
-            let mut placed: Vec<_> = names.iter().map(column).collect();
-            // A column of the key is in each row, whatever it was called.
-            for key in self.live_columns().filter(|column| self.key.contains(&column.number)) {
-                if let Some(at) = only_place(&placed, key.number) {
-                    placed[at] = Some(key);
-                }
-            }
-            placed
-        })
-    }
-
-    /// For each place, whether a secret may be there under a name that was never recorded for it.
-    fn may_be_secret(&self, placed: &[Option<&Column>]) -> Vec<bool> {
-        let is_placed =
-            |secret: &Column| placed.iter().flatten().any(|one| one.number == secret.number);
-        let missed = || self.columns.iter().filter(|one| one.is_excluded && !is_placed(one));
-        let unknown = placed.iter().position(Option::is_none);
-        let may_be = |(at, column): (usize, &Option<&Column>)| match column {
-            None => missed().next().is_some(),
-            // The secret may have borrowed the name of a column that is gone, or of a later one.
-            Some(column) => missed().filter(|secret| !secret.is_dropped).any(|secret| {
-                let is_displaced =
-                    secret.number < column.number && unknown.is_some_and(|first| at < first);
-                is_displaced || (column.is_dropped && !self.key.contains(&column.number))
-            }),
-        };
-        placed.iter().enumerate().map(may_be).collect()
+    /// Takes in what the stream says of a time that the catalog no longer shows. Returns the names whose values stay out,
+    /// though they may be no secrets.
+    pub(crate) fn meet(
+        &mut self,
+        sent: &Sent,
+        types: &[(u32, i32)],
+        schema: &super::Schema,
+    ) -> Vec<String> {
+        self.learn_secrets(sent, schema);
+        let places = self.place(sent, &schema.exclude);
+        let changed = &self.misplaced(&sent.names, &places) | &Table::retyped(&places, types);
+        let doubtful = sent.names.iter().zip(&places).filter(|(_, place)| place.is_doubtful);
+        let doubtful = doubtful.map(|(name, _)| name.clone()).collect();
+        self.migrate(&changed);
+        doubtful
     }
 
     /// The columns whose values the ledger will lack, or have under another name, after rows with these names.
-    pub(crate) fn misplaced(&self, names: &[String]) -> BTreeSet<i16> {
-        let placed = self.place(names);
-        let is_known =
-            |at: &usize| placed[*at].is_some_and(|column| column.names.contains(&names[*at]));
-        let (known, unknown): (Vec<usize>, Vec<usize>) = (0..names.len()).partition(is_known);
-        if unknown.is_empty() {
+    fn misplaced(&self, names: &[String], places: &[Place<'_>]) -> BTreeSet<i16> {
+        let is_sure = |place: &Place<'_>| place.is_named && !place.is_doubtful;
+        if places.iter().all(is_sure) {
             return BTreeSet::new();
         }
-        let is_taken = |at: &usize| self.columns.iter().any(|one| one.names.contains(&names[*at]));
-        let (is_mixed, may_be_secret) = (unknown.iter().any(is_taken), self.may_be_secret(&placed));
-        let sure = known
-            .into_iter()
-            .filter(|at| !may_be_secret[*at])
-            .filter_map(|at| Some(placed[at]?.number));
+        let is_taken =
+            |name| self.columns.iter().any(|one| one.is_kept() && one.names.contains(name));
+        let is_mixed =
+            names.iter().zip(places).any(|(name, place)| !place.is_named && is_taken(name));
+        let sure = places
+            .iter()
+            .filter(|place| is_sure(place))
+            .filter_map(|place| Some(place.column?.number));
         let sure: Vec<i16> = sure.filter(|number| !is_mixed || self.key.contains(number)).collect();
         self.live_columns().map(|column| column.number).filter(|one| !sure.contains(one)).collect()
     }
 
     /// The columns that had another type in the stream than they have now, as before a migration was taken back.
-    pub(crate) fn retyped(&self, names: &[String], types: &[(u32, i32)]) -> BTreeSet<i16> {
+    fn retyped(places: &[Place<'_>], types: &[(u32, i32)]) -> BTreeSet<i16> {
         // The OIDs of the integers, and those of `text` and `varchar`. See `keeps_text`.
         let families: [&[u32]; 2] = [&[20, 21, 23], &[25, 1_043]];
         let differs = |now: (u32, i32), then: (u32, i32)| {
             now != then
                 && !families.iter().any(|oids| oids.contains(&now.0) && oids.contains(&then.0))
         };
-        let pairs = self.place(names).into_iter().zip(types);
+        let pairs = places.iter().map(|place| place.column).zip(types);
         pairs
             .filter_map(|(column, then)| differs(column?.type_id?, *then).then_some(column?.number))
             .collect()
@@ -196,17 +154,29 @@ impl Table {
     pub(crate) fn layout(&self, name: &Name) -> Layout {
         let names: Vec<String> =
             self.live_columns().map(|column| column.names[0].clone()).collect();
+        let place = |column| Place { column: Some(column), ..Place::default() };
+        let places: Vec<Place<'_>> = self.live_columns().map(place).collect();
         let mut layout = self
-            .layout_of(&names, name)
+            .lay_out(&names, &places, name)
             .unwrap_or_else(|| Layout { prefix: self.prefix(name), ..Layout::default() });
         layout.fields.iter_mut().for_each(|field| field.is_migrating &= !self.is_dropped);
         layout
     }
 
     /// The layout of rows from a time when the columns had these names. `None` if no key is among them.
-    pub(crate) fn layout_of(&self, names: &[String], name: &Name) -> Option<Layout> {
-        let columns = self.place(names);
-        let may_be_secret = self.may_be_secret(&columns);
+    pub(crate) fn layout_of(
+        &self,
+        sent: &Sent,
+        patterns: &BTreeSet<String>,
+        name: &Name,
+    ) -> Option<Layout> {
+        self.lay_out(&sent.names, &self.place(sent, patterns), name)
+    }
+
+    fn lay_out(&self, names: &[String], places: &[Place<'_>], name: &Name) -> Option<Layout> {
+        let columns: Vec<_> = places.iter().map(|place| place.column).collect();
+        let may_be_secret: Vec<_> =
+            places.iter().map(|place| place.is_secret || place.is_doubtful).collect();
         let place = |number: &i16| {
             let is_it = |column: &Option<&Column>| column.is_some_and(|one| one.number == *number);
             columns.iter().position(is_it).filter(|at| !may_be_secret[*at])

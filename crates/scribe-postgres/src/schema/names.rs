@@ -5,8 +5,8 @@ use std::fmt;
 use serde::Serialize;
 
 use super::{Column, Schema, Table};
-use crate::database::catalog::{Stray, Wishes};
-use crate::row::unescaped;
+use crate::database::catalog::{Catalog, Stray, Wishes};
+use crate::row::{escaped, unescaped};
 
 /// A table or a column that the user expects in the ledger, and that is not followed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -25,7 +25,57 @@ impl fmt::Display for Unfollowed {
     }
 }
 
+impl Table {
+    pub(super) fn has_had(&self, name: &str) -> bool {
+        self.folder == escaped(name)
+            || self.catalog.full_name() == name
+            || self.work.former_names.contains(name)
+    }
+}
+
 impl Schema {
+    /// The tables that were given up, and that `setup --schema` has published since: it cannot ask the ledger.
+    pub(super) fn decline(&mut self, catalog: &Catalog) -> Vec<u32> {
+        let mut declined = Vec::new();
+        for facts in catalog.tables.iter().map(|found| &found.facts) {
+            let (oid, name) = (facts.oid, facts.full_name());
+            if facts.stamp.is_some()
+                && catalog.wishes.unnamed.contains(&oid)
+                && (self.chosen.given_up.contains(&oid) || self.chosen.left_out.contains(&name))
+                && !self.chosen.names.contains(&name)
+                && !self.table(oid).is_some_and(Table::is_published)
+            {
+                self.chosen.given_up.insert(oid);
+                self.chosen.left_out.insert(name);
+                declined.push(oid);
+            }
+        }
+        declined
+    }
+
+    /// Notes for each table where the rows are that the application has read under its name before.
+    pub(super) fn link_replaced(&mut self) {
+        for at in 0..self.tables.len() {
+            let (earlier, later) = self.tables.split_at_mut(at);
+            let table = &mut later[0];
+            let names: Vec<String> = table
+                .work
+                .former_names
+                .iter()
+                .cloned()
+                .chain([table.catalog.full_name()])
+                .collect();
+            for other in earlier.iter().filter(|other| names.iter().any(|name| other.has_had(name)))
+            {
+                for folder in other.work.replaces.iter().chain([&other.folder]) {
+                    if *folder != table.folder && !table.work.replaces.contains(folder) {
+                        table.work.replaces.push(folder.clone());
+                    }
+                }
+            }
+        }
+    }
+
     /// Adds today's name of each published table.
     pub(super) fn remember_names(&mut self) {
         // Earlier releases recorded no names. The folder is the name that the user chose then.
@@ -53,13 +103,14 @@ impl Schema {
         self.chosen.left_out.insert(name.to_owned());
         for table in &mut self.tables {
             table.work.lost.retain(|column| column != name);
+            table.acquit(name);
         }
     }
 
     /// All that is expected and not followed. `strays` are the database's candidates.
     pub(crate) fn unfollowed(&self, strays: Vec<Stray>) -> Vec<Unfollowed> {
         let mut all = Vec::new();
-        for Stray { name, parent, is_table } in strays {
+        for Stray { name, parent, is_table, .. } in strays {
             let reason = match parent {
                 _ if self.chosen.names.contains(&name) && is_table => {
                     "a followed table had this name, and this one is not in the publication"
@@ -78,6 +129,13 @@ impl Schema {
         for table in self.tables.iter().filter(|table| table.is_published()) {
             let name = table.catalog.full_name();
             all.extend(table.why_held().map(|reason| Unfollowed { name: name.clone(), reason }));
+            for (_, name) in table.suspects() {
+                let reason = format!(
+                    "it may have had the name of an excluded column; name it with --exclude-column, \
+                     or pass `--give-up {name}` to compare if it has no secret"
+                );
+                all.push(Unfollowed { name, reason });
+            }
             for column in table.live_columns().filter(|column| self.hides_name(table, column)) {
                 let name = format!("{name}.{}", column.names[0]);
                 if !self.chosen.left_out.contains(&name) {

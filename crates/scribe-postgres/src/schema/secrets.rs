@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{Column, Schema, Table};
+use super::{Column, Schema, Sent, Table};
 use crate::database::catalog::{Catalog, Facts, Named};
 use crate::error::{Error, Result};
-use crate::row::escaped;
 
 /// Whether `COLUMN`, `TABLE.COLUMN` or `SCHEMA.TABLE.COLUMN` means this column.
 fn means(pattern: &str, table: &Facts, column: &str) -> bool {
@@ -126,17 +125,34 @@ impl Schema {
         }
     }
 
+    /// Whether `table` has most columns of `other`, and not just those that any table has: a key, times, and the like.
+    fn looks_copied(&self, table: &Table, other: &Table) -> bool {
+        let has = |table: &Table, old: &Column| {
+            table.live_columns().any(|one| old.names.contains(&one.names[0]))
+        };
+        let shared = other.live_columns().filter(|old| has(table, old)).count();
+        if 2 * shared <= other.live_columns().count() {
+            return false;
+        }
+        let is_usual = |old: &Column| {
+            let having = self.tables.iter().filter(|one| has(one, old)).count();
+            other.key.contains(&old.number)
+                || old.kind == "date"
+                || old.kind.starts_with("timestamp")
+                || (having > 2 && 2 * having > self.tables.len())
+        };
+        let own: Vec<&Column> =
+            other.live_columns().filter(|old| !old.is_excluded && !is_usual(old)).collect();
+        shared == table.columns.len()
+            || 2 * own.iter().filter(|old| has(table, old)).count() >= own.len()
+    }
+
     /// A new table takes the secrets of the tables that had its name or its keys, or that it may be under another name.
     pub(super) fn inherit_secrets(&self, table: &mut Table, catalog: &Catalog) {
         let (name, mut lost) = (table.catalog.full_name(), BTreeSet::new());
-        let has_had = |other: &Table, name: &String| {
-            other.folder == escaped(name)
-                || other.catalog.full_name() == *name
-                || other.work.former_names.contains(name)
-        };
         let is_former = |other: &&Table| {
             other.folder == table.folder
-                || table.work.former_names.iter().chain([&name]).any(|name| has_had(other, name))
+                || table.work.former_names.iter().chain([&name]).any(|name| other.has_had(name))
         };
         let mut formers: Vec<&Table> = self.tables.iter().filter(is_former).collect();
         // Of those, only the last one can lose a secret: the user has answered for the others.
@@ -174,7 +190,7 @@ impl Schema {
         // A migration may have made it as a copy of another table.
         for other in self.tables.iter().filter(|other| other.is_copied && formers.is_empty()) {
             let find = |old: &Column| table.columns.iter().find(|column| was(column, old));
-            if 2 * other.live_columns().filter_map(find).count() > other.live_columns().count() {
+            if self.looks_copied(table, other) {
                 let suspects = other.live_columns().filter(|old| old.is_excluded).filter_map(find);
                 let suspects =
                     suspects.filter(|column| !self.excludes(&table.catalog, &column.names[0]));
@@ -191,32 +207,103 @@ impl Schema {
 }
 
 impl Table {
+    /// The patterns that mean a column of this name. A pattern names the table as it was called then.
+    pub(super) fn fitting<'a>(
+        &'a self,
+        patterns: &'a BTreeSet<String>,
+        column: &'a str,
+    ) -> impl Iterator<Item = &'a String> {
+        patterns.iter().filter(move |pattern| {
+            let table = pattern.strip_suffix(column).and_then(|before| before.strip_suffix('.'));
+            let was = |table: &str| {
+                let mut former = self.work.former_names.iter();
+                former.any(|name| {
+                    name == table || name.split_once('.').is_some_and(|(_, name)| name == table)
+                })
+            };
+            means(pattern, &self.catalog, column) || table.is_some_and(was)
+        })
+    }
+
+    /// A column that has such a name once is excluded for good, whether the catalog shows that or the stream.
+    pub(super) fn is_secret_name(&self, patterns: &BTreeSet<String>, name: &String) -> bool {
+        let is_secret =
+            |one: &&Column| one.is_excluded && !self.work.suspects.contains(&one.number);
+        self.fitting(patterns, name).next().is_some()
+            || self.columns.iter().filter(is_secret).any(|one| one.names.contains(name))
+    }
+
+    /// Excludes each column that has, or may have, the name of a secret in the stream.
+    pub(super) fn learn_secrets(&mut self, sent: &Sent, schema: &Schema) {
+        let mut found = Vec::new();
+        for (name, place) in sent.names.iter().zip(self.place(sent, &schema.exclude)) {
+            if place.is_secret && self.is_secret_name(&schema.exclude, name) {
+                found.extend(
+                    place.numbers.iter().map(|number| (*number, name, place.numbers.len() == 1)),
+                );
+            }
+        }
+        for (number, name, is_sure) in found {
+            match self.columns.binary_search_by_key(&number, |column| column.number) {
+                Ok(at) => {
+                    let column = &mut self.columns[at];
+                    let full = format!("{}.{}", self.catalog.full_name(), column.names[0]);
+                    if is_sure {
+                        self.work.suspects.remove(&number);
+                    } else if column.is_excluded
+                        || schema.chosen.left_out.contains(&full)
+                        || self.catalog.primary_key.contains(&number)
+                    {
+                        continue;
+                    } else {
+                        self.work.suspects.insert(number);
+                    }
+                    (column.is_excluded, column.missing) = (true, None);
+                }
+                // It came and went unseen, and later rows may have it under another name.
+                Err(at) if number <= self.width() || (self.is_dropped && is_sure) => {
+                    let (names, is_excluded, is_dropped) = (vec![name.clone()], true, true);
+                    self.columns.insert(
+                        at,
+                        Column { number, names, is_excluded, is_dropped, ..Column::default() },
+                    );
+                }
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Number and full name of each column about which a person must decide.
+    pub(super) fn suspects(&self) -> impl Iterator<Item = (i16, String)> {
+        let columns = self.live_columns().filter(|one| self.work.suspects.contains(&one.number));
+        columns.map(|one| (one.number, format!("{}.{}", self.catalog.full_name(), one.names[0])))
+    }
+
+    /// The suspect of this name has no secret, so its values are read.
+    pub(super) fn acquit(&mut self, name: &str) {
+        let numbers: BTreeSet<i16> =
+            self.suspects().filter(|one| one.1 == name).map(|one| one.0).collect();
+        for column in self.columns.iter_mut().filter(|one| numbers.contains(&one.number)) {
+            column.is_excluded = false;
+            self.work.suspects.remove(&column.number);
+        }
+        self.migrate(&numbers);
+    }
+
     /// Returns the columns that were not excluded before.
     pub(super) fn apply_exclusions(&mut self, patterns: &BTreeSet<String>) -> Vec<i16> {
         let mut new = Vec::new();
-        // A pattern names table and column as they were called then.
-        let secrets = self.columns.iter().filter(|column| column.is_excluded);
-        let secrets: Vec<String> = secrets.flat_map(|column| column.names.clone()).collect();
-        let former = self.work.former_names.iter().filter_map(|name| name.split_once('.'));
-        let former = former.map(|(schema, name)| Facts {
-            schema: schema.to_owned(),
-            name: name.to_owned(),
-            ..Facts::default()
-        });
-        let former: Vec<Facts> = former.collect();
-        for column in &mut self.columns {
-            let name = &column.names[0];
-            let fitting = || {
-                patterns.iter().filter(|pattern| {
-                    former.iter().chain([&self.catalog]).any(|table| means(pattern, table, name))
-                })
-            };
-            if !column.is_excluded
-                && !column.is_dropped
-                && (fitting().next().is_some() || secrets.contains(name))
-            {
+        for at in 0..self.columns.len() {
+            let name = self.columns[at].names[0].clone();
+            let is_secret = self.is_secret_name(patterns, &name);
+            let names_table = self.fitting(patterns, &name).any(|pattern| *pattern != name);
+            let column = &mut self.columns[at];
+            if is_secret {
+                self.work.suspects.remove(&column.number);
+            }
+            if is_secret && !column.is_excluded && !column.is_dropped {
                 // Only a pattern that names this table says where its lost secret is.
-                if fitting().any(|pattern| pattern != name) {
+                if names_table {
                     let full = format!("{}.{name}", self.catalog.full_name());
                     let found = closest(self.work.lost.iter(), &full);
                     self.work.lost.retain(|old| Some(old) != found.as_ref());

@@ -20,7 +20,9 @@ fn merge(schema: &mut Schema, tables: Vec<Found>) -> usize {
 
 fn kept(schema: &Schema, oid: u32, names: &[&str]) -> Option<Vec<String>> {
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-    let layout = schema.table(oid).unwrap().layout_of(&names, &"n".parse().unwrap())?;
+    let sent = Sent { names, ..Sent::default() };
+    let layout =
+        schema.table(oid).unwrap().layout_of(&sent, &schema.exclude, &"n".parse().unwrap())?;
     Some(layout.fields.into_iter().filter(|field| field.is_kept).map(|field| field.name).collect())
 }
 

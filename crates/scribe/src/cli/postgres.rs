@@ -1,5 +1,7 @@
 //! `scribe postgres`: follows tables of PostgreSQL, and compares them with the ledger.
 
+pub(super) mod rebuilt;
+
 use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt as _;
@@ -296,7 +298,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 *unprinted.borrow_mut() = output.print(version, version);
                 unprinted.borrow().is_ok()
             };
-            scribe_postgres::history(&client.connect()?, &key.bytes()?, &show).await?;
+            let (client, key) = (client.connect()?, key.bytes()?);
+            rebuilt::tell_of_history(&client, &key).await;
+            scribe_postgres::history(&client, &key, &show).await?;
             unprinted.into_inner()
         }
         Verb::Rows(Rows { name, table, as_of, client }) => {

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use scribe_client::wire::{ERASURE_INDEXES_MAX, EntryView, ErasureRequest, Unsearched};
+use scribe_client::wire::{ERASURE_INDEXES_MAX, EntryView, ErasureRequest, Kind, Unsearched};
 use scribe_client::{Client, Keys};
 use scribe_proof::Search;
-use scribe_proof::field::FieldPath;
+use scribe_proof::field::{self, FieldPath};
 
 use super::Arguments;
 use super::pieces::{Pieces, Version};
@@ -45,8 +45,10 @@ pub(super) async fn requests(
     let unreadable =
         each_page(client, &search, None, |page| versions.extend(page.iter().map(version_of)))
             .await?;
+    let path = FieldPath::parse(&search.field).map_err(|error| Failure::user(error.to_string()))?;
+    let mut left = Left::default();
     if unreadable > 0 {
-        versions.extend(in_pieces(client, &search).await?);
+        versions.extend(in_pieces(client, &search, &path, &mut left).await?);
     }
     let (mut found, mut newer) = (Found::new(), 0);
     for (key, index) in versions {
@@ -63,9 +65,9 @@ pub(super) async fn requests(
     if arguments.all_versions {
         let results = counted(found.values().map(|indexes| indexes.len() as u64).sum(), "version");
         say(format_args!("the search finds {results} of {}", counted(found.len() as u64, "key")));
-        found.values_mut().for_each(|indexes| indexes.truncate(1));
-        return Ok(in_requests(&request, &found));
+        return whole_rows(client, request, &search, &path, found, left).await;
     }
+    tell_left(&search, left);
     // A key that keeps values may be a stream with other people's events, so it is not deleted.
     let partly = match keys.as_one() {
         Some(_) => std::mem::take(&mut found),
@@ -74,6 +76,119 @@ pub(super) async fn requests(
     let mut keeping = request.clone();
     keeping.tombstones = Some(false);
     Ok([in_requests(&request, &found), in_requests(&keeping, &partly)].concat())
+}
+
+/// The versions that the search could not read, and those among them with the text that is sought.
+#[derive(Default)]
+struct Left {
+    unsearched: BTreeSet<u64>,
+    alike: BTreeSet<u64>,
+}
+
+/// What a version of a row says about whose it is.
+#[derive(Clone, Copy, PartialEq)]
+enum Owner {
+    Sought,
+    Other,
+    /// The field is null, or has another name. `true` if some field has the value that is sought.
+    Unknown(bool),
+    /// A tombstone: the next version is another row.
+    Nobody,
+}
+
+/// The versions of a key that are not erased, the oldest first. `found` are those that match, ascending.
+async fn owners(
+    client: &Client,
+    key: &[u8],
+    found: &[u64],
+    search: &Search,
+    path: &FieldPath,
+) -> Result<Vec<(u64, Owner)>, Failure> {
+    let quoted = serde_json::Value::from(search.value.as_str()).to_string();
+    let (mut request, mut owners) = (client.history(key), Vec::new());
+    loop {
+        let page = request.send().await?;
+        for version in &page.versions {
+            let owner = if version.kind == Kind::Delete {
+                Owner::Nobody
+            } else if found.binary_search(&version.index).is_ok() {
+                Owner::Sought
+            } else {
+                let entry = client.entry(version.index).with_erasures().send().await?;
+                if entry.erased_by.is_some() {
+                    continue;
+                }
+                let value = entry.version.value_bytes().unwrap_or_default();
+                match field::read(&value, path, None).map(|found| found.text.into_owned()) {
+                    Some(text) if text == search.value => Owner::Sought,
+                    Some(text) if text != "null" => Owner::Other,
+                    _ => Owner::Unknown(String::from_utf8_lossy(&value).contains(&quoted)),
+                }
+            };
+            owners.push((version.index, owner));
+        }
+        let Some(cursor) = page.next else { break };
+        request = client.history(key).cursor(cursor);
+    }
+    owners.reverse();
+    Ok(owners)
+}
+
+/// The versions to erase, and those that stay. One that names nobody goes with the last one that does, or else with the
+/// first. But a row that still exists keeps its newest versions, if nothing in them has the value.
+fn divide(owners: &[(u64, Owner)]) -> (Vec<u64>, Vec<u64>) {
+    let (mut taken, mut kept) = (Vec::new(), Vec::new());
+    let last = owners.iter().rfind(|one| one.1 != Owner::Unknown(false)).map_or(0, |one| one.0);
+    let is_named = |owner: &Owner| !matches!(owner, Owner::Unknown(_));
+    for row in owners.split(|one| one.1 == Owner::Nobody) {
+        let mut named = row.iter().map(|one| one.1).find(is_named);
+        for &(index, owner) in row {
+            named = Some(owner).filter(is_named).or(named);
+            match named == Some(Owner::Other) || index > last {
+                true => kept.push(index),
+                false => taken.push(index),
+            }
+        }
+    }
+    (taken, kept)
+}
+
+/// `--all-versions`. A row can pass from one person to another, and an erasure cannot be taken back.
+async fn whole_rows(
+    client: &Client,
+    mut request: ErasureRequest,
+    search: &Search,
+    path: &FieldPath,
+    found: Found,
+    mut left: Left,
+) -> Result<Vec<ErasureRequest>, Failure> {
+    let (mut whole, mut shared, mut staying) = (Found::new(), Found::new(), 0);
+    for (key, mut indexes) in found {
+        let (mut taken, kept) = divide(&owners(client, &key, &indexes, search, path).await?);
+        taken.retain(|index| *index < request.below.unwrap_or(u64::MAX));
+        for index in &taken {
+            left.unsearched.remove(index);
+            left.alike.remove(index);
+        }
+        staying += kept.len() as u64;
+        indexes.truncate(1);
+        match kept.is_empty() {
+            true => whole.insert(key, indexes),
+            false => shared.insert(key, taken),
+        };
+    }
+    tell_left(search, left);
+    let first: Vec<_> = shared.keys().take(NAMED_MAX).map(|key| show_key(key)).collect();
+    if let Some(keys) = show_keys(&first, shared.len() as u64) {
+        let (versions, field) = (counted(staying, "version"), &search.field);
+        say(format_args!(
+            "warning: not erased: {versions} with another {field} or none, of {keys}"
+        ));
+        say("hint: if they are about the same person, `scribe erase KEY` erases them");
+    }
+    let requests = in_requests(&request, &whole);
+    request.all_versions = false;
+    Ok([requests, in_requests(&request, &shared)].concat())
 }
 
 fn version_of(entry: &EntryView) -> Version {
@@ -101,12 +216,15 @@ async fn each_page(
     }
 }
 
-/// The pieces of the events that the search would find if they were whole. Names what stays unsearched.
-async fn in_pieces(client: &Client, search: &Search) -> Result<Vec<Version>, Failure> {
-    let path = FieldPath::parse(&search.field).map_err(|error| Failure::user(error.to_string()))?;
+/// The pieces of the events that the search would find if they were whole. Notes what stays unsearched.
+async fn in_pieces(
+    client: &Client,
+    search: &Search,
+    path: &FieldPath,
+    left: &mut Left,
+) -> Result<Vec<Version>, Failure> {
     let (mut pieces, mut events) = (Pieces::default(), Vec::new());
-    // The others, and those among them with the text that is sought.
-    let (mut unsearched, mut alike) = (BTreeSet::new(), BTreeSet::new());
+    let Left { unsearched, alike } = left;
     let take = |page: &[EntryView]| {
         for entry in page.iter().filter(|entry| !pieces.take(&version_of(entry).0, entry)) {
             unsearched.insert(entry.index);
@@ -116,10 +234,10 @@ async fn in_pieces(client: &Client, search: &Search) -> Result<Vec<Version>, Fai
                 alike.insert(entry.index);
             }
         }
-        events.extend(pieces.join(&path, false));
+        events.extend(pieces.join(path, false));
     };
     each_page(client, search, Some(Unsearched::Unreadable), take).await?;
-    events.extend(pieces.join(&path, true));
+    events.extend(pieces.join(path, true));
     let (mut found, mut count) = (Vec::new(), 0);
     for (versions, text) in events {
         match text {
@@ -138,6 +256,10 @@ async fn in_pieces(client: &Client, search: &Search) -> Result<Vec<Version>, Fai
             "note: among the results: {events} that the node has stored in {versions}"
         ));
     }
+    Ok(found)
+}
+
+fn tell_left(search: &Search, Left { unsearched, alike }: Left) {
     let name = |indexes: &BTreeSet<u64>| {
         let first: Vec<_> = indexes.iter().take(NAMED_MAX).map(u64::to_string).collect();
         show_keys(&first, indexes.len() as u64)
@@ -155,7 +277,6 @@ async fn in_pieces(client: &Client, search: &Search) -> Result<Vec<Version>, Fai
         let command = unsearched_command(search, true);
         say(format_args!("hint: `{command}` lists them, and --index erases one"));
     }
-    Ok(found)
 }
 
 /// Moves out the keys that have values beside those that were found, and names them.

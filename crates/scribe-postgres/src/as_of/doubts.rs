@@ -1,0 +1,107 @@
+//! Where the ledger's list of keys at a size is not the table of that time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use scribe_client::Client;
+
+use crate::error::{Error, Result};
+use crate::ledger::{self, Keys, Value, Values};
+use crate::name::Name;
+use crate::position::{COMPARED, Compared, REPAIR};
+use crate::progress::Say;
+use crate::schema::Table;
+
+/// A change that passed the stream by has no time. It lies somewhere before the comparison that found it.
+/// `repaired` is the last request that was done at `time`.
+pub(super) async fn warn_of_differences(
+    client: &Client,
+    name: &Name,
+    table: &Table,
+    time: Timestamp,
+    repaired: u64,
+    say: Say<'_>,
+) -> Result<()> {
+    let (key, mut passed, mut differing) = (name.key(COMPARED), Vec::new(), None);
+    let later =
+        ledger::puts(client, &key, |_, ms| ms.cast_signed() > time.as_millisecond()).await?;
+    // The first one may have taken its snapshot before that time.
+    for &index in later.iter().rev().take(2) {
+        match ledger::read_at::<Compared>(client, &key, index).await? {
+            Some(compared) if compared.differing == 0 => passed.push(index),
+            Some(_) => differing = differing.or(Some(index)),
+            None => {}
+        }
+    }
+    let (key, end) = (name.key(REPAIR), passed.get(1).copied().unwrap_or(u64::MAX));
+    let requests = ledger::puts(client, &key, |index, _| index > repaired).await?;
+    for index in requests.into_iter().rev().filter(|index| *index < end) {
+        let folders = ledger::read_at::<Vec<String>>(client, &key, index).await?;
+        if folders.is_none_or(|folders| folders.contains(&table.folder)) {
+            say(&format!(
+                "warning: rows differed from the database until a later repair (entry {index}); since when is unknown, so these may be wrong\n\
+                 hint: `scribe postgres history KEY` shows whether a row was repaired"
+            ));
+            return Ok(());
+        }
+    }
+    if let Some(index) = differing {
+        say(&format!(
+            "warning: a later comparison (entry {index}) found rows that differ, in this table or another; these may be wrong"
+        ));
+    } else if passed.is_empty() {
+        say(
+            "warning: the ledger has no comparison after that time, so a change that PostgreSQL did not send may be missing",
+        );
+    }
+    Ok(())
+}
+
+/// The rows whose keys an erasure had deleted at `size`, and the database had not. `end` is where the commits of that
+/// time end.
+pub(super) async fn deleted_by_erasures(
+    client: &Client,
+    prefix: &str,
+    size: u64,
+    end: u64,
+) -> Result<BTreeMap<Vec<u8>, Value>> {
+    let (mut rows, mut values, mut keys) = (BTreeMap::new(), Values::new(), BTreeSet::new());
+    let mut from = ledger::may_have_erasures(client).await?.then_some(0);
+    while let Some(first) = from {
+        let page = client.erasures(first).action("erase").send().await?;
+        from = page.next;
+        // Retention deletes no key.
+        for erasure in page.erasures.iter().filter(|one| one.ground.as_deref() != Some("retention"))
+        {
+            let Some(range) = erasure.keys().map_err(Error::other)? else { continue };
+            let below = erasure.below.unwrap_or(erasure.index);
+            if let Some(key) = range.as_one() {
+                keys.extend(key.starts_with(prefix.as_bytes()).then(|| key.to_vec()));
+            } else if below <= size
+                && range.overlaps(&scribe_client::Keys::prefix(prefix.as_bytes()))
+            {
+                let mut listed = Keys::at(prefix, below);
+                loop {
+                    let page = listed.next_page(client).await?;
+                    if page.is_empty() {
+                        break;
+                    }
+                    keys.extend(page.into_iter().filter(|key| range.has(key)));
+                }
+            }
+        }
+    }
+    if keys.is_empty() {
+        return Ok(rows);
+    }
+    // `TRUNCATE` gives a deleted key no second tombstone.
+    let truncates = ledger::puts(client, prefix.trim_end_matches('/'), |_, _| true).await?;
+    let truncated = truncates.into_iter().find(|index| *index < end).unwrap_or(0);
+    let mut keys: Vec<Vec<u8>> = keys.into_iter().collect();
+    while !keys.is_empty() {
+        let found = values.first(client, &keys, Some(size)).await?;
+        let is_row = |value: &Value| matches!(value, Value::Erased(one) if one.is_deleted && one.index > truncated);
+        rows.extend(keys.drain(..found.len()).zip(found).filter(|(_, value)| is_row(value)));
+    }
+    Ok(rows)
+}
