@@ -55,3 +55,16 @@ pub fn fold_puts<T: Default>(
 pub fn is_sweep_due(store: &Store, now_ms: u64) -> io::Result<bool> {
     store.is_sweep_due(now_ms)
 }
+
+/// Whether it is certain that no applied write has used this idempotency key. Reads no file.
+pub fn is_unused(store: &Store, key_hash: &[u8; 16]) -> bool {
+    store.is_unused(key_hash)
+}
+
+/// Makes the disk of the log finish one write, and changes no content. Blocks.
+///
+/// # Errors
+/// What the disk refuses.
+pub fn probe_disk(store: &Store) -> io::Result<()> {
+    store.log().probe_disk()
+}

@@ -207,7 +207,7 @@ impl Node {
         let (store, sequencer) = (&self.inner.store, &self.inner.sequencer);
         let mut later = None;
         if let Some(mut unit) = self.prepare(job, Reply::One(sender)) {
-            if unit.look_up(store) {
+            if unit.look_up(store, self.is_alone()) {
                 sequencer.submit(unit);
             } else {
                 later = Some(Box::pin(async move {
@@ -262,9 +262,10 @@ impl Node {
         }
         let (collector, done) = Collector::new(jobs.len(), order);
         let slot = |slot| Reply::Slot { collector: Arc::clone(&collector), slot };
-        let store = &self.inner.store;
-        let prepare =
-            |(at, job)| self.prepare(job, slot(at)).map(|mut unit| (unit.look_up(store), unit));
+        let (store, is_alone) = (&self.inner.store, self.is_alone());
+        let prepare = |(at, job)| {
+            self.prepare(job, slot(at)).map(|mut unit| (unit.look_up(store, is_alone), unit))
+        };
         let units: Vec<_> = jobs.into_iter().enumerate().filter_map(prepare).collect();
         let submit = |unit| self.inner.sequencer.submit(unit);
         if units.iter().any(|(is_ready, _)| !is_ready) {

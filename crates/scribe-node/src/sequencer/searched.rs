@@ -8,6 +8,7 @@ use std::io;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::{LeafKind, Prev};
 use scribe_proof::tree::HashReader as _;
+use scribe_store::internal::is_unused;
 use smallvec::SmallVec;
 
 use super::derived::is_same_request;
@@ -50,7 +51,12 @@ impl Unit {
     }
 
     /// Searches as far as an async worker may. Returns `false` if [`Unit::look_up_rest`] has work.
-    pub(crate) fn look_up(&mut self, store: &Store) -> bool {
+    ///
+    /// A node that runs alone searches for a used idempotency key here, too: it promises the order of calls that overlap.
+    pub(crate) fn look_up(&mut self, store: &Store, is_alone: bool) -> bool {
+        if !is_alone && !self.idempotency_keys().all(|one| is_unused(store, &one.key_hash)) {
+            return false;
+        }
         let mut conditions = self.operations.iter().filter(|one| one.condition.needs_version());
         if !conditions.all(|one| store.knows_latest(&one.key, store.applied_size())) {
             return false;
@@ -73,6 +79,10 @@ impl Unit {
         searched.await.ok()
     }
 
+    fn idempotency_keys(&self) -> impl Iterator<Item = Idempotency> {
+        self.idempotency.into_iter().chain(self.idempotency.as_ref().and_then(Idempotency::before))
+    }
+
     fn try_search(&self, store: &Store, has_condition: bool) -> io::Result<Searched> {
         let (mark, size) = store.mark();
         let (mut versions, mut used) = (Vec::new(), Vec::new());
@@ -82,9 +92,8 @@ impl Unit {
                 false => None,
             });
         }
-        let before = self.idempotency.as_ref().and_then(Idempotency::before);
-        for wanted in self.idempotency.iter().chain(&before) {
-            if let Some(earlier) = self.search_earlier(wanted, store)? {
+        for wanted in self.idempotency_keys().filter(|one| !is_unused(store, &one.key_hash)) {
+            if let Some(earlier) = self.search_earlier(&wanted, store)? {
                 used.push((wanted.key_hash, earlier));
             }
         }

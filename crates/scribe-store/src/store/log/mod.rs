@@ -587,6 +587,14 @@ impl Log {
         self.inner.disk.free_bytes(&self.inner.dir).unwrap_or(0)
     }
 
+    pub(crate) fn probe_disk(&self) -> std::io::Result<()> {
+        let path = self.inner.dir.join(crate::store::lock::LOCK_NAME);
+        let lock = self.inner.disk.open(&path, crate::world::disk::Open::READ_WRITE)?;
+        // The file is empty. This changes its time, so that the sync must reach the device.
+        lock.set_len(0)?;
+        lock.sync_all()
+    }
+
     /// The first error, if the store has stopped.
     pub fn poisoned(&self) -> Option<String> {
         self.inner.queue.first_error()

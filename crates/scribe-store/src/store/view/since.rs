@@ -47,6 +47,13 @@ impl Store {
         }
     }
 
+    pub(crate) fn is_unused(&self, key_hash: &[u8; 16]) -> bool {
+        // In this order: a segment leaves memory only after the index has it.
+        let is_recent =
+            self.0.view.read().newest_first().any(|open| open.remembered(key_hash).is_some());
+        !is_recent && self.0.index().is_ok_and(|index| !index.may_remember(key_hash))
+    }
+
     /// Whether it is certain that no write has used this idempotency key since the mark. Reads no file.
     pub fn is_unused_since(&self, key_hash: &[u8; 16], mark: Mark) -> bool {
         let view = self.0.view.read();

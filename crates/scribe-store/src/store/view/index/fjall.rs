@@ -66,9 +66,11 @@ pub struct FjallIndex {
 }
 
 struct Open {
-    /// These two are dropped first: their threads use the others.
+    /// These three are dropped first: their threads use the others.
     merger: Merger,
     keys: KnownKeys,
+    /// The database's own filters may need the disk.
+    idempotency_keys: KnownKeys,
     _database: Database,
     versions: Keyspace,
     remembered: Keyspace,
@@ -292,6 +294,7 @@ fn try_open(
     Ok(Open {
         merger: Merger::start(keyspaces, directory, options)?,
         keys: KnownKeys::of(&versions),
+        idempotency_keys: KnownKeys::of_idempotency_keys(&remembered),
         erased: AtomicU64::new(progress::read(&RealDisk, &directory.join(ERASED_NAME)).get()),
         _database: database,
         versions,
@@ -332,8 +335,9 @@ impl KeyIndex for FjallIndex {
         let mark_key = segment_key(batch.segment.number);
         let mark = encode_segment(&batch.segment);
         let mut ingestion = open.remembered.start_ingestion().map_err(index_error)?;
-        let mut marked = false;
+        let (mut marked, mut keys) = (false, Vec::new());
         for (key_hash, value) in batch.remembered {
+            keys.push(KeyHash::of(&key_hash));
             if !marked && mark_key[..] < key_hash[..] {
                 ingestion.write(mark_key, mark).map_err(index_error)?;
                 marked = true;
@@ -343,6 +347,7 @@ impl KeyIndex for FjallIndex {
         if !marked {
             ingestion.write(mark_key, mark).map_err(index_error)?;
         }
+        open.idempotency_keys.add(&keys);
         ingestion.finish().map_err(index_error)?;
 
         // Crash here: only idempotency keys, without a watermark in `versions`. The batch is repeated.
@@ -367,6 +372,10 @@ impl KeyIndex for FjallIndex {
 
     fn may_have(&self, key: &[u8]) -> bool {
         self.open.read().as_ref().is_none_or(|open| open.keys.may_have(key))
+    }
+
+    fn may_remember(&self, key_hash: &[u8; 16]) -> bool {
+        self.open.read().as_ref().is_none_or(|open| open.idempotency_keys.may_have(key_hash))
     }
 
     fn latest(&self, key: &[u8], below: TreeSize) -> io::Result<Option<Version>> {

@@ -141,6 +141,10 @@ pub trait KeyIndex: Send + Sync + std::fmt::Debug {
     fn may_have(&self, _key: &[u8]) -> bool {
         true
     }
+    /// `false` only if the index lacks this idempotency key. Reads no file.
+    fn may_remember(&self, _key_hash: &[u8; 16]) -> bool {
+        true
+    }
     /// Newest version of `key` with an index below `below`.
     fn latest(&self, key: &[u8], below: TreeSize) -> io::Result<Option<Version>>;
     /// Versions of `key` with an index below `below`, newest first, at most `limit`, appended to `out`.

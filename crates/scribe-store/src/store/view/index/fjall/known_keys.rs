@@ -1,4 +1,4 @@
-//! The filter of all keys in the index. It is in memory only: after an open, a thread reads the tables once.
+//! The filter of all keys in one keyspace of the index. It is in memory only: after an open, a thread reads the tables once.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -13,16 +13,22 @@ use crate::store::view::key_filter::{KeyFilter, KeyHash};
 
 /// Keys that are added while readers wait.
 const KEYS_PER_LOCK: usize = 256;
+/// For about 16 million keys. Expired ones stay in the filter until the next start.
+const IDEMPOTENCY_BYTES_MAX: usize = 32 * limits::MIB;
+
+/// Adds the key of a record to a list, if it has one. `None` if the record is damaged.
+type AddKey = fn(&[u8], &mut Vec<KeyHash>) -> Option<()>;
 
 pub(super) struct KnownKeys {
     shared: Arc<Shared>,
-    versions: Keyspace,
+    keyspace: Keyspace,
     /// Started by the first question: many commands open a store and never ask.
     reader: OnceLock<Option<JoinHandle<()>>>,
 }
 
 struct Shared {
     filter: RwLock<KeyFilter>,
+    add_key: AddKey,
     /// Whether the filter has the keys that the index had when it was opened.
     is_complete: AtomicBool,
     is_closing: AtomicBool,
@@ -30,25 +36,42 @@ struct Shared {
 
 impl KnownKeys {
     pub(super) fn of(versions: &Keyspace) -> Self {
-        let records = versions.approximate_len();
-        let room = records + records / 2 + 4 * limits::SEGMENT_LEAVES_MAX as usize;
-        let shared = Shared {
-            filter: RwLock::new(KeyFilter::new(room, limits::KEY_FILTER_BYTES_MAX)),
-            is_complete: AtomicBool::new(versions.table_count() == 0),
-            is_closing: AtomicBool::new(false),
-        };
-        Self { shared: Arc::new(shared), versions: versions.clone(), reader: OnceLock::new() }
+        Self::new(versions, limits::KEY_FILTER_BYTES_MAX, |record, keys| {
+            if record.first() == Some(&TAG_VERSION) {
+                keys.push(KeyHash::of(&parse_version_key(record)?.0));
+            }
+            Some(())
+        })
     }
 
-    /// `false` only if the index has no version of the key.
+    pub(super) fn of_idempotency_keys(remembered: &Keyspace) -> Self {
+        Self::new(remembered, IDEMPOTENCY_BYTES_MAX, |record, keys| {
+            keys.push(KeyHash::of(record));
+            Some(())
+        })
+    }
+
+    fn new(keyspace: &Keyspace, bytes_max: usize, add_key: AddKey) -> Self {
+        let records = keyspace.approximate_len();
+        let room = records + records / 2 + 4 * limits::SEGMENT_LEAVES_MAX as usize;
+        let shared = Shared {
+            filter: RwLock::new(KeyFilter::new(room, bytes_max)),
+            add_key,
+            is_complete: AtomicBool::new(keyspace.table_count() == 0),
+            is_closing: AtomicBool::new(false),
+        };
+        Self { shared: Arc::new(shared), keyspace: keyspace.clone(), reader: OnceLock::new() }
+    }
+
+    /// `false` only if the keyspace has no record of the key.
     pub(super) fn may_have(&self, key: &[u8]) -> bool {
         if self.is_complete() {
             return self.shared.filter.read().may_have(KeyHash::of(key));
         }
         self.reader.get_or_init(|| {
-            let (shared, versions) = (Arc::clone(&self.shared), self.versions.clone());
+            let (shared, keyspace) = (Arc::clone(&self.shared), self.keyspace.clone());
             let read = move || {
-                let is_complete = shared.read_tables(&versions).is_some();
+                let is_complete = shared.read_tables(&keyspace).is_some();
                 shared.is_complete.store(is_complete, Ordering::Release);
                 if !is_complete && !shared.is_closing.load(Ordering::Acquire) {
                     tracing::warn!("cannot read all of the key index: until a restart, each new key costs a search");
@@ -78,17 +101,15 @@ impl Shared {
     }
 
     /// Adds the keys of all tables. `None` if it did not see all of them.
-    fn read_tables(&self, versions: &Keyspace) -> Option<()> {
+    fn read_tables(&self, keyspace: &Keyspace) -> Option<()> {
         let mut keys = Vec::with_capacity(KEYS_PER_LOCK);
-        for table in versions.tree.current_version().iter_tables() {
+        for table in keyspace.tree.current_version().iter_tables() {
             let mut records = 0;
             // A scan leaves the block cache alone.
             for item in table.scan().ok()? {
                 let record = item.ok()?.key.user_key;
                 records += 1;
-                if record.first() == Some(&TAG_VERSION) {
-                    keys.push(KeyHash::of(&parse_version_key(&record)?.0));
-                }
+                (self.add_key)(&record, &mut keys)?;
                 if keys.len() == KEYS_PER_LOCK {
                     if self.is_closing.load(Ordering::Acquire) {
                         return None;

@@ -156,6 +156,36 @@ fn no_key_is_missed_before_during_or_after_the_filter_is_read() {
     assert_eq!((found(&index, 0..5_000), found(&index, 9_000..9_100)), (5_000, 0));
 }
 
+#[test]
+fn filter_has_the_idempotency_keys_from_before_and_after_a_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let open = || FjallIndex::open(&dir.path().join("index"), IndexOptions::default()).unwrap();
+    let hashes =
+        |number: u32| (0..1_000).map(move |at| (u128::from(number) * 1_000 + at).to_be_bytes());
+    let ingest = |index: &FjallIndex, number: u32| {
+        let first = LeafIndex::new(number.into());
+        let write = Remembered { first, count: 1, fingerprint: [1; 16], timestamp_ms: 1 };
+        let end_size = first.tree_size();
+        let batch = SegmentBatch {
+            segment: IndexedSegment { number, end_size, end_root: Default::default(), versions: 0 },
+            versions: &mut std::iter::empty(),
+            remembered: &mut hashes(number).map(|hash| (hash, write)),
+            erasures: &[],
+            expired: TreeSize::EMPTY,
+        };
+        index.ingest(batch).unwrap();
+    };
+    ingest(&open(), 0);
+    let (index, started) = (open(), Instant::now());
+    let found = |number| hashes(number).filter(|hash| index.may_remember(hash)).count();
+    while found(2) > 0 {
+        assert_eq!(found(0), 1_000);
+        assert!(started.elapsed() < CLOSE_WAIT, "the tables were not read");
+    }
+    ingest(&index, 1);
+    assert_eq!([0, 1, 2].map(found), [1_000, 1_000, 0]);
+}
+
 fn tables(index: &FjallIndex) -> usize {
     index.handle().unwrap().remembered.table_count()
 }
