@@ -32,6 +32,8 @@ pub mod kind {
     pub const ARCHIVE: u8 = 0x27;
     /// Asks a node which voters it cannot reach.
     pub(crate) const LINKS: u8 = 0x28;
+    /// Asks a node to prove that its disk finishes a write.
+    pub(crate) const DISK: u8 = 0x29;
     /// A new node asks to join.
     pub const JOIN: u8 = 0x30;
 }

@@ -21,13 +21,22 @@ impl Node {
         let (mut members, caught_up) = self.caught_up_members().await;
         let mut others = self.other_voters();
         others.retain(|id| caught_up.contains(id));
-        let mut unreachable = BTreeMap::new();
         // This node has just tried its own links.
-        if others.len() > 1 {
-            let asked = others.into_iter().map(|id| async move { (id, self.ask_links(id).await) });
-            unreachable.extend(join_all(asked).await);
+        if others.len() == 1 {
+            others.clear();
         }
-        let mut dependable = dependable(&mut members, &caught_up, &unreachable);
+        let links = others.into_iter().map(|id| async move { (id, self.ask_links(id).await) });
+        let mut disks = Vec::new();
+        for MemberStatus { member, status, .. } in &mut members {
+            if let Ok(said) = status
+                && caught_up.contains(&member.node_id)
+            {
+                disks.push(self.check_disk(member.node_id, said));
+            }
+        }
+        let (unreachable, _) = tokio::join!(join_all(links), join_all(disks));
+        let mut dependable =
+            dependable(&mut members, &caught_up, &BTreeMap::from_iter(unreachable));
         for member in &mut members {
             if dependable.contains(&member.member.node_id)
                 && let Ok(said) = &mut member.status
@@ -44,7 +53,7 @@ impl Node {
     /// Links that pass heartbeats may still drop long packets. Then all have caught up, because nothing is committed.
     async fn is_stuck_leader(&self, id: NodeId, said: &StatusAnswer) -> bool {
         let moves = async {
-            while self.status_of(id).await.is_ok_and(|now| now.last_applied == said.last_applied) {
+            while !self.status_of(id).await.is_ok_and(|now| now.last_applied != said.last_applied) {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
@@ -85,6 +94,23 @@ impl Node {
         let mut voters = self.inner.consensus.voters();
         voters.remove(&self.inner.consensus.node_id());
         voters
+    }
+
+    /// Notes in a member's status if writes cannot count on its disk.
+    async fn check_disk(&self, id: NodeId, said: &mut StatusAnswer) {
+        let (consensus, wait) = (&self.inner.consensus, Wait::Deadline(2 * CATCH_UP_TIMEOUT));
+        let problem = if id == consensus.node_id() {
+            self.disk_problem().await
+        } else {
+            match consensus.call(id, Lane::Control, kind::DISK, Vec::new(), wait).await {
+                // Up to 0.1.1, a member does not know the question.
+                Ok(_) | Err(CallError::Remote { code: code::MALFORMED, .. }) => None,
+                Err(CallError::Remote { text, .. }) => Some(text),
+                Err(error) => Some(format!("it does not say whether its disk works: {error}")),
+            }
+        };
+        said.leaving |= problem.is_some();
+        said.not_ready = said.not_ready.take().or(problem);
     }
 
     /// The voters that a member cannot reach; `None` if it does not answer.

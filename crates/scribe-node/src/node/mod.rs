@@ -164,8 +164,7 @@ pub(crate) struct Inner {
     open_report: OpenReport,
     archiving: archiving::Archiving,
     disk_room: Arc<DiskRoom>,
-    /// Whether the disk has finished no write for [`limits::DISK_STALL_MS`].
-    disk_stalled: AtomicBool,
+    disk: duties::disk::DiskHealth,
     time: LedgerTime,
     clocks: duties::clock::Clocks,
     /// Whether the node is about to stop: it still serves, but should get no new traffic.
@@ -590,7 +589,7 @@ impl Node {
     }
 
     fn disk_stalled(&self) -> bool {
-        self.inner.disk_stalled.load(Ordering::Relaxed)
+        self.inner.disk.is_stalled.load(Ordering::Relaxed)
     }
 
     /// Counters of the log.

@@ -167,6 +167,10 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
         }
         kind::STATUS => Ok(reply(&status(node).await)),
         kind::LINKS => Ok(reply(&LinksAnswer { unreachable: node.unreachable_voters().await })),
+        kind::DISK => match node.disk_problem().await {
+            Some(problem) => Err(unavailable(problem)),
+            None => Ok(reply(&())),
+        },
         kind::ADMIN => {
             let request = AdminRequest::decode(body).map_err(|error| malformed(&error))?;
             Ok(reply(&node.administer_here(sender, request).await))

@@ -221,7 +221,7 @@ impl Node {
                     was_restored,
                 ),
                 disk_room,
-                disk_stalled: AtomicBool::new(false),
+                disk: Default::default(),
                 time,
                 clocks: clock::Clocks::default(),
                 leaving: AtomicBool::new(false),

@@ -194,3 +194,14 @@ async fn upload_of_long_lines_does_not_wait_for_its_own_memory() {
     let done = results.last().unwrap();
     assert!(done["lines"] == 32 && done["failed"] == 0, "{results:?}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn status_of_an_idle_ledger_tries_each_disk() {
+    let cluster = TestCluster::new(3).await;
+    let id = cluster.follower().await;
+    // Only the probe opens this file again.
+    let lock = cluster.data_dir(id).join("LOCK");
+    std::fs::remove_file(&lock).unwrap();
+    std::fs::create_dir(&lock).unwrap();
+    crate::cluster_late::expect_not_ready(&cluster, id, "its disk refuses a write").await;
+}

@@ -74,7 +74,7 @@ impl Duty for WatchWrites {
         let log = node.inner.store.log();
         let stalled = self.0.is_stalled(log.last(), log.flushed(), Instant::now());
         node.inner.consensus.stand_for_election(!stalled);
-        if node.inner.disk_stalled.swap(stalled, Ordering::Relaxed) != stalled {
+        if node.inner.disk.is_stalled.swap(stalled, Ordering::Relaxed) != stalled {
             if stalled {
                 let seconds = limits::DISK_STALL_MS / 1_000;
                 tracing::error!("the disk has finished no write for {seconds} s");

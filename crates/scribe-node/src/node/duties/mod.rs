@@ -2,6 +2,7 @@
 
 pub(crate) mod background;
 pub(crate) mod clock;
+pub(crate) mod disk;
 pub(crate) mod duty;
 pub(crate) mod repair;
 pub(crate) mod rotation;

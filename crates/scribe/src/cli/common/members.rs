@@ -27,6 +27,13 @@ pub(crate) fn unserved(cluster: &Cluster) -> Option<String> {
     {
         return Some(format!("writes may fail, because the leader is not ready: {reason}"));
     }
+    // A node that was removed lists only itself.
+    if let [only] = &cluster.members[..]
+        && cluster.leader.is_some_and(|leader| leader != only.node_id)
+        && let Some(reason) = &cluster.node.reason
+    {
+        return Some(format!("nothing can be written at this node: {reason}"));
+    }
     let no_leader = cluster.leader.is_none();
     no_leader.then(|| "nothing can be written: no leader is known".to_owned())
 }
@@ -235,6 +242,13 @@ mod tests {
             failures_tolerated: 1,
             warning: None,
         }
+    }
+
+    #[test]
+    fn removed_node_takes_no_writes() {
+        let mut seen = cluster(vec![member(1, Some(12), None)]);
+        (seen.leader, seen.node.reason) = (Some(2), Some("it was removed".to_owned()));
+        assert!(unserved(&seen).unwrap().ends_with("it was removed"));
     }
 
     #[test]

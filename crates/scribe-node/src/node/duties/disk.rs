@@ -1,0 +1,98 @@
+//! Whether the cluster can count on this node's disk. While others lead and commit, only a test write shows that.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::node::Node;
+use crate::world::blocking;
+
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+/// One slow sync is no slow disk.
+const PROBES_MAX: usize = 4;
+/// No faster sync counts as slow, however short the election timeout is.
+const SLOW_SYNC_MIN_MS: u64 = 375;
+
+#[derive(Debug, Default)]
+pub(crate) struct DiskHealth {
+    /// Whether the disk has finished no write for [`crate::limits::DISK_STALL_MS`].
+    pub(crate) is_stalled: AtomicBool,
+    /// When the last test write began, and how long it took. Its thread holds the lock, so a disk that hangs costs one thread.
+    probed: Arc<tokio::sync::Mutex<Option<(Instant, Duration)>>>,
+}
+
+impl Node {
+    /// Why this node's disk would fail a write or an election.
+    pub(crate) async fn disk_problem(&self) -> Option<String> {
+        // The candidate and then the voter sync a vote, both within one election timeout.
+        let half_ms = self.inner.options.consensus.election_timeout_min_ms / 2;
+        let allowed = Duration::from_millis(half_ms.max(SLOW_SYNC_MIN_MS));
+        let has_elections = self.inner.consensus.voters().len() > 1;
+        problem(if has_elections { allowed } else { Duration::MAX }, || self.probe_disk()).await
+    }
+
+    /// The time of a test write that began after this call. Callers that wait together share one.
+    async fn probe_disk(&self) -> io::Result<Duration> {
+        let asked = Instant::now();
+        let mut probed = Arc::clone(&self.inner.disk.probed).lock_owned().await;
+        if let Some((_, took)) = probed.filter(|(began, _)| *began > asked) {
+            return Ok(took);
+        }
+        let store = self.inner.store.clone();
+        let written = blocking::io(move || {
+            let began = Instant::now();
+            scribe_store::internal::probe_disk(&store)?;
+            Ok(probed.insert((began, began.elapsed())).1)
+        });
+        written.await
+    }
+}
+
+async fn problem<F: Future<Output = io::Result<Duration>>>(
+    allowed: Duration,
+    mut probe: impl FnMut() -> F,
+) -> Option<String> {
+    let deadline = Instant::now() + PROBE_TIMEOUT;
+    let mut problem = format!("its disk has finished no write in {} s", PROBE_TIMEOUT.as_secs());
+    for _ in 0..PROBES_MAX {
+        problem = match tokio::time::timeout_at(deadline, probe()).await {
+            Ok(Ok(took)) if took <= allowed => return None,
+            Ok(Ok(took)) => format!(
+                "its disk takes {} ms for a sync, and an election allows {} ms: use a faster disk, or raise `election_timeout_*`",
+                took.as_millis(),
+                allowed.as_millis()
+            ),
+            Ok(Err(error)) => return Some(format!("its disk refuses a write: {error}")),
+            Err(_) => break,
+        };
+    }
+    Some(problem)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn with_syncs(ms: &[u64]) -> Option<String> {
+        let mut syncs = ms.iter().cycle();
+        let probe = || {
+            let took = Duration::from_millis(*syncs.next().unwrap());
+            async move {
+                tokio::time::sleep(took).await;
+                Ok(took)
+            }
+        };
+        problem(Duration::from_millis(375), probe).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_disk_that_stays_slow_is_a_problem() {
+        assert_eq!(with_syncs(&[900, 900, 5]).await, None);
+        assert!(with_syncs(&[400]).await.unwrap().contains("takes 400 ms"));
+        assert!(with_syncs(&[2_000]).await.unwrap().contains("takes 2000 ms"));
+        assert!(with_syncs(&[60_000]).await.unwrap().contains("no write in 3 s"));
+    }
+}
