@@ -137,6 +137,12 @@ pub fn wish_checkpoint(node: &Node) -> impl Send + Sync + use<> {
 
 /// A checkpoint of at least `size` leaves, cosigned by each outside witness that is not away. `None` if the ledger has no
 /// witness, or if none comes in time.
-pub async fn witnessed_covering(node: &Node, size: TreeSize) -> Option<Arc<Published>> {
+///
+/// # Errors
+/// A cosignature is missing, and this node cannot tell whether the witness is away.
+pub async fn witnessed_covering(
+    node: &Node,
+    size: TreeSize,
+) -> Result<Option<Arc<Published>>, crate::node::PublishError> {
     Box::pin(node.witnessed_covering(size)).await
 }

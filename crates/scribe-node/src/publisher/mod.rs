@@ -75,6 +75,8 @@ const APPLY_WAIT: Duration = Duration::from_secs(1);
 const HAND_OVER_WAIT: Duration = Duration::from_secs(4);
 /// Pause after a failure to get or to make a checkpoint.
 const ASK_AGAIN: Duration = Duration::from_millis(200);
+/// How often a follower asks for a note that it may have missed. The leader sends each only once.
+const MISSED_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A published tree head.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -558,12 +560,14 @@ impl Shared {
         self.take(&message.note).await.map(drop)
     }
 
-    /// As a follower: asks the leader for a first checkpoint, and for those that callers wait for.
+    /// As a follower: asks the leader for a first checkpoint, for those that callers wait for, and for missed ones.
     async fn follow(&self, leader: Option<NodeId>) {
         loop {
             if !self.is_wanted() {
-                self.wanted.notified().await;
-                continue;
+                let woken = tokio::time::timeout(MISSED_INTERVAL, self.wanted.notified()).await;
+                if woken.is_ok() || !self.may_have_missed() {
+                    continue;
+                }
             }
             let before = self.shown_size();
             if let Some(leader) = leader

@@ -24,7 +24,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::{Published, Publisher, Shared};
-use crate::consensus::Leadership;
+use crate::consensus::{ConsensusNode, Leadership};
 use crate::limits;
 
 /// A witness that has kept proofs waiting for so long is away. No proof waits for it until it cosigns again.
@@ -35,8 +35,15 @@ const WITNESS_LOOK: Duration = Duration::from_millis(5);
 pub(super) struct Outside {
     client: Witness,
     stats: OutsideStats,
-    /// The size that it had cosigned when a proof last waited for it, and since when proofs wait for more.
-    awaited_since: Mutex<Option<(TreeSize, Instant)>>,
+    awaited: Mutex<Option<Awaited>>,
+}
+
+/// Since when proofs wait for a witness to cosign more than this size, under the leader of this term.
+#[derive(Debug)]
+struct Awaited {
+    cosigned: TreeSize,
+    term: u64,
+    since: Instant,
 }
 
 /// Counters of an outside witness, for metrics.
@@ -79,7 +86,7 @@ impl Outside {
         Ok(Outside {
             client: Witness::new(address)?.timeout(timeout),
             stats: OutsideStats::default(),
-            awaited_since: Mutex::default(),
+            awaited: Mutex::default(),
         })
     }
 
@@ -104,12 +111,20 @@ impl Outside {
     }
 
     /// Whether a proof should go on waiting until it has cosigned this size.
-    fn is_awaited(&self, size: TreeSize) -> bool {
-        let mut awaited = self.awaited_since.lock();
+    fn is_awaited(&self, size: TreeSize, consensus: &ConsensusNode) -> bool {
+        let mut awaited = self.awaited.lock();
         let cosigned = self.cosigned_size();
-        awaited.take_if(|(before, _)| *before < cosigned);
-        cosigned < size
-            && awaited.get_or_insert((cosigned, Instant::now())).1.elapsed() < AWAY_AFTER
+        if cosigned >= size {
+            return false;
+        }
+        // Only a leader asks the witness, so time without one says nothing about the witness.
+        if !consensus.is_alone() && consensus.in_touch().is_err() {
+            *awaited = None;
+            return true;
+        }
+        let (term, since) = (consensus.metrics().current_term, Instant::now());
+        awaited.take_if(|before| (before.cosigned, before.term) != (cosigned, term));
+        awaited.get_or_insert(Awaited { cosigned, term, since }).since.elapsed() < AWAY_AFTER
     }
 
     fn failed(&self, problem: &NotNow) {
@@ -152,7 +167,8 @@ impl Publisher {
     /// Whether a witness that is not away may still cosign the checkpoint of this size.
     pub(crate) fn awaits_witness(&self, size: TreeSize) -> bool {
         // Not `any`: the time of each must begin now.
-        self.shared.outside.iter().filter(|outside| outside.is_awaited(size)).count() > 0
+        let Shared { outside, consensus, .. } = &*self.shared;
+        outside.iter().filter(|outside| outside.is_awaited(size, consensus)).count() > 0
     }
 
     /// Whether a witness has gone past this checkpoint without cosigning it.
@@ -178,6 +194,15 @@ impl Publisher {
     ) -> Arc<Published> {
         self.wait_for_witnesses(state.size, deadline).await;
         self.shared.witnessed.state(state.size).unwrap_or_else(|| Arc::clone(state))
+    }
+}
+
+impl Shared {
+    /// Whether the leader may have a newer checkpoint than is shown here, or more outside cosignatures.
+    pub(super) fn may_have_missed(&self) -> bool {
+        let shown = TreeSize::new(self.shown_size().unwrap_or(0));
+        shown < self.store.applied().published.0
+            || self.outside.iter().any(|outside| outside.cosigned_size() < shown)
     }
 }
 

@@ -520,3 +520,42 @@ async fn hostile_member_cannot_spoil_a_checkpoint() {
     unsigned.signatures.remove(0);
     assert!(send(&SignedCheckpoint::from_note(unsigned).unwrap()).await.is_err());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_that_missed_a_cosignature_gets_it_without_a_write() {
+    let mut witness = TestWitness::prepare("witness.example/a").await;
+    let cluster =
+        TestCluster::with(3, |options| options.witnesses = vec![witness.address.clone()]).await;
+    let (leader, id) = (cluster.node(cluster.leader().await), cluster.follower().await);
+    let size = publish(cluster.node(id), "last").await.size;
+    let link = |raft_addr: String| {
+        let http_addr = "127.0.0.1:1".to_owned();
+        leader
+            .consensus()
+            .learn_address(id, scribe::consensus::PeerAddress { raft_addr, http_addr });
+        leader.consensus().close_peer(id);
+    };
+    link("127.0.0.1:1".to_owned());
+    witness.start(&leader.ledger().verifier_keys[..1]).await;
+    // The leader sends the note to both followers at once.
+    for other in cluster.all_but(id) {
+        wait_for_cosignature(cluster.node(other), size, &witness.address.key).await;
+    }
+    link(cluster.raft_addr(id));
+    wait_for_cosignature(cluster.node(id), size, &witness.address.key).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_without_a_leader_does_not_call_the_witness_away() {
+    let witness = address(&cosigner("witness.example/a", 9), "http://127.0.0.1:1");
+    let mut cluster =
+        TestCluster::with(3, |options| options.witnesses = vec![witness.clone()]).await;
+    let id = cluster.follower().await;
+    publish(cluster.node(id), "last").await;
+    for other in cluster.all_but(id) {
+        cluster.stop(other).await;
+    }
+    let server = crate::support::TestServer::over(cluster.node(id)).await;
+    let response = server.send("GET", "/checkpoint", &[("Scribe-Witnessed", "1")], None).await;
+    assert_eq!(response.json()["code"], "not_published");
+}

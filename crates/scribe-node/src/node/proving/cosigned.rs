@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::answers::ProvedState;
 use super::state_pace::StatePace;
 use crate::ledger::erasures::Erasures;
-use crate::node::{Node, Published, ReadError};
+use crate::node::{Node, PublishError, Published, ReadError};
 use crate::publisher::sorting::Subject;
 
 /// How long one request waits for cosignatures, in all. Clients give up after 12 s.
@@ -89,10 +89,13 @@ impl Node {
     }
 
     /// See [`crate::internal::witnessed_covering`].
-    pub(crate) async fn witnessed_covering(&self, size: TreeSize) -> Option<Arc<Published>> {
+    pub(crate) async fn witnessed_covering(
+        &self,
+        size: TreeSize,
+    ) -> Result<Option<Arc<Published>>, PublishError> {
         let (publisher, deadline) = (&self.inner.publisher, Self::cosignature_deadline());
         if !publisher.has_witnesses() {
-            return None;
+            return Ok(None);
         }
         let witnessed = async {
             self.publish(size).await.ok()?;
@@ -100,7 +103,15 @@ impl Node {
             publisher.wait_for_witnesses(size, deadline).await;
             self.cosigned_covering(&self.sorting().keys, size, deadline).await.ok()
         };
-        tokio::time::timeout_at(deadline, witnessed).await.ok()?
+        let found = tokio::time::timeout_at(deadline, witnessed).await.ok().flatten();
+        // Without the cosignature, the caller would blame the witness or the ledger for this node's lost link.
+        if self.checkpoint_covering(size).is_some() && publisher.awaits_witness(size) {
+            let cause = self.connected().err().map_or_else(String::new, |why| format!(": {why}"));
+            let reason =
+                format!("the cosignatures of the witnesses have not reached this node yet{cause}");
+            return Err(PublishError::Unavailable(reason));
+        }
+        Ok(found)
     }
 
     /// A checkpoint that has all erase entries: that of a state, or a later one.

@@ -570,7 +570,7 @@ async fn find_any(
 }
 
 pub(super) async fn receipt_of(app: &App, entry: Entry, fields: &HeaderMap) -> Reply {
-    let witnessed = prove::witnessed(app, fields, entry.index.tree_size()).await;
+    let witnessed = prove::witnessed(app, fields, entry.index.tree_size()).await?;
     let published =
         match witnessed.or_else(|| app.node.checkpoint_covering(entry.index.tree_size())) {
             Some(published) => published,

@@ -47,8 +47,12 @@ pub(super) async fn witnessed(
     app: &App,
     fields: &HeaderMap,
     size: TreeSize,
-) -> Option<Arc<Published>> {
-    if wants_witnesses(fields) { witnessed_covering(&app.node, size).await } else { None }
+) -> Result<Option<Arc<Published>>, ApiError> {
+    if !wants_witnesses(fields) {
+        return Ok(None);
+    }
+    let found = witnessed_covering(&app.node, size).await;
+    found.map_err(|error| ApiError::not_published(error.to_string(), None))
 }
 
 /// To be kept while the write is appended: it tells the leader early that a checkpoint is needed.

@@ -147,7 +147,7 @@ async fn covering(
     index: LeafIndex,
     fields: &http::HeaderMap,
 ) -> Result<Arc<Published>, ApiError> {
-    let witnessed = super::prove::witnessed(app, fields, index.tree_size()).await;
+    let witnessed = super::prove::witnessed(app, fields, index.tree_size()).await?;
     match witnessed.or_else(|| app.node.checkpoint()) {
         Some(published) if published.size.contains(index) => Ok(published),
         _ => app.node.publish(index.tree_size()).await.map_err(|error| {

@@ -99,12 +99,13 @@ fn asked<'a>(
 
 async fn checkpoint(app: &App, fields: &HeaderMap) -> Reply {
     let newest = newest(app)?;
-    let published = super::prove::witnessed(app, fields, newest.size).await.unwrap_or(newest);
+    let published = super::prove::witnessed(app, fields, newest.size).await?.unwrap_or(newest);
     // By its bytes: late cosignatures change the note, but not the tree.
     let tag = etag(&sha256(published.note.as_bytes()));
     let mut reply =
         file(fields, tag, BRIEFLY, headers::NOTE, || Bytes::from(published.note.clone()));
     reply.headers_mut().insert(headers::SCRIBE_TREE_SIZE, HeaderValue::from(published.size.get()));
+    reply.headers_mut().append(http::header::VARY, HeaderValue::from_static("Scribe-Witnessed"));
     Ok(reply)
 }
 
