@@ -24,9 +24,9 @@ pub mod derived {
 /// The erasures, holds and rules that came after an older copy of the ledger.
 pub mod later {
     pub use crate::node::restore::listed::{
-        List, ListError, keep_for_start, repeat_now, too_small,
+        List, ListError, keep_for_start, pause_retention, repeat_now, too_small,
     };
-    pub use crate::node::restore::owed::{LaterEntries, Numbered, Owed, is_guard};
+    pub use crate::node::restore::owed::{LaterEntries, Numbered, Owed, is_guard, is_stop};
 }
 
 /// What a search could not look at.

@@ -18,7 +18,7 @@ use scribe_store::internal::CompactErasures as _;
 
 use self::order::Scope;
 pub use self::order::{ErasureOrder, Order, OrderError, Ordered};
-use self::plan::Plan;
+use self::plan::{Plan, Terms};
 pub use self::progress::{ErasureProgress, ErasureStats, Holder};
 use self::survey::Survey;
 use super::{AppendError, Feature, Node, ReadError, Writer};
@@ -74,6 +74,8 @@ impl Node {
         };
         let (plan, tombstones) = match order.what.clone() {
             Order::Erase { keys, indexes, ground, below, tombstones } => {
+                // A repeated erasure has its `below` from another ledger, and not from a dry run.
+                let is_counted = below.is_some() && ground != Ground::Again;
                 let below = below.unwrap_or(size);
                 if below > size {
                     return Err(ReadError::BeyondTree { asked: below, size }.into());
@@ -83,7 +85,8 @@ impl Node {
                 let whole = template(whole, keys);
                 // First: without the right, a principal may not learn how many values there are.
                 self.expect_allowed(&whole, &order.writer)?;
-                (self.plan_erasure(scope, whole, indexes, below).await?, tombstones)
+                let terms = Terms { scope, below, is_counted, tombstones };
+                (self.plan_erasure(terms, whole, indexes).await?, tombstones)
             }
             Order::Rule(action, keys) => {
                 let rule = template(action, keys);

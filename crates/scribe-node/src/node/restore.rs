@@ -43,11 +43,12 @@ use crate::store::segment::frame::{LogId, Vote};
 use crate::world::blocking;
 use crate::world::disk::real::RealDisk;
 
-pub use self::erasures::{Carried, LATER_FILE};
+pub use self::erasures::Carried;
 pub use self::error::RestoreError;
 pub use self::fetch::Until;
 pub use self::first_start::RESTORED_FILE;
 pub(super) use self::first_start::{is_pending, refuse_unfinished, take_over_archive};
+pub use self::kept::LATER_FILE;
 
 /// Id of a node that is no member. No member has it.
 const FOLLOWER: NodeId = 0;

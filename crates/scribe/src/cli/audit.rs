@@ -273,7 +273,11 @@ fn text(report: &AuditReport) -> String {
     if report.erasures > 0 && (report.lost == 0 || report.erased > report.lost) {
         let (values, erasures) =
             (counted(report.erased - report.lost, "value"), counted(report.erasures, "erasure"));
-        line("erased", format!("{values} gone, each covered; {erasures} obeyed the rules"));
+        let gone = match (report.erased, report.values) {
+            (0, 0) => "values were not counted".to_owned(),
+            _ => format!("{values} gone, each covered"),
+        };
+        line("erased", format!("{gone}; {erasures} obeyed the rules"));
     }
     line("root hash", report.root_hash.clone());
     match report.files {

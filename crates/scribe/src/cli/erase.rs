@@ -4,18 +4,22 @@ mod again;
 mod found;
 mod pieces;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use scribe_client::wire::{ErasureOutcome, ErasureRequest};
+use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, Keys};
 
-use super::common::covers::{check_name, count, note_wide_prefix, tell_held, tell_keys};
+use super::common::covers::{check_name, count, note_wide_prefix, show_keys, tell_held, tell_keys};
 use super::common::erasing::{FollowArgs, nothing_to_erase};
 use super::common::erasures::{
-    NodeArgs, RangeArgs, ReferenceArgs, expect_start, send, show_counts,
+    NodeArgs, RangeArgs, ReferenceArgs, entries, erases, expect_start, send, show_counts,
 };
 use super::common::search::{Condition, counted, parse_condition};
 use super::output::{Failure, say};
+
+/// Keys that a warning names.
+const NAMED_MAX: usize = 20;
 
 /// Erase values for good; their proofs stay valid
 ///
@@ -51,7 +55,8 @@ pub struct Arguments {
     /// versions, such as a stream, is not deleted
     #[arg(long = "where", value_name = "FIELD=VALUE", value_parser = parse_condition, conflicts_with = "again")]
     condition: Option<Condition>,
-    /// With --where and --prefix: erase all versions of each key that is found. For rows, not for streams
+    /// With --where and --prefix: erase all versions of each key that is found, except those in which FIELD has another
+    /// value. For rows, not for streams
     #[arg(long, requires = "condition")]
     all_versions: bool,
     /// Erase what no hold covers, and list what stays and why. Without it, a hold refuses the whole erasure
@@ -114,6 +119,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         (None, None) => Some(expect_start(arguments.range.keys()?)?),
     };
     let (client, output) = (arguments.node.connect()?, arguments.node.output());
+    let mut beside = again::Beside::default();
     let mut requests = match (&keys, &arguments.condition, &arguments.again) {
         (Some(keys), Some(condition), _) => {
             found::requests(&client, &arguments, keys, condition).await?
@@ -123,18 +129,25 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             request.index = arguments.index;
             vec![request]
         }
-        (None, _, Some(path)) => again::requests(&client, &arguments, path).await?,
+        (None, _, Some(path)) => again::requests(&client, &arguments, path, &mut beside).await?,
         (None, _, None) => Vec::new(),
     };
     // All are counted before one is sent: a hold on the last must not leave the work half done.
-    let mut shown = ErasureOutcome::default();
+    let (mut shown, mut lapsed) = (ErasureOutcome::default(), 0);
     for request in &mut requests {
         let outcome = count(&client, request).await?;
-        request.below = Some(outcome.below).filter(|_| has_work(&outcome)).or(request.below);
+        let asked = request.below;
+        request.below = Some(outcome.below).filter(|_| has_work(&outcome)).or(asked);
+        // With a size, the age of a held value is that at the newest entry, which may be long ago.
+        if request.except_held && request.below != asked {
+            let fewer = outcome.values.saturating_sub(count(&client, request).await?.values);
+            request.below = request.below.filter(|_| fewer == 0);
+            lapsed += fewer;
+        }
         add(&mut shown, outcome);
     }
     if !arguments.yes {
-        return dry_run(&client, &arguments, keys.as_ref(), &shown).await;
+        return dry_run(&client, &arguments, keys.as_ref(), &shown, &beside, lapsed).await;
     }
     tell_cover(&client, &arguments, keys.as_ref(), &shown).await;
     arguments.follow.prepare()?;
@@ -153,12 +166,19 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         add(&mut done, outcome);
     }
+    if beside.erased.written && !done.requested {
+        add(&mut done, beside.erased);
+        done.entries.sort_unstable();
+        done.entries.dedup();
+    }
     if let Some(keys) = &keys {
         warn_of_newer(&client, &arguments, keys, &done).await;
-        // A search does not find what an earlier run has erased, though its bytes may still be there.
-        if done.entries.is_empty() {
-            arguments.follow.wait_for_earlier(&client, keys).await?;
-        }
+    }
+    if done.entries.is_empty() {
+        let keys = keys.unwrap_or_default();
+        let overlaps =
+            |view: &ErasureView| view.keys().ok().flatten().is_some_and(|its| its.overlaps(&keys));
+        arguments.follow.follow_earlier(&client, overlaps).await?;
     }
     let keeps = requests.iter().any(|request| request.tombstones == Some(false));
     arguments.follow.report(&client, output, &done, if keeps { " --no-delete" } else { "" }).await
@@ -203,6 +223,15 @@ async fn tell_cover(
 ) {
     tell_keys(shown);
     tell_held(client, shown).await;
+    if let Some(below) = arguments.below.filter(|_| keys.is_some() && !shown.held.is_empty()) {
+        say(format_args!(
+            "note: what was held at the size {below} stays, also if its hold has ended or run out since"
+        ));
+    }
+    if let Some(keys) = keys.filter(|_| arguments.all_versions) {
+        warn_of_unfindable(client, keys).await;
+    }
+    super::postgres::rebuilt::warn_of_unerased(client, keys).await;
     let is_empty = shown.values == 0 && shown.entries.is_empty() && shown.held.is_empty();
     match (keys, &arguments.condition) {
         (Some(_), Some(Condition { field, value })) if is_empty => {
@@ -220,13 +249,40 @@ async fn tell_cover(
     }
 }
 
+/// Names the keys that have lost single versions and keep others: only an erased version may have matched the search.
+async fn warn_of_unfindable(client: &Client, keys: &Keys) {
+    // Only the message depends on these requests.
+    let earlier = entries(client, Some("erase")).await.map(|(all, _)| all).unwrap_or_default();
+    let versions = earlier.iter().filter(|view| erases(view)).filter_map(|view| {
+        Some((view.keys().ok()??, view.only_index?)).filter(|(its, _)| keys.contains(its))
+    });
+    let indexes: Vec<u64> = versions.collect::<BTreeMap<_, _>>().into_values().collect();
+    let mut partly = Vec::new();
+    for some in indexes.chunks(ERASURE_INDEXES_MAX) {
+        let mut request = ErasureRequest::erase(keys);
+        request.indexes = Some(some.to_vec());
+        partly.extend(count(client, &request).await.map(|found| found.partly).unwrap_or_default());
+    }
+    if let Some(names) = show_keys(&partly[..partly.len().min(NAMED_MAX)], partly.len() as u64) {
+        say(format_args!(
+            "warning: a search cannot tell whether an erased version matched. These keys have one, and other values that \
+             may stay: {names}\nhint: `scribe erase KEY` erases all versions of a key"
+        ));
+    }
+}
+
 async fn dry_run(
     client: &Client,
     arguments: &Arguments,
     keys: Option<&Keys>,
     shown: &ErasureOutcome,
+    beside: &again::Beside,
+    lapsed: u64,
 ) -> Result<(), Failure> {
     let text = match shown.values {
+        0 if beside.changes_rules => {
+            "would erase only what the changes of holds and rules let go".to_owned()
+        }
         0 => nothing_to_erase(shown).to_owned(),
         _ => format!("would erase {}. Names, times and authors stay", show_counts(shown)),
     };
@@ -242,7 +298,17 @@ async fn dry_run(
         return Ok(());
     }
     let below = arguments.below.filter(|_| keys.is_none()).unwrap_or(shown.below);
-    say(format_args!("nothing was erased: --below {below} --yes erases exactly these"));
+    let what = match lapsed {
+        0 if beside.changes_rules => {
+            "these, and what the changes of holds and rules let go".to_owned()
+        }
+        0 => "exactly these".to_owned(),
+        _ => format!(
+            "these, except {} whose hold ran out after the newest entry; --yes alone erases all",
+            counted(lapsed, "value")
+        ),
+    };
+    say(format_args!("nothing was erased: --below {below} --yes erases {what}"));
     Ok(())
 }
 
@@ -256,8 +322,9 @@ async fn warn_of_newer(client: &Client, arguments: &Arguments, keys: &Keys, done
     all.except_held = arguments.except_held;
     let left = count(client, &all).await.map_or(0, |left| left.values);
     if left > 0 {
+        let freed = if done.held.is_empty() { "" } else { " or left a hold" };
         say(format_args!(
-            "warning: {} came after the dry run, and {} not erased; is a program still writing?",
+            "warning: {} came{freed} after the dry run, and {} not erased; is a program still writing?",
             counted(left, "value"),
             if left == 1 { "is" } else { "are" }
         ));

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use scribe_client::Client;
 use scribe_client::wire::{ErasureList, ErasureRequest, ErasureView};
 
-use super::common::covers::{tell_entry, tell_keys, warn_of_later};
+use super::common::covers::{tell_entry, tell_keys, warn_of_hold, warn_of_later};
 use super::common::erasing::{FollowArgs, show_progress, write_list};
 use super::common::erasures::{
-    NodeArgs, ReferenceArgs, author, entries, expect_in_force, in_words, parse_age, print, send,
-    show_age, show_state, whole_list,
+    NodeArgs, ReferenceArgs, author, entries, erases, expect_in_force, in_words, parse_age, print,
+    send, show_age, show_state, whole_list,
 };
 use super::common::rules::{DryRunArgs, dry_run, end_rule, write_rule};
 use super::common::search::counted;
@@ -155,6 +155,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             let (client, mut request) = (node.connect()?, ErasureRequest::confirm(index));
             request.tombstones = no_delete.then_some(false);
             if dry.dry_run {
+                if let Ok(view) = client.erasure(index).await {
+                    warn_of_later(&client, &view).await;
+                }
                 return dry_run(&client, &node, &request, "the request covers").await.map(drop);
             }
             follow.prepare()?;
@@ -165,12 +168,10 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             }
             let outcome = send(&client, &request).await?;
             tell_keys(&outcome);
-            // Single versions come by the thousand, and have no later values.
-            for entry in &outcome.entries {
-                match client.erasure(*entry).await {
-                    Ok(view) if view.only_index.is_none() => warn_of_later(&client, &view).await,
-                    _ => break,
-                }
+            if let Some(first) = outcome.entries.first()
+                && let Ok(view) = client.erasure(*first).await
+            {
+                warn_of_later(&client, &view).await;
             }
             follow.report(&client, node.output(), &outcome, "").await
         }
@@ -201,20 +202,19 @@ async fn warn_of_guard(client: &Client, delay_ms: u64, second_author: bool) {
 
 async fn status(index: Option<u64>, follow: &FollowArgs, node: &NodeArgs) -> Result<(), Failure> {
     let client = node.connect()?;
-    let erases = |state: &str| matches!(state, "in_force" | "done");
     let index = match index {
         Some(index) => index,
         None => {
             let (all, _) = entries(&client, Some("erase")).await?;
-            let newest = all.iter().rev().find(|view| erases(&view.state));
+            let newest = all.iter().rev().find(|view| erases(view));
             newest.ok_or_else(|| Failure::user("there is no erasure that you may see"))?.index
         }
     };
     let mut view = client.erasure(index).await?;
-    let is_erasure = view.action == "erase" && erases(&view.state);
+    let is_erasure = erases(&view);
     if is_erasure {
         follow.prepare()?;
-        view = follow.follow(&client, view, &[index]).await?;
+        view = follow.follow_order(&client, view).await?;
     }
     let (time, state) = (show_time(view.timestamp_ms), show_state(&view));
     let mut text = format!("entry {index}, by {} at {time}: {}\n", author(&view), in_words(&view));
@@ -227,6 +227,7 @@ async fn status(index: Option<u64>, follow: &FollowArgs, node: &NodeArgs) -> Res
     if view.state == "requested" {
         tell_entry(&client, "the request covers", &view).await;
         warn_of_later(&client, &view).await;
+        warn_of_hold(&client, index).await;
     }
     match !is_erasure && follow.is_given() {
         true => Err(Failure::user(format!(

@@ -88,7 +88,15 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             let probe = |keys: &_| ErasureRequest::hold(keys, None);
             let is_empty = match found {
                 Ok(found) if younger_than.is_none() || found.values > 0 => found.values == 0,
-                Ok(_) => count(&client, &probe(&keys)).await.is_ok_and(|all| all.values == 0),
+                Ok(_) => {
+                    let all = count(&client, &probe(&keys)).await.ok().map(|all| all.values);
+                    if all.is_some_and(|all| all > 0) {
+                        say(format_args!(
+                            "warning: each value in {keys} is too old for this hold; in --younger-than, m is minutes"
+                        ));
+                    }
+                    all == Some(0)
+                }
                 Err(failure) => {
                     say(format_args!(
                         "note: the hold is in force, but its values are not counted: {}",

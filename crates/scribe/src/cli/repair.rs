@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use scribe_node::internal::later::keep_for_start;
+use scribe_node::internal::later::{keep_for_start, pause_retention};
 use scribe_proof::{SigningKey, TreeSize};
 use serde::Serialize;
 
@@ -125,9 +125,23 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         return show(&arguments, RepairOutcome { summary, damage: Vec::new() });
     }
     if arguments.new_keys {
-        let done = tokio::task::spawn_blocking(move || new_keys(&options));
-        let outcome = done.await.map_err(stopped)?;
-        return show(&arguments, outcome.map_err(|error| refused(&error))?);
+        let done = tokio::task::spawn_blocking(move || {
+            let outcome = new_keys(&options).map_err(|error| refused(&error))?;
+            // No checkpoint vouches that these data have the ledger's last entries.
+            let paused = pause_retention(&options).map_err(|error| {
+                Failure::unexpected(format!(
+                    "the keys are set, but retention is not stopped: {error}"
+                ))
+                .hint("repeat this command before the next start")
+            });
+            paused.map(|paused| (outcome, paused))
+        });
+        let (outcome, (size, has_rules)) = done.await.map_err(stopped)??;
+        later::warn_of_missing(size.get());
+        if has_rules {
+            say(later::STOPPED_RULES);
+        }
+        return show(&arguments, outcome);
     }
     if let Some(path) = &arguments.trust_checkpoint {
         config.expect_keys()?;

@@ -239,6 +239,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             TrustError::Refused(rule) => Failure::verification(rule).hint(NEW_KEYS),
             TrustError::Start(error) => start_failure(&error),
         })?;
+        if trust == Some(Path::new("archive")) {
+            super::common::later::warn_of_missing(restored.size.get());
+        }
         // The first line is about the checkpoint. Others name files that were moved.
         outcome.summary.lines().skip(1).for_each(say);
     }

@@ -2,8 +2,9 @@
 
 use std::ffi::OsString;
 
-use scribe_client::Keys;
-use scribe_client::wire::{ErasureOutcome, ErasureRequest};
+use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
+use scribe_client::{Client, Keys};
+use scribe_node::internal::later::is_stop;
 
 use super::args::read_key;
 use super::common::covers::{check_name, count, note_wide_prefix, tell, tell_keys};
@@ -101,6 +102,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 true => write_rule(&client, &node, &request).await?,
                 false => dry_run(&node, request).await?,
             };
+            warn_of_stops(&client).await;
             let probe = |keys: &_| ErasureRequest::hold(keys, None);
             if due.values == 0 {
                 let is_empty = count(&client, &probe(&keys)).await.is_ok_and(|all| all.values == 0);
@@ -124,6 +126,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Verb::Run { yes: false, node, .. } => {
             dry_run(&node, ErasureRequest::run()).await?;
+            warn_of_stops(&node.connect()?).await;
             say("nothing was erased: --yes does it");
             Ok(())
         }
@@ -132,11 +135,21 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             follow.prepare()?;
             let outcome = send(&client, &ErasureRequest::run()).await?;
             tell_keys(&outcome);
+            warn_of_stops(&client).await;
+            if outcome.entries.is_empty() {
+                // Also an erasure on another ground may have taken what is due.
+                let (rules, _) = entries(&client, Some("retain")).await?;
+                let keys = |view: &ErasureView| view.keys().ok().flatten().unwrap_or_default();
+                let is_ruled =
+                    |view: &ErasureView| rules.iter().any(|rule| keys(rule).overlaps(&keys(view)));
+                follow.follow_earlier(&client, is_ruled).await?;
+            }
             follow.report(&client, node.output(), &outcome, "").await
         }
         Verb::List { node } => {
             let (mut rules, problem) = entries(&node.connect()?, Some("retain")).await?;
             rules.retain(is_open);
+            warn_of_stops(&node.connect()?).await;
             if rules.is_empty() {
                 say("there is no rule that you may see: values stay for ever");
             }
@@ -153,4 +166,18 @@ async fn dry_run(node: &NodeArgs, request: ErasureRequest) -> Result<ErasureOutc
     node.output().print(format_args!("would erase now: {}", show_counts(&due)), &due)?;
     tell_keys(&due);
     Ok(due)
+}
+
+/// Names the holds by which a way back has stopped rules.
+async fn warn_of_stops(client: &Client) {
+    // Only the message depends on this request.
+    let holds = entries(client, Some("hold")).await.map(|(all, _)| all).unwrap_or_default();
+    for hold in
+        holds.iter().filter(|it| is_open(it) && it.reference.as_deref().is_some_and(is_stop))
+    {
+        let (index, keys) = (hold.index, hold.keys().ok().flatten().unwrap_or_default());
+        say(format_args!(
+            "warning: since a recovery, retention is stopped for {keys}; when holds and rules are right, run `scribe hold end {index}`"
+        ));
+    }
 }

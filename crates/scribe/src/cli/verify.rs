@@ -184,6 +184,9 @@ fn verify_receipt(
     let file = File::open(path).map_err(unread)?;
     (&file).take(HEAD_LENGTH).read_to_end(&mut head).map_err(unread)?;
     let input = head.chain(file);
+    if erasure::begins_list(&head) {
+        return erasure::verify_list(arguments, path, input, trust.as_ref(), output);
+    }
     if evidence::begins(&head) {
         expect_no_erasure(arguments, path)?;
         return evidence::verify(arguments, path, input, trust.as_ref(), output);

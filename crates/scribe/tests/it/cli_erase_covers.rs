@@ -311,3 +311,111 @@ fn list_or_size_that_cannot_be_right_is_refused_or_named() {
     ));
     assert!(code == 1 && said.contains("of this copy keeps"), "{said}");
 }
+
+fn request(node: &Served, line: &str) -> serde_json::Value {
+    let line = format!("{line} --yes --json");
+    let (_, outcome, _) = node.run(&line.split(' ').collect::<Vec<_>>());
+    serde_json::from_str::<serde_json::Value>(&outcome).unwrap()["entries"][0].clone()
+}
+
+#[test]
+fn what_was_held_at_the_size_of_the_dry_run_stays() {
+    let node = with_keys(&["c/name", "c/invoice"]);
+    let hold = json(&node, "hold add c/invoice")["index"].clone();
+    run(&node, 0, "hold add c/mail --younger-than 1s");
+    let below = json(&node, "put c/mail x")["index"].as_u64().unwrap() + 1;
+    std::thread::sleep(std::time::Duration::from_millis(1_500));
+    let erase = "erase --prefix c/ --except-held";
+    says(&node, 0, erase, "except 1 value whose hold ran out");
+    run(&node, 0, &format!("hold end {hold}"));
+    says(&node, 0, &format!("{erase} --below {below} --yes"), "1 value erased, 1 key deleted");
+    says(&node, 0, "hold add c/invoice --younger-than 1s --dry-run", "too old for this hold");
+    says(&node, 0, &format!("{erase} --yes"), "2 values erased");
+}
+
+#[test]
+fn status_keeps_all_receipts_of_an_order_and_their_list_verifies() {
+    let node = with_keys(&["c/a", "c/b", "c/c"]);
+    for line in [
+        "prove c/a --out old",
+        "hold add c/b",
+        "erase --prefix c/ --except-held --yes",
+        "erasure status --wait 5m --out-dir T",
+    ] {
+        run(&node, 0, line);
+    }
+    let verify = |what: &str| format!("verify {what} --done T/done.proof --vkey {}", node.vkey);
+    run(&node, 0, &verify("old --erasure T/erasures.jsonl"));
+    says(&node, 0, &verify("T/erasures.jsonl"), "valid: 2 receipts");
+    let list = fs::read_to_string(node.path("T/erasures.jsonl")).unwrap();
+    fs::write(node.path("changed"), list.replace("index ", "index 1")).unwrap();
+    run(&node, 3, &verify("changed"));
+}
+
+#[test]
+fn order_that_finds_nothing_waits_for_the_earlier_one_and_completes_its_receipts() {
+    let folder = tempfile::tempdir().unwrap();
+    let (there, away) = (folder.path().join("there"), folder.path().join("away"));
+    fs::create_dir(&there).unwrap();
+    let url = format!("file://{}", there.display());
+    let serve = ["serve", "--http-addr", "127.0.0.1:0", "--archive", &url];
+    let node = Served::start_with(tempfile::tempdir().unwrap(), ".", &serve);
+    for line in ["put s {\"u\":\"ann\"}", "index add s u", "put logs/1 x --wait archived"] {
+        run(&node, 0, line);
+    }
+    fs::rename(&there, &away).unwrap();
+    run(&node, 0, "retention set logs/ --after 1ms --yes");
+    says(&node, 2, "retention run --yes --wait 100ms", "not done");
+    run(&node, 2, "erase s --where u=ann --yes --out-dir T --wait 100ms");
+    fs::rename(&away, &there).unwrap();
+    run(&node, 0, "erase s --where u=ann --yes --out-dir T --wait 5m");
+    assert!(node.path("T/done.proof").exists());
+}
+
+#[test]
+fn request_around_a_hold_or_by_a_search_names_later_values_and_a_later_hold() {
+    let node = with_keys(&["c/a", "c/b"]);
+    for line in
+        ["put s {\"u\":\"ann\"}", "index add s u", "hold add c/b", "erasure guard --delay 1ms"]
+    {
+        run(&node, 0, line);
+    }
+    for (erase, key) in [("erase --prefix c/ --except-held", "c/c"), ("erase s --where u=ann", "s")]
+    {
+        let request = request(&node, erase);
+        run(&node, 0, &format!("put {key} later"));
+        for verb in ["status", "confirm"] {
+            says(&node, 0, &format!("erasure {verb} {request}"), "got 1 value after the request");
+        }
+    }
+    let request = request(&node, "erase c/c");
+    run(&node, 0, "hold add c/c");
+    says(&node, 0, &format!("erasure status {request}"), "cannot be confirmed now");
+}
+
+#[test]
+fn request_remembers_that_it_deletes_no_key() {
+    let node = with_keys(&["s", "s"]);
+    run(&node, 0, "erasure guard --delay 1ms");
+    let request = request(&node, "erase s --no-delete");
+    says_all(
+        &node,
+        0,
+        &format!("erasure status {request}"),
+        &["2 values of 1 key", "deletes no key"],
+    );
+    let confirm = format!("erasure confirm {request} --wait 5m --out-dir T");
+    says(&node, 0, &confirm, "2 values erased, 0 keys deleted");
+    assert!(node.path("T/erasure.proof").exists());
+    run(&node, 0, &format!("audit {} --vkey {}", node.url, node.vkey));
+}
+
+#[test]
+fn search_for_whole_rows_names_those_that_it_can_no_longer_find() {
+    let node = with_keys(&["c/1"]);
+    let erase = "erase --prefix c/ --where u=ann --yes";
+    for line in ["put c/1 {\"u\":\"ann\"}", "index add c/ u", erase] {
+        run(&node, 0, line);
+    }
+    says(&node, 0, &format!("{erase} --all-versions"), "may stay: c/1");
+}

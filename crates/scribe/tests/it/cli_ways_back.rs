@@ -196,3 +196,92 @@ fn archive_with_objects_of_an_older_copy_is_not_called_good() {
     let said = expect("archive check", 3, checked);
     assert!(said.contains("has erased values") && !said.contains("is good"), "{said}");
 }
+
+/// A ledger after these commands, a backup of it, and the backup's size.
+fn with_backup(lines: &[&str]) -> (Served, TempDir, u64) {
+    let node = Served::start();
+    for line in lines {
+        run(&node, 0, line);
+    }
+    let size = index_of(&node, "put last x").as_u64().unwrap() + 1;
+    let (home, backup) = (node.stop(), tempfile::tempdir().unwrap());
+    let mut copy = std::process::Command::new("cp");
+    assert!(
+        copy.arg("-a").arg(home.path().join(".")).arg(backup.path()).status().unwrap().success()
+    );
+    (serve(home), backup, size)
+}
+
+#[test]
+fn second_list_adds_to_the_first_and_the_file_of_a_ticket_is_no_list() {
+    let (node, backup, size) = with_backup(&["put a x", "put b x"]);
+    for key in ["a", "b"] {
+        run(&node, 0, &format!("erase {key} --yes --out-dir T"));
+        run(&node, 0, &format!("erasure list --out {key}"));
+    }
+    let repair = |list| format!("repair --erasures {} --below {size}", node.path(list).display());
+    assert!(offline(backup.path(), 1, &repair("T/erasures.jsonl")).contains("not the whole list"));
+    for list in ["b", "a"] {
+        assert!(offline(backup.path(), 0, &repair(list)).contains("repeats 2 erasures"));
+    }
+    run(&serve(backup), 1, "get b");
+}
+
+#[test]
+fn size_that_is_too_small_keeps_no_ended_rule() {
+    let (node, backup, _) = with_backup(&["retention set logs/ --after 2d --yes"]);
+    let rule = index_of(&node, "retention list");
+    run(&node, 0, &format!("retention end {rule}"));
+    run(&node, 0, "erasure list --out list");
+    let list = format!("{} --below {rule}", node.path("list").display());
+    assert!(offline(backup.path(), 1, &format!("repair --erasures {list}")).contains("too small"));
+    let copy = serve(backup);
+    run(&copy, 0, &format!("erase --again {list} --yes"));
+    assert!(in_force(&copy).is_empty());
+}
+
+#[test]
+fn repeated_rule_says_what_it_erases_and_stays_ended() {
+    let (node, backup, size) = with_backup(&[]);
+    run(&node, 0, "retention set logs/ --after 1ms --yes");
+    run(&node, 0, "erasure list --out list");
+    let again = format!("erase --again {} --below {size} --yes", node.path("list").display());
+    let copy = serve(backup);
+    run(&copy, 0, "put logs/1 x");
+    assert!(run(&copy, 0, &again).contains("1 value erased"));
+    run(&copy, 0, &format!("retention end {}", index_of(&copy, "retention list")));
+    assert!(run(&copy, 0, &again).contains("is not repeated"));
+    assert!(in_force(&copy).is_empty());
+}
+
+#[test]
+fn new_keys_stop_retention_and_an_older_list_undoes_nothing_that_the_archive_knows() {
+    let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [old, new] = folders.each_ref().map(|it| format!("file://{}", it.path().display()));
+    let serve = |home, url: &str| {
+        Served::start_with(home, ".", &["serve", "--http-addr", "127.0.0.1:0", "--archive", url])
+    };
+    let node = serve(tempfile::tempdir().unwrap(), &old);
+    run(&node, 0, "retention set mail/ --after 1d --yes");
+    let size = index_of(&node, "retention set logs/ --after 1d --yes").as_u64().unwrap() + 1;
+    for line in [
+        "retention set logs/ --after 2d --yes",
+        "erasure list --out list",
+        "retention set logs/ --after 10y --yes",
+        "put z z --wait archived",
+    ] {
+        run(&node, 0, line);
+    }
+    let (home, origin) = (tempfile::tempdir().unwrap(), node.vkey.split('+').next().unwrap());
+    let list = format!("{} --below {size} --of {origin}", node.path("list").display());
+    offline(home.path(), 0, &format!("restore {old} --at {size}"));
+    assert!(offline(home.path(), 0, "repair --new-keys").contains("retention is stopped"));
+    offline(home.path(), 0, &format!("repair --erasures {list}"));
+    let copy = serve(home, &new);
+    run(&copy, 0, &format!("erase --again {list} --yes"));
+    let rules = in_force(&copy).join("\n");
+    for part in ["`logs/` after 10y", "-was-changed", "-needs-review"] {
+        assert!(rules.contains(part), "{rules}");
+    }
+    assert!(run(&copy, 0, "retention list").contains("stopped for the keys below `mail/`"));
+}

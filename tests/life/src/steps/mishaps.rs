@@ -97,6 +97,16 @@ impl Lawsuit {
     /// Judges the ledger that came back, and ends the lawsuit.
     fn judge(self, life: &mut Life<'_>, way: &str) -> Done {
         let prefix = &self.prefix;
+        life.until("the operator lets retention go on", |life| {
+            let is_pause = |hold: &Value| {
+                hold["reference"].as_str().is_some_and(|it| it.ends_with("-needs-review"))
+            };
+            let Some(hold) = life.in_force("hold", prefix)?.into_iter().find(is_pause) else {
+                return Ok(Ok(()));
+            };
+            let n = life.any_running();
+            Ok(Err(life.run(n, &format!("hold end {} {SOCKET}", hold["index"]))?.said))
+        })?;
         if self.is_short {
             life.until("retention runs after a way back", |life| {
                 let read = life.read_aside(&format!("{prefix}mail/other/1"), "")?;

@@ -5,11 +5,12 @@ use std::io;
 
 use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_proof::leaf::LeafKind;
+use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
 use scribe_store::internal::CompactErasures as _;
 
 use super::order::{Kept, OrderError, Scope};
 use super::survey::{Erased, Survey, Versions, counts_lost, key_of_put, size_at_age};
+use crate::ledger::erasures::Erasures;
 use crate::limits;
 use crate::node::Node;
 use crate::node::error::ReadError;
@@ -39,13 +40,26 @@ impl Plan {
     }
 }
 
+/// What an order says beside its keys and versions.
+pub(super) struct Terms {
+    pub(super) scope: Scope,
+    pub(super) below: TreeSize,
+    /// Whether a dry run at the size `below` may have shown the order. What a hold kept then must stay.
+    pub(super) is_counted: bool,
+    pub(super) tombstones: bool,
+}
+
 struct Planner {
     store: Store,
     /// The entry that would erase all.
     whole: Erasure,
     below: TreeSize,
-    except_held: bool,
+    /// Only the holds that the order goes around.
+    around: Erasures,
+    /// The time at which their ages count.
     now_ms: u64,
+    is_request: bool,
+    tombstones: bool,
     plan: Plan,
     held: BTreeMap<LeafIndex, Survey>,
 }
@@ -54,14 +68,33 @@ fn refused(rule: String) -> OrderError {
     AppendError::Invalid { rule, hint: None }.into()
 }
 
+/// The holds on these keys that are in force, or have ended after the first `since` entries.
+fn holds_since(all: &Erasures, keys: &Keys, since: Option<TreeSize>) -> Erasures {
+    let later = since.map_or(&[][..], |since| all.orders_from(since.next_index()));
+    let ended = later.iter().filter_map(|end| match end.erasure.action {
+        Action::End { of } => Some(of),
+        _ => None,
+    });
+    let indexes: BTreeSet<_> = all.holds().map(|(hold, _)| hold.index).chain(ended).collect();
+    let mut holds = Erasures::default();
+    for entry in indexes.into_iter().filter_map(|index| all.entry(index)) {
+        let hold = &entry.erasure;
+        if matches!(hold.action, Action::Hold { .. }) && hold.keys.overlaps(keys) {
+            let (kind, subtype) = (LeafKind::System, SystemKind::Erasure as u16);
+            let (key, body) = (&hold.keys.start, &hold.to_body());
+            holds.fold(entry.index, &Leaf { kind, subtype, key, body, ..Leaf::PUT });
+        }
+    }
+    holds
+}
+
 impl Node {
     /// The entries that erase what is left of `whole` among the first `below` entries, or of some of its versions.
     pub(super) async fn plan_erasure(
         &self,
-        Scope { except_held, all_versions }: Scope,
+        Terms { scope, below, is_counted, tombstones }: Terms,
         whole: Erasure,
         indexes: Option<Vec<LeafIndex>>,
-        below: TreeSize,
     ) -> Result<Plan, OrderError> {
         let most = limits::ERASURES_AT_ONCE_MAX;
         if let Some(found) =
@@ -69,10 +102,21 @@ impl Node {
         {
             return Err(refused(format!("1 to {most} versions are erased at once, found {found}")));
         }
-        let (store, now_ms) = (self.inner.store.clone(), self.ledger_time_ms());
-        let (plan, held) = Default::default();
-        let planner = Planner { store, whole, below, except_held, now_ms, plan, held };
-        let planned = blocking::io(move || planner.run(indexes, all_versions));
+        let around = self.with_erasures(|all| match scope.except_held {
+            true => holds_since(all, &whole.keys, is_counted.then_some(below)),
+            false => Erasures::default(),
+        })?;
+        let has_ages = around.holds().any(|(_, age_ms)| age_ms > 0);
+        let now_ms = match below.last_index().filter(|_| is_counted && has_ages) {
+            // The earliest time that the dry run can have had.
+            Some(last) => self.time_of(last).await?,
+            None => self.ledger_time_ms(),
+        };
+        let is_request = self.with_erasures(|all| all.needs_request(&whole))?;
+        let (store, (plan, held)) = (self.inner.store.clone(), Default::default());
+        let planner =
+            Planner { store, whole, below, around, now_ms, is_request, tombstones, plan, held };
+        let planned = blocking::io(move || planner.run(indexes, scope.all_versions));
         let plan = planned.await.map_err(ReadError::from)??;
         match plan.entries.len() {
             parts if parts > most => Err(refused(format!(
@@ -110,10 +154,27 @@ impl Planner {
             }
             Some(_) => self.add_versions(versions)?,
         }
+        if self.is_request && !self.tombstones && self.plan.found.deletable > 0 {
+            self.keep_keys()?;
+        }
         self.plan.found.below = below;
         let held = self.held.into_iter().filter(|(_, found)| found.values > 0);
         self.plan.held = held.map(|(hold, found)| Kept::of(hold, found.shown())).collect();
         Ok(Ok(self.plan))
+    }
+
+    /// No field of a request says that its keys stay. But a confirmation that has a single version deletes none, so the
+    /// request names one of its versions once more.
+    fn keep_keys(&mut self) -> io::Result<()> {
+        let has_room = self.plan.entries.len() < limits::ERASURES_AT_ONCE_MAX;
+        if let Some(first) = self.plan.entries.first().filter(|_| has_room)
+            && let Action::Erase { below, only_last: false, .. } = first.action
+            && let Some(newest) = below.last_index()
+            && let Some(key) = key_of_put(&self.store, &first.keys, newest)?
+        {
+            self.plan.entries.push(self.entry(Keys::one(&key), below, true));
+        }
+        Ok(())
     }
 
     fn entry(&self, keys: Keys, below: TreeSize, only_last: bool) -> Erasure {
@@ -126,27 +187,18 @@ impl Planner {
 
     /// The holds that the order goes around: entry, keys, and from which leaf on they hold.
     fn holds(&self, keys: &Keys) -> io::Result<Vec<(LeafIndex, Keys, TreeSize)>> {
-        let holds = self.store.with_erasures(|all| {
-            let holds = all
-                .holds()
-                .filter(|(hold, _)| self.except_held && hold.erasure.keys.overlaps(keys));
-            holds
-                .map(|(hold, age_ms)| (hold.index, hold.erasure.keys.clone(), age_ms))
-                .collect::<Vec<_>>()
-        })?;
+        let holds = self.around.holds().filter(|(hold, _)| hold.erasure.keys.overlaps(keys));
+        let holds = holds.map(|(hold, age_ms)| (hold.index, hold.erasure.keys.clone(), age_ms));
         let with_start = |(hold, keys, age_ms)| match age_ms {
             0 => Ok((hold, keys, TreeSize::EMPTY)),
             _ => Ok((hold, keys, size_at_age(&self.store, age_ms, self.now_ms)?)),
         };
-        holds.into_iter().map(with_start).collect()
+        holds.map(with_start).collect()
     }
 
     fn add_range(&mut self, keys: &Keys) -> io::Result<()> {
-        let parts = match self.except_held {
-            true => self.store.with_erasures(|all| all.unheld(keys))?,
-            false => vec![(keys.clone(), 0)],
-        };
-        for (part, age_ms) in parts {
+        let (mut empty, mut reach) = (Vec::new(), None);
+        for (part, age_ms) in self.around.unheld(keys) {
             let below = match age_ms {
                 0 => self.below,
                 _ => self.below.min(size_at_age(&self.store, age_ms, self.now_ms)?),
@@ -162,9 +214,17 @@ impl Planner {
             // No further than needed: a hold with an age looks at the last leaf.
             let needed =
                 found.span.map(|(_, newest)| self.entry(part.clone(), newest.tree_size(), false));
+            reach = reach.max(found.span.map(|(_, newest)| newest.tree_size()));
+            empty.extend((needed.is_none() && age_ms == 0).then(|| part.clone()));
             self.plan.entries.extend(needed);
             self.plan.covers.push(self.entry(part, below, false));
             self.plan.found.add(found);
+        }
+        // A request names all its keys, so that the second author learns of the values that they got meanwhile.
+        if let Some(below) = reach.filter(|_| self.is_request) {
+            for part in empty {
+                self.plan.entries.push(self.entry(part, below, false));
+            }
         }
         for (hold, held, from) in self.holds(keys)? {
             let end = [&keys.end, &held.end].into_iter().flatten().min();

@@ -190,6 +190,7 @@ impl Node {
         let (store, now_ms) = (self.inner.store.clone(), self.ledger_time_ms());
         let found = blocking::io(move || {
             let (mut total, mut versions, mut has_lost) = (Survey::default(), Vec::new(), false);
+            let mut has_range = false;
             for mut erasure in entries {
                 let mut has_ended = false;
                 // The end of a request for the end of a hold is about that hold's keys.
@@ -200,7 +201,10 @@ impl Node {
                 }
                 has_lost |= counts_lost(&erasure);
                 let Erasure { action, keys, .. } = erasure;
+                has_range |= matches!(action, Action::Erase { only_last: false, .. });
                 match action {
+                    // Behind a range, it repeats one of its versions: see `Planner::keep_keys`.
+                    Action::Erase { only_last: true, .. } if has_range => {}
                     Action::Erase { below, only_last: true, .. } => {
                         versions.extend(below.last_index().map(|index| (keys.start, index)));
                     }

@@ -16,10 +16,10 @@ use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind};
 
-use super::kept::{decode, in_force, of_lines, read_if_there, to_lines};
+use super::kept::{LATER_FILE, decode, in_force, of_lines, read_if_there, to_lines};
 use super::later::Later;
 use super::listed;
-use super::owed::{LaterEntries, Numbered, Owed, changes};
+use super::owed::{LaterEntries, Numbered, Owed, pauses};
 use crate::keys::put_private;
 use crate::ledger::batch::Batch;
 use crate::ledger::erasures::again;
@@ -35,9 +35,7 @@ use crate::world::blocking;
 use crate::world::disk::Disk as _;
 use crate::world::disk::real::RealDisk;
 
-/// File in a restored directory, until its first start: the erasures and holds that the archive has after its entries.
-pub const LATER_FILE: &str = "RESTORED-ERASURES";
-/// Beside it: ranges of entries that have a mark. A repeated restore does not fetch their segments again.
+/// Beside [`LATER_FILE`]: ranges of entries that have a mark. A repeated restore does not fetch their segments again.
 const MARKS_FILE: &str = "RESTORED-MARKS";
 /// Beside it: the keys that those erasures have deleted, in base64, one in a line.
 const DELETES_FILE: &str = "RESTORED-DELETES";
@@ -127,10 +125,20 @@ pub(super) fn uncovered_marks(store: &Store) -> io::Result<Vec<LeafIndex>> {
 pub(super) fn keep(store: &Store, found: Later) -> io::Result<Carried> {
     let (size, data_dir) = (store.applied_size(), store.directory());
     let (later, own) = (LaterEntries::archived(&found.leaves, size), in_force(store)?);
+    let rules = own
+        .iter()
+        .chain(later.entries())
+        .filter(|(_, it)| matches!(it.action, Action::Retain { .. }));
+    let rules: BTreeSet<_> = rules.map(|(index, _)| *index).collect();
+    let changes_a_rule = |entry: &Erasure| match entry.action {
+        Action::End { of } => rules.contains(&of),
+        action => matches!(action, Action::Retain { .. }),
+    };
     let is_kept = |(index, entry): &&Numbered| {
         again(entry, size).is_some()
             || later.is_hold_in_force(*index)
-            || own.iter().any(|rule| changes(entry, rule))
+            // They correct a list that is older than the archive.
+            || !entry.requested && changes_a_rule(entry)
     };
     let kept: BTreeSet<_> = later.entries().iter().filter(is_kept).map(|(at, _)| *at).collect();
     let text = to_lines(found.leaves.iter().filter(|(index, _)| kept.contains(index)))?;
@@ -211,7 +219,12 @@ impl Node {
         let listed = |store: &Store| {
             Ok(Due { owed: listed::due(store)?, lost: Vec::new(), deletes: Vec::new() })
         };
-        self.repeat(&[listed::FILE], listed).await
+        self.repeat(&[listed::FILE], listed).await?;
+        let paused = |store: &Store| {
+            let owed = Owed { holds: pauses(&in_force(store)?), ..Owed::default() };
+            Ok(Due { owed, lost: Vec::new(), deletes: Vec::new() })
+        };
+        self.repeat(&[listed::PAUSE_FILE], paused).await
     }
 
     /// Appends what `read` finds in these files, and removes them.

@@ -14,6 +14,9 @@ use serde::{Deserialize, Serialize};
 use super::owed::Numbered;
 use crate::store::Store;
 
+/// File in a restored directory, until its first start: the erasures, holds and rules that the archive has after its entries.
+pub const LATER_FILE: &str = "RESTORED-ERASURES";
+
 #[derive(Serialize, Deserialize)]
 struct Line {
     index: u64,

@@ -1,6 +1,6 @@
 //! The list of erasures that an operator has kept, for a directory that is older than the list.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::io;
 
 use bytes::Bytes;
@@ -9,8 +9,8 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Leaf;
 use scribe_store::internal::{CompactErasures as _, fold_puts};
 
-use super::kept::{in_force, of_lines, read_if_there, to_lines};
-use super::owed::{LaterEntries, Owed};
+use super::kept::{LATER_FILE, in_force, of_lines, read_if_there, to_lines};
+use super::owed::{LaterEntries, Owed, is_stop, pauses};
 use crate::consensus;
 use crate::keys::put_private;
 use crate::node::opening::open_stopped;
@@ -21,8 +21,10 @@ use crate::store::log::files::vote::read_identity;
 use crate::world::blocking;
 use crate::world::disk::real::RealDisk;
 
-/// Until the next start: the size of the copy in a line, then the later entries as in `RESTORED-ERASURES`.
+/// Until the next start: the size of the copy in a line, then the entries of its lists as in `RESTORED-ERASURES`.
 pub(super) const FILE: &str = "LISTED-ERASURES";
+/// Until the next start, which sets a hold for each rule of retention. It is empty.
+pub(super) const PAUSE_FILE: &str = "PAUSE-RETENTION";
 
 /// The entries of a list.
 #[derive(Debug, Default, Clone)]
@@ -67,22 +69,83 @@ pub fn keep_for_start(
     list: &List,
     size: TreeSize,
 ) -> Result<Owed, ListError> {
+    with_stopped(options, |store| {
+        let (list, notes) = with_known(store, list, size)?;
+        let mut owed = planned(store, &list, size)?;
+        owed.doubts.extend(notes);
+        let restored = LaterEntries::archived(&archived(store)?, size).owed(&in_force(store)?);
+        owed.is_stopped |= restored.is_stopped || options.data_dir.join(PAUSE_FILE).exists();
+        let text = [format!("{size}\n").into_bytes(), to_lines(list.leaves.iter())?].concat();
+        put_private(&options.data_dir.join(FILE), &text).map_err(StartError::from)?;
+        Ok(owed)
+    })
+}
+
+/// For a stopped node that may lack the ledger's last entries: has its next start stop each rule of retention with a hold.
+/// Returns its size, and whether it has such a rule. Blocks.
+///
+/// # Errors
+/// The directory cannot be opened or written.
+pub fn pause_retention(options: &NodeOptions) -> Result<(TreeSize, bool), ListError> {
+    with_stopped(options, |store| {
+        let has_rules = store.with_erasures(|own| own.retentions().next().is_some())?;
+        if has_rules {
+            put_private(&options.data_dir.join(PAUSE_FILE), b"").map_err(StartError::from)?;
+        }
+        Ok((store.applied_size(), has_rules))
+    })
+}
+
+fn with_stopped<T>(
+    options: &NodeOptions,
+    work: impl FnOnce(&Store) -> Result<T, ListError>,
+) -> Result<T, ListError> {
     let data_dir = &options.data_dir;
     let identity = read_identity(&RealDisk, data_dir).map_err(StartError::from)?;
     let identity = identity
         .ok_or_else(|| ListError::Foreign(format!("`{}` holds no ledger", data_dir.display())))?;
     let store = open_stopped(options, identity)?.store;
-    let keep = || {
-        consensus::replay(&store)?;
-        let later = to_lines(list.leaves.iter().filter(|(index, _)| !size.contains(*index)))?;
-        let text = [format!("{size}\n").as_bytes(), &later].concat();
-        let owed = planned(&store, list, size)?;
-        put_private(&data_dir.join(FILE), &text).map_err(StartError::from)?;
-        Ok(owed)
-    };
-    let kept = keep();
+    let done = consensus::replay(&store).map_err(ListError::from).and_then(|_| work(&store));
     store.shutdown();
-    kept
+    done
+}
+
+/// The later entries that a restore has found in the archive.
+fn archived(store: &Store) -> io::Result<Vec<(LeafIndex, Bytes)>> {
+    of_lines(&read_if_there(&store.directory().join(LATER_FILE))?, LATER_FILE)
+}
+
+/// Adds what the directory knows from an earlier list or from the archive, and says so.
+fn with_known(
+    store: &Store,
+    list: &List,
+    size: TreeSize,
+) -> Result<(List, Vec<String>), ListError> {
+    let (mut all, mut notes) = (BTreeMap::from_iter(list.leaves.iter().cloned()), Vec::new());
+    let (earlier, earlier_size) = waiting(store)?.unwrap_or((List::default(), size));
+    if earlier_size != size && earlier.leaves.iter().any(|(index, _)| !all.contains_key(index)) {
+        return Err(ListError::Foreign(format!(
+            "another list waits for the next start with the size {earlier_size}, found {size}; to drop it, delete `{FILE}` in the data directory"
+        )));
+    }
+    for (source, leaves) in [("an earlier list", earlier.leaves), ("the archive", archived(store)?)]
+    {
+        let before = all.len();
+        for (index, leaf) in leaves {
+            if *all.entry(index).or_insert_with(|| leaf.clone()) != leaf {
+                return Err(ListError::Foreign(format!(
+                    "entry {index} of the list differs from that of {source}"
+                )));
+            }
+        }
+        let added = all.len() - before;
+        if added > 0 {
+            notes.push(format!(
+                "the list lacks {added} of the entries of {source}; those count, too"
+            ));
+        }
+    }
+    Ok((List { origin: list.origin.clone(), leaves: all.into_iter().collect() }, notes))
 }
 
 /// Appends what the list has after the first `size` entries of a node that imports.
@@ -97,15 +160,27 @@ pub async fn repeat_now(node: &Node, list: List, size: TreeSize) -> Result<Owed,
     Ok(owed)
 }
 
-/// Reads the file of [`keep_for_start`]. Blocks.
+/// What the copy owes to the file of [`keep_for_start`]. Blocks.
 pub(super) fn due(store: &Store) -> io::Result<Owed> {
+    waiting(store)?.map_or(Ok(Owed::default()), |(list, size)| owed(store, &list.leaves, size))
+}
+
+fn waiting(store: &Store) -> io::Result<Option<(List, TreeSize)>> {
+    if !store.directory().join(FILE).try_exists()? {
+        return Ok(None);
+    }
     let bytes = read_if_there(&store.directory().join(FILE))?;
     let text = String::from_utf8_lossy(&bytes);
     let (size, lines) = text.split_once('\n').unwrap_or_default();
     let size = size.parse().map_err(|_| {
-        io::Error::other(format!("`{FILE}` must begin with a size: repeat `scribe repair`"))
+        io::Error::other(format!(
+            "`{FILE}` must begin with a size: delete it, and repeat `scribe repair`"
+        ))
     })?;
-    owed(store, &of_lines(lines.as_bytes(), FILE)?, TreeSize::new(size))
+    Ok(Some((
+        List { origin: None, leaves: of_lines(lines.as_bytes(), FILE)? },
+        TreeSize::new(size),
+    )))
 }
 
 /// What the copy owes to a list, once the list is checked against it. Blocks.
@@ -118,6 +193,7 @@ fn planned(store: &Store, list: &List, size: TreeSize) -> Result<Owed, ListError
         matches!(rule.action, Action::Hold { .. })
             && !size.contains(*index)
             && !is_listed(rule)
+            && !is_stop(&rule.reference)
             && owed.erasures.iter().any(|erasure| erasure.keys.overlaps(&rule.keys))
     });
     if let Some((hold, Erasure { keys, .. })) = own_hold {
@@ -135,14 +211,22 @@ fn parsed(list: &List) -> impl Iterator<Item = (LeafIndex, Erasure, u64)> {
     })
 }
 
-fn doubts(store: &Store, list: &List, size: TreeSize) -> io::Result<Vec<String>> {
-    let mut doubts = Vec::new();
-    let has = |index| list.leaves.binary_search_by_key(&index, |(listed, _)| *listed).is_ok();
-    let lacking = store.with_erasures(|own| {
+/// The first erasure entry among the first `size` of the copy that a list does not have.
+fn lacking(
+    store: &Store,
+    leaves: &[(LeafIndex, Bytes)],
+    size: TreeSize,
+) -> io::Result<Option<LeafIndex>> {
+    let has = |index| leaves.binary_search_by_key(&index, |(listed, _)| *listed).is_ok();
+    store.with_erasures(|own| {
         let own = own.orders_from(LeafIndex::FIRST).iter().map(|entry| entry.index);
         own.take_while(|index| size.contains(*index)).find(|index| !has(*index))
-    })?;
-    match lacking {
+    })
+}
+
+fn doubts(store: &Store, list: &List, size: TreeSize) -> io::Result<Vec<String>> {
+    let mut doubts = Vec::new();
+    match lacking(store, &list.leaves, size)? {
         _ if list.leaves.is_empty() => doubts.push("the list is empty, so it has no later erasure or hold".to_owned()),
         // The file of a restore has only later entries.
         Some(index) if list.origin.is_some() => doubts.push(format!(
@@ -178,7 +262,23 @@ pub fn too_small(size: u64, values: u64) -> String {
 
 /// Leaves out the erasures that an earlier run has appended.
 fn owed(store: &Store, leaves: &[(LeafIndex, Bytes)], size: TreeSize) -> io::Result<Owed> {
-    let mut owed = LaterEntries::listed(leaves, size).owed(&in_force(store)?);
+    let given_up = store.with_erasures(|own| {
+        let ended =
+            own.orders_from(size.next_index()).iter().filter_map(|end| match end.erasure.action {
+                Action::End { of } if !end.erasure.requested => own.entry(of),
+                _ => None,
+            });
+        let rules = ended.filter(|it| matches!(it.erasure.action, Action::Retain { .. }));
+        rules.map(|rule| rule.erasure.keys.clone()).collect()
+    })?;
+    let own = in_force(store)?;
+    let mut owed = LaterEntries::listed(leaves, size).without_rules_of(given_up).owed(&own);
+    // Such a list cannot say which holds came later.
+    if lacking(store, leaves, size)?.is_some() {
+        let pauses = pauses(&own);
+        owed.is_stopped |= !pauses.is_empty();
+        owed.holds.extend(pauses);
+    }
     let bytes = |erasure: &Erasure| (erasure.keys.start.clone(), erasure.to_body());
     let there: HashSet<_> = store.with_erasures(|own| {
         own.entries_from(size.next_index()).map(|one| bytes(&one.erasure)).collect()
@@ -187,12 +287,23 @@ fn owed(store: &Store, leaves: &[(LeafIndex, Bytes)], size: TreeSize) -> io::Res
     Ok(owed)
 }
 
-/// Refuses a `size` that takes in entries which the copy has appended by itself. Blocks.
+/// Refuses a `size` that takes in entries which the copy has appended by itself, or leaves out some of the list's ledger. Blocks.
 fn expect_older(store: &Store, list: &List, size: TreeSize) -> Result<(), ListError> {
     let refuse = |rule: String| Err(ListError::Foreign(rule));
     let own = store.applied_size();
     if size > own {
         return refuse(format!("the directory has {own} entries, found the size {size}"));
+    }
+    let shared = store.with_erasures(|own| {
+        let is_shared = |(index, entry, time_ms): &(LeafIndex, Erasure, u64)| {
+            own.entry(*index).is_some_and(|it| it.erasure == *entry && it.timestamp_ms == *time_ms)
+        };
+        parsed(list).filter(is_shared).map(|(index, ..)| index).max()
+    })?;
+    if let Some(index) = shared.filter(|index| !size.contains(*index)) {
+        return refuse(format!(
+            "the size {size} is too small: the copy has entry {index} of the list, and {own} entries in all"
+        ));
     }
     let leaf_at = |index| Ok::<_, io::Error>(store.leaves(index, 1)?.pop().unwrap_or_default());
     let (earlier, later) =

@@ -11,6 +11,10 @@ use scribe_proof::leaf::Leaf;
 
 use crate::ledger::erasures::{Erasures, State, again};
 
+/// How the references of the holds end that stop a rule of retention.
+const CHANGED: &str = "-was-changed";
+const UNCHECKED: &str = "-needs-review";
+
 /// An erasure entry, and its leaf index.
 pub type Numbered = (LeafIndex, Erasure);
 
@@ -23,6 +27,8 @@ pub struct LaterEntries {
     is_listed: bool,
     /// The copy's own holds and rules of retention, as far as the leaves have them.
     earlier_rules: Vec<LeafIndex>,
+    /// The keys of the rules of retention that the copy has ended since it was made.
+    given_up: Vec<Keys>,
 }
 
 /// The entries that the copy lacks. Their order is that of the fields.
@@ -39,6 +45,8 @@ pub struct Owed {
     pub left: Vec<Numbered>,
     /// Signs that the list or the size is not the right one, in words.
     pub doubts: Vec<String>,
+    /// Whether a hold will stop a rule of retention until an operator ends it.
+    pub is_stopped: bool,
 }
 
 impl LaterEntries {
@@ -59,12 +67,18 @@ impl LaterEntries {
         };
         let earlier = leaves.iter().take_while(|(index, _)| size.contains(*index));
         let earlier_rules = earlier.filter(is_rule).map(|(index, _)| *index).collect();
-        Self { size, entries, fold, is_listed: false, earlier_rules }
+        Self { size, entries, fold, is_listed: false, earlier_rules, given_up: Vec::new() }
     }
 
     /// The leaves of a list that an operator has named, ascending, for a copy of `size` entries.
     pub fn listed(leaves: &[(LeafIndex, Bytes)], size: TreeSize) -> Self {
         Self { is_listed: true, ..Self::archived(leaves, size) }
+    }
+
+    /// Names the keys of the rules of retention that the copy has ended since it was made. The list does not undo that.
+    #[must_use]
+    pub fn without_rules_of(self, given_up: Vec<Keys>) -> Self {
+        Self { given_up, ..self }
     }
 
     pub(super) fn entries(&self) -> &[Numbered] {
@@ -90,22 +104,28 @@ impl LaterEntries {
         let erasures = self.entries.iter().filter(|(_, it)| !(self.is_listed && is_loss(it)));
         owed.erasures = erasures.filter_map(|(_, later)| again(later, self.size)).collect();
 
-        let lacking = self.lacking_rules(own);
+        let (given_up, lacking): (Vec<_>, Vec<_>) =
+            self.lacking_rules(own).into_iter().partition(|(_, rule)| self.is_given_up(rule, own));
         let ended = own.iter().filter_map(|rule| Some((rule, self.end_of(rule)?)));
         if self.is_listed && !is_guarded {
             owed.rules = lacking.into_iter().map(|(_, rule)| rule).collect();
             // The requests that they have confirmed are not in the copy.
             owed.rules.iter_mut().for_each(|rule| rule.basis = None);
             owed.rules.extend(ended.map(|((index, _), (_, later))| end(*index, &later.reference)));
-            let stops = own.iter().filter(|(_, hold)| self.is_stop(hold, own));
-            owed.rules.extend(stops.map(|(index, _)| end(*index, "")));
         } else {
             // Such a rule would erase what the newer ledger has kept.
             let changed = own.iter().filter(|rule| self.changes(rule));
             owed.holds.extend(changed.map(|(index, rule)| stop(*index, &rule.keys)));
             owed.left = lacking.into_iter().chain(ended.map(|(_, later)| later.clone())).collect();
         }
-        owed.holds.retain(|hold| !own.iter().any(|(_, set)| set == hold));
+        owed.left.extend(given_up);
+        // After a restore, a list may end a hold of the copy, and be too old to know that the same was set again.
+        let stands = |(index, set): &&Numbered| {
+            self.is_listed || is_stop(&set.reference) || !self.size.contains(*index)
+        };
+        owed.holds.retain(|hold| !own.iter().filter(stands).any(|(_, set)| set == hold));
+        owed.is_stopped =
+            own.iter().map(|(_, own)| own).chain(&owed.holds).any(|hold| is_stop(&hold.reference));
         let is_open = |(index, it): &&Numbered| match self.fold.state(*index) {
             Some((State::Requested, _)) => true,
             Some((State::InForce, _)) if matches!(it.action, Action::Guard { .. }) => {
@@ -176,14 +196,22 @@ impl LaterEntries {
         self.size.contains(rule.0) && self.entries.iter().any(|(_, later)| changes(later, rule))
     }
 
-    /// Whether an earlier run has set this hold for a rule whose change follows now.
-    fn is_stop(&self, hold: &Erasure, own: &[Numbered]) -> bool {
-        own.iter().any(|rule| *hold == stop(rule.0, &rule.1.keys) && self.changes(rule))
+    /// Whether the copy has ended such a rule, and no wider one would take its values sooner.
+    fn is_given_up(&self, rule: &Erasure, own: &[Numbered]) -> bool {
+        let later = self.fold.retentions().map(|(later, _)| &later.erasure);
+        let restrains = |other: &Erasure| match (other.action, rule.action) {
+            (Action::Retain { age_ms: other_ms }, Action::Retain { age_ms }) => {
+                other_ms < age_ms && other.keys.contains(&rule.keys)
+            }
+            _ => false,
+        };
+        self.given_up.contains(&rule.keys)
+            && !own.iter().map(|(_, own)| own).chain(later).any(restrains)
     }
 }
 
 /// Whether `later` ends this rule of retention, or gives some of its keys another age.
-pub(super) fn changes(later: &Erasure, (index, rule): &Numbered) -> bool {
+fn changes(later: &Erasure, (index, rule): &Numbered) -> bool {
     matches!(rule.action, Action::Retain { .. })
         && !later.requested
         && match later.action {
@@ -207,8 +235,30 @@ fn end(of: LeafIndex, reference: &str) -> Erasure {
 /// The hold that stops a rule of retention until an operator has corrected it.
 fn stop(rule: LeafIndex, keys: &Keys) -> Erasure {
     let mut hold = Erasure::new(Action::Hold { age_ms: 0 }, keys.clone());
-    hold.reference = format!("rule-{rule}-was-changed");
+    hold.reference = format!("rule-{rule}{CHANGED}");
     hold
+}
+
+/// Whether a hold with this reference stops a rule of retention after a way back. No list ends it, because none can show
+/// that it is the newest.
+pub fn is_stop(reference: &str) -> bool {
+    reference.starts_with("rule-")
+        && [CHANGED, UNCHECKED].iter().any(|end| reference.ends_with(end))
+}
+
+/// A hold for each rule of retention that none stops yet, for a copy that may lack later holds.
+pub(super) fn pauses(own: &[Numbered]) -> Vec<Erasure> {
+    let is_stopped =
+        |keys: &Keys| own.iter().any(|(_, it)| is_stop(&it.reference) && it.keys == *keys);
+    let runs = |(_, rule): &&Numbered| {
+        matches!(rule.action, Action::Retain { .. }) && !is_stopped(&rule.keys)
+    };
+    let pause = |(index, rule): &Numbered| {
+        let mut hold = stop(*index, &rule.keys);
+        hold.reference = format!("rule-{index}{UNCHECKED}");
+        hold
+    };
+    own.iter().filter(runs).map(pause).collect()
 }
 
 #[cfg(test)]
@@ -260,14 +310,14 @@ mod tests {
     }
 
     #[test]
-    fn under_a_guard_a_hold_stops_the_rule_until_it_can_follow() {
+    fn under_a_guard_a_hold_stops_the_rule_and_no_list_ends_it() {
         let later = listed(&[rule("a/1/", 9)]);
         let owed = later.owed(&numbered(1, &[rule("a/", 1), guard()]));
         let stop = stop(LeafIndex::new(1), &Keys::prefix(b"a/"));
         assert_eq!((&owed.holds[..], owed.rules), (std::slice::from_ref(&stop), vec![]));
         assert_eq!(owed.left, numbered(SIZE, &[rule("a/1/", 9)]));
         let own = [numbered(1, &[rule("a/", 1)]), numbered(20, &[stop])].concat();
-        assert_eq!(later.owed(&own).rules, [rule("a/1/", 9), ends(20)]);
+        assert_eq!(later.owed(&own).rules, [rule("a/1/", 9)]);
     }
 
     #[test]

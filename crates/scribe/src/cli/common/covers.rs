@@ -1,10 +1,12 @@
 //! What a command that destroys, protects or lifts protection covers: a count and the first keys. It goes to stderr, so
 //! that scripts can read stdout.
 
-use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
-use scribe_client::{Client, Keys};
+use std::collections::BTreeMap;
 
-use super::erasures::{in_words, send, show_counts};
+use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
+use scribe_client::{Client, ErrorCode, Keys};
+
+use super::erasures::{in_words, send, show_counts, transaction_of};
 use super::search::counted;
 use crate::cli::output::{Failure, say, shell_word, show_key};
 
@@ -52,23 +54,57 @@ pub(crate) async fn tell_entry(client: &Client, lead: &str, view: &ErasureView) 
     }
 }
 
-/// Warns if the keys of a requested or confirmed erasure have values that came after its request.
+/// Says what a requested or confirmed erasure leaves out because it came after the request.
 pub(crate) async fn warn_of_later(client: &Client, view: &ErasureView) {
-    let keys =
-        view.keys().ok().flatten().filter(|_| view.action == "erase" && view.only_index.is_none());
-    let Some(keys) = keys else { return };
-    // Only the message depends on these requests.
-    let values = async |below| {
-        let mut request = ErasureRequest::erase(&keys);
-        (request.below, request.except_held) = (below, true);
-        count(client, &request).await.map_or(0, |found| found.values)
-    };
-    let later = values(None).await.saturating_sub(values(view.below).await);
-    if later > 0 {
-        say(format_args!(
-            "warning: {keys} got {} after the request, which this erasure leaves; those need a request of their own",
-            counted(later, "value")
-        ));
+    if view.action != "erase" {
+        return;
+    }
+    // Only the messages depend on these requests.
+    let parts = transaction_of(client, view).await.unwrap_or_else(|_| vec![view.clone()]);
+    let is_of_versions = parts.iter().all(|part| part.only_index.is_some());
+    let mut ranges = BTreeMap::new();
+    for part in parts.iter().filter(|part| is_of_versions || part.only_index.is_none()) {
+        let below = if is_of_versions { part.basis.or(Some(part.index)) } else { part.below };
+        ranges.extend(part.keys().ok().flatten().map(|keys| (keys, below)));
+    }
+    for (keys, below) in &ranges {
+        let values = async |below, except_held| {
+            let mut request = ErasureRequest::erase(keys);
+            (request.below, request.except_held) = (below, except_held);
+            count(client, &request).await.map(|found| found.values)
+        };
+        let before = match values(*below, false).await {
+            Ok(before) => before,
+            Err(_) => values(*below, true).await.unwrap_or(0),
+        };
+        let later = values(None, true).await.unwrap_or(0).saturating_sub(before);
+        if later > 0 {
+            say(format_args!(
+                "warning: {keys} got {} after the request, which this erasure leaves; those need a request of their own",
+                counted(later, "value")
+            ));
+        }
+    }
+    if ranges.keys().all(|keys| keys.as_one().is_some()) {
+        say(
+            "note: a request does not record a search. If --where made it, later results stay: repeat that command after the confirmation",
+        );
+    }
+    if view.state == "requested" {
+        say(match parts.iter().any(|part| part.only_index.is_some()) {
+            true => "its confirmation deletes no key",
+            false => {
+                "its confirmation deletes each key whose newest version it erases, unless it has --no-delete"
+            }
+        });
+    }
+}
+
+/// Names the hold that refuses the confirmation of a request.
+pub(crate) async fn warn_of_hold(client: &Client, request: u64) {
+    let judged = client.order_erasure(&ErasureRequest::confirm(request)).dry_run().send().await;
+    if let Some(error) = judged.err().filter(|error| error.code() == Some(ErrorCode::Held)) {
+        say(format_args!("warning: it cannot be confirmed now: {}", Failure::from(error).message));
     }
 }
 

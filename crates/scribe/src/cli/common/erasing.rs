@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use scribe_client::Client;
 use scribe_client::wire::{ErasureOutcome, ErasureView};
-use scribe_client::{Client, Keys};
 use scribe_proof::Receipt;
 use serde::{Deserialize, Serialize};
 
 use super::draft::Draft;
-use super::erasures::{entries, expect_in_force, in_words};
+use super::erasures::{entries, erases, expect_in_force, in_words, order_of};
 use super::files::read_text;
 use super::search::counted;
 use crate::cli::args::parse_duration;
@@ -42,7 +42,7 @@ pub(crate) struct Line {
     pub(crate) index: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) leaf_base64: Option<String>,
-    /// Whether the writer of this list could not see all entries.
+    /// Whether the list is that of one order, or its writer could not see all entries.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) partial: bool,
 }
@@ -156,42 +156,97 @@ impl FollowArgs {
             view = wait(client, view, patience).await?;
         }
         if let Some(done) = view.closed_by {
-            self.keep_one(client, "done.proof", done).await.map_err(unkept)?;
+            self.keep_done(client, done).await.map_err(unkept)?;
         }
         Ok(view)
     }
 
-    /// With `--wait`, waits until the erasures of these keys are done.
-    pub(crate) async fn wait_for_earlier(
+    /// As [`Self::follow`], for one entry that stands for its whole order.
+    pub(crate) async fn follow_order(
         &self,
         client: &Client,
-        keys: &Keys,
+        view: ErasureView,
+    ) -> Result<ErasureView, Failure> {
+        let index = view.index;
+        let order =
+            if self.out_dir.is_some() { order_of(client, &view).await? } else { Vec::new() };
+        let [first, .., last] = order[..] else { return self.follow(client, view, &[index]).await };
+        self.keep_one(client, "erasure.proof", index).await?;
+        say(format_args!(
+            "note: verify with erasures.jsonl, which gets the {} erasures from {first} to {last}; erasure.proof has only one",
+            order.len()
+        ));
+        self.follow(client, client.erasure(last).await?, &order).await?;
+        Ok(client.erasure(index).await?)
+    }
+
+    /// For an order that finds nothing: an earlier one may have taken its values, whose bytes are still there. Waits for
+    /// the erasures that `is_such` chooses, and completes the receipts of an earlier run.
+    pub(crate) async fn follow_earlier(
+        &self,
+        client: &Client,
+        is_such: impl Fn(&ErasureView) -> bool,
     ) -> Result<(), Failure> {
-        let Some(patience) = self.wait else { return Ok(()) };
-        let is_pending = |view: &ErasureView| {
-            view.state == "in_force"
-                && view.keys().ok().flatten().is_some_and(|its| its.overlaps(keys))
+        let mut earlier = match entries(client, Some("erase")).await {
+            Err(_) if !self.is_given() => return Ok(()),
+            listed => listed?.0,
         };
-        if let Some(last) = entries(client, Some("erase")).await?.0.into_iter().rfind(is_pending) {
-            wait(client, client.erasure(last.index).await?, patience).await?;
+        earlier.retain(|view| erases(view) && is_such(view));
+        if let Some(last) = earlier.iter().rfind(|view| view.closed_by.is_none()) {
+            match self.wait {
+                Some(patience) => {
+                    drop(wait(client, client.erasure(last.index).await?, patience).await?)
+                }
+                None => say(format_args!(
+                    "note: an earlier erasure is not done; `scribe erasure status {}` says when the bytes are gone",
+                    last.index
+                )),
+            }
+        }
+        let Some((directory, newest)) = self.out_dir.as_ref().zip(earlier.last()) else {
+            return Ok(());
+        };
+        // The others may be about other people, and do not belong into this directory.
+        let (_, kept) = read_kept(&directory.join("erasures.jsonl"))?;
+        match earlier.iter().rfind(|view| kept.contains(&view.index)) {
+            Some(own) => {
+                if let Some(done) = client.erasure(own.index).await?.closed_by {
+                    self.keep_done(client, done).await?;
+                }
+            }
+            None => say(format_args!(
+                "warning: no receipt was written; `scribe erasure status {} --out-dir DIR` fetches those of the newest earlier erasure",
+                newest.index
+            )),
         }
         Ok(())
     }
 
     async fn keep(&self, client: &Client, entries: &[u64]) -> Result<(), Failure> {
         let Some(directory) = &self.out_dir else { return Ok(()) };
-        if let [index] = entries {
-            self.keep_one(client, "erasure.proof", *index).await?;
+        match *entries {
+            [index] => self.keep_one(client, "erasure.proof", index).await?,
+            [first, second] if repeats(client, first, second).await? => {
+                self.keep_one(client, "erasure.proof", first).await?
+            }
+            _ => {}
         }
         // A second run of a command finds less to erase, and must not cost the receipts of the first.
         let path = directory.join("erasures.jsonl");
-        let before = if path.exists() { read_list(&path)? } else { String::new() };
-        let receipts = parse_lines(&before).filter_map(|(_, line)| line.ok()?.erasure);
-        let kept: BTreeSet<u64> =
-            receipts.filter_map(|text| Some(Receipt::parse(&text).ok()?.index.get())).collect();
+        let (before, kept) = read_kept(&path)?;
         let new: Vec<u64> = entries.iter().copied().filter(|index| !kept.contains(index)).collect();
-        let before: String = before.lines().flat_map(|line| [line, "\n"]).collect();
-        write_list(client, &path, &before, &new, false).await
+        write_list(client, &path, &before, &new, true).await
+    }
+
+    /// A later done entry speaks for more of the directory's erasures, so it stays.
+    async fn keep_done(&self, client: &Client, mut done: u64) -> Result<(), Failure> {
+        let Some(directory) = &self.out_dir else { return Ok(()) };
+        let text = read_list(&directory.join("done.proof")).unwrap_or_default();
+        let kept = Receipt::parse(&text).map_or(0, |receipt| receipt.index.get());
+        if kept > done && client.erasure(kept).await.is_ok_and(|view| view.action == "done") {
+            done = kept;
+        }
+        self.keep_one(client, "done.proof", done).await
     }
 
     async fn keep_one(&self, client: &Client, name: &str, index: u64) -> Result<(), Failure> {
@@ -205,6 +260,22 @@ impl FollowArgs {
     pub(crate) fn is_given(&self) -> bool {
         self.wait.is_some() || self.out_dir.is_some()
     }
+}
+
+/// The lines of a list, if it exists, and the indexes of its receipts.
+fn read_kept(path: &Path) -> Result<(String, BTreeSet<u64>), Failure> {
+    let text = if path.exists() { read_list(path)? } else { String::new() };
+    let receipts = parse_lines(&text).filter_map(|(_, line)| line.ok()?.erasure);
+    let kept = receipts.filter_map(|text| Some(Receipt::parse(&text).ok()?.index.get())).collect();
+    Ok((text.lines().flat_map(|line| [line, "\n"]).collect(), kept))
+}
+
+/// Whether the second entry only names the newest version of the first, as after a request with `--no-delete`.
+async fn repeats(client: &Client, first: u64, second: u64) -> Result<bool, Failure> {
+    let second = client.erasure(second).await?;
+    Ok(second.basis.is_some()
+        && second.only_index.is_some()
+        && client.erasure(first).await?.below == second.below)
 }
 
 pub(crate) fn nothing_to_erase(outcome: &ErasureOutcome) -> &'static str {

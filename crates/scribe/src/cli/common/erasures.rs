@@ -4,7 +4,9 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use scribe_client::wire::{ErasureList, ErasureOutcome, ErasureRequest, ErasureView};
+use scribe_client::wire::{
+    ERASURE_INDEXES_MAX, ErasureList, ErasureOutcome, ErasureRequest, ErasureView,
+};
 use scribe_client::{Client, Error, Keys};
 
 use super::search::counted;
@@ -18,6 +20,8 @@ use crate::limits::PAGE_LIMIT_MAX;
 const YEAR_MS: u64 = 31_557_600_000;
 /// A node counts each value and deletes each key before it responds.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(60 * 60);
+/// Longest pause between two transactions that count as one command's.
+const ORDER_GAP_MAX_MS: u64 = 30_000;
 /// After this time, a command says that it waits.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
@@ -175,7 +179,56 @@ pub(crate) async fn whole_list(
     client: &Client,
     action: Option<&str>,
 ) -> Result<ErasureList, Error> {
-    let (mut all, mut from, mut partial) = (Vec::new(), 0, false);
+    list_from(client, action, 0).await
+}
+
+/// The erase entries or requests that were written in one transaction with this one.
+pub(crate) async fn transaction_of(
+    client: &Client,
+    view: &ErasureView,
+) -> Result<Vec<ErasureView>, Error> {
+    let from = view.index.saturating_sub(ERASURE_INDEXES_MAX as u64);
+    let near = list_from(client, Some("erase"), from).await?.erasures;
+    let own = near.chunk_by(are_together).find(|some| some.iter().any(|it| it.index == view.index));
+    Ok(own.unwrap_or_default().to_vec())
+}
+
+fn are_together(one: &ErasureView, next: &ErasureView) -> bool {
+    (one.index + 1, one.timestamp_ms) == (next.index, next.timestamp_ms) && are_alike(one, next)
+}
+
+fn are_alike(one: &ErasureView, other: &ErasureView) -> bool {
+    (&one.author, &one.ground, &one.reference) == (&other.author, &other.ground, &other.reference)
+}
+
+/// The erase entries of the command that wrote this one. No entry names its command, so this errs towards too many.
+pub(crate) async fn order_of(client: &Client, view: &ErasureView) -> Result<Vec<u64>, Error> {
+    let (mut all, _) = entries(client, Some("erase")).await?;
+    all.retain(|it| erases(it) && are_alike(it, view));
+    let transactions: Vec<_> = all.chunk_by(are_together).collect();
+    let is_of_many =
+        !view.author.is_empty() && matches!(view.ground.as_deref(), Some("retention" | "again"));
+    let orders = transactions.chunk_by(|one, next| {
+        let is_search = one[0].key.is_some() && next[0].only_index.is_some();
+        (is_of_many || is_search || one.len() == ERASURE_INDEXES_MAX)
+            && next[0].timestamp_ms.saturating_sub(one[0].timestamp_ms) <= ORDER_GAP_MAX_MS
+    });
+    let mut orders =
+        orders.map(|order| order.iter().copied().flatten().map(|it| it.index).collect::<Vec<_>>());
+    Ok(orders.find(|order| order.contains(&view.index)).unwrap_or_else(|| vec![view.index]))
+}
+
+/// Whether an entry erases values, and is no request.
+pub(crate) fn erases(view: &ErasureView) -> bool {
+    view.action == "erase" && matches!(view.state.as_str(), "in_force" | "done")
+}
+
+async fn list_from(
+    client: &Client,
+    action: Option<&str>,
+    mut from: u64,
+) -> Result<ErasureList, Error> {
+    let (mut all, mut partial) = (Vec::new(), false);
     loop {
         let request = client.erasures(from).limit(PAGE_LIMIT_MAX as u64);
         let page = action.into_iter().fold(request, |request, name| request.action(name)).send();

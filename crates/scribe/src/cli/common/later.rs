@@ -19,24 +19,35 @@ use crate::cli::output::{Failure, say};
 /// Entries that are named one by one.
 const NAMED_MAX: usize = 20;
 pub(crate) const NAME_IT: &str = "if this is a copy of that ledger, name it with --of";
+pub(crate) const STOPPED_RULES: &str = "warning: retention is stopped, because this copy may lack later holds or rules. A hold \
+    with the reference rule-N-needs-review or rule-N-was-changed refuses each erasure of that rule's keys, and no list ends it\n\
+    hint: on the running node, check `scribe retention list` and `scribe hold list`, set what is missing, then `scribe hold end` that hold";
 
 /// Reads the file of `scribe erasure list --out`, or that of a restore. Refuses one that is marked as not whole.
 pub(crate) fn read(path: &Path) -> Result<List, Failure> {
     match read_any(path)? {
         (list, None) => Ok(list),
         (_, Some(partial)) => Err(Failure::user(partial)
-            .hint("nothing was erased; an operator, or a principal with the right `audit`, writes a whole list")),
+            .hint("nothing was erased; an operator, or a principal with the right `audit`, writes a whole list with `scribe erasure list --out`")
+.hint("append this file to a whole list, or give it to `scribe erase --again` on the running node")),
     }
 }
 
 /// The same, but returns what is to be said of a list that is not whole.
 pub(crate) fn read_any(path: &Path) -> Result<(List, Option<String>), Failure> {
     let (text, mut origin, mut leaves) = (read_list(path)?, None, BTreeMap::new());
-    let is_partial =
-        parse_lines(&text).next().is_some_and(|(_, line)| line.is_ok_and(|line| line.partial));
+    let marks: Vec<bool> =
+        parse_lines(&text).map(|(_, line)| line.is_ok_and(|line| line.partial)).collect();
+    let is_partial = marks.contains(&true) && !marks.contains(&false);
+    if marks.contains(&true) && !is_partial {
+        say(format_args!(
+            "warning: a part of `{}` is from no whole list, so erasures and holds of that time may be missing",
+            path.display()
+        ));
+    }
     let partial = is_partial.then(|| {
         format!(
-            "`{}` is not the whole list: its writer could not see all erasures and holds",
+            "`{}` is not the whole list: it is the file of one order, or its writer could not see all erasures and holds",
             path.display()
         )
     });
@@ -114,6 +125,18 @@ pub(crate) fn describe(Owed { erasures, holds, rules, .. }: &Owed) -> String {
 pub(crate) fn warn_of(owed: &Owed) {
     owed.doubts.iter().for_each(|doubt| say(format_args!("warning: {doubt}")));
     warn_of_left(&owed.left);
+    if owed.is_stopped {
+        say(STOPPED_RULES);
+    }
+}
+
+/// For a copy of which nothing shows that it has the ledger's last entries.
+pub(crate) fn warn_of_missing(size: u64) {
+    say(format_args!(
+        "warning: if the ledger had more than these {size} entries, this copy may lack holds, and serve values that were \
+         erased\nhint: before the next start, run `scribe repair --erasures FILE --below {size} --of ORIGIN` with the newest \
+         file of `scribe erasure list --out`"
+    ));
 }
 
 /// Names the later entries that an operator must repeat by hand.

@@ -5,7 +5,7 @@ mod rules;
 use std::ops::Range;
 use std::path::Path;
 
-use scribe_client::wire::{At, ERASURE_INDEXES_MAX, ErasureRequest};
+use scribe_client::wire::{At, ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, ErrorCode};
 use scribe_node::internal::later::too_small;
 use scribe_proof::erasure::{Action, Erasure, Ground};
@@ -19,11 +19,20 @@ use crate::cli::output::{Failure, say, show_key, show_time};
 /// An entry of the file, its index, and its time.
 type Listed = (Erasure, LeafIndex, u64);
 
+/// What the list does beside the requests that are counted and sent.
+#[derive(Default)]
+pub(super) struct Beside {
+    pub(super) changes_rules: bool,
+    /// What is erased already, by a rule or before a hold.
+    pub(super) erased: ErasureOutcome,
+}
+
 /// With `--yes`, repeats the later holds and rules. Returns the erasures that are left to count and send.
 pub(super) async fn requests(
     client: &Client,
     arguments: &Arguments,
     path: &Path,
+    beside: &mut Beside,
 ) -> Result<Vec<ErasureRequest>, Failure> {
     let ((list, partial), origin) = (later::read_any(path)?, client.ledger().await?.origin);
     if let Some(partial) = partial {
@@ -39,8 +48,9 @@ pub(super) async fn requests(
     let listed: Vec<Listed> = list.leaves.iter().filter_map(read).collect();
     let requests = erasures(client, arguments, &listed).await?;
     let plan = rules::Plan::of(client, arguments, &listed, &list.leaves).await?;
+    beside.changes_rules = plan.changes_rules();
     match arguments.yes {
-        true => plan.carry_out(client, requests).await,
+        true => plan.carry_out(client, requests, &mut beside.erased).await,
         false => plan.show(client, requests).await,
     }
 }
@@ -109,6 +119,7 @@ async fn behind(client: &Client, erasure: &Erasure, entries: Range<u64>) -> u64 
     let values = async |below, index| {
         let mut request = ErasureRequest::erase(&erasure.keys);
         (request.below, request.index, request.except_held) = (Some(below), index, true);
+        request.ground = Some(Ground::Again.name().to_owned());
         count(client, &request).await.map_or(0, |found| found.values)
     };
     match erasure.action {

@@ -71,7 +71,7 @@ pub(super) async fn requests(
     // A key that keeps values may be a stream with other people's events, so it is not deleted.
     let partly = match keys.as_one() {
         Some(_) => std::mem::take(&mut found),
-        None => take_partly(client, &request, &mut found).await?,
+        None => take_partly(client, &request, &mut found, arguments.yes).await?,
     };
     let mut keeping = request.clone();
     keeping.tombstones = Some(false);
@@ -134,7 +134,7 @@ async fn owners(
     Ok(owners)
 }
 
-/// The versions to erase, and those that stay. One that names nobody goes with the last one that does, or else with the
+/// The versions to erase, and those that stay. One that names no owner goes with the last one that does, or else with the
 /// first. But a row that still exists keeps its newest versions, if nothing in them has the value.
 fn divide(owners: &[(u64, Owner)]) -> (Vec<u64>, Vec<u64>) {
     let (mut taken, mut kept) = (Vec::new(), Vec::new());
@@ -284,6 +284,7 @@ async fn take_partly(
     client: &Client,
     request: &ErasureRequest,
     found: &mut Found,
+    erases_now: bool,
 ) -> Result<Found, Failure> {
     let mut names = BTreeSet::new();
     for request in in_requests(request, found) {
@@ -295,9 +296,11 @@ async fn take_partly(
     let first: Vec<_> = partly.keys().take(NAMED_MAX).map(|key| show_key(key)).collect();
     if let Some(keys) = show_keys(&first, partly.len() as u64) {
         say(format_args!("note: these keys keep other versions, and are not deleted: {keys}"));
-        say(
-            "hint: if each key is one person's row, and no stream, --all-versions erases those versions, too",
-        );
+        // Afterwards no search finds these keys.
+        let way = if erases_now { "`scribe erase KEY`" } else { "--all-versions" };
+        say(format_args!(
+            "hint: if each key is one person's row, and no stream, {way} erases those versions, too"
+        ));
     }
     Ok(partly)
 }

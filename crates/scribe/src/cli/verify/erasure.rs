@@ -1,18 +1,21 @@
 //! The receipt of an erasure: the receipts of the erase entry and of a done entry.
 
+use std::io::Read;
 use std::path::Path;
 
 use scribe_client::IncludedErasure;
 use scribe_client::wire::ErasureView;
+use scribe_convert::input::Text;
 use scribe_proof::erasure::{ErasureError, Ground};
 use scribe_proof::policy::Trust;
 use scribe_proof::{Entry, Included, Receipt, SystemKind};
 
-use super::{Arguments, mismatch};
+use super::{Arguments, expect_no_search, mismatch};
 use crate::cli::common::erasing::parse_lines;
-use crate::cli::common::erasures::{author, in_words, show_reason};
-use crate::cli::common::files::{parse_signed, read_proof_text};
-use crate::cli::output::Failure;
+use crate::cli::common::erasures::{author, erases, in_words, show_reason};
+use crate::cli::common::files::{parse_signed, proof_text, read_proof_text};
+use crate::cli::common::search::counted;
+use crate::cli::output::{Failure, Output};
 
 const FILE_LENGTH_MAX: u64 = 1 << 30;
 
@@ -34,7 +37,8 @@ pub(super) fn verify(
     let (erasure, mut statement) = if let Some(path) = &arguments.erasure {
         let covering = find(path, trust, |erasure| erasure.covers(entry))?.ok_or_else(|| {
             failed(format!("no erasure in `{}` covers entry {index}", path.display()))
-                .hint("a value that is gone without such an erasure is lost, or withheld")
+                .hint("another erasure may cover it: try erasures.jsonl, or the whole list of `scribe erasure list --out`")
+.hint("a value that is gone without such an erasure is lost, or withheld")
         })?;
         let view = view(&covering);
         let (by, reason, author) = (view.index, show_reason(&view), author(&view));
@@ -80,21 +84,100 @@ pub(super) fn verify(
     Ok(Some(Proved { view, statement }))
 }
 
+/// Whether a file begins as a list of receipts does.
+pub(super) fn begins_list(head: &[u8]) -> bool {
+    let mut start = Vec::new();
+    let is_read =
+        Text::open(head, None).and_then(|text| text.take(32).read_to_end(&mut start)).is_ok();
+    start.retain(|byte| !byte.is_ascii_whitespace());
+    is_read && start.starts_with(br#"{"erasure":"#)
+}
+
+/// Verifies each receipt of a list, and with `--done` that all its erasures are reported done.
+pub(super) fn verify_list(
+    arguments: &Arguments,
+    path: &Path,
+    input: impl Read,
+    trust: &dyn Trust,
+    output: Output,
+) -> Result<(), Failure> {
+    let Arguments { value, entry_key, prefix, at, erasure, .. } = arguments;
+    expect_no_search(arguments, path, "")?;
+    if value.is_some()
+        || entry_key.is_some()
+        || prefix.is_some()
+        || at.is_some()
+        || erasure.is_some()
+    {
+        return Err(Failure::user(format!(
+            "`{}` is a list of erasures, and only --done goes with one",
+            path.display()
+        ))
+        .hint("`scribe verify RECEIPT --erasure LIST` checks that it covers an entry"));
+    }
+    let (mut views, mut erasing) = (Vec::new(), Vec::new());
+    find_in(path, &proof_text(path, input, FILE_LENGTH_MAX)?, trust, |one| {
+        views.push(view(one));
+        erasing.extend(
+            one.erasure.erases().then(|| (one.entry.index(), one.entry.origin().to_owned())),
+        );
+        false
+    })?;
+    let mut done = "whether the erasures are done was not checked";
+    if let Some(path) = &arguments.done {
+        let reports = |done: &IncludedErasure| {
+            !erasing.is_empty()
+                && erasing.iter().all(|(index, origin)| {
+                    done.entry.origin() == origin && done.erasure.reports_done(*index)
+                })
+        };
+        let report = view(&find(path, trust, reports)?.ok_or_else(|| {
+            failed(format!("`{}` does not report each erasure of the list done", path.display()))
+        })?);
+        done = match report.in_archive.as_deref() {
+            Some("may_keep_versions") => {
+                "the ledger reported the erasures done, but the archive's store may keep older versions"
+            }
+            _ => "the ledger reported the erasures done",
+        };
+        for view in views.iter_mut().filter(|view| erases(view)) {
+            (view.state, view.closed_by) = ("done".to_owned(), Some(report.index));
+            view.in_archive.clone_from(&report.in_archive);
+        }
+    }
+    let receipts = counted(views.len() as u64, "receipt");
+    let mut text =
+        format!("valid: {receipts}; {done}. A list does not prove that there are no others");
+    for view in &views {
+        let says = if view.state == "requested" { "only requests" } else { "says" };
+        text += &format!("\nentry {}, by {}, {says}: {}", view.index, author(view), in_words(view));
+    }
+    output.print(text, &serde_json::json!({"valid": true, "erasures": views}))
+}
+
 /// Verifies the receipts of a file up to the first one that is wanted. It has one receipt, or a list of them.
 fn find(
     path: &Path,
     trust: &dyn Trust,
     is_wanted: impl Fn(&IncludedErasure) -> bool,
 ) -> Result<Option<IncludedErasure>, Failure> {
-    let text = read_proof_text(path, FILE_LENGTH_MAX)?;
+    find_in(path, &read_proof_text(path, FILE_LENGTH_MAX)?, trust, is_wanted)
+}
+
+fn find_in(
+    path: &Path,
+    text: &str,
+    trust: &dyn Trust,
+    mut is_wanted: impl FnMut(&IncludedErasure) -> bool,
+) -> Result<Option<IncludedErasure>, Failure> {
     let unread = |error: &dyn std::fmt::Display| failed(format!("`{}`: {error}", path.display()));
-    let listed = parse_lines(&text).map(|(number, line)| {
+    let listed = parse_lines(text).map(|(number, line)| {
         let receipt = line.and_then(|line| line.erasure.ok_or_else(|| "it has no receipt".into()));
         receipt.map_err(|error| unread(&format!("line {number}: {error}")))
     });
-    let receipts = match text.starts_with('{') {
+    let receipts = match text.trim_start().starts_with('{') {
         true => listed.collect::<Result<Vec<_>, Failure>>()?,
-        false => vec![text.clone()],
+        false => vec![text.to_owned()],
     };
     for text in receipts {
         let receipt = parse_signed(&text, Receipt::parse).map_err(|error| unread(&error))?;

@@ -1,16 +1,18 @@
 //! The holds and rules of `scribe erase --again`. Retention runs meanwhile, so protection comes first and goes last.
 
 use bytes::Bytes;
-use scribe_client::wire::{ErasureRequest, ErasureView};
+use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, ErrorCode, Keys};
 use scribe_node::internal::later::{LaterEntries, Numbered, Owed, is_guard};
 use scribe_proof::erasure::{Action, Erasure};
 use scribe_proof::{LeafIndex, TreeSize};
 
 use super::{Arguments, Listed, size_at};
+use crate::cli::common::covers::tell;
 use crate::cli::common::erasures::{entries, expect_in_force, send};
-use crate::cli::common::later::{warn_of_left, words};
+use crate::cli::common::later::{warn_of, words};
 use crate::cli::common::search::counted;
+use crate::cli::erase::add;
 use crate::cli::output::{Failure, say};
 
 const STOPPED: &str =
@@ -34,20 +36,41 @@ impl Plan {
             views.extend(entries(client, Some(action)).await?.0);
         }
         // A --below that is too large must not make a later hold pass for one that the copy has.
-        let is_lacking = |(entry, index, time_ms): &&Listed| {
+        let is_shared = |(_, index, time_ms): &&Listed| {
+            views.iter().any(|it| (it.index, it.timestamp_ms) == (index.get(), *time_ms))
+        };
+        let is_lacking = |it: &&Listed| {
             !matches!(
-                entry.action,
+                it.0.action,
                 Action::Erase { .. } | Action::Done { .. } | Action::Allow { .. }
-            ) && !views.iter().any(|it| (it.index, it.timestamp_ms) == (index.get(), *time_ms))
+            ) && !is_shared(it)
         };
         let mut size = arguments.below.unwrap_or(u64::MAX);
+        // Nor must one that is too small make a rule of the list's ledger pass for the copy's own.
+        if let Some((_, index, _)) = listed.iter().rfind(is_shared).filter(|it| it.1.get() >= size)
+        {
+            say(format_args!(
+                "warning: --below is too small: this copy has entry {index} of the list"
+            ));
+            size = index.get() + 1;
+        }
         if let Some((_, index, time_ms)) = listed.iter().find(is_lacking) {
             size = size.min(index.get()).min(size_at(client, b"-", *time_ms).await?);
         }
         let own: Vec<_> = views.iter().filter_map(in_force).collect();
-        let owed = LaterEntries::listed(leaves, TreeSize::new(size)).owed(&own);
-        warn_of_left(&owed.left);
+        let is_own_end =
+            |by: u64| by >= size && views.iter().any(|it| it.index == by && it.action == "end");
+        let ended =
+            views.iter().filter(|it| it.action == "retain" && it.closed_by.is_some_and(is_own_end));
+        let given_up = ended.filter_map(|rule| rule.keys().ok().flatten()).collect();
+        let owed =
+            LaterEntries::listed(leaves, TreeSize::new(size)).without_rules_of(given_up).owed(&own);
+        warn_of(&owed);
         Ok(Plan { own, owed })
+    }
+
+    pub(super) fn changes_rules(&self) -> bool {
+        !self.owed.rules.is_empty()
     }
 
     /// Says what `--yes` would set. Returns the erasures that can be counted before a hold has ended.
@@ -76,10 +99,12 @@ impl Plan {
     }
 
     /// Sets holds and rules. An erasure that a later hold would refuse is sent before that hold. Returns the erasures.
+    /// What is erased on the way is added to `sum`.
     pub(super) async fn carry_out(
         &self,
         client: &Client,
         requests: Vec<ErasureRequest>,
+        sum: &mut ErasureOutcome,
     ) -> Result<Vec<ErasureRequest>, Failure> {
         let is_early = |it: &ErasureRequest| self.owed.holds.iter().any(|hold| overlaps(it, hold));
         let (early, rest): (Vec<_>, Vec<_>) = requests.into_iter().partition(is_early);
@@ -87,14 +112,14 @@ impl Plan {
         let (waiting, free): (Vec<_>, Vec<_>) = self.owed.holds.iter().partition(|it| blocks(it));
         let ends = self.ended_holds().filter(|(_, hold)| blocks(hold));
         let ends: Vec<_> = ends.map(|(end, _)| end).collect();
-        self.set(client, free).await?;
-        let erased = match self.set(client, ends.iter().copied()).await {
-            Ok(()) => self.erase_early(client, &early).await,
+        self.set(client, sum, free).await?;
+        let erased = match self.set(client, sum, ends.iter().copied()).await {
+            Ok(()) => self.erase_early(client, sum, &early).await,
             failed => failed,
         };
         // Also after a failure: retention must not find these keys without their hold.
-        self.set(client, waiting).await?;
-        self.set(client, self.owed.rules.iter().filter(|rule| !ends.contains(rule))).await?;
+        self.set(client, sum, waiting).await?;
+        self.set(client, sum, self.owed.rules.iter().filter(|rule| !ends.contains(rule))).await?;
         erased.map_err(|failure| {
             failure.after("the holds are repeated, but not the erasures").hint(STOPPED)
         })?;
@@ -102,7 +127,12 @@ impl Plan {
         Ok([early, rest].concat())
     }
 
-    async fn erase_early(&self, client: &Client, early: &[ErasureRequest]) -> Result<(), Failure> {
+    async fn erase_early(
+        &self,
+        client: &Client,
+        sum: &mut ErasureOutcome,
+        early: &[ErasureRequest],
+    ) -> Result<(), Failure> {
         let is_guarded = self.own.iter().any(|(_, rule)| is_guard(rule));
         for request in early {
             let keys = keys_of(request);
@@ -115,6 +145,7 @@ impl Plan {
             if let Some(last) = outcome.entries.last().filter(|_| outcome.written) {
                 let values = counted(outcome.values, "value");
                 say(format_args!("{values} of {keys} erased by entry {last}, before a later hold"));
+                add(sum, outcome);
             }
         }
         Ok(())
@@ -123,6 +154,7 @@ impl Plan {
     async fn set<'a>(
         &self,
         client: &Client,
+        sum: &mut ErasureOutcome,
         entries: impl IntoIterator<Item = &'a Erasure>,
     ) -> Result<(), Failure> {
         for entry in entries {
@@ -130,8 +162,15 @@ impl Plan {
                 let failure = failure.after(format!("not repeated: {}", self.words(entry)));
                 failure.hint("the same command repeats the rest")
             };
-            expect_in_force(&send(client, &request(entry)).await.map_err(failed)?, "")?;
+            let mut outcome = send(client, &request(entry)).await.map_err(failed)?;
+            expect_in_force(&outcome, "")?;
             say(format_args!("repeated: {}", self.words(entry)));
+            // The erasures of what is due follow the rule's own entry.
+            if matches!(entry.action, Action::Retain { .. }) && outcome.entries.len() > 1 {
+                tell("that rule has erased", &outcome);
+                outcome.entries.remove(0);
+                add(sum, outcome);
+            }
         }
         Ok(())
     }
