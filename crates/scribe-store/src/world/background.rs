@@ -58,9 +58,12 @@ impl Background {
     }
 }
 
-/// Lowers the priority of this thread, and of those that it starts.
+/// Lowers the priority of this thread, and of those that it starts. Only on Linux: other systems would lower that of the
+/// whole process.
 pub(crate) fn give_way() {
-    if let Err(error) = rustix::process::setpriority_process(None, NICE) {
+    if cfg!(target_os = "linux")
+        && let Err(error) = rustix::process::setpriority_process(None, NICE)
+    {
         tracing::debug!(%error, "background work has the priority of all other work");
     }
 }

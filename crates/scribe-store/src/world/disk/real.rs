@@ -44,7 +44,11 @@ impl RealFile {
 
     /// The current name, if the system tells it: files are renamed while they are open.
     fn path(&self) -> PathBuf {
-        fs::read_link(self.link()).unwrap_or_else(|_| "a file of the data directory".into())
+        #[cfg(target_os = "macos")]
+        let path = rustix::fs::getpath(&self.0).map(|path| PathBuf::from(&*path.to_string_lossy()));
+        #[cfg(not(target_os = "macos"))]
+        let path = fs::read_link(self.link());
+        path.unwrap_or_else(|_| "a file of the data directory".into())
     }
 }
 
@@ -213,7 +217,8 @@ impl DiskFile for RealFile {
 
     fn free_if_removed(&self) -> io::Result<()> {
         let metadata = self.0.metadata()?;
-        if metadata.nlink() > 0 {
+        // Only Linux can open a removed file again. Other systems free it at the close.
+        if metadata.nlink() > 0 || !cfg!(target_os = "linux") {
             return Ok(());
         }
         // It may be open only for reading.
@@ -289,6 +294,15 @@ mod tests {
             file.free_if_removed().unwrap();
             assert_eq!(file.len().unwrap(), left);
         }
+    }
+
+    #[test]
+    fn an_open_file_knows_its_current_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let (old, new) = (dir.path().join("old"), dir.path().join("new"));
+        let file = RealFile(File::create(&old).unwrap());
+        fs::rename(old, &new).unwrap();
+        assert_eq!(file.path(), new.canonicalize().unwrap());
     }
 
     #[test]
