@@ -10,9 +10,12 @@
 //! has no faults. Nothing of this is visible in the machine's own network. Faults are nftables rules for what a node
 //! receives.
 
+#[cfg(target_os = "linux")]
 use std::os::fd::AsFd as _;
+#[cfg(target_os = "linux")]
 use std::path::Path;
 
+#[cfg(target_os = "linux")]
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::host::{PREFIX, is_dead, must, run};
@@ -33,6 +36,12 @@ fn ip(text: &str) -> Result<()> {
     must(&words).map(|_| ())
 }
 
+#[cfg(not(target_os = "linux"))]
+fn enter(_space: &str) -> std::io::Result<()> {
+    Err(std::io::Error::other("only Linux has network namespaces"))
+}
+
+#[cfg(target_os = "linux")]
 fn enter(space: &str) -> std::io::Result<()> {
     let file = std::fs::File::open(Path::new("/run/netns").join(space))?;
     move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))?;

@@ -273,7 +273,11 @@ async fn ended_tokens_make_room_and_a_metric_tells_the_last_end() {
 #[tokio::test]
 async fn change_whose_result_cannot_be_printed_says_that_it_was_made() {
     let (_dir, node) = started(&[]).await;
-    let full = || Stdio::from(File::options().write(true).open("/dev/full").unwrap());
+    // Only Linux has a device that is always full.
+    let full = || match cfg!(target_os = "linux") {
+        true => Stdio::from(File::options().write(true).open("/dev/full").unwrap()),
+        false => Stdio::from(std::io::pipe().unwrap().1),
+    };
     let closed = Stdio::from(std::io::pipe().unwrap().1);
     for (mut command, stdout, says) in [
         (access(&node, "add shop --status"), full(), "`shop` is admitted and the ledger is closed"),

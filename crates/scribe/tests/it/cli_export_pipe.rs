@@ -2,8 +2,6 @@
 
 use std::os::unix::fs::FileTypeExt as _;
 
-use rustix::fs::{CWD, FileType, Mode, mknodat};
-
 use crate::processes::{command, ok};
 use crate::support::TestServer;
 
@@ -13,7 +11,7 @@ async fn export_does_not_replace_a_pipe_by_a_file() {
     server.must_put("key", b"value").await;
     let home = tempfile::tempdir().unwrap();
     let pipe = home.path().join("pipe");
-    mknodat(CWD, &pipe, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0).unwrap();
+    ok(std::process::Command::new("mkfifo").arg(&pipe));
     let read_from = pipe.clone();
     let reader = std::thread::spawn(move || std::fs::read_to_string(read_from).unwrap());
 

@@ -469,6 +469,14 @@ async fn cluster_up_survives_the_kill_of_its_leader() {
     stop(&mut up);
 }
 
+#[cfg(not(target_os = "linux"))]
+fn resident_bytes(pid: u32) -> u64 {
+    let mut ps = std::process::Command::new("ps");
+    let kilobytes = crate::processes::ok(ps.args(["-o", "rss=", "-p", &pid.to_string()]));
+    kilobytes.trim().parse::<u64>().unwrap() * 1_024
+}
+
+#[cfg(target_os = "linux")]
 fn resident_bytes(pid: u32) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap();

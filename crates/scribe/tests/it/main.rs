@@ -46,8 +46,10 @@ mod cluster;
 mod cluster_checkpoint;
 mod cluster_damage;
 mod cluster_distant;
+#[cfg(target_os = "linux")]
 mod cluster_full_disk;
 mod cluster_late;
+#[cfg(target_os = "linux")]
 mod cluster_network;
 mod cluster_now;
 mod cluster_process;
@@ -89,6 +91,7 @@ mod kill;
 mod member;
 mod missing_value;
 mod monitor;
+#[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has namespaces"))]
 mod namespaces;
 mod one_place;
 mod peer_calls;

@@ -14,6 +14,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
+#[cfg(target_os = "linux")]
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 const PREFIX: &str = "scribe-test";
@@ -157,6 +158,7 @@ impl Network {
     }
 
     /// Moves this thread, and the threads it starts later, into the namespace of the clients.
+    #[cfg(target_os = "linux")]
     pub fn enter(&self) {
         use std::os::fd::AsFd as _;
         let hub = std::fs::File::open(Path::new("/run/netns").join(self.hub())).unwrap();
