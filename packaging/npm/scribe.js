@@ -6,7 +6,7 @@ import { constants } from "node:os";
 import { isatty } from "node:tty";
 
 const require = createRequire(import.meta.url);
-const { glibc, unsupported } = require("./package.json").scribe;
+const { cpu, glibc, unsupported } = require("./package.json").scribe;
 
 function fail(message) {
   console.error(message);
@@ -14,14 +14,14 @@ function fail(message) {
 }
 
 const minor = (version = "2.0") => Number(version.split(".")[1]);
-if (process.platform !== "linux" || process.arch !== "x64") fail(unsupported);
+if (process.platform !== "linux" || process.arch !== cpu) fail(unsupported);
 if (minor(process.report.getReport().header.glibcVersionRuntime) < minor(glibc)) fail(unsupported);
 
 let program;
 try {
-  program = require.resolve("scribe-ledger-linux-x64/scribe");
+  program = require.resolve(`scribe-ledger-linux-${cpu}/scribe`);
 } catch {
-  fail("error: the package scribe-ledger-linux-x64, which has the program, is missing\nhint: npm install --include=optional");
+  fail(`error: the package scribe-ledger-linux-${cpu}, which has the program, is missing\nhint: npm install --include=optional`);
 }
 
 const child = spawn(program, process.argv.slice(2), { stdio: "inherit" });

@@ -69,7 +69,7 @@ def npm(home):
         run("npx", *flags, "scribe-ledger", "put", "a", "b", "--server", url)
         print(f"npx: {time.monotonic() - started:.1f} s from install to the first acknowledged write")
         assert attempt(scribe, "get", "absent", "--server", url).returncode == 1
-    refuses("another platform", "node", "--import", "data:text/javascript,Object.defineProperty(process,'arch',{value:'arm64'})", scribe)
+    refuses("another platform", "node", "--import", "data:text/javascript,Object.defineProperty(process,'arch',{value:'s390x'})", scribe)
     run("npm", "install", *flags, "--prefix", home, "--omit=optional", "scribe-ledger")
     run("node", "--input-type=module", "-e", "import { connect } from 'scribe-ledger'", cwd=home)
     refuses("is missing", home / "node_modules/.bin/scribe")
