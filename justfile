@@ -167,6 +167,11 @@ clients *arguments:
 release *arguments:
     packaging/release {{arguments}}
 
+# The arm64 program under qemu-user: the tutorial, each release's stored data, a cluster with two x86-64 nodes
+[group("package")]
+arm64 *arguments:
+    tests/arm64/run {{arguments}}
+
 # Fire each alert by a real fault under a real Prometheus, and query each panel (root; minutes)
 [group("package")]
 alerts *binary:

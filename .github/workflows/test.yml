@@ -74,6 +74,46 @@ jobs:
       # What `just releases` runs.
       - run: .ci/run releases
 
+  # A real processor: an emulator on x86-64 does not show faults of memory order.
+  arm64:
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: rustup toolchain install stable --profile minimal && rustup default stable
+      - run: cargo build --locked --bin scribe
+      - run: packaging/release target/debug/scribe --quick
+      - run: packaging/check tutorial target/packages
+      - run: sudo -E env "PATH=$PATH" .ci/run test
+
+  arm64-cross:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: rustup toolchain install stable --profile minimal --target aarch64-unknown-linux-gnu && rustup default stable
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
+      # What `just arm64` runs.
+      - run: tests/arm64/run
+      - run: packaging/release target/aarch64-unknown-linux-gnu/debug/scribe --quick
+
+  # Only cargo: the scripts need Linux.
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: rustup toolchain install stable --profile minimal --component clippy && rustup default stable
+      - run: cargo clippy --locked --workspace --all-targets -- -D warnings
+      # One test needs root, and nodes inside a test need more than the default of 256 open files.
+      - run: sudo -E env "PATH=$PATH" bash -c 'ulimit -n 10240 && cargo test --locked --workspace --no-fail-fast'
+
   image:
     runs-on: ubuntu-latest
     timeout-minutes: 30
