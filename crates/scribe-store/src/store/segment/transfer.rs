@@ -101,7 +101,9 @@ impl Transfer {
         self.file = None;
         (self.have, self.synced) = (0, 0);
         let path = part_path(directory, &self.segment);
-        if let Err(error) = disk.remove(&path) {
+        if let Err(error) = disk.remove(&path)
+            && error.kind() != std::io::ErrorKind::NotFound
+        {
             tracing::warn!(%error, path = %path.display(), "cannot remove a fetched segment that is damaged");
         }
     }
