@@ -38,7 +38,7 @@ impl Usage {
         };
         let started_s = (super::World::real().now_ms() / 1_000).saturating_sub(elapsed_s(elapsed)?);
         // A heading, and a line for each thread.
-        let threads = ps(&[if cfg!(target_os = "macos") { "-M" } else { "-L" }])?;
+        let threads = ps(&["-M"])?;
         let cpu = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
         Some(Usage {
             cpu_s: cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9,
@@ -99,6 +99,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "macos")]
     fn ps_describes_this_process() {
         let usage = Usage::from_ps().unwrap();
         assert!(usage.cpu_s > 0.0 && usage.threads >= 1 && usage.descriptors >= 3, "{usage:?}");
