@@ -231,7 +231,7 @@ async fn tell_cover(
     if let Some(keys) = keys.filter(|_| arguments.all_versions) {
         warn_of_unfindable(client, keys).await;
     }
-    super::postgres::rebuilt::warn_of_unerased(client, keys).await;
+    super::common::rebuilt::warn_of_unerased(client, keys).await;
     let is_empty = shown.values == 0 && shown.entries.is_empty() && shown.held.is_empty();
     match (keys, &arguments.condition) {
         (Some(_), Some(Condition { field, value })) if is_empty => {

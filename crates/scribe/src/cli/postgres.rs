@@ -1,7 +1,5 @@
 //! `scribe postgres`: follows tables of PostgreSQL, and compares them with the ledger.
 
-pub(super) mod rebuilt;
-
 use std::cell::RefCell;
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt as _;
@@ -299,7 +297,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 unprinted.borrow().is_ok()
             };
             let (client, key) = (client.connect()?, key.bytes()?);
-            rebuilt::tell_of_history(&client, &key).await;
+            super::common::rebuilt::tell_of_history(&client, &key).await;
             scribe_postgres::history(&client, &key, &show).await?;
             unprinted.into_inner()
         }

@@ -14,6 +14,7 @@ pub(super) mod later;
 pub(super) mod members;
 pub(super) mod node;
 pub(super) mod proved;
+pub(super) mod rebuilt;
 pub(super) mod rules;
 pub(super) mod search;
 pub(super) mod signals;

@@ -1,4 +1,4 @@
-//! A table that was rebuilt has its rows below several prefixes. A command that names one must tell of the others.
+//! A table of PostgreSQL that was rebuilt has its rows below several prefixes. A command that names one must tell of the others.
 
 use std::collections::BTreeSet;
 
@@ -81,7 +81,7 @@ pub(crate) async fn warn_of_unerased(client: &Client, keys: Option<&Keys>) {
 }
 
 /// Names the other keys that have a part of this row's history.
-pub(super) async fn tell_of_history(client: &Client, key: &[u8]) {
+pub(crate) async fn tell_of_history(client: &Client, key: &[u8]) {
     for (other, is_known) in elsewhere(client, key).await.unwrap_or_default() {
         let found = client.history(&other).limit(1).send().await;
         if found.map_or_else(
