@@ -1,0 +1,77 @@
+"""An upgrade finishes the release's pending erasure, and can go back until the operator raises the format level."""
+
+import hashlib
+from pathlib import Path
+
+from rig import Binary, Node, make_leader, start_cluster, wait_for
+
+from comparison.ledger import path_of
+from comparison.trial import Trial
+
+
+def digests(node: Node, pattern: str) -> dict[Path, str]:
+    files = (path for path in node.directory.glob(pattern) if path.is_file())
+    return {path.relative_to(node.directory): hashlib.sha256(path.read_bytes()).hexdigest() for path in files}
+
+
+def erase(node: Node, name: str) -> int:
+    """Erases a key, beside a stream whose request has several parts: the levels differ in what they leave of those."""
+    node.require("POST", "/v1/streams/events", "".join(f"{name} {number}\n" for number in range(2_000)))
+    node.require("PUT", path_of(name), "forgotten", {"Idempotency-Key": name})
+    return int(node.require("POST", "/v1/erasures", {"action": "erase", "key": name}).json()["entries"][0])
+
+
+def is_done(node: Node, erasure: int) -> bool:
+    return bool(node.require("GET", f"/v1/erasures/{erasure}").json()["state"] == "done")
+
+
+def compare(trial: Trial, work: Path) -> None:
+    nodes = start_cluster(trial.old, work)
+    first, second, away = nodes
+    (work / "policy").write_text(first.ask(trial.old, "policy", "show"))
+
+    def stored(node: Node) -> bytes:
+        return b"".join(path.read_bytes().rstrip(b"\0") for path in node.directory.glob("scribe-data/log/0*.seg"))
+
+    def finish(erasure: int, stage: str) -> None:
+        wait_for(f"{stage}: the erasure is done", lambda: all(is_done(node, erasure) for node in nodes))
+        sealed = [sorted(digests(node, "scribe-data/log/0*.seg").items())[:-1] for node in nodes]
+        trial.expect(f"pending: {stage}: sealed segments are equal", sealed, [sealed[0] or "some"] * 3)
+        trial.expect(f"pending: {stage}: the value is gone", [b"forgotten" in stored(node) for node in nodes], [False] * 3)
+
+    def restart(node: Node, binary: Binary) -> None:
+        node.stop()
+        node.start(binary)
+
+    make_leader(nodes, first)
+    # The first erasure raises the level to 5, which needs all members.
+    finish(erase(first, "early"), "before")
+    first.require("PUT", path_of("pending"), "forgotten")
+    wait_for("the third member has the value", lambda: b"forgotten" in stored(away))
+    away.stop()
+    pending = erase(first, "pending")
+    restart(second, trial.new)
+    trial.expect("pending: the erasure waits for the third member", is_done(second, pending), False)
+    away.start(trial.new)
+    make_leader(nodes, second)
+    finish(pending, "2 upgraded")
+    restart(first, trial.new)
+    finish(erase(first, "upgraded"), "3 upgraded")
+    for count, node in enumerate(nodes, 1):
+        restart(node, trial.old)
+        finish(erase(node, f"back-{count}"), f"{count} gone back")
+    first.publish()
+    trial.succeeds("pending: the old audit", trial.old, first, "audit", first.url, "--policy", "../policy")
+
+    for node in nodes:
+        restart(node, trial.new)
+    first.ask(trial.new, "cluster", "raise-level", "6", "--yes")
+    finish(erase(first, "raised"), "level 6")
+    away.stop()
+    before = digests(away, "scribe-*/**/*")
+    refusal = trial.old.run(*away.arguments, cwd=away.directory)
+    is_refused = refusal.returncode != 0 and "it has format 6" in refusal.stderr
+    trial.check("pending: the release refuses level 6", None if is_refused else f"{refusal.returncode}: {refusal.stderr}")
+    trial.expect("pending: the refusal changes no file", digests(away, "scribe-*/**/*"), before)
+    away.start(trial.new).publish()
+    trial.succeeds("pending: the audit at level 6", trial.new, away, "audit", away.url, "--policy", "../policy")
