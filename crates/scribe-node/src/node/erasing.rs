@@ -448,11 +448,20 @@ fn same_entries(all: &Erasures, entries: &[Erasure]) -> Option<Vec<LeafIndex>> {
             && all.orders_from(hold.index).iter().any(ends)
     };
     let Some(first) = entries.first() else { return Some(Vec::new()) };
+    // A confirmation takes all requests of a transaction, so a part of them stands for nothing.
+    let is_whole = |order: &&Logged| {
+        let together = all.entries_from(order.transaction);
+        !first.requested
+            || together.take_while(|it| it.transaction == order.transaction).count()
+                == entries.len()
+    };
     let orders = all.orders_from(LeafIndex::FIRST).iter();
-    orders.filter(|order| order.erasure == *first && !is_ending(order)).find_map(|order| {
-        let following = all.entries_from(order.index).zip(entries);
-        let same = following.take_while(|(one, other)| one.erasure == **other && stands(one));
-        Some(same.map(|(one, _)| one.index).collect::<Vec<_>>())
-            .filter(|same| same.len() == entries.len())
-    })
+    orders.filter(|order| order.erasure == *first && !is_ending(order)).filter(is_whole).find_map(
+        |order| {
+            let following = all.entries_from(order.index).zip(entries);
+            let same = following.take_while(|(one, other)| one.erasure == **other && stands(one));
+            Some(same.map(|(one, _)| one.index).collect::<Vec<_>>())
+                .filter(|same| same.len() == entries.len())
+        },
+    )
 }

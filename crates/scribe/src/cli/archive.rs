@@ -233,8 +233,10 @@ async fn failure(bucket: &Bucket, error: FetchError) -> Failure {
 fn describe_erased(values: &ErasedValues) -> String {
     let mut text = String::new();
     if values.gone + values.left > 0 {
-        text +=
-            &format!("\n{} erased values are gone, {} are still there", values.gone, values.left);
+        text += &format!(
+            "\n{} erased values are gone, {} are still there. Old versions of objects, which a bucket may keep, were not checked",
+            values.gone, values.left
+        );
     }
     for left in &values.named {
         text += &format!(

@@ -8,7 +8,7 @@ use scribe_node::internal::later::is_stop;
 
 use super::args::read_key;
 use super::common::covers::{check_name, count, note_wide_prefix, tell, tell_keys};
-use super::common::erasing::FollowArgs;
+use super::common::erasing::{FollowArgs, RUN_RETENTION};
 use super::common::erasures::{
     NodeArgs, ReferenceArgs, entries, expect_in_force, expect_start, is_open, parse_age, print,
     send, show_age, show_counts,
@@ -110,6 +110,11 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             }
             if yes {
                 tell("due now:", &due);
+                if due.values > 0 && !due.written && !due.requested {
+                    say(format_args!(
+                        "warning: the rule was in force already, so this command has erased nothing; {RUN_RETENTION}"
+                    ));
+                }
                 return expect_in_force(&due, "");
             }
             let age = show_age(after);

@@ -419,3 +419,50 @@ fn search_for_whole_rows_names_those_that_it_can_no_longer_find() {
     }
     says(&node, 0, &format!("{erase} --all-versions"), "may stay: c/1");
 }
+
+#[test]
+fn narrower_order_is_a_request_of_its_own() {
+    let node = with_keys(&[]);
+    for line in [
+        r#"put s {"u":1,"k":1}"#,
+        r#"put s {"u":1,"k":2}"#,
+        "index add s u",
+        "index add s k",
+        "erasure guard --delay 1ms",
+    ] {
+        run(&node, 0, line);
+    }
+    let wide = request(&node, "erase s --where u=1");
+    let narrow = request(&node, "erase s --where k=1");
+    assert_eq!(request(&node, "erase s --where u=1"), wide);
+    says(&node, 0, &format!("erasure confirm {narrow}"), "1 value erased");
+}
+
+#[test]
+fn whole_rows_spare_versions_that_may_be_another_persons() {
+    let node = with_keys(&[]);
+    let put = |key, value| json(&node, &format!("put c/{key} {value}"))["index"].as_u64().unwrap();
+    run(&node, 0, "index add c/ u");
+    put("passed", "{}");
+    run(&node, 0, "delete c/passed");
+    for key in ["anonymized", "passed", "later"] {
+        put(key, r#"{"u":"1"}"#);
+    }
+    put("anonymized", r#"{"u":null,"count":"1"}"#);
+    let [other, ..] = [r#"{"u":"2"}"#, "{}", r#"{"u":"2"}"#].map(|value| put("passed", value));
+    run(&node, 0, &format!("erase c/passed --index {other} --yes"));
+    let [_, below] = ["{}", r#"{"u":"2"}"#].map(|value| put("later", value));
+    let erase = format!("erase --prefix c/ --where u=1 --all-versions --below {below} --yes");
+    says(&node, 0, &erase, "3 values erased, 0 keys deleted");
+}
+
+#[test]
+fn confirmation_of_a_rule_waits_for_what_is_due() {
+    let node = with_keys(&["logs/1"]);
+    run(&node, 0, "erasure guard --delay 1ms");
+    let (_, rule, _) =
+        node.run(&["retention", "set", "logs/", "--after", "1ms", "--yes", "--json"]);
+    let request = serde_json::from_str::<serde_json::Value>(&rule).unwrap()["index"].take();
+    run(&node, 0, &format!("erasure confirm {request} --wait 5m --out-dir T"));
+    assert!(node.path("T/done.proof").exists());
+}

@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use scribe_client::Client;
-use scribe_client::wire::{ErasureOutcome, ErasureView};
+use scribe_client::wire::{ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_proof::Receipt;
 use serde::{Deserialize, Serialize};
 
+use super::covers::count;
 use super::draft::Draft;
 use super::erasures::{entries, erases, expect_in_force, in_words, order_of};
 use super::files::read_text;
@@ -17,6 +18,7 @@ use crate::cli::args::parse_duration;
 use crate::cli::output::{Failure, Output, ProgressUnit, progress, say};
 use crate::cli::settings::units::format_duration_ms;
 
+pub(crate) const RUN_RETENTION: &str = "`scribe retention run --yes` erases what is due now";
 const LOOK_FIRST: Duration = Duration::from_millis(50);
 const LOOK_MAX: Duration = Duration::from_secs(1);
 /// About 500,000 receipts.
@@ -110,7 +112,12 @@ impl FollowArgs {
         let view =
             view.map_err(|error| Failure::from(error).after(format!("entry {last} is in force")))?;
         if view.action != "erase" {
-            return tell(format!("entry {last} is in force: {}", in_words(&view)));
+            tell(format!("entry {last} is in force: {}", in_words(&view)))?;
+            return if view.action == "retain" {
+                self.follow_rule(client, &view).await
+            } else {
+                Ok(())
+            };
         }
         let erased = match outcome.written || outcome.deleted > 0 {
             true => format!(
@@ -134,6 +141,39 @@ impl FollowArgs {
                 say(format_args!("`scribe erasure status {last}` says when the bytes are gone"));
                 Ok(())
             }
+        }
+    }
+
+    /// A confirmation does not run its rule of retention. The leader does that, unless values are overdue.
+    async fn follow_rule(&self, client: &Client, rule: &ErasureView) -> Result<(), Failure> {
+        let Some(patience) = self.wait else {
+            say(format_args!(
+                "note: this command has erased nothing, and a rule stops at overdue values; {RUN_RETENTION}"
+            ));
+            return Ok(());
+        };
+        let (began, keys) = (Instant::now(), rule.keys().ok().flatten().unwrap_or_default());
+        let due = ErasureRequest::retain(&keys, rule.age_ms.unwrap_or_default());
+        loop {
+            let values = count(client, &due).await?.values;
+            let (mut erasures, problem) = entries(client, Some("erase")).await?;
+            erasures.retain(|view| view.basis == Some(rule.index));
+            let indexes: Vec<_> = erasures.iter().map(|view| view.index).collect();
+            if let Some(last) = indexes.last() {
+                return self.follow(client, client.erasure(*last).await?, &indexes).await.map(drop);
+            } else if values == 0 {
+                return Ok(());
+            } else if began.elapsed() >= patience
+                || problem.is_some() && began.elapsed() > 3 * LOOK_MAX
+            {
+                let reason = problem.map_or_else(String::new, |problem| format!(": {problem}"));
+                let left = format!(
+                    "the rule has not erased what is due, {}{reason}",
+                    counted(values, "value")
+                );
+                return Err(Failure::unexpected(left).hint(RUN_RETENTION));
+            }
+            tokio::time::sleep(LOOK_MAX).await;
         }
     }
 
@@ -235,6 +275,11 @@ impl FollowArgs {
         let path = directory.join("erasures.jsonl");
         let (before, kept) = read_kept(&path)?;
         let new: Vec<u64> = entries.iter().copied().filter(|index| !kept.contains(index)).collect();
+        if !new.is_empty() && !kept.is_empty() {
+            say(
+                "note: this directory has several orders now: verify with erasures.jsonl, because erasure.proof has only one",
+            );
+        }
         write_list(client, &path, &before, &new, true).await
     }
 

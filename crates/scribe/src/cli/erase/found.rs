@@ -90,13 +90,15 @@ struct Left {
 enum Owner {
     Sought,
     Other,
-    /// The field is null, or has another name. `true` if some field has the value that is sought.
-    Unknown(bool),
+    /// The field is null, or has another name.
+    Unknown,
+    /// It may have named any owner.
+    Erased,
     /// A tombstone: the next version is another row.
     Nobody,
 }
 
-/// The versions of a key that are not erased, the oldest first. `found` are those that match, ascending.
+/// The versions of a key, the oldest first. `found` are those that match, ascending.
 async fn owners(
     client: &Client,
     key: &[u8],
@@ -104,7 +106,6 @@ async fn owners(
     search: &Search,
     path: &FieldPath,
 ) -> Result<Vec<(u64, Owner)>, Failure> {
-    let quoted = serde_json::Value::from(search.value.as_str()).to_string();
     let (mut request, mut owners) = (client.history(key), Vec::new());
     loop {
         let page = request.send().await?;
@@ -115,14 +116,12 @@ async fn owners(
                 Owner::Sought
             } else {
                 let entry = client.entry(version.index).with_erasures().send().await?;
-                if entry.erased_by.is_some() {
-                    continue;
-                }
                 let value = entry.version.value_bytes().unwrap_or_default();
                 match field::read(&value, path, None).map(|found| found.text.into_owned()) {
+                    _ if entry.erased_by.is_some() => Owner::Erased,
                     Some(text) if text == search.value => Owner::Sought,
                     Some(text) if text != "null" => Owner::Other,
-                    _ => Owner::Unknown(String::from_utf8_lossy(&value).contains(&quoted)),
+                    _ => Owner::Unknown,
                 }
             };
             owners.push((version.index, owner));
@@ -135,16 +134,21 @@ async fn owners(
 }
 
 /// The versions to erase, and those that stay. One that names no owner goes with the last one that does, or else with the
-/// first. But a row that still exists keeps its newest versions, if nothing in them has the value.
+/// first. But a row that still exists keeps its newest versions, if they name no owner.
 fn divide(owners: &[(u64, Owner)]) -> (Vec<u64>, Vec<u64>) {
     let (mut taken, mut kept) = (Vec::new(), Vec::new());
-    let last = owners.iter().rfind(|one| one.1 != Owner::Unknown(false)).map_or(0, |one| one.0);
-    let is_named = |owner: &Owner| !matches!(owner, Owner::Unknown(_));
+    let is_named = |owner: &Owner| !matches!(owner, Owner::Unknown | Owner::Erased);
+    let last = owners.iter().rfind(|one| is_named(&one.1)).map_or(0, |one| one.0);
     for row in owners.split(|one| one.1 == Owner::Nobody) {
         let mut named = row.iter().map(|one| one.1).find(is_named);
+        let other = row.iter().map(|one| one.1).find(|owner| *owner == Owner::Other);
         for &(index, owner) in row {
+            if owner == Owner::Erased {
+                named = other.or(named);
+                continue;
+            }
             named = Some(owner).filter(is_named).or(named);
-            match named == Some(Owner::Other) || index > last {
+            match named != Some(Owner::Sought) || index > last {
                 true => kept.push(index),
                 false => taken.push(index),
             }
@@ -163,9 +167,13 @@ async fn whole_rows(
     mut left: Left,
 ) -> Result<Vec<ErasureRequest>, Failure> {
     let (mut whole, mut shared, mut staying) = (Found::new(), Found::new(), 0);
+    let mut unnamed = BTreeSet::<u64>::new();
     for (key, mut indexes) in found {
-        let (mut taken, kept) = divide(&owners(client, &key, &indexes, search, path).await?);
-        taken.retain(|index| *index < request.below.unwrap_or(u64::MAX));
+        let mut owners = owners(client, &key, &indexes, search, path).await?;
+        // Later versions must not change what a dry run has counted.
+        owners.retain(|(index, _)| *index < request.below.unwrap_or(u64::MAX));
+        let (taken, kept) = divide(&owners);
+        unnamed.extend(taken.iter().filter(|index| indexes.binary_search(index).is_err()));
         for index in &taken {
             left.unsearched.remove(index);
             left.alike.remove(index);
@@ -178,6 +186,12 @@ async fn whole_rows(
         };
     }
     tell_left(search, left);
+    if let Some(entries) = name(&unnamed) {
+        let (versions, field) = (counted(unnamed.len() as u64, "version"), &search.field);
+        say(format_args!(
+            "warning: this also covers {versions} of these rows without {field}, which may be about another person: entries {entries}"
+        ));
+    }
     let first: Vec<_> = shared.keys().take(NAMED_MAX).map(|key| show_key(key)).collect();
     if let Some(keys) = show_keys(&first, shared.len() as u64) {
         let (versions, field) = (counted(staying, "version"), &search.field);
@@ -259,11 +273,12 @@ async fn in_pieces(
     Ok(found)
 }
 
+fn name(indexes: &BTreeSet<u64>) -> Option<String> {
+    let first: Vec<_> = indexes.iter().take(NAMED_MAX).map(u64::to_string).collect();
+    show_keys(&first, indexes.len() as u64)
+}
+
 fn tell_left(search: &Search, Left { unsearched, alike }: Left) {
-    let name = |indexes: &BTreeSet<u64>| {
-        let first: Vec<_> = indexes.iter().take(NAMED_MAX).map(u64::to_string).collect();
-        show_keys(&first, indexes.len() as u64)
-    };
     if let Some(entries) = name(&unsearched) {
         let (versions, field) = (counted(unsearched.len() as u64, "version"), &search.field);
         say(format_args!(
