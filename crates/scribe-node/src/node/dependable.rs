@@ -90,7 +90,7 @@ impl Node {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    fn other_voters(&self) -> BTreeSet<NodeId> {
+    pub(super) fn other_voters(&self) -> BTreeSet<NodeId> {
         let mut voters = self.inner.consensus.voters();
         voters.remove(&self.inner.consensus.node_id());
         voters

@@ -17,8 +17,6 @@ use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::{ConsensusNode, NodeId};
 
 const COSIGN_TIMEOUT: Duration = Duration::from_secs(2);
-/// Extra wait, once a majority agrees, for the voters that were in time before: a policy may demand all cosignatures.
-const LATE_VOTERS: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone)]
 pub(super) struct Found {
@@ -147,7 +145,7 @@ pub(super) async fn ask_majority(
         question: Question { own, size, what, voters: voters.len(), leader_votes },
     };
     while answers.agreed().is_none() && answers.hear_next(late).await {}
-    answers.due = Instant::now() + LATE_VOTERS;
+    answers.due = Instant::now() + late.wait();
     answers
 }
 

@@ -716,6 +716,7 @@ impl Task {
         // From the stored tree, not from a running sum: a bit that flipped in memory must not be signed.
         let root = shared.root_at(size).await?;
         let late = &shared.late_voters;
+        late.set_needs_distant(shared.has_replaced_member(&known));
         let mut answers =
             agree::ask_majority(&shared.consensus, late, root, size, Asks::TreeHead).await;
         match answers.agreement {

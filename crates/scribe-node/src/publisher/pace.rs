@@ -1,13 +1,17 @@
 //! What is slow on the way to a checkpoint: other voters, or this node's own disk.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
 use crate::consensus::NodeId;
 
+/// Extra wait, once a majority agrees, for the voters that were in time before: a policy may demand all cosignatures.
+const USUAL_WAIT: Duration = Duration::from_millis(100);
+/// The same while distant voters are needed: the longest supported round trip, and their syncs.
+const LONG_WAIT: Duration = Duration::from_millis(600);
 /// One slow sync must not cost a voter its place in the next checkpoints.
 const MISSES_ALLOWED: u32 = 2;
 /// A busy leader may never see that a late voter is near again, so it waits for it once in so many rounds.
@@ -19,7 +23,10 @@ const FAST_RECORD: Duration = Duration::from_millis(250);
 
 /// The voters that were late in the last round that waited for them.
 #[derive(Debug, Default)]
-pub(super) struct LateVoters(Mutex<BTreeMap<NodeId, Lateness>>);
+pub(super) struct LateVoters {
+    late: Mutex<BTreeMap<NodeId, Lateness>>,
+    needs_distant: AtomicBool,
+}
 
 #[derive(Debug, Default)]
 struct Lateness {
@@ -28,15 +35,26 @@ struct Lateness {
 }
 
 impl LateVoters {
+    pub(super) fn set_needs_distant(&self, is_needed: bool) {
+        if self.needs_distant.swap(is_needed, Ordering::Relaxed) != is_needed {
+            self.late.lock().clear();
+        }
+    }
+
+    /// How long after the majority a voter is still in time.
+    pub(super) fn wait(&self) -> Duration {
+        if self.needs_distant.load(Ordering::Relaxed) { LONG_WAIT } else { USUAL_WAIT }
+    }
+
     pub(super) fn note(&self, id: NodeId, is_late: bool) {
-        let mut late = self.0.lock();
+        let mut late = self.late.lock();
         let misses = late.remove(&id).unwrap_or_default().misses.saturating_add(1);
         late.extend(is_late.then_some((id, Lateness { misses, rounds_skipped: 0 })));
     }
 
     /// Begins a round. Returns the voters that it waits for, also after a majority has agreed.
     pub(super) fn awaited(&self, voters: impl Iterator<Item = NodeId>) -> Vec<NodeId> {
-        let mut late = self.0.lock();
+        let mut late = self.late.lock();
         let is_awaited = |voter: &mut Lateness| {
             voter.rounds_skipped = voter.rounds_skipped.saturating_add(1);
             voter.misses <= MISSES_ALLOWED || voter.rounds_skipped > ROUNDS_SKIPPED
@@ -82,6 +100,15 @@ mod tests {
             assert_eq!(late.awaited(2..=3), [2]);
         }
         assert_eq!(late.awaited(2..=3), [2, 3]);
+    }
+
+    #[test]
+    fn distant_voter_is_awaited_as_soon_as_it_is_needed() {
+        let late = LateVoters::default();
+        (0..=MISSES_ALLOWED).for_each(|_| late.note(3, true));
+        assert_eq!((late.awaited(2..=3), late.wait()), (vec![2], USUAL_WAIT));
+        late.set_needs_distant(true);
+        assert_eq!((late.awaited(2..=3), late.wait()), (vec![2, 3], LONG_WAIT));
     }
 
     #[test]

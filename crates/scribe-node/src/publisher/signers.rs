@@ -7,12 +7,17 @@ use std::sync::Arc;
 use scribe_proof::checkpoint::{Checkpoint, SignedCheckpoint};
 use scribe_proof::cosignature;
 use scribe_proof::key::{SigningKey, VerifierKey};
+use scribe_proof::leaf::SystemKind;
 use scribe_proof::note::Signature;
 use scribe_proof::rotation::LedgerKeys;
 
 use super::agree::Found;
 use super::{Shared, SignError, announced};
 use crate::consensus::NodeId;
+use crate::store::system_entries::key_entries;
+
+/// The time that users get to update their policies.
+const OLD_POLICIES_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
 
 pub(super) const NOT_ANNOUNCED: &str =
     "a majority of the voters has not announced its cosigning keys yet: nothing can be published";
@@ -74,6 +79,22 @@ impl Shared {
             }
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Whether a member has left, and another has come lately. A policy from before then needs more than the nearest
+    /// majority, and so does its update.
+    pub(super) fn has_replaced_member(&self, known: &BTreeMap<NodeId, VerifierKey>) -> bool {
+        let others = self.consensus.other_members();
+        if known.keys().all(|id| self.is_this_node(*id) || others.contains(id)) {
+            return false;
+        }
+        let mut joined_ms = 0;
+        let read = key_entries(&self.store, |entry| {
+            joined_ms = entry.timestamp_ms;
+            entry.subtype == SystemKind::NodeKey as u16
+        });
+        let age_ms = self.store.applied().last_timestamp_ms.saturating_sub(joined_ms);
+        read.is_err() || age_ms < OLD_POLICIES_MS
     }
 
     /// Whether a majority of the voters has announced its keys. Before that, a checkpoint would for ever lack

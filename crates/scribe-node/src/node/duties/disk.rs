@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use futures::future::{FutureExt as _, join_all};
 use tokio::time::Instant;
 
 use crate::node::Node;
@@ -14,7 +15,9 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// One slow sync is no slow disk.
 const PROBES_MAX: usize = 4;
 /// No faster sync counts as slow, however short the election timeout is.
-const SLOW_SYNC_MIN_MS: u64 = 375;
+const FAST_SYNC: Duration = Duration::from_millis(150);
+/// A voter that takes longer counts as silent.
+const ROUND_TRIP_MAX: Duration = Duration::from_millis(750);
 
 #[derive(Debug, Default)]
 pub(crate) struct DiskHealth {
@@ -27,11 +30,21 @@ pub(crate) struct DiskHealth {
 impl Node {
     /// Why this node's disk would fail a write or an election.
     pub(crate) async fn disk_problem(&self) -> Option<String> {
-        // The candidate and then the voter sync a vote, both within one election timeout.
-        let half_ms = self.inner.options.consensus.election_timeout_min_ms / 2;
-        let allowed = Duration::from_millis(half_ms.max(SLOW_SYNC_MIN_MS));
-        let has_elections = self.inner.consensus.voters().len() > 1;
-        problem(if has_elections { allowed } else { Duration::MAX }, || self.probe_disk()).await
+        problem(self.sync_allowed(), || self.probe_disk()).await
+    }
+
+    /// The candidate and then the voter sync a vote. Both syncs and their round trip must fit into one election timeout.
+    async fn sync_allowed(&self) -> Duration {
+        let asked = self.other_voters().into_iter().map(|id| async move {
+            let began = Instant::now();
+            let answer = tokio::time::timeout(ROUND_TRIP_MAX, self.ask_status(id)).await;
+            if matches!(answer, Ok(Ok(_))) { began.elapsed() } else { Duration::ZERO }
+        });
+        let Some(round_trip) = join_all(asked).await.into_iter().max() else {
+            return Duration::MAX;
+        };
+        let timeout = Duration::from_millis(self.inner.options.consensus.election_timeout_min_ms);
+        FAST_SYNC.max(timeout.saturating_sub(round_trip) / 2)
     }
 
     /// The time of a test write that began after this call. Callers that wait together share one.
@@ -52,19 +65,26 @@ impl Node {
 }
 
 async fn problem<F: Future<Output = io::Result<Duration>>>(
-    allowed: Duration,
+    allowed: impl Future<Output = Duration>,
     mut probe: impl FnMut() -> F,
 ) -> Option<String> {
+    let allowed = allowed.shared();
     let deadline = Instant::now() + PROBE_TIMEOUT;
     let mut problem = format!("its disk has finished no write in {} s", PROBE_TIMEOUT.as_secs());
     for _ in 0..PROBES_MAX {
         problem = match tokio::time::timeout_at(deadline, probe()).await {
-            Ok(Ok(took)) if took <= allowed => return None,
-            Ok(Ok(took)) => format!(
-                "its disk takes {} ms for a sync, and an election allows {} ms: use a faster disk, or raise `election_timeout_*`",
-                took.as_millis(),
-                allowed.as_millis()
-            ),
+            Ok(Ok(took)) if took <= FAST_SYNC => return None,
+            Ok(Ok(took)) => {
+                let allowed = allowed.clone().await;
+                if took <= allowed {
+                    return None;
+                }
+                format!(
+                    "its disk takes {} ms for a sync, and at its distance an election allows {} ms: use a faster disk, or raise `election_timeout_*`",
+                    took.as_millis(),
+                    allowed.as_millis()
+                )
+            }
             Ok(Err(error)) => return Some(format!("its disk refuses a write: {error}")),
             Err(_) => break,
         };
@@ -85,12 +105,12 @@ mod tests {
                 Ok(took)
             }
         };
-        problem(Duration::from_millis(375), probe).await
+        problem(async { Duration::from_millis(375) }, probe).await
     }
 
     #[tokio::test(start_paused = true)]
     async fn only_a_disk_that_stays_slow_is_a_problem() {
-        assert_eq!(with_syncs(&[900, 900, 5]).await, None);
+        assert_eq!(with_syncs(&[900, 900, 300]).await, None);
         assert!(with_syncs(&[400]).await.unwrap().contains("takes 400 ms"));
         assert!(with_syncs(&[2_000]).await.unwrap().contains("takes 2000 ms"));
         assert!(with_syncs(&[60_000]).await.unwrap().contains("no write in 3 s"));

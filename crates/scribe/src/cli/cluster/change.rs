@@ -89,6 +89,9 @@ pub async fn run(change: Change) -> Result<(), Failure> {
 /// Reports a change as [`done`] does, then prints the cluster's warning about its members.
 async fn changed(client: &ClientArgs, sentence: String) -> Result<(), Failure> {
     done(client.output(), sentence)?;
+    say(
+        "note: if the voters have changed, run `scribe policy update` for each policy this week: an older policy may stop verifying",
+    );
     // The change is made, even if this request fails.
     if let Ok(cluster) = client.connect()?.cluster().await
         && let Some(warning) = cluster.warning
