@@ -335,7 +335,7 @@ impl<'a> Comparison<'a> {
                 "the follower has not recorded or copied the tables as they are now".to_owned();
             if schema.is_current(&merged)
                 && cut.position.database == snapshot.database
-                && !schema.tables.iter().any(Table::wants_copy)
+                && !schema.tables.iter().any(Table::wants_snapshot)
             {
                 let strays =
                     snapshot.strays(name, &merged.chosen.names, &merged.chosen.schemas).await?;

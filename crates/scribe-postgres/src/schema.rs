@@ -79,7 +79,7 @@ pub(crate) struct Work {
     pub vanished: Vec<String>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub former_names: BTreeSet<String>,
-    /// Its OID before `--start-again`, until the tables are matched. It may mean nothing now, so it only adds secrets.
+    /// Its OID before `--start-again`, until the tables are matched. It only adds secrets. Zero on another system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub former_oid: Option<u32>,
     /// [`Found::files`] when the newest column was seen first.
@@ -100,6 +100,9 @@ pub(crate) struct Work {
     /// Its rows have had the keys of another primary key.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub was_rekeyed: bool,
+    /// It was dropped while the ledger had rows. That is a finding, unless the stream still deletes them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub checks_drop: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -194,6 +197,13 @@ impl Schema {
         }
     }
 
+    /// On another system, a table has the former OID of another one by chance.
+    pub(crate) fn forget_former_oids(&mut self) {
+        for oid in self.tables.iter_mut().filter_map(|table| table.work.former_oid.as_mut()) {
+            *oid = 0;
+        }
+    }
+
     /// Records what the catalog says now. Returns the changes that may have hidden changes of rows.
     pub(crate) fn merge(&mut self, catalog: &Catalog, name: &Name) -> Vec<Finding> {
         let mut findings = Vec::new();
@@ -234,6 +244,7 @@ impl Schema {
             findings
                 .extend(messages.into_iter().map(|message| Finding::new("table", &about, message)));
         }
+        let known = self.tables.len();
         for found in catalog.tables.iter().filter(|found| found.facts.stamp.is_some()) {
             if self.table(found.facts.oid).is_none() && !declined.contains(&found.facts.oid) {
                 let table = self.new_table(found, catalog);
@@ -244,6 +255,11 @@ impl Schema {
                 self.tables.push(table);
             }
         }
+        for folder in self.exclude_in_heirs(known, catalog) {
+            let message = "it inherits an excluded column, which the ledger no longer gets";
+            findings.push(Finding::new("table", &name.key(&folder), message));
+        }
+        self.hold_lookalikes(known);
         self.remember_names();
         self.tables.iter_mut().for_each(|table| table.work.former_oid = None);
         self.link_replaced();
@@ -309,6 +325,16 @@ impl Table {
     /// Whether each row that differs must be written.
     pub(crate) fn wants_all_rows(&self) -> bool {
         !self.is_copied || self.key != self.catalog.primary_key || self.work.repairs
+    }
+
+    /// Whether a migration may have changed the text of its keys.
+    pub(crate) fn migrates_key(&self) -> bool {
+        self.key.iter().any(|number| self.work.migrating.contains(number))
+    }
+
+    /// Whether the follower has work that needs the stream at a snapshot.
+    pub(crate) fn wants_snapshot(&self) -> bool {
+        self.wants_copy() || self.work.checks_drop
     }
 
     pub(crate) fn wants_copy(&self) -> bool {

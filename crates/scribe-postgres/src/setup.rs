@@ -345,6 +345,9 @@ async fn choose(
     let mut watched = Watched { patterns: options.exclude_columns.clone(), ..Watched::default() };
     let before = catalog::read(connection, name, &watched).await?;
     let (mut wishes, mut optional) = (before.wishes.clone(), Vec::new());
+    if before.system.is_some() {
+        wishes.system.clone_from(&before.system);
+    }
     for pattern in &options.exclude_columns {
         // The follower keeps to a column that is renamed since.
         if !wishes.patterns.insert(pattern.clone()) && !before.has_column(pattern) {
@@ -377,11 +380,22 @@ async fn choose(
         "nspname = ANY ({}) AND relkind IN ('r', 'p') AND NOT relispartition",
         sql::texts(&options.schemas)
     );
+    // Only its OID tells an excluded table that was renamed.
+    let lost = wishes
+        .excluded_tables
+        .iter()
+        .find(|table| before.has_moved() && excluded.iter().all(|one| one.full_name() != **table));
     for relation in relations(connection, name, &in_schemas).await? {
         let is_chosen =
             watched.oids.contains(&relation.oid) || before.table(relation.oid).is_some();
         if is_chosen || wishes.excluded_oids.contains(&relation.oid) {
             continue;
+        }
+        if let Some(lost) = lost {
+            return Err(Error::input(format!(
+                "the database was restored or upgraded, and {} may be the excluded table `{lost}`, which is not found",
+        relation.sql()
+    )).hint("name it with --table, or with --exclude-table"));
         }
         // A backup, or a partition that was made and detached since the last run.
         let is_source = |one: &&Relation| {
@@ -400,7 +414,50 @@ async fn choose(
     }
     wishes.unnamed.extend(&optional);
     watched.oids.extend(&optional);
-    Ok((catalog::read(connection, name, &watched).await?, optional, wishes))
+    let catalog = catalog::read(connection, name, &watched).await?;
+    check_partitions(connection, name, options, &catalog, &wishes, say).await?;
+    Ok((catalog, optional, wishes))
+}
+
+/// The rows of a partition come through its root, so no root is published against the exclusion of a partition.
+async fn check_partitions(
+    connection: &mut Connection,
+    name: &Name,
+    options: &SetupOptions,
+    catalog: &Catalog,
+    wishes: &Wishes,
+    say: Say<'_>,
+) -> Result<()> {
+    let new = || {
+        catalog
+            .tables
+            .iter()
+            .map(|found| &found.facts)
+            .filter(|facts| facts.is_partitioned && facts.stamp.is_none())
+    };
+    if new().next().is_none() {
+        return Ok(());
+    }
+    for pattern in wishes.table_patterns.union(&wishes.excluded_tables) {
+        for part in find_all(connection, name, pattern).await? {
+            let oid = part.oid.to_string();
+            let Some(root) = new().find(|root| root.partitions.contains_key(&oid)) else {
+                continue;
+            };
+            let message = format!(
+                "--exclude-table cannot leave out {}: it is a partition, whose rows come through {}",
+                part.sql(),
+                sql::table(&root.schema, &root.name)
+            );
+            if options.exclude_tables.contains(pattern) || wishes.unnamed.contains(&root.oid) {
+                return Err(Error::input(message).hint(
+                    "exclude the partitioned table or its secret columns; --table follows it with all partitions",
+                ));
+            }
+            say(&format!("warning: {message}"));
+        }
+    }
+    Ok(())
 }
 
 /// As [`setup`], with whole schemas and exclusions.
@@ -515,16 +572,26 @@ pub async fn setup_with(
         has_policies |= root.has_policies;
         oids.push(oid.to_string());
     }
-    if wishes != catalog.wishes {
+    if wishes != catalog.wishes || catalog.has_moved() {
+        wishes.stamp = None;
         let comment =
             serde_json::to_string(&wishes).map_err(|error| Error::other(error.to_string()))?;
         first.push(format!("COMMENT ON PUBLICATION {publication} IS {}", literal(&comment)));
+        first.push(stamp_comment(&publication));
     }
     if has_policies && !server.bypasses_policies {
         say(
             "note: a table has row security, so the role gets BYPASSRLS; only a role that has it can give it",
         );
         first.push(format!("ALTER ROLE {role} BYPASSRLS"));
+    }
+    let is_added =
+        |found: &Found| found.facts.stamp.is_none() && oids.contains(&found.facts.oid.to_string());
+    if catalog.tables.iter().any(is_added) {
+        say(
+            "note: a table's history begins when the follower has copied it; changes before that get no versions\n\
+             hint: a follower that runs begins within a minute; `scribe postgres compare` starts the copy at once, and waits for it",
+        );
     }
     let oids = format!("'{{{}}}'::oid[]", oids.join(","));
     let heirs = format!(
@@ -542,6 +609,17 @@ pub async fn setup_with(
     warn(&server, version, say);
     groups.insert(0, first);
     Ok(script(&server.database, &groups))
+}
+
+/// Writes [`Wishes::stamp`]. It does so twice, because psql may give each statement a subtransaction of its own.
+fn stamp_comment(publication: &str) -> String {
+    format!(
+        "DO $$ BEGIN FOR pass IN 1..2 LOOP EXECUTE (SELECT format('COMMENT ON PUBLICATION %I IS %L', pubname,\n  \
+         obj_description(p.oid, 'pg_publication')::jsonb || jsonb_build_object('stamp',\n  \
+         (SELECT {} AND objoid = p.oid)))\n  \
+         FROM pg_publication p WHERE pubname = '{publication}'); END LOOP; END $$",
+        catalog::COMMENT_STAMP
+    )
 }
 
 /// The replica identity and the trigger of a table and of each of its partitions.

@@ -11,6 +11,9 @@ use crate::name::Name;
 
 /// In the shape of a `money` column that is not read in the locale `C`.
 pub(crate) const MONEY: &str = "money in ";
+/// After `SELECT`, and before a condition on `objoid`: the stamp of a publication's comment.
+pub(crate) const COMMENT_STAMP: &str =
+    "objoid || '/' || d.xmin FROM pg_description d WHERE classoid = 'pg_publication'::regclass";
 /// Tables of users, as `c` in `n`.
 const OF_USERS: &str = "n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'";
 
@@ -18,6 +21,10 @@ const OF_USERS: &str = "n.nspname !~ '^pg_' AND n.nspname <> 'information_schema
 pub(crate) struct Catalog {
     pub publication: Publication,
     pub wishes: Wishes,
+    /// What [`Wishes::stamp`] is now.
+    pub comment_stamp: Option<String>,
+    /// The server's system identifier, if the role may read it.
+    pub system: Option<String>,
     pub tables: Vec<Found>,
     /// The columns that the patterns of [`Watched`] and of the wishes mean.
     pub named: Vec<Named>,
@@ -38,6 +45,12 @@ pub(crate) struct Watched {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Wishes {
+    /// The system whose OIDs these are. A dump takes the comment to one where they mean other tables.
+    pub system: Option<String>,
+    /// `objoid` and `xmin` of the comment's own row when it was written. Servers from one image share their system.
+    pub stamp: Option<String>,
+    /// The comment has come through a dump or an upgrade at some time.
+    pub was_moved: bool,
     /// By OID, the name under which a table was published. It may be renamed before the follower sees it.
     pub tables: BTreeMap<u32, String>,
     pub schemas: BTreeSet<String>,
@@ -84,6 +97,41 @@ impl Seen {
 }
 
 impl Catalog {
+    /// Whether `setup` wrote the comment in another database.
+    pub(crate) fn has_moved(&self) -> bool {
+        self.wishes.system.as_ref().zip(self.system.as_ref()).is_some_and(|(old, new)| old != new)
+            || (self.wishes.stamp.is_some() && self.wishes.stamp != self.comment_stamp)
+    }
+
+    /// Replaces the OIDs of the wishes by those that their names have here.
+    async fn match_by_name(&mut self, connection: &mut Connection) -> Result<()> {
+        #[derive(Deserialize)]
+        struct Here {
+            oid: u32,
+            name: String,
+        }
+        let wishes = &mut self.wishes;
+        wishes.was_moved = true;
+        let sql = format!(
+            "SELECT c.oid::int8 AS oid, n.nspname || '.' || c.relname AS name
+            FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f') AND {OF_USERS}"
+    );
+        let here: Vec<Here> = connection.records(&sql).await?;
+        let here: BTreeMap<String, u32> = here.into_iter().map(|one| (one.name, one.oid)).collect();
+        let oid_of = |name: &String| here.get(name).copied();
+        let named = wishes.tables.iter().filter(|(oid, _)| !wishes.unnamed.contains(*oid));
+        let named: BTreeSet<u32> = named.filter_map(|(_, name)| oid_of(name)).collect();
+        let published = self.tables.iter().filter(|found| found.facts.stamp.is_some());
+        wishes.unnamed =
+            published.map(|found| found.facts.oid).filter(|oid| !named.contains(oid)).collect();
+        wishes.tables =
+            wishes.tables.values().filter_map(|name| Some((oid_of(name)?, name.clone()))).collect();
+        wishes.excluded_oids = wishes.excluded_tables.iter().filter_map(oid_of).collect();
+        let secrets = self.named.iter().filter(|one| wishes.excluded_columns.contains(&one.name));
+        wishes.places = secrets.map(|one| (one.name.clone(), one.place)).collect();
+        Ok(())
+    }
+
     pub(crate) fn table(&self, oid: u32) -> Option<&Found> {
         self.tables.iter().find(|found| found.facts.oid == oid)
     }
@@ -98,6 +146,8 @@ struct Head {
     #[serde(flatten)]
     publication: Publication,
     comment: Option<String>,
+    comment_stamp: Option<String>,
+    may_identify: bool,
     #[serde(flatten)]
     seen: Seen,
 }
@@ -123,6 +173,8 @@ pub(crate) struct Found {
     pub rows_estimate: u64,
     /// The highest number of a column, also of a dropped one.
     pub width: i16,
+    /// OID, schema and name of each table from which it inherits, also through others.
+    pub ancestors: Vec<(u32, String, String)>,
 }
 
 /// What the ledger records of a table, beside its columns.
@@ -177,6 +229,8 @@ pub(crate) async fn read(
     let publication = literal(&name.slot());
     let sql = format!(
         "SELECT max(oid || '/' || xmin) AS stamp, max(obj_description(oid, 'pg_publication')) AS comment,
+            max((SELECT {COMMENT_STAMP} AND objoid = pg_publication.oid)) AS comment_stamp,
+            has_function_privilege('pg_control_system()', 'EXECUTE') AS may_identify,
             pg_snapshot_xmax(pg_current_snapshot())::text::int8 % 4294967296 AS next,
             ARRAY(SELECT pg_snapshot_xip(pg_current_snapshot())::text::int8 % 4294967296) AS running,
             coalesce(bool_and(pubinsert AND pubupdate AND pubdelete AND pubtruncate AND pubviaroot), false) AS is_complete,
@@ -184,7 +238,14 @@ pub(crate) async fn read(
                 AND has_function_privilege('public', pg_proc.oid, 'EXECUTE')) AS trusts_authors
         FROM pg_publication WHERE pubname = {publication}"
     );
-    let Head { publication: found, comment, seen } = connection.record(&sql).await?;
+    let Head { publication: found, comment, comment_stamp, may_identify, seen } =
+        connection.record(&sql).await?;
+    let mut system = None;
+    if may_identify {
+        let [identifier] =
+            connection.one_row("SELECT system_identifier FROM pg_control_system()").await?;
+        system = Some(identifier);
+    }
     // A person may have written another comment.
     let wishes: Wishes =
         comment.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
@@ -202,6 +263,12 @@ pub(crate) async fn read(
             coalesce(member.is_filtered, false) AS is_filtered, c.relreplident = 'f' AS sends_old_rows,
             coalesce(k.conkey, '{{}}') AS primary_key, coalesce(k.condeferrable, false) AS is_deferrable,
             c.relkind = 'p' AS is_partitioned, coalesce(tree.partitions, '{{}}') AS partitions, tree.files, tree.rows_estimate,
+            (WITH RECURSIVE above (oid) AS (
+                    SELECT inhparent FROM pg_inherits WHERE inhrelid = c.oid
+                    UNION SELECT inhparent FROM above JOIN pg_inherits ON inhrelid = above.oid)
+                SELECT coalesce(json_agg((SELECT json_build_array(t.oid::int8, s.nspname, t.relname)
+                    FROM pg_class t JOIN pg_namespace s ON s.oid = t.relnamespace WHERE t.oid = above.oid) ORDER BY above.oid), '[]')
+                FROM above) AS ancestors,
             (SELECT coalesce(json_agg(json_build_object('number', a.attnum, 'name', a.attname,
                     'kind', format_type(a.atttypid, a.atttypmod), 'generated', a.attgenerated,
                     'type_id', ARRAY[a.atttypid::int8, a.atttypmod],
@@ -235,7 +302,13 @@ pub(crate) async fn read(
         WHERE c.oid = ANY (ARRAY(SELECT prrelid FROM member) || '{{{also}}}'::oid[]) AND c.relkind IN ('r', 'p')
         ORDER BY n.nspname, c.relname"
     );
-    Ok(Catalog { publication: found, wishes, tables: connection.records(&sql).await?, named, seen })
+    let tables = connection.records(&sql).await?;
+    let mut catalog =
+        Catalog { publication: found, wishes, comment_stamp, system, tables, named, seen };
+    if catalog.has_moved() {
+        catalog.match_by_name(connection).await?;
+    }
+    Ok(catalog)
 }
 
 async fn named(

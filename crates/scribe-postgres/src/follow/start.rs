@@ -178,7 +178,14 @@ pub(super) async fn start(
         position.place = Place { lsn, last: None, done: None, ..position.place };
         (position.since, position.database) = (lsn, database.clone());
     } else if failure.is_some() {
+        let is_restored =
+            catalog.wishes.was_moved && schema.publication.stamp != catalog.publication.stamp;
         schema.start_again();
+        // An erased position names no system.
+        let system = &position.database.system;
+        if is_restored || (!system.is_empty() && *system != database.system) {
+            schema.forget_former_oids();
+        }
     }
     let is_new = failure.is_some() || position.place.lsn == Lsn(0);
     if is_new {

@@ -136,10 +136,13 @@ impl<'a> Tables<'a> {
         let mut schema = self.schema.clone();
         let mut findings = schema.merge(&catalog, self.follower.name);
         for at in (0..findings.len()).rev() {
-            if findings[at].message == DROPPED
-                && self.was_empty(&findings[at].about, &schema).await?
-            {
-                findings.remove(at);
+            if findings[at].message == DROPPED && self.is_gone(&findings[at].about, &schema) {
+                let key = findings.remove(at).about;
+                let has_rows = self.has_rows(&key).await?;
+                let is_it = |table: &&mut Table| self.follower.name.key(&table.folder) == key;
+                if let Some(table) = schema.tables.iter_mut().find(is_it) {
+                    table.work.checks_drop = has_rows;
+                }
             }
         }
         // After the catalog: each row with a column that it shows as dropped was committed before this.
@@ -159,14 +162,26 @@ impl<'a> Tables<'a> {
         self.record(schema, findings.pop(), writer).await
     }
 
-    /// Whether the dropped table with this key has no row in the ledger, and no successor. Rows that the stream still
-    /// brings will be differences.
-    async fn was_empty(&self, key: &str, merged: &Schema) -> Result<bool> {
-        let Follower { client, name, .. } = *self.follower;
-        let is_it = |table: &&Table| name.key(&table.folder) == key;
-        let is_gone =
-            merged.tables.iter().filter(is_it).all(|table| table.is_dropped && table.is_copied);
-        Ok(is_gone && Keys::new(&format!("{key}/")).next_page(client).await?.is_empty())
+    /// Whether the dropped table with this key was copied, and has no successor.
+    fn is_gone(&self, key: &str, schema: &Schema) -> bool {
+        let is_it = |table: &&Table| self.follower.name.key(&table.folder) == key;
+        schema.tables.iter().filter(is_it).all(|table| table.is_dropped && table.is_copied)
+    }
+
+    /// Whether the ledger has a row of the table with this key. Rows that the stream still brings will be differences.
+    async fn has_rows(&self, key: &str) -> Result<bool> {
+        Ok(!Keys::new(&format!("{key}/")).next_page(self.follower.client).await?.is_empty())
+    }
+
+    /// Reports the tables that were dropped with rows. The ledger must have their last changes.
+    async fn check_drops(&mut self, writer: &mut Writer) -> Result<()> {
+        while let Some(at) = self.schema.tables.iter().position(|table| table.work.checks_drop) {
+            let key = self.follower.name.key(&self.schema.tables[at].folder);
+            let was_empty = self.is_gone(&key, &self.schema) && !self.has_rows(&key).await?;
+            let finding = (!was_empty).then(|| Finding::new("table", &key, DROPPED));
+            self.edit(finding, writer, |tables| tables[at].work.checks_drop = false).await?;
+        }
+        Ok(())
     }
 
     /// Counts the names that are expected and not followed, and says the new ones.
@@ -207,7 +222,9 @@ impl<'a> Tables<'a> {
         let Follower { client, name, say, .. } = *self.follower;
         for table in schema.tables.iter().filter(|table| !table.is_dropped) {
             let has_moved = self.schema.table(table.catalog.oid).is_some_and(|old| {
-                old.key != table.key || (old.is_copied && old.work.replaces != table.work.replaces)
+                old.key != table.key
+                    || (table.migrates_key() && !old.migrates_key())
+                    || (old.is_copied && old.work.replaces != table.work.replaces)
             });
             if has_moved && may_have_erasures(client).await? {
                 say(&format!(
@@ -295,7 +312,7 @@ impl<'a> Tables<'a> {
     }
 
     pub(super) fn wants_snapshot(&self) -> bool {
-        self.repair.is_some() || self.schema.tables.iter().any(Table::wants_copy)
+        self.repair.is_some() || self.schema.tables.iter().any(Table::wants_snapshot)
     }
 
     /// Makes the ledger's rows those of the snapshot. The ledger must be at exactly its LSN. Returns false if a table
@@ -320,14 +337,15 @@ impl<'a> Tables<'a> {
         {
             return Ok(false);
         }
+        self.check_drops(writer).await?;
         let oids: Vec<u32> = wanted.iter().map(|table| table.catalog.oid).collect();
         match snapshot.hold(&oids, &mut self.sql, name).await {
             Err(error) if error.may_pass() => return Ok(false),
             held => held?,
         }
         for table in wanted.iter_mut().filter(|table| !table.is_dropped) {
-            table.work.was_rekeyed |=
-                !table.key.is_empty() && table.key != table.catalog.primary_key;
+            table.work.was_rekeyed |= table.migrates_key()
+                || (!table.key.is_empty() && table.key != table.catalog.primary_key);
             table.is_copied &= table.key == table.catalog.primary_key;
             (table.key, table.was_deferrable) =
                 (table.catalog.primary_key.clone(), table.catalog.is_deferrable);

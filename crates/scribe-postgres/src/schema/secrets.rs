@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Column, Schema, Sent, Table};
-use crate::database::catalog::{Catalog, Facts, Named};
+use crate::database::catalog::{Catalog, Facts, Found, Named};
 use crate::error::{Error, Result};
 
 /// Whether `COLUMN`, `TABLE.COLUMN` or `SCHEMA.TABLE.COLUMN` means this column.
@@ -86,7 +86,13 @@ impl Schema {
                     })
                 };
                 // One that fits no column yet could take a column later.
-                let is_unknown = taken.is_empty() && !catalog.has_column(pattern) && !is_renamed;
+                let is_short = |full: &String| {
+                    full.ends_with(&format!(".{typed}")) && renamed(full, catalog).is_some()
+                };
+                let is_unknown = taken.is_empty()
+                    && !catalog.has_column(pattern)
+                    && !is_renamed
+                    && !wishes.excluded_columns.iter().any(is_short);
                 taken.extend(
                     (is_unknown || self.tables.iter().any(is_taken)).then(|| pattern.clone()),
                 );
@@ -134,12 +140,17 @@ impl Schema {
         if 2 * shared <= other.live_columns().count() {
             return false;
         }
+        let rest = || {
+            self.tables
+                .iter()
+                .filter(|one| one.catalog.oid != table.catalog.oid && one.work.former_oid.is_none())
+        };
         let is_usual = |old: &Column| {
-            let having = self.tables.iter().filter(|one| has(one, old)).count();
+            let having = rest().filter(|one| has(one, old)).count();
             other.key.contains(&old.number)
                 || old.kind == "date"
                 || old.kind.starts_with("timestamp")
-                || (having > 2 && 2 * having > self.tables.len())
+                || (having > 2 && 2 * having > rest().count())
         };
         let own: Vec<&Column> =
             other.live_columns().filter(|old| !old.is_excluded && !is_usual(old)).collect();
@@ -147,13 +158,83 @@ impl Schema {
             || 2 * own.iter().filter(|old| has(table, old)).count() >= own.len()
     }
 
+    /// A backup or a migration may have made a table as a copy of one with a secret. Those from `known` on are new.
+    pub(super) fn hold_lookalikes(&mut self, known: usize) {
+        for at in known..self.tables.len() {
+            let table = &self.tables[at];
+            let mut lost: BTreeSet<String> = table.work.lost.iter().cloned().collect();
+            // The user has answered for the columns of its predecessors.
+            let is_settled = |name: &String| {
+                self.tables[..known].iter().any(|old| old.keeps(name) && table.succeeds(old))
+            };
+            for other in &self.tables {
+                for secret in other.live_columns().filter(|old| old.is_excluded) {
+                    let names = table
+                        .columns
+                        .iter()
+                        .filter(|one| !one.is_excluded)
+                        .map(|one| &one.names[0]);
+                    for name in names.filter(|name| secret.names.contains(name)) {
+                        if !is_settled(name) && self.looks_copied(table, other) {
+                            lost.insert(format!("{}.{name}", table.catalog.full_name()));
+                        }
+                    }
+                }
+            }
+            self.tables[at].work.lost = lost.into_iter().collect();
+        }
+    }
+
+    /// The names that are excluded in the ancestors of a table, whether those are followed or not.
+    fn secrets_above(&self, found: &Found) -> Vec<String> {
+        let mut names = Vec::new();
+        for (oid, schema, name) in &found.ancestors {
+            for prefix in [format!("{name}."), format!("{schema}.{name}.")] {
+                let columns =
+                    self.exclude.iter().filter_map(|one| one.strip_prefix(prefix.as_str()));
+                names.extend(columns.map(str::to_owned));
+            }
+            if let Some(parent) = self.table(*oid) {
+                let columns = parent.live_columns().map(|column| &column.names[0]);
+                names.extend(
+                    columns.filter(|one| parent.is_secret_name(&self.exclude, one)).cloned(),
+                );
+            }
+        }
+        names
+    }
+
+    /// A table's `SELECT` shows the rows of its heirs, so its exclusions hold for them. Tables from `known` on are new.
+    /// Returns the folders of the copied tables that lose a column.
+    pub(super) fn exclude_in_heirs(&mut self, known: usize, catalog: &Catalog) -> Vec<String> {
+        let mut taken = Vec::new();
+        for found in catalog.tables.iter().filter(|found| !found.ancestors.is_empty()) {
+            let is_it = |table: &Table| table.catalog.oid == found.facts.oid;
+            let Some(at) = self.tables.iter().position(is_it) else { continue };
+            for name in self.secrets_above(found) {
+                let table = &self.tables[at];
+                if table.is_secret_name(&self.exclude, &name) {
+                    continue;
+                }
+                let is_stored = self.tables[..known].iter().any(|old| {
+                    old.folder == table.folder && old.keeps(&name) && old.why_held().is_none()
+                });
+                self.exclude.insert(format!("{}.{name}", found.facts.full_name()));
+                let table = &mut self.tables[at];
+                if !table.apply_exclusions(&self.exclude).is_empty() && is_stored {
+                    table.work.purges = true;
+                    taken.extend(table.is_copied.then(|| table.folder.clone()));
+                }
+            }
+        }
+        taken.dedup();
+        taken
+    }
+
     /// A new table takes the secrets of the tables that had its name or its keys, or that it may be under another name.
     pub(super) fn inherit_secrets(&self, table: &mut Table, catalog: &Catalog) {
         let (name, mut lost) = (table.catalog.full_name(), BTreeSet::new());
-        let is_former = |other: &&Table| {
-            other.folder == table.folder
-                || table.work.former_names.iter().chain([&name]).any(|name| other.has_had(name))
-        };
+        let is_former = |other: &&Table| table.succeeds(other);
         let mut formers: Vec<&Table> = self.tables.iter().filter(is_former).collect();
         // Of those, only the last one can lose a secret: the user has answered for the others.
         let last = formers.len().saturating_sub(1);
@@ -187,16 +268,6 @@ impl Schema {
                 }
             }
         }
-        // A migration may have made it as a copy of another table.
-        for other in self.tables.iter().filter(|other| other.is_copied && formers.is_empty()) {
-            let find = |old: &Column| table.columns.iter().find(|column| was(column, old));
-            if self.looks_copied(table, other) {
-                let suspects = other.live_columns().filter(|old| old.is_excluded).filter_map(find);
-                let suspects =
-                    suspects.filter(|column| !self.excludes(&table.catalog, &column.names[0]));
-                lost.extend(suspects.map(|column| format!("{name}.{}", column.names[0])));
-            }
-        }
         table.work.lost = lost.into_iter().collect();
         let stored = |column: &Column| known().any(|old| old.is_kept() && was(column, old));
         let late = table.apply_exclusions(&self.exclude);
@@ -207,6 +278,18 @@ impl Schema {
 }
 
 impl Table {
+    /// Whether `other` has had its keys, or one of its names.
+    fn succeeds(&self, other: &Table) -> bool {
+        other.folder == self.folder
+            || other.has_had(&self.catalog.full_name())
+            || self.work.former_names.iter().any(|name| other.has_had(name))
+    }
+
+    /// Whether a column that has had this name is stored.
+    fn keeps(&self, name: &String) -> bool {
+        self.columns.iter().any(|column| column.is_kept() && column.names.contains(name))
+    }
+
     /// The patterns that mean a column of this name. A pattern names the table as it was called then.
     pub(super) fn fitting<'a>(
         &'a self,
