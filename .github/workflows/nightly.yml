@@ -22,6 +22,8 @@ jobs:
             run: just sim --seeds 500 --seconds 20 --from $((GITHUB_RUN_NUMBER * 1000))
           - name: lives
             run: just life --lives 100 --seed $((GITHUB_RUN_NUMBER * 1000))
+          - name: migrations of PostgreSQL
+            run: cargo build --release && just follow target/release/scribe migrations --seeds 300 --first $((GITHUB_RUN_NUMBER * 1000))
           - name: planted bugs
             run: just planted
           - name: fuzzing
