@@ -70,6 +70,13 @@ async fn node_starts_and_signs_while_its_store_is_away() {
     ledger.node.ready().unwrap();
     let size = publish(&ledger.node, "new").await.size;
     ledger.node.read_entry(LeafIndex::new(9)).await.unwrap_err();
+    let mut refused = crate::test_ledger::put("new", "again");
+    (refused.condition, refused.idempotency_key) =
+        (scribe::node::Condition::Absent, Some("retried".into()));
+    for _ in 0..2 {
+        let error = ledger.node.append(refused.clone()).await.unwrap_err();
+        assert!(matches!(error, scribe::node::AppendError::ConditionFailed { .. }), "{error}");
+    }
     eventually("it says so", async || ledger.node.archive_status().unwrap().problem.is_some())
         .await;
     assert!(!folder.exists(), "the node has made the folder on its own disk");

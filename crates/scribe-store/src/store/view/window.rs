@@ -109,6 +109,11 @@ impl View {
         if found.first.get() < self.expired.load(Ordering::Relaxed) {
             return Ok(true);
         }
+        // A refusal records no time. The search below would read a day back, perhaps from an archive that is away.
+        let is_recent = |time_ms| newest_ms.saturating_sub(time_ms) <= IDEMPOTENCY_WINDOW_MS;
+        if found.count == 0 && store.time_of(found.first.get()).is_ok_and(is_recent) {
+            return Ok(false);
+        }
         let first = store.first_within(IDEMPOTENCY_WINDOW_MS)?.get();
         self.expired.fetch_max(first, Ordering::Relaxed);
         Ok(found.first.get() < first)
