@@ -285,6 +285,11 @@ fn finish(store: &Store, address: PeerAddress) -> io::Result<End> {
     let last = store.log().last();
     let voted = store.log().vote().map_or(0, |vote| vote.term);
     let term = last.map_or(0, |last: LogId| last.term).max(voted) + 1;
+    // The frame that ended a segment may be lost. From log entries, a new member would then make other files, so it must
+    // get the files themselves.
+    if let Some(sealed) = store.log().sealed().last() {
+        store.log().purge(sealed.last_log_id)?;
+    }
     let (node_id, frames) = consensus::only_member(last, term, address)?;
     append(store.log(), frames)?;
     Ok(End { size: applied.tree_size, root, newest_ms: applied.last_timestamp_ms, node_id, term })

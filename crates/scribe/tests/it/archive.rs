@@ -550,3 +550,22 @@ async fn tile_that_is_lost_before_its_checkpoint_is_sent_again() {
     let size = grow(0..1).await;
     eventually("it is shown", async || check_static_log(&ledger, &bucket).await >= size).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restored_node_offers_even_its_only_sealed_segment_as_a_file() {
+    let store = store();
+    let ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
+    let size = crate::test_ledger::publish(&ledger.node, "last").await.size;
+    // Only this long frame ends the first segment, and the restore leaves it out.
+    ledger.put("long", &"v".repeat(200_000)).await;
+    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
+    let place = tempfile::tempdir().unwrap();
+    let mut new = options(place.path());
+    restore(&new, &Bucket::in_store(store), Until { size, ..Until::END }, |_, _| {}).await.unwrap();
+    new_keys(&new).unwrap();
+    new.archive = archive(&self::store());
+    let node = Node::start(new).await.unwrap();
+    assert_eq!(node.sealed_segments(), 1);
+    assert!(node.consensus().metrics().purged.is_some());
+    node.shutdown().await;
+}
