@@ -90,12 +90,19 @@ impl<'a> Tables<'a> {
             let mut table = self.schema.tables[at].clone();
             let doubtful = table.meet(&sent, &types, &self.schema).join(", ");
             let is_news = self.relations.get(&oid).is_none_or(|(last, _)| last.names != sent.names);
-            if is_news && table.is_copied && !doubtful.is_empty() {
-                let message = format!(
-                    "changes from {} on lack {}: an excluded column may have had that name then",
-                    sent.commit,
+            let gap = match table.is_copied {
+                true if !doubtful.is_empty() => Some(format!(
+                    "lack {}: an excluded column may have had that name then",
                     scribe_proof::readable::line(&doubtful)
-                );
+                )),
+                // The copy that moves its rows was interrupted.
+                false if table.work.was_rekeyed && (table.is_published() || table.is_dropped) => {
+                    Some("may be missing until its rows have their new keys".to_owned())
+                }
+                _ => None,
+            };
+            if let Some(gap) = gap.filter(|_| is_news) {
+                let message = format!("changes from {} on {gap}", sent.commit);
                 let finding =
                     Finding::new("table", &self.follower.name.key(&table.folder), message);
                 (self.follower.say)(&finding.to_string());
