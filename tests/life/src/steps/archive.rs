@@ -182,6 +182,7 @@ pub fn drill(life: &mut Life<'_>) -> Done {
     life.settle()?;
     let (n, whole) = (life.other_machine()?, life.store.is_whole());
     let promised = life.promised_size();
+    let pieces = life.store.names("log/").ok();
     let checked = life.check_archive(n)?;
     let restore =
         life.run(n, &format!("restore {} --data-dir data --key-dir keys", life.store.url()))?;
@@ -204,8 +205,11 @@ pub fn drill(life: &mut Life<'_>) -> Done {
         if let Ok(root) = hash(&report["root_hash"]) {
             life.note(life.chronicle.reported("archive check", size, root, promised..=u64::MAX));
         }
+        // A node may upload a piece after a lost one between the two commands. Then only the restore sees a gap.
+        let has_new_gap = !restore.ok && life.store.names("log/").ok() != pieces;
         // Without `--expect-entries`, a place that is really empty passes.
-        if !whole && (life.setup.is_recent || !life.store.names("log/")?.is_empty()) {
+        if !whole && !has_new_gap && (life.setup.is_recent || !life.store.names("log/")?.is_empty())
+        {
             life.note(Chronicle::checked_then_restored(size, restored.map(|(size, _)| size)));
         }
     }
