@@ -34,6 +34,9 @@ def differences(old: object, new: object, unstable: frozenset[str], place: str =
         for name in sorted(old.keys() - {"hint"}):
             if name not in new:
                 yield f"{place}.{name} is gone"
+            elif name == "level_max" and isinstance(new[name], int) and new[name] > old[name]:
+                # A later release may know more format levels. The ledger's own level must stay.
+                continue
             elif name not in unstable or isinstance(old[name], dict | list):
                 yield from differences(old[name], new[name], unstable, f"{place}.{name}")
             elif isinstance(old[name], str) != isinstance(new[name], str):
