@@ -148,7 +148,8 @@ async fn level_rises_only_when_every_member_knows_it() {
     raise(cluster.node(2)).await;
     for id in 1..=3 {
         wait_until(|| cluster.node(id).format_level() == FormatLevel::RECORDED).await;
-        assert_eq!(magic(&cluster.data_dir(id)), "SCRMANI3");
+        // A member may apply a committed frame before its own disk has it.
+        wait_until(|| magic(&cluster.data_dir(id)) == "SCRMANI3").await;
     }
     assert_eq!(cluster.same_everywhere().await.0, size, "the level is no leaf");
     // The feature goes on while a member is down.
