@@ -202,6 +202,10 @@ fn choose<'a>(schema: &'a Schema, table: &str, time: Timestamp) -> Result<&'a Ta
     let followed = || schema.tables.iter().filter(|one| one.is_published() && one.is_copied);
     let fits = |one: &&Table| one.catalog.name == table || one.catalog.full_name() == table;
     match followed().filter(fits).collect::<Vec<_>>()[..] {
+        [one] if one.work.moves => Err(Error::input(format!(
+            "the rows of `{table}` were moving to a new primary key as of {time}"
+        ))
+        .hint("choose another time; `scribe postgres history KEY` has each change")),
         [one] => Ok(one),
         _ => {
             let names: Vec<String> = followed().map(|one| one.catalog.full_name()).collect();

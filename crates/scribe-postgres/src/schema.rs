@@ -4,6 +4,7 @@
 
 mod columns;
 mod names;
+mod newcomers;
 mod places;
 mod secrets;
 #[cfg(test)]
@@ -71,6 +72,9 @@ pub(crate) struct Work {
     /// The stream continues after a gap.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub repairs: bool,
+    /// A copy has begun to move its rows to a new primary key. Until one ends, a row may have either key, or both.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub moves: bool,
     /// Excluded columns of the table that it replaces, which are not found in this one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<String>,
@@ -94,6 +98,9 @@ pub(crate) struct Work {
     /// Columns that may have had an excluded name. They are excluded until a person decides.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub suspects: BTreeSet<i16>,
+    /// The suspects that the stream may still clear, each with the transaction that altered it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub altered: Vec<(i16, u32)>,
     /// The folders of the tables whose name it has taken, the oldest first. The command line reads this and the next.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub replaces: Vec<String>,
@@ -324,7 +331,10 @@ impl Table {
 
     /// Whether each row that differs must be written.
     pub(crate) fn wants_all_rows(&self) -> bool {
-        !self.is_copied || self.key != self.catalog.primary_key || self.work.repairs
+        !self.is_copied
+            || self.key != self.catalog.primary_key
+            || self.work.moves
+            || self.work.repairs
     }
 
     /// Whether a migration may have changed the text of its keys.
@@ -370,11 +380,15 @@ impl Table {
         self.was_deferrable |= new.is_deferrable;
         let stored = self.columns.iter().filter(|column| column.is_kept());
         let stored: Vec<i16> = stored.map(|column| column.number).collect();
+        let known: Vec<i16> = self.live_columns().map(|column| column.number).collect();
         self.update_columns(found);
         // Nothing was read from a table whose copy has waited all along.
         let is_held = self.awaited_secrets().next().is_some();
         let late = self.apply_exclusions(exclude);
         self.work.purges |= !is_held && late.iter().any(|one| stored.contains(one));
+        if !is_new {
+            self.hold_newcomers(&known, found, exclude);
+        }
         changes
             .into_iter()
             .filter(|(is_so, _)| *is_so && !is_new)

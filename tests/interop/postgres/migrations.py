@@ -276,8 +276,7 @@ class Story:
         findings = " ".join(entry["value"] for entry in entries if entry["key"].endswith("/findings"))
         versions = [json.loads(entry["value"]) for entry in entries if "/public." in entry["key"] and "value" in entry]
         missing = self.notes - {version.get("note") for version in versions}
-        gaps = "started again", "lacks the columns", "may be missing until its rows"
-        assert not missing or any(gap in findings for gap in gaps), f"missing: {missing}"
+        assert not missing or "started again" in findings or "lacks the columns" in findings, f"missing: {missing}"
         self.counts["changes"] += len(self.notes)
         self.counts["changes missing with a finding"] += len(missing)
 

@@ -165,6 +165,40 @@ def test_the_key_moves_while_the_follower_is_down(_: ExitStack, shop: Shop) -> N
     assert shop.history("public.orders/101", "note") == ["copy new", "update paid", "delete paid", "gone"]
 
 
+def test_a_kill_while_the_key_moves_loses_no_change(stack: ExitStack, shop: Shop) -> None:
+    # Most new keys are the old keys of other rows. The copy takes two transactions, of which the ledger gets one.
+    more = "INSERT INTO orders SELECT generate_series(4, 1200);"
+    orders(shop, more + "ALTER TABLE orders ADD big int; UPDATE orders SET big = id + 1")
+    shop.release()
+    shop.sql("ALTER TABLE orders DROP CONSTRAINT orders_pkey, ADD PRIMARY KEY (big)")
+    one_by_one, size = threading.Lock(), shop.ledger.size()
+
+    def kill(_: str, ask: Callable[[], Reply]) -> Reply:
+        with one_by_one:
+            if next(shop.ledger.entries(f"{shop.name}/public.orders/", size), None):
+                shop.kill()
+                return 503, b""
+            return ask()
+
+    shop.variables["SCRIBE_SERVER"] = shop.ledger.proxy(stack, kill)
+    shop.start()
+    assert shop.ended()[0] == -9
+    shop.release()
+    assert [shop.row(f"public.orders/{key}")["big"] == key for key in ("10", "998")].count(True) == 1
+    shop.sql("""UPDATE orders SET note = 'paid' WHERE big IN (10, 998); DELETE FROM orders WHERE big IN (10, 998);
+        INSERT INTO orders VALUES (0, 'late', 0, 1)""")
+    shop.variables["SCRIBE_SERVER"] = shop.ledger.url
+    shop.follow()
+    lines = shop.compare()
+    for key in 10, 998:
+        assert shop.history(f"public.orders/{key}", "note")[-3:] == ["update paid", "delete paid", "gone"]
+    assert shop.history("public.orders/1", "note")[-1] == "insert late"
+    assert lines == ["finding: public.orders: the primary key was changed or dropped"]
+    # After the move, old rows are checked again.
+    shop.sql("ALTER TABLE orders ALTER note TYPE text USING 'hidden'; DELETE FROM orders WHERE big = 1")
+    shop.until("it has a finding", lambda: "changed unseen in note" in shop.log.read_text())
+
+
 def test_a_new_timeline_keeps_the_slot(stack: ExitStack, shared: Shop) -> None:
     shop = counter(Shop(stack, postgres := Postgres(stack), shared.ledger))
     shop.sql(COUNT)

@@ -44,6 +44,29 @@ def test_past_names_of_secrets(_: ExitStack, shop: Shop) -> None:
     assert shop.row("public.grown/1")["age"] == "7" and "hunter" not in str(shop.entries())
 
 
+def test_past_names_that_no_change_shows(_: ExitStack, shop: Shop) -> None:
+    renamed = "ALTER TABLE {0} ADD password text DEFAULT 'hunter'; ALTER TABLE {0} RENAME password TO x;"
+    stories = {
+        "orders": renamed + "UPDATE {0} SET x = 'hunter2';",
+        "users": f"BEGIN; ALTER TABLE users DROP password; {renamed} COMMIT; UPDATE users SET name = 'b';",
+        "filled": "ALTER TABLE {0} ADD x int; UPDATE {0} SET x = 1; ALTER TABLE {0} ALTER x SET NOT NULL;",
+        "plain": "ALTER TABLE {0} ADD x int DEFAULT 0; ALTER TABLE {0} ADD y int; UPDATE {0} SET x = 1;",
+        "traceless": f"BEGIN; {renamed.replace('hunter', '1')} COMMIT; UPDATE traceless SET note = 'b';",
+    }
+    shop.sql(USERS + "".join(ORDERS.replace("orders", name) for name in stories if name != "users"))
+    shop.setup(flags=("--schema=public", "--exclude-column=password"))
+    shop.follow()
+    shop.release()
+    shop.sql("".join(story.format(name) for name, story in stories.items()))
+    shop.follow()
+    assert [line.split()[0] for line in shop.compare()] == ["public.orders.x", "public.users.x"]
+    assert "hunter" not in str(shop.entries()) and "public.orders.x   not followed" in shop.log.read_text()
+    for name in "filled", "plain", "traceless":
+        assert "update 1" in shop.history(f"public.{name}/1", "x")
+        assert shop.log.read_text().count(f"warning: the ledger now gets public.{name}.x") == 1
+    assert unfollowed(shop, "--give-up=orders.x") == ["public.users.x"] and shop.row("public.orders/1")["x"] == "hunter2"
+
+
 def test_past_values_are_kept_or_reported(_: ExitStack, shop: Shop) -> None:
     shop.sql(USERS + USERS.replace("users", "unsure") + "CREATE TYPE state AS ENUM ('new');" + ORDERS)
     shop.sql("ALTER TABLE orders ADD state state DEFAULT 'new'")
@@ -54,6 +77,7 @@ def test_past_values_are_kept_or_reported(_: ExitStack, shop: Shop) -> None:
     shop.release()
     story = "ALTER TABLE users ADD lim int; UPDATE users SET lim = 5; ALTER TABLE users RENAME lim TO credit;"
     shop.sql(story + "ALTER TABLE unsure DROP password;" + story.replace("users", "unsure"))
+    shop.sql("ALTER TABLE unsure DROP credit")
     shop.sql("ALTER TYPE state RENAME VALUE 'new' TO 'x'; UPDATE orders SET note = 'a'")
     shop.sql("ALTER TYPE state RENAME VALUE 'x' TO 'new'")
     shop.follow()

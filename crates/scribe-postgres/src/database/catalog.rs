@@ -211,6 +211,8 @@ pub(crate) struct FoundColumn {
     pub generated: String,
     /// The default that rows from before `ADD COLUMN` have.
     pub missing: Option<String>,
+    /// The transaction that has altered it, as by a rename, if the table has got no column since.
+    pub altered_by: Option<u32>,
 }
 
 impl Facts {
@@ -272,6 +274,7 @@ pub(crate) async fn read(
             (SELECT coalesce(json_agg(json_build_object('number', a.attnum, 'name', a.attname,
                     'kind', format_type(a.atttypid, a.atttypmod), 'generated', a.attgenerated,
                     'type_id', ARRAY[a.atttypid::int8, a.atttypmod],
+                    'altered_by', CASE WHEN age(a.xmin) < age(c.xmin) THEN a.xmin::text::int8 END,
                     'shape', CASE WHEN a.atttypid >= 16384 OR a.atttypid IN ('money'::regtype, 'money[]'::regtype) THEN (
                         WITH RECURSIVE inside (oid) AS (
                             SELECT a.atttypid

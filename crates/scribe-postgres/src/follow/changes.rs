@@ -229,7 +229,7 @@ impl<'a> RowChange<'a> {
         if !self.layout.is_deferrable {
             return;
         }
-        if self.aside(key, known, origin).1 {
+        if self.aside(key, known, origin).1 && !self.layout.moves_keys() {
             step.findings.push(Finding::new(
                 "row",
                 key,
@@ -334,7 +334,14 @@ impl<'a> RowChange<'a> {
             (Cell::Unchanged, Some(old @ (Cell::Text(_) | Cell::Hashed { .. }))) => old.clone(),
             (Cell::Unchanged, _) if is_erased => Cell::Erased,
             (Cell::Unchanged, _) => {
-                let decode = || Some(self.layout.decode(value(known, self.old_key.as_ref()?)?));
+                let decode = || {
+                    let cells = self.layout.decode(value(known, self.old_key.as_ref()?)?);
+                    // While rows move, the key may still have the row whose former key it was.
+                    let is_same =
+                        |at: &usize| cells[*at].as_ref() == Some(&old.unwrap_or(new)[*at]);
+                    (!self.layout.moves_keys() || self.layout.key.iter().all(is_same))
+                        .then_some(cells)
+                };
                 let stored: &mut Option<Vec<_>> = stored.get_or_insert_with(decode);
                 stored.as_mut().and_then(|cells| cells[at].take()).unwrap_or(Cell::Unchanged)
             }

@@ -90,8 +90,9 @@ pub(super) async fn copy_rows(
     let rows = (!table.is_dropped).then_some((&table.catalog, &layout));
     let mut pairs = Pairs::new(snapshot, rows, Source::plain(client, &prefix)).await?;
     let is_whole = is_asked || table.wants_all_rows();
+    let has_new_keys = !table.is_copied || table.work.moves;
     // A repair that was asked for is marked as one, also in a ledger without rows.
-    let is_first = pairs.is_first_copy && !table.is_copied;
+    let is_first = pairs.is_first_copy && has_new_keys;
     let (operation, doing, done) = match is_whole {
         true if is_first => ("copy", "copying", "copied"),
         true => ("repair", "repairing", "repaired"),
@@ -101,7 +102,7 @@ pub(super) async fn copy_rows(
     let mut progress = Progress::new(say, format!("{doing} {}", table.folder), estimate);
     let (mut written, mut has_bad_bytes) = (0, false);
     let mut unlisted = ledger::may_have_erasures(client).await?.then(|| {
-        let replaced = table.work.replaces.iter().rev().filter(|_| !table.is_copied);
+        let replaced = table.work.replaces.iter().rev().filter(|_| has_new_keys);
         let erased = vec![Cell::Erased; layout.fields.len()];
         Unlisted {
             prefix_length: prefix.len(),

@@ -169,7 +169,9 @@ pub(super) async fn start(
     if let Some(lsn) = resumed {
         failure = None;
         // An upgrade gives the publication new stamps. The gap stands for all that they could show.
+        let old = schema.clone();
         schema.merge(&catalog, name);
+        schema.warnings_of_newcomers(&old).iter().for_each(|line| (follower.say)(line));
         for table in &mut schema.tables {
             // Its LSNs may be of another history.
             table.work.gone.clear();

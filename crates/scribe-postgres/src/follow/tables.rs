@@ -84,25 +84,19 @@ impl<'a> Tables<'a> {
         let sent = Sent {
             names: columns,
             commit: commit.map_or(writer.batch.place.lsn, |commit| commit.lsn),
+            transaction: commit.map(|commit| commit.transaction),
             is_ahead: commit.is_some_and(|commit| !self.seen.has(commit.transaction)),
         };
         if let Some(at) = self.schema.tables.iter().position(|table| table.catalog.oid == oid) {
             let mut table = self.schema.tables[at].clone();
             let doubtful = table.meet(&sent, &types, &self.schema).join(", ");
             let is_news = self.relations.get(&oid).is_none_or(|(last, _)| last.names != sent.names);
-            let gap = match table.is_copied {
-                true if !doubtful.is_empty() => Some(format!(
-                    "lack {}: an excluded column may have had that name then",
+            if is_news && table.is_copied && !doubtful.is_empty() {
+                let message = format!(
+                    "changes from {} on lack {}: an excluded column may have had that name then",
+                    sent.commit,
                     scribe_proof::readable::line(&doubtful)
-                )),
-                // The copy that moves its rows was interrupted.
-                false if table.work.was_rekeyed && (table.is_published() || table.is_dropped) => {
-                    Some("may be missing until its rows have their new keys".to_owned())
-                }
-                _ => None,
-            };
-            if let Some(gap) = gap.filter(|_| is_news) {
-                let message = format!("changes from {} on {gap}", sent.commit);
+                );
                 let finding =
                     Finding::new("table", &self.follower.name.key(&table.folder), message);
                 (self.follower.say)(&finding.to_string());
@@ -257,6 +251,10 @@ impl<'a> Tables<'a> {
             return Ok(());
         }
         self.warn_of_moved_rows(&schema).await?;
+        schema
+            .warnings_of_newcomers(&self.schema)
+            .iter()
+            .for_each(|line| (self.follower.say)(line));
         self.schema = schema;
         let mut relations = std::mem::take(&mut self.relations);
         for (oid, (columns, layout)) in &mut relations {
@@ -353,7 +351,8 @@ impl<'a> Tables<'a> {
         for table in wanted.iter_mut().filter(|table| !table.is_dropped) {
             table.work.was_rekeyed |= table.migrates_key()
                 || (!table.key.is_empty() && table.key != table.catalog.primary_key);
-            table.is_copied &= table.key == table.catalog.primary_key;
+            // Crash during the copy: the table's changes still apply, under the new keys.
+            table.work.moves |= table.is_copied && table.key != table.catalog.primary_key;
             (table.key, table.was_deferrable) =
                 (table.catalog.primary_key.clone(), table.catalog.is_deferrable);
         }
@@ -402,6 +401,7 @@ impl<'a> Tables<'a> {
                 tables.retain(|table| !table.is_dropped || !is_done(table));
                 for table in tables.iter_mut().filter(|table| is_done(table)) {
                     (table.is_copied, table.work.purges, table.work.repairs) = (true, false, false);
+                    table.work.moves = false;
                     match reshaped.get(&table.catalog.oid) {
                         // Some rows have the new text already, and some were left because of it.
                         Some(columns) => table.migrate(columns),

@@ -109,6 +109,7 @@ impl Table {
         types: &[(u32, i32)],
         schema: &super::Schema,
     ) -> Vec<String> {
+        self.clear_newcomers(sent, &schema.exclude);
         self.learn_secrets(sent, schema);
         let places = self.place(sent, &schema.exclude);
         let changed = &self.misplaced(&sent.names, &places) | &Table::retyped(&places, types);
@@ -170,7 +171,9 @@ impl Table {
         patterns: &BTreeSet<String>,
         name: &Name,
     ) -> Option<Layout> {
-        self.lay_out(&sent.names, &self.place(sent, patterns), name)
+        let mut layout = self.lay_out(&sent.names, &self.place(sent, patterns), name)?;
+        layout.fields.iter_mut().for_each(|field| field.is_migrating |= self.work.moves);
+        Some(layout)
     }
 
     fn lay_out(&self, names: &[String], places: &[Place<'_>], name: &Name) -> Option<Layout> {

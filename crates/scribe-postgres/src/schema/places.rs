@@ -18,6 +18,7 @@ pub(crate) struct Sent {
     pub names: Vec<String>,
     /// The commit that it was in.
     pub commit: Lsn,
+    pub transaction: Option<u32>,
     /// The catalog did not show that commit yet.
     pub is_ahead: bool,
 }

@@ -286,7 +286,7 @@ impl Table {
     }
 
     /// Whether a column that has had this name is stored.
-    fn keeps(&self, name: &String) -> bool {
+    pub(super) fn keeps(&self, name: &String) -> bool {
         self.columns.iter().any(|column| column.is_kept() && column.names.contains(name))
     }
 
@@ -366,11 +366,16 @@ impl Table {
     pub(super) fn acquit(&mut self, name: &str) {
         let numbers: BTreeSet<i16> =
             self.suspects().filter(|one| one.1 == name).map(|one| one.0).collect();
+        self.let_in(&numbers);
+    }
+
+    pub(super) fn let_in(&mut self, numbers: &BTreeSet<i16>) {
+        self.work.altered.retain(|(number, _)| !numbers.contains(number));
         for column in self.columns.iter_mut().filter(|one| numbers.contains(&one.number)) {
             column.is_excluded = false;
             self.work.suspects.remove(&column.number);
         }
-        self.migrate(&numbers);
+        self.migrate(numbers);
     }
 
     /// Returns the columns that were not excluded before.
