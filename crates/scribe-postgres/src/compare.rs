@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use scribe_client::wire::At;
+use scribe_client::wire::{At, KEYS_GET_MAX};
 use scribe_client::{Client, ErrorCode, VerifyingClient};
 use scribe_proof::Question;
 use scribe_proof::readable::show_key;
@@ -15,7 +15,7 @@ use crate::database::connection::Connection;
 use crate::database::snapshot::{Snapshot, give_way};
 use crate::database::{catalog, server};
 use crate::error::{Error, ErrorKind, Result};
-use crate::ledger::{self, Erased, Value, parse, unless_erased};
+use crate::ledger::{self, Erased, Value, Values, parse, unless_erased};
 use crate::name::Name;
 use crate::pairs::{Pair, Pairs, Source};
 use crate::position::{
@@ -23,6 +23,7 @@ use crate::position::{
 };
 use crate::progress::{Progress, Say, counted};
 use crate::proved::{Asker, Cut};
+use crate::row::{Cell, Layout, ROW_LENGTH_MAX};
 use crate::schema::{Schema, Table, Unfollowed};
 
 const POLL: Duration = Duration::from_millis(40);
@@ -30,6 +31,8 @@ const POLL: Duration = Duration::from_millis(40);
 const REMINDER: Duration = Duration::from_secs(5);
 /// The most findings that are shown. They are held in memory.
 const FINDINGS_SHOWN_MAX: u64 = 1_000;
+/// Bytes of the rows that wait until their values are read from the ledger together.
+const WAITING_BYTES_MAX: usize = 2 << 20;
 
 /// Settings of [`compare`].
 #[derive(Clone, Debug)]
@@ -480,9 +483,55 @@ impl<'a> Comparison<'a> {
         let mut pairs =
             Pairs::new(snapshot, (!table.is_dropped).then_some((&table.catalog, &layout)), source)
                 .await?;
-        while let Some(Pair { key, row, value }) = pairs.next().await? {
-            if row.is_some() {
+        let (mut waiting, mut bytes, mut values) = (Vec::new(), 0, Values::new());
+        while let Some(pair) = pairs.next().await? {
+            if let Some(row) = &pair.row {
                 progress.count();
+                if let Some(unread) = pair.unread
+                    && cut.is_value(
+                        &pair.key,
+                        unread,
+                        layout.encode(row, ROW_LENGTH_MAX).json.as_bytes(),
+                    )
+                {
+                    continue;
+                }
+                bytes += size_of_val(&row[..])
+                    + row.iter().filter_map(Cell::text).map(str::len).sum::<usize>();
+            }
+            if let Value::Present(value) = &pair.value {
+                bytes += value.len();
+            }
+            waiting.push(pair);
+            if waiting.len() >= KEYS_GET_MAX || bytes > WAITING_BYTES_MAX {
+                self.judge(std::mem::take(&mut waiting), &layout, cut, &mut values, compared)
+                    .await?;
+                bytes = 0;
+            }
+        }
+        compared.rows += progress.rows;
+        self.judge(waiting, &layout, cut, &mut values, compared).await
+    }
+
+    /// Counts and shows the differences. A value with other bytes may still mean the row, as after `ADD COLUMN`.
+    async fn judge(
+        &self,
+        pairs: Vec<Pair>,
+        layout: &Layout,
+        cut: &Cut<'_>,
+        values: &mut Values,
+        compared: &mut Compared,
+    ) -> Result<()> {
+        let (mut pairs, mut read) = (pairs.into_iter(), Vec::new().into_iter());
+        while let Some(Pair { key, row, mut value, unread }) = pairs.next() {
+            if let Some(unread) = unread {
+                if read.as_slice().is_empty() {
+                    let later =
+                        pairs.as_slice().iter().filter_map(|one| Some((&one.key[..], one.unread?)));
+                    let wanted: Vec<_> = [(&key[..], unread)].into_iter().chain(later).collect();
+                    read = cut.first_values(&wanted, values).await?.into_iter();
+                }
+                value = read.next().map_or(value, Value::into_text);
             }
             let key = || String::from_utf8_lossy(&key).into_owned();
             let line = match (row, value) {
@@ -503,7 +552,6 @@ impl<'a> Comparison<'a> {
                 (self.show)(&line);
             }
         }
-        compared.rows += progress.rows;
         Ok(())
     }
 

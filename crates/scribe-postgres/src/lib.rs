@@ -8,7 +8,7 @@
 //! | `database/` | addresses, login, the wire, pgoutput, the catalog and snapshots |
 //! | `row`, `schema`, `position` | what the ledger holds; pure |
 //! | `spelled` | position and schema in keys, where they outlast an erasure |
-//! | `ledger`, `proved`, `pairs` | reading the ledger, and merging it with a table |
+//! | `ledger`, `proved`, `digests`, `pairs` | reading the ledger, and merging it with a table |
 //! | `follow/` | the one writer; its module says why no change is lost or doubled |
 //! | `setup`, `compare`, `status`, `as_of`, `history` | the other commands |
 
@@ -19,6 +19,7 @@
 mod as_of;
 mod compare;
 mod database;
+mod digests;
 mod error;
 mod follow;
 #[cfg(any(test, feature = "fuzzing"))]

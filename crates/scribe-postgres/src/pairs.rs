@@ -8,7 +8,7 @@ use crate::database::catalog::Facts;
 use crate::database::snapshot::Snapshot;
 use crate::error::{Error, Result};
 use crate::ledger::{Keys, Value, Values};
-use crate::proved::{ProvedRows, Stored};
+use crate::proved::{ProvedRows, Stored, Unread};
 use crate::row::{Cell, Layout};
 
 /// Where the ledger's rows come from.
@@ -35,7 +35,11 @@ impl Source<'_> {
                     *listed = keys.next_page(client).await?;
                 }
                 let values = values.first(client, listed, keys.at).await?;
-                Ok(listed.drain(..values.len()).zip(values).collect())
+                Ok(listed
+                    .drain(..values.len())
+                    .zip(values)
+                    .map(|(key, value)| (key, value, None))
+                    .collect())
             }
         }
     }
@@ -46,6 +50,8 @@ pub(crate) struct Pair {
     pub key: Vec<u8>,
     pub row: Option<Vec<Cell>>,
     pub value: Value<String>,
+    /// Only from [`Source::Proved`]. With this, `value` is empty, and so equals no row.
+    pub unread: Option<Unread>,
 }
 
 pub(crate) struct Pairs<'a> {
@@ -91,16 +97,17 @@ impl<'a> Pairs<'a> {
         Ok(match row {
             Some((key, row)) => {
                 let is_stored = self.page.front().is_some_and(|stored| stored.0 == key.as_bytes());
-                let value = is_stored
+                let (value, unread) = is_stored
                     .then(|| self.page.pop_front())
                     .flatten()
-                    .map_or(Value::Absent, |stored| stored.1.into_text());
-                Some(Pair { key: key.into_bytes(), row: Some(row), value })
+                    .map_or((Value::Absent, None), |stored| (stored.1.into_text(), stored.2));
+                Some(Pair { key: key.into_bytes(), row: Some(row), value, unread })
             }
-            None => self.page.pop_front().map(|(key, value)| Pair {
+            None => self.page.pop_front().map(|(key, value, unread)| Pair {
                 key,
                 row: None,
                 value: value.into_text(),
+                unread,
             }),
         })
     }

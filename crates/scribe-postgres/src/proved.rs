@@ -3,7 +3,7 @@
 //! One transaction of the ledger has many commits of the database. So the state at an LSN is the ledger before the first
 //! transaction that reaches it, and the entries of that transaction from earlier commits.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::digests::{Digest, Digests, Secret};
 use crate::error::{Error, ErrorKind, Result};
 use crate::ledger::{Erased, Value, Values, parse};
 use crate::lsn::Lsn;
@@ -31,8 +32,15 @@ use crate::progress::{INTERVAL, Say};
 /// Pages whose receipts are on their way at once. The node takes as long to make them as the client to verify them.
 const PAGES_AHEAD_MAX: usize = 3;
 
-/// A key, and its value.
-pub(crate) type Stored = (Vec<u8>, Value);
+/// A key, and its value. That is empty if it is unread.
+pub(crate) type Stored = (Vec<u8>, Value, Option<Unread>);
+
+/// A proved value of which only the digest is at hand. That is enough for a row with the same bytes.
+#[derive(Clone, Copy)]
+pub(crate) struct Unread {
+    index: LeafIndex,
+    digest: Digest,
+}
 
 fn wrong(what: &str) -> Error {
     Error::new(ErrorKind::Verification, format!("verification failed: {what}"))
@@ -95,6 +103,9 @@ pub(crate) struct Cut<'a> {
     earlier: BTreeMap<Vec<u8>, Value>,
     /// The erase entries whose receipts are verified, by leaf index.
     erasures: RefCell<HashMap<u64, Erasure>>,
+    secret: Secret,
+    /// The node has refused a block to this token, so the next table does not ask.
+    are_blocks_forbidden: Cell<bool>,
 }
 
 impl<'a> Cut<'a> {
@@ -130,6 +141,8 @@ impl<'a> Cut<'a> {
             after: high + 1,
             earlier: BTreeMap::new(),
             erasures: RefCell::default(),
+            secret: Secret::random(),
+            are_blocks_forbidden: Cell::new(false),
         };
         let previous: Position = cut.read(&key, before).await?.ok_or_else(missing)?;
         let parts = &cut.position.parts;
@@ -167,6 +180,37 @@ impl<'a> Cut<'a> {
         let latest =
             self.asker.ask(async || self.asker.verifying.latest(key, Some(size)).await).await?;
         latest.into_inner().value.map(|value| parse(key, &value)).transpose()
+    }
+
+    pub(crate) fn is_value(&self, key: &[u8], unread: Unread, value: &[u8]) -> bool {
+        self.secret.digest(key, value) == unread.digest
+    }
+
+    /// The proved values of the first keys: at least one, unless there is no key.
+    pub(crate) async fn first_values(
+        &self,
+        unread: &[(&[u8], Unread)],
+        values: &mut Values,
+    ) -> Result<Vec<Value>> {
+        let verifying = self.asker.verifying;
+        let keys: Vec<&[u8]> = unread.iter().map(|one| one.0).collect();
+        let mut values = values.first(verifying.client(), &keys, Some(self.before)).await?;
+        let asked = &unread[..values.len()];
+        let is_same = |(&(key, unread), value): (&(&[u8], Unread), &Value)| matches!(value, Value::Present(value) if self.is_value(key, unread, value));
+        // An erasure has come between, or the node lies.
+        if !asked.iter().zip(&values).all(is_same) {
+            let versions: Vec<Version> = asked
+                .iter()
+                .map(|(key, unread)| Version {
+                    key: key.to_vec(),
+                    index: unread.index,
+                    kind: LeafKind::Put,
+                })
+                .collect();
+            let entries = verifying.entries_verified(&versions).await?;
+            self.verify(&versions, &entries, &mut values).await?;
+        }
+        Ok(values)
     }
 
     /// `entries` are those of the verified receipts of `versions`.
@@ -228,12 +272,15 @@ impl<'a> Cut<'a> {
         }
     }
 
+    async fn pinned(&self) -> Result<SignedCheckpoint> {
+        self.asker.verifying.pinned().await.ok_or_else(|| wrong("no checkpoint is known"))
+    }
+
     /// An answer must be of the history that the receipts are of.
     async fn check_history(&self, answer: &Answer) -> Result<()> {
         let found = SignedCheckpoint::parse(answer.checkpoint_note())
             .map_err(|_| wrong("a checkpoint cannot be read"))?;
-        let pinned =
-            self.asker.verifying.pinned().await.ok_or_else(|| wrong("no checkpoint is known"))?;
+        let pinned = self.pinned().await?;
         let mut both: [&Checkpoint; 2] = [pinned.checkpoint(), found.checkpoint()];
         both.sort_by_key(|checkpoint| checkpoint.size);
         let [old, new] = both;
@@ -256,11 +303,13 @@ impl<'a> Cut<'a> {
             may_have_erasures,
             question: Some(Question::prefix(prefix.as_bytes())),
             versions: Vec::new(),
+            unread: VecDeque::new(),
+            digests: Digests::new(prefix, self.secret, self.are_blocks_forbidden.get()),
             values: Values::new(),
             ahead: VecDeque::new(),
             earlier: earlier
                 .filter(|(_, value)| **value != Value::Absent)
-                .map(|(key, value)| (key.clone(), value.clone()))
+                .map(|(key, value)| (key.clone(), value.clone(), None))
                 .collect(),
         }
     }
@@ -273,8 +322,10 @@ pub(crate) struct ProvedRows<'a> {
     may_have_erasures: bool,
     /// The keys that are not yet listed.
     question: Option<Question>,
-    /// Listed, and not yet read.
+    /// Listed, and in no page yet: those that need a receipt, and the others.
     versions: Vec<Version>,
+    unread: VecDeque<Stored>,
+    digests: Digests,
     values: Values,
     ahead: VecDeque<Unverified>,
     earlier: VecDeque<Stored>,
@@ -284,6 +335,7 @@ pub(crate) struct ProvedRows<'a> {
 struct Unverified {
     versions: Vec<Version>,
     values: Vec<Value>,
+    unread: Vec<Stored>,
     entries: AbortOnDropHandle<Result<Vec<Included<Entry>>, scribe_client::Error>>,
 }
 
@@ -297,25 +349,48 @@ impl ProvedRows<'_> {
             {
                 self.ahead.push_back(unverified);
             }
-            let Some(Unverified { versions, mut values, entries }) = self.ahead.pop_front() else {
+            let Some(Unverified { versions, mut values, unread, entries }) = self.ahead.pop_front()
+            else {
                 return Ok(std::mem::take(&mut self.earlier).into());
             };
             let entries = entries.await.map_err(|error| Error::other(error.to_string()))??;
             self.cut.verify(&versions, &entries, &mut values).await?;
-            for (version, value) in versions.into_iter().zip(values) {
-                let first = self.earlier.partition_point(|(key, _)| *key < version.key);
-                page.extend(self.earlier.drain(..first));
-                page.push((version.key, value));
-            }
+            page = unread;
+            page.extend(
+                versions.into_iter().zip(values).map(|(one, value)| (one.key, value, None)),
+            );
+            let last = page.iter().map(|one| &one.0).max();
+            let earlier = self.earlier.partition_point(|one| Some(&one.0) < last);
+            page.extend(self.earlier.drain(..earlier));
+            page.sort_by(|one, other| one.0.cmp(&other.0));
         }
         Ok(page)
+    }
+
+    /// Takes those of the listed versions that a block proves.
+    async fn take_digests(&mut self) -> Result<()> {
+        let puts = self.versions.iter().filter(|version| version.kind == LeafKind::Put);
+        let indexes: Vec<LeafIndex> = puts.map(|version| version.index).collect();
+        let (client, pinned) = (self.cut.asker.verifying.client(), self.cut.pinned().await?);
+        self.digests.want(client, pinned.checkpoint(), &indexes).await?;
+        self.cut.are_blocks_forbidden.set(self.digests.is_forbidden);
+        for version in std::mem::take(&mut self.versions) {
+            match self.digests.serve(version.index) {
+                Some(digest) => {
+                    let unread = Unread { index: version.index, digest };
+                    self.unread.push_back((version.key, Value::Present(Vec::new()), Some(unread)));
+                }
+                None => self.versions.push(version),
+            }
+        }
+        Ok(())
     }
 
     /// `None` after the last key.
     async fn read_some(&mut self) -> Result<Option<Unverified>> {
         let Cut { asker, before, earlier, .. } = self.cut;
         let verifying = asker.verifying;
-        while self.versions.is_empty() {
+        while self.versions.is_empty() && self.unread.is_empty() {
             let Some(asked) = self.question.take() else { return Ok(None) };
             let request = || verifying.client().answer(asked.clone()).at(At::Size(*before));
             let answer = asker.ask(async || request().send().await).await?;
@@ -328,6 +403,7 @@ impl ProvedRows<'_> {
                 (version.kind == LeafKind::Put || self.may_have_erasures)
                     && !earlier.contains_key(&version.key)
             });
+            self.take_digests().await?;
             if let Some(end) = answered.end().filter(|end| Some(*end) != asked.end()) {
                 if end <= asked.key() {
                     return Err(wrong("a page of a list is empty"));
@@ -344,8 +420,11 @@ impl ProvedRows<'_> {
             (self.versions.drain(..values.len()).zip(values))
                 .filter(|(version, value)| version.kind == LeafKind::Put || !is_deleted(value))
                 .unzip();
+        let next = self.versions.first();
+        let count = self.unread.partition_point(|one| next.is_none_or(|next| one.0 < next.key));
+        let unread = self.unread.drain(..count).collect();
         let (verifying, wanted) = (verifying.clone(), versions.clone());
         let entries = tokio::spawn(async move { verifying.entries_verified(&wanted).await });
-        Ok(Some(Unverified { versions, values, entries: AbortOnDropHandle::new(entries) }))
+        Ok(Some(Unverified { versions, values, unread, entries: AbortOnDropHandle::new(entries) }))
     }
 }

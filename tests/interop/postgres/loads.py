@@ -41,7 +41,10 @@ def compare(shop: Shop) -> float:
     assert status == 0, f"compare ended with {os.waitstatus_to_exitcode(status)}"
     figure("compare", time.monotonic() - started, "s")
     figure("compare's memory", usage.ru_maxrss / 1024, "MiB", MEMORY_MAX_MIB)
-    return usage.ru_utime + usage.ru_stime + processor_s(shop.ledger.processes[1]) - before
+    own_s, node_s = usage.ru_utime + usage.ru_stime, processor_s(shop.ledger.processes[1]) - before
+    figure("compare's processor time", own_s, "s")
+    figure("the node's processor time for compare", node_s, "s")
+    return own_s + node_s
 
 
 def catch_up(shop: Shop) -> float:

@@ -118,6 +118,8 @@ class Ledger:
                         return response.status, response.read()
 
                 status, body = handle(urllib.parse.unquote(self.requestline), ask)
+                if body and "content-length" in headers:
+                    headers["content-length"] = str(len(body))
                 self.send_response_only(status)
                 for name, value in (headers or {"content-type": "application/problem+json"}).items():
                     if name not in ("connection", "transfer-encoding"):

@@ -111,7 +111,7 @@ pub(super) async fn copy_rows(
             ..Unlisted::default()
         }
     });
-    while let Some(Pair { key, row, value }) = pairs.next().await? {
+    while let Some(Pair { key, row, value, .. }) = pairs.next().await? {
         let mut step = match &row {
             Some(row) => {
                 progress.count();
