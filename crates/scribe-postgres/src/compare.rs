@@ -479,7 +479,8 @@ impl<'a> Comparison<'a> {
             snapshot.rows_estimate(table.catalog.oid),
         );
         let may_have_erasures = ledger::may_have_erasures(self.verifying.client()).await?;
-        let source = Source::Proved(cut.rows(&table.prefix(self.name), may_have_erasures));
+        let source =
+            Source::Proved(Box::new(cut.rows(&table.prefix(self.name), may_have_erasures)));
         let mut pairs =
             Pairs::new(snapshot, (!table.is_dropped).then_some((&table.catalog, &layout)), source)
                 .await?;

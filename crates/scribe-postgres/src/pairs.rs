@@ -13,7 +13,7 @@ use crate::row::{Cell, Layout};
 
 /// Where the ledger's rows come from.
 pub(crate) enum Source<'a> {
-    Proved(ProvedRows<'a>),
+    Proved(Box<ProvedRows<'a>>),
     Plain { client: Client, keys: Keys, listed: Vec<Vec<u8>>, values: Values },
 }
 
