@@ -34,7 +34,7 @@ mod writes;
 
 use std::ops::Deref;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use scribe_proof::{
@@ -96,6 +96,8 @@ struct Inner {
     pinned: Arc<Mutex<Option<SignedCheckpoint>>>,
     /// A checkpoint was verified since the start.
     has_met: AtomicBool,
+    /// One more than the index of the last write that a node has acknowledged.
+    acknowledged: AtomicU64,
     /// The erasure entry that was verified last.
     last_erasure: std::sync::Mutex<Option<IncludedErasure>>,
 }
@@ -141,8 +143,8 @@ impl VerifyingClient {
             client.want_witnesses();
         }
         let signers = Signers::new(policy);
-        let (has_met, last_erasure) = Default::default();
-        let inner = Inner { signers, store, pinned, has_met, last_erasure };
+        let (has_met, acknowledged, last_erasure) = Default::default();
+        let inner = Inner { signers, store, pinned, has_met, acknowledged, last_erasure };
         Ok(VerifyingClient { client, inner: Arc::new(inner) })
     }
 

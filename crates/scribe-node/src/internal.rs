@@ -24,7 +24,7 @@ pub mod derived {
 /// The erasures, holds and rules that came after an older copy of the ledger.
 pub mod later {
     pub use crate::node::restore::listed::{
-        List, ListError, keep_for_start, pause_retention, repeat_now, too_small,
+        List, ListError, keep_for_start, repeat_now, too_small,
     };
     pub use crate::node::restore::owed::{LaterEntries, Numbered, Owed, is_guard, is_stop};
 }
@@ -145,4 +145,15 @@ pub async fn witnessed_covering(
     size: TreeSize,
 ) -> Result<Option<Arc<Published>>, crate::node::PublishError> {
     Box::pin(node.witnessed_covering(size)).await
+}
+
+/// As [`crate::node::repair::new_keys`]. Also returns the ledger's size, and whether retention is stopped.
+///
+/// # Errors
+/// As that function.
+pub fn take_new_keys(
+    options: &crate::node::options::NodeOptions,
+) -> Result<(crate::node::repair::RepairOutcome, TreeSize, bool), crate::node::options::StartError>
+{
+    crate::node::repair::take_new_keys(options)
 }

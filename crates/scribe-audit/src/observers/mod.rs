@@ -5,4 +5,5 @@ pub mod later;
 pub mod monitor;
 pub mod source;
 mod states;
+mod unmet;
 pub mod witness;

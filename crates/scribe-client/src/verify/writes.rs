@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use scribe_proof::{Entry, LeafKind, Prev, ReceiptError};
@@ -139,6 +140,15 @@ impl VerifyingClient {
         Ok(written)
     }
 
+    /// The index of the last write that this client or a clone has begun to verify. It is the node's word.
+    ///
+    /// [`Error::Verification`] can come before a put, delete or transaction is sent, or after it is appended. Only then
+    /// does this index name it.
+    #[must_use]
+    pub fn last_acknowledged(&self) -> Option<u64> {
+        self.inner.acknowledged.load(Ordering::Relaxed).checked_sub(1)
+    }
+
     async fn confirm_one(
         &self,
         sent: Sent,
@@ -159,6 +169,9 @@ impl VerifyingClient {
         known: u64,
         idempotency_key: Option<String>,
     ) -> Result<Vec<Written>, Error> {
+        if let Some((_, told)) = writes.last() {
+            self.inner.acknowledged.store(told.index.saturating_add(1), Ordering::Relaxed);
+        }
         let wanted = writes.iter().map(|(sent, told)| (&sent.key[..], told.index)).collect();
         let proved = self.prove_with(wanted, proof).await.map_err(|error| match &error {
             // A witness is away. The write stands, and its repetition fetches the proof.

@@ -15,6 +15,7 @@ use super::beginning::expect_no_stranger;
 use super::opening::{OpenStore, log_options, open_stopped};
 use super::options::{NodeOptions, StartError};
 use super::restore::RESTORED_FILE;
+use super::restore::listed::pause_retention;
 use super::restriction::Restriction;
 use super::{check_keys, take_over};
 use crate::cluster::files::{ClusterFiles, set_member_files_aside};
@@ -124,13 +125,24 @@ pub fn expect_own_keys(options: &NodeOptions) -> Result<(), StartError> {
 
 /// Continues the ledger of a stopped node under the keys in its key directory. Makes keys if there are none.
 ///
+/// No checkpoint vouches that the data have the ledger's last holds. So the next start stops each rule of retention
+/// with a hold, until an operator ends it.
+///
 /// # Errors
 /// The keys signed something else, or have no record of it: the ledger could contradict what they signed.
 pub fn new_keys(options: &NodeOptions) -> Result<RepairOutcome, StartError> {
+    take_new_keys(options).map(|(outcome, ..)| outcome)
+}
+
+pub(crate) fn take_new_keys(
+    options: &NodeOptions,
+) -> Result<(RepairOutcome, TreeSize, bool), StartError> {
     let Opened { store, keys, _lock } = open(options, true)?.ok_or_else(|| no_ledger(options))?;
     let taken = take_over(options, &store, &keys);
+    let paused = taken.and_then(|taken| taken.then(|| pause_retention(&store)).transpose());
+    let size = store.applied_size();
     store.shutdown();
-    if !taken? {
+    let Some(is_paused) = paused? else {
         return Err(StartError::Identity {
             rule: format!(
                 "`{}` holds keys that are in use but no record of all that they signed",
@@ -139,15 +151,14 @@ pub fn new_keys(options: &NodeOptions) -> Result<RepairOutcome, StartError> {
             hint: "--new-keys takes an empty --key-dir, or a key that `scribe keygen` made there"
                 .to_owned(),
         });
-    }
-    Ok(RepairOutcome {
-        summary: format!(
-            "the ledger goes on under the keys in `{}`: its next entries say so. New public key: {}",
-            options.key_dir.display(),
-            keys.ledger.first()
-        ),
-        damage: Vec::new(),
-    })
+    };
+    let summary = format!(
+        "the ledger goes on under the keys in `{}`: its next entries say so{}. New public key: {}",
+        options.key_dir.display(),
+        if is_paused { ", and holds stop its rules of retention" } else { "" },
+        keys.ledger.first()
+    );
+    Ok((RepairOutcome { summary, damage: Vec::new() }, size, is_paused))
 }
 
 /// What an operator says that the keys of a directory signed last.

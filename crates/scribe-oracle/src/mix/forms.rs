@@ -8,6 +8,7 @@ use super::draw::{self, Memory};
 const NO_ENTRIES: &str = "it neither reads nor writes an entry";
 const HASHES: &str = "it gives only hashes; the judge compares each node's roots and checkpoints";
 const OPERATOR: &str = "the simulator's operator does it under faults, through the node's handle";
+const WITNESSED: &str = "it only waits for outside witnesses; their own tests send it";
 const RULES: &str = "it shows rules of access; the simulator's outsiders check that these apply";
 
 /// Routes and arguments that the mix does not draw, each with the reason.
@@ -19,6 +20,10 @@ const EXCUSED: &[(&str, &str)] = &[
         "POST /v1/entries Scribe-In-Order",
         "the judge has no rule for it; only tests without faults send it",
     ),
+    ("GET /checkpoint Scribe-Witnessed", WITNESSED),
+    ("GET /v1/keys/{key}/receipt Scribe-Witnessed", WITNESSED),
+    ("POST /v1/receipts Scribe-Witnessed", WITNESSED),
+    ("GET /v1/erasures/{index}/receipt Scribe-Witnessed", WITNESSED),
     ("GET /v1/answer ?cursor", "it needs 1,000 matches; /v1/find has the same cursor"),
     ("GET /v1/find ?unsearched", "it reads an index as a search does, under a reserved tag"),
     ("GET /v1/evidence ?cursor", "the mix follows it, but its files seldom have a second part"),

@@ -291,6 +291,9 @@ fn failure(error: Error, count: usize, name: Option<&str>) -> Failure {
                 None => "`scribe history KEY` shows what arrived; a run with --idempotency-key can be repeated",
             })
         }
+        (error @ (Error::Verification(_) | Error::Pin(_) | Error::Erased(_)), _) => Failure::from(error).hint(format!(
+            "the last {count} events may have been appended: `scribe history KEY` shows what arrived"
+        )),
         (error, _) => error.into(),
     }
 }

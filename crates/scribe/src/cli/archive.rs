@@ -162,6 +162,8 @@ struct Checked {
     erased: u64,
     not_erased_yet: u64,
     not_erased_entries: Vec<u64>,
+    /// Always false: a bucket may keep erased values in old versions of its objects.
+    old_versions_checked: bool,
 }
 
 fn read_checkpoint(path: &Path) -> Result<(String, Checkpoint), Failure> {
@@ -344,6 +346,7 @@ async fn check_whole(bucket: &Bucket, demands: Demands, output: Output) -> Resul
             erased: values.gone,
             not_erased_yet: values.left,
             not_erased_entries: values.named.iter().map(|left| left.index.get()).collect(),
+            old_versions_checked: false,
         },
     )?;
     match values.left_after_done {

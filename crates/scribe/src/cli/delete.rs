@@ -2,7 +2,7 @@
 
 use super::args::{ClientArgs, KeyArgs};
 use super::common::proved::ProofArgs;
-use super::common::writes::{WaitArgs, print_written, show_appended};
+use super::common::writes::{WaitArgs, print_written, show_appended, unproved};
 use super::output::Failure;
 
 /// Delete a key, but keep its earlier versions
@@ -45,7 +45,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         delete = delete.idempotency_key(key);
     }
     if let Some(verifying) = arguments.proof.verifying(&client)? {
-        let written = verifying.delete_verified(delete).await?;
+        let written = verifying.delete_verified(delete).await;
+        let written = written.map_err(|error| unproved(&verifying, error))?;
         return print_written(arguments.client.output(), &[written]);
     }
     let appended = delete.send().await?;

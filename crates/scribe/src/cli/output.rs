@@ -85,6 +85,7 @@ impl Failure {
         Failure::verification(format!("not verified: a cosignature is missing: {quorum}"))
             .hint("that is no sign of a change: a witness or a node may have been away, or the policy names former nodes")
             .hint("ask for the proof again; `scribe policy check POLICY` shows who cosigns now")
+            .hint("if members have joined or left, the policy is out of date: `scribe policy update`, or `scribe policy show` over a connection you trust")
     }
 
     #[must_use]

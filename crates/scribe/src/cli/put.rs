@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::args::{ClientArgs, KeyArgs};
 use super::common::proved::ProofArgs;
-use super::common::writes::{WaitArgs, print_written, show_appended};
+use super::common::writes::{WaitArgs, print_written, show_appended, unproved};
 use super::output::Failure;
 use crate::limits;
 
@@ -95,7 +95,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         put = put.idempotency_key(key);
     }
     if let Some(verifying) = arguments.proof.verifying(&client)? {
-        let written = verifying.put_or_replay_verified(put).await?;
+        let written = verifying.put_or_replay_verified(put).await;
+        let written = written.map_err(|error| unproved(&verifying, error))?;
         return print_written(arguments.client.output(), &[written]);
     }
     let appended = put.send().await?;

@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use scribe_node::internal::later::{keep_for_start, pause_retention};
+use scribe_node::internal::later::keep_for_start;
+use scribe_node::internal::take_new_keys;
 use scribe_proof::{SigningKey, TreeSize};
 use serde::Serialize;
 
@@ -14,9 +15,7 @@ use super::logging::start_logging;
 use super::output::{Failure, Output, ProgressUnit, progress, say};
 use crate::keys::names::LEDGER_KEY_FILE;
 use crate::node::options::StartError;
-use crate::node::repair::{
-    Repair, RepairOutcome, TrustError, Trusted, new_keys, repair, trust_checkpoint,
-};
+use crate::node::repair::{Repair, RepairOutcome, TrustError, Trusted, repair, trust_checkpoint};
 use crate::store::error::StoreError;
 
 /// Check or repair the data of a stopped node
@@ -125,18 +124,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         return show(&arguments, RepairOutcome { summary, damage: Vec::new() });
     }
     if arguments.new_keys {
-        let done = tokio::task::spawn_blocking(move || {
-            let outcome = new_keys(&options).map_err(|error| refused(&error))?;
-            // No checkpoint vouches that these data have the ledger's last entries.
-            let paused = pause_retention(&options).map_err(|error| {
-                Failure::unexpected(format!(
-                    "the keys are set, but retention is not stopped: {error}"
-                ))
-                .hint("repeat this command before the next start")
-            });
-            paused.map(|paused| (outcome, paused))
-        });
-        let (outcome, (size, has_rules)) = done.await.map_err(stopped)??;
+        let done = tokio::task::spawn_blocking(move || take_new_keys(&options));
+        let (outcome, size, has_rules) =
+            done.await.map_err(stopped)?.map_err(|error| refused(&error))?;
         later::warn_of_missing(size.get());
         if has_rules {
             say(later::STOPPED_RULES);

@@ -10,7 +10,7 @@ use scribe_convert::input::Document;
 
 use super::args::{ClientArgs, key_bytes};
 use super::common::proved::{ProofArgs, show_write};
-use super::common::writes::{WaitArgs, print_written};
+use super::common::writes::{WaitArgs, print_written, unproved};
 use super::output::{Failure, show_key};
 use crate::limits::JSON_BODY_LENGTH_MAX;
 use crate::world::files::read_document;
@@ -202,7 +202,11 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         transaction = transaction.idempotency_key(key);
     }
     if let Some(verifying) = arguments.proof.verifying(&client)? {
-        let written = verifying.transaction_verified(transaction).await.map_err(failed)?;
+        let written = verifying.transaction_verified(transaction).await;
+        let written = written.map_err(|error| match error.problem() {
+            Some(_) => failed(error),
+            None => unproved(&verifying, error),
+        })?;
         return print_written(output, &written);
     }
     let told = transaction.send().await.map_err(failed)?;

@@ -249,6 +249,21 @@ async fn member_that_is_down_is_named_and_holds_the_erasure_up() {
         run(&cluster, 2, "erase log --where u=ann --yes --wait 100ms", "not done");
     }
     run(&cluster, 2, "erasure status --wait 100ms", &format!("node {down} (it does not answer"));
+    // Nothing is due, but the member still has the bytes.
+    run(&cluster, 0, "erasure guard --delay 1ms", "");
+    let (_, rule, _) = cluster.run(&[
+        "retention",
+        "set",
+        "log",
+        "--after",
+        "1ms",
+        "--yes",
+        "--json",
+        "--server",
+        &url,
+    ]);
+    let request = serde_json::from_str::<serde_json::Value>(&rule).unwrap()["index"].take();
+    run(&cluster, 2, &format!("erasure confirm {request} --wait 100ms"), "not done");
     cluster.node_mut(down).start(&[]);
     run(&cluster, 0, "erasure status --wait 60s", "gone from 3 nodes");
 }

@@ -184,3 +184,37 @@ fn missing_cosignature_is_told_at_once_and_is_no_tampering() {
     }
     says(&served, "get a --proved --policy policy", 3, "a cosignature is missing");
 }
+
+#[test]
+fn policy_with_a_former_node_is_called_out_of_date_and_a_write_says_its_outcome() {
+    let key = scribe_proof::SigningKey::cosigner_from_seed("example.com/node/9", &[7; 32]).unwrap();
+    let served = Served::start();
+    let policy = format!("log {}\nwitness w {}\nquorum w\n", served.vkey, key.verifier_key());
+    fs::write(served.path("policy"), policy).unwrap();
+    out(&served, "put a 1 --wait published");
+    for write in ["put a 2", "delete a", "transaction --put a 2"] {
+        says(&served, &format!("{write} --proved --policy policy"), 3, "nothing was written");
+    }
+    assert_eq!(out(&served, "get a"), "1");
+    for line in [
+        "get a --proved --policy policy",
+        "policy update --policy policy --out new --yes",
+        &format!("audit {} --policy policy", served.url),
+        &format!("monitor {} --once --state state --policy policy", served.url),
+    ] {
+        let (code, stdout, stderr) = served.run(&line.split(' ').collect::<Vec<_>>());
+        let said = stdout + &stderr;
+        assert!(code == 3 && said.contains("policy is out of date"), "{line}: {said}");
+    }
+}
+
+#[test]
+fn proved_write_that_fails_after_it_is_appended_says_so() {
+    let served = Served::start();
+    // The name is too long for the temporary file beside it, so no newer checkpoint can be kept.
+    let (put, pin) = (format!("--proved --vkey {} --pin", served.vkey), "p".repeat(250));
+    out(&served, &format!("put a 1 {put} pin"));
+    fs::rename(served.path("pin"), served.path(&pin)).unwrap();
+    says(&served, &format!("put a 2 {put} {pin}"), 2, "it has appended the write");
+    assert_eq!(out(&served, "get a"), "2");
+}

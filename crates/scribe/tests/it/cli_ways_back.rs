@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use scribe::node::options::NodeOptions;
+use scribe::node::repair::new_keys;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -191,6 +193,9 @@ fn archive_with_objects_of_an_older_copy_is_not_called_good() {
     run(&node, 0, "erase c/1 --yes --wait 60s");
     run(&node, 0, "put c/2 value --wait archived");
     let home = node.stop();
+    let (_, json, _) =
+        outcome(&mut command(home.path(), &["archive", "check", &url, "--output", "json"]));
+    assert_eq!(serde_json::from_str::<Value>(&json).unwrap()["old_versions_checked"], false);
     copy_dir(&old, &log);
     let checked = outcome(&mut command(home.path(), &["archive", "check", &url]));
     let said = expect("archive check", 3, checked);
@@ -241,15 +246,18 @@ fn size_that_is_too_small_keeps_no_ended_rule() {
 }
 
 #[test]
-fn repeated_rule_says_what_it_erases_and_stays_ended() {
+fn rule_that_the_copy_never_had_waits_for_a_review_and_stays_ended() {
     let (node, backup, size) = with_backup(&[]);
     run(&node, 0, "retention set logs/ --after 1ms --yes");
     run(&node, 0, "erasure list --out list");
     let again = format!("erase --again {} --below {size} --yes", node.path("list").display());
     let copy = serve(backup);
     run(&copy, 0, "put logs/1 x");
-    assert!(run(&copy, 0, &again).contains("1 value erased"));
+    assert!(run(&copy, 0, &again).contains("retention is stopped"));
+    run(&copy, 0, "retention run --yes");
+    assert_eq!(copy.ok(&["get", "logs/1"]), "x");
     run(&copy, 0, &format!("retention end {}", index_of(&copy, "retention list")));
+    run(&copy, 0, &format!("hold end {}", index_of(&copy, "hold list")));
     assert!(run(&copy, 0, &again).contains("is not repeated"));
     assert!(in_force(&copy).is_empty());
 }
@@ -284,4 +292,40 @@ fn new_keys_stop_retention_and_an_older_list_undoes_nothing_that_the_archive_kno
         assert!(rules.contains(part), "{rules}");
     }
     assert!(run(&copy, 0, "retention list").contains("stopped for the keys below `mail/`"));
+}
+
+#[test]
+fn erase_again_deletes_the_keys_that_the_original_has_deleted() {
+    let row = r#"put r/1 {"m":"a"}"#;
+    let (node, backup, size) =
+        with_backup(&["index add r/ m", row, "put quiet x", "put busy x", "put back x"]);
+    for line in [
+        row,
+        "erase --prefix r/ --where m=a --yes",
+        "erase quiet --no-delete --yes",
+        "erase busy --no-delete --yes",
+        "erase back --yes",
+        "put busy y",
+        "put back y",
+        "erasure list --out list",
+    ] {
+        run(&node, 0, line);
+    }
+    let copy = serve(backup);
+    run(&copy, 0, &format!("erase --again {} --below {size} --yes", node.path("list").display()));
+    let list = copy.ok(&["list"]);
+    let keys: Vec<_> = list.lines().filter_map(|line| line.split('\t').nth(1)).collect();
+    assert_eq!(keys, ["busy", "last", "quiet"]);
+}
+
+#[test]
+fn new_keys_of_the_library_stop_retention_too() {
+    let node = Served::start();
+    run(&node, 0, "retention set logs/ --after 1d --yes");
+    let home = node.stop();
+    let [data_dir, key_dir] = ["scribe-data", "scribe-keys"].map(|name| home.path().join(name));
+    fs::remove_dir_all(&key_dir).unwrap();
+    let outcome = new_keys(&NodeOptions { data_dir, key_dir, ..NodeOptions::default() }).unwrap();
+    assert!(outcome.summary.contains("retention"), "{outcome:?}");
+    assert!(in_force(&serve(home)).concat().contains("-needs-review"));
 }

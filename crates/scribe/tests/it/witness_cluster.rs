@@ -558,4 +558,11 @@ async fn node_without_a_leader_does_not_call_the_witness_away() {
     let server = crate::support::TestServer::over(cluster.node(id)).await;
     let response = server.send("GET", "/checkpoint", &[("Scribe-Witnessed", "1")], None).await;
     assert_eq!(response.json()["code"], "not_published");
+    assert_eq!(server.get("/checkpoint").await.header("vary"), Some("Scribe-Witnessed"));
+    let described = server.get("/openapi.json").await.json();
+    for path in
+        ["/checkpoint", "/v1/receipts", "/v1/keys/{key}/receipt", "/v1/erasures/{index}/receipt"]
+    {
+        assert!(described["paths"][path].to_string().contains("Scribe-Witnessed"), "{path}");
+    }
 }

@@ -4,12 +4,13 @@
 //! A signature by an unknown key is reported and proves nothing.
 
 use scribe_proof::key::{KeyType, VerifierKey};
-use scribe_proof::policy::Policy;
+use scribe_proof::policy::{Policy, PolicyError};
 use scribe_proof::{SignedCheckpoint, cosignature};
 use serde::Serialize;
 
 use super::Finding;
 use crate::export::announced::Announced;
+use crate::observers::unmet;
 
 /// Who signed a checkpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -33,6 +34,10 @@ pub(crate) fn evaluate(
     let Some(policy) = policy else { return Ok(()) };
     match policy.evaluate(signed) {
         Ok(_) => Ok(()),
+        Err(error @ PolicyError::QuorumNotMet { .. }) => {
+            Err(Finding::new(place, unmet::words(&error))
+                .hint("`scribe policy check POLICY` shows who cosigns now"))
+        }
         Err(error) => Err(Finding::new(place, error.to_string())
             .hint("is --vkey (or --policy) the one of this ledger?")),
     }

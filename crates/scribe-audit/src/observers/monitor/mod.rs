@@ -199,7 +199,7 @@ impl Monitor {
                 PolicyError::UnknownOrigin { .. } => Kind::OtherLedger,
                 _ => Kind::Policy,
             };
-            return Some(Event::new(kind, node, error.to_string()).of(signed));
+            return Some(Event::new(kind, node, super::unmet::words(&error)).of(signed));
         }
         let origin = &signed.checkpoint().origin;
         match &self.accepted {

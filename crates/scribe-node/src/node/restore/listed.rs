@@ -17,6 +17,7 @@ use crate::node::opening::open_stopped;
 use crate::node::options::{NodeOptions, StartError};
 use crate::node::{Node, OrderError};
 use crate::store::Store;
+use crate::store::error::IoContext as _;
 use crate::store::log::files::vote::read_identity;
 use crate::world::blocking;
 use crate::world::disk::real::RealDisk;
@@ -82,18 +83,14 @@ pub fn keep_for_start(
 }
 
 /// For a stopped node that may lack the ledger's last entries: has its next start stop each rule of retention with a hold.
-/// Returns its size, and whether it has such a rule. Blocks.
-///
-/// # Errors
-/// The directory cannot be opened or written.
-pub fn pause_retention(options: &NodeOptions) -> Result<(TreeSize, bool), ListError> {
-    with_stopped(options, |store| {
-        let has_rules = store.with_erasures(|own| own.retentions().next().is_some())?;
-        if has_rules {
-            put_private(&options.data_dir.join(PAUSE_FILE), b"").map_err(StartError::from)?;
-        }
-        Ok((store.applied_size(), has_rules))
-    })
+/// Returns whether it has such a rule. Blocks.
+pub(in crate::node) fn pause_retention(store: &Store) -> Result<bool, StartError> {
+    let has_rules = store.with_erasures(|own| own.retentions().next().is_some());
+    let has_rules = has_rules.context("read the rules of retention in", store.directory())?;
+    if has_rules {
+        put_private(&store.directory().join(PAUSE_FILE), b"")?;
+    }
+    Ok(has_rules)
 }
 
 fn with_stopped<T>(

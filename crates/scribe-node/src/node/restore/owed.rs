@@ -36,7 +36,8 @@ pub struct LaterEntries {
 pub struct Owed {
     /// Erasures, on the ground *again* or *lost*.
     pub erasures: Vec<Erasure>,
-    /// Holds that are in force in the newer ledger, and one for each rule that has changed and cannot follow.
+    /// Holds that are in force in the newer ledger, and one for each rule that has changed and cannot follow,
+    /// or that takes more than the copy's rules.
     pub holds: Vec<Erasure>,
     /// Rules of retention, and ends of rules and holds. Only an operator may write them. At no point between two of them
     /// does retention take more than the old or the new rules allow.
@@ -108,6 +109,9 @@ impl LaterEntries {
             self.lacking_rules(own).into_iter().partition(|(_, rule)| self.is_given_up(rule, own));
         let ended = own.iter().filter_map(|rule| Some((rule, self.end_of(rule)?)));
         if self.is_listed && !is_guarded {
+            // The newer ledger may have taken such a rule back since the list was written.
+            let doubtful = lacking.iter().filter(|(_, rule)| takes_more(rule, own));
+            owed.holds.extend(doubtful.filter_map(|rule| pause(rule, own)));
             owed.rules = lacking.into_iter().map(|(_, rule)| rule).collect();
             // The requests that they have confirmed are not in the copy.
             owed.rules.iter_mut().for_each(|rule| rule.basis = None);
@@ -248,17 +252,29 @@ pub fn is_stop(reference: &str) -> bool {
 
 /// A hold for each rule of retention that none stops yet, for a copy that may lack later holds.
 pub(super) fn pauses(own: &[Numbered]) -> Vec<Erasure> {
-    let is_stopped =
-        |keys: &Keys| own.iter().any(|(_, it)| is_stop(&it.reference) && it.keys == *keys);
-    let runs = |(_, rule): &&Numbered| {
-        matches!(rule.action, Action::Retain { .. }) && !is_stopped(&rule.keys)
-    };
-    let pause = |(index, rule): &Numbered| {
-        let mut hold = stop(*index, &rule.keys);
-        hold.reference = format!("rule-{index}{UNCHECKED}");
-        hold
-    };
-    own.iter().filter(runs).map(pause).collect()
+    own.iter().filter_map(|rule| pause(rule, own)).collect()
+}
+
+fn pause((index, rule): &Numbered, own: &[Numbered]) -> Option<Erasure> {
+    let is_stopped = own.iter().any(|(_, it)| is_stop(&it.reference) && it.keys == rule.keys);
+    let mut hold = stop(*index, &rule.keys);
+    hold.reference = format!("rule-{index}{UNCHECKED}");
+    (age_of(rule).is_some() && !is_stopped).then_some(hold)
+}
+
+fn age_of(rule: &Erasure) -> Option<u64> {
+    if let Action::Retain { age_ms } = rule.action { Some(age_ms) } else { None }
+}
+
+/// Whether a rule of retention would erase values that the copy's own rules keep. Of these, the narrowest counts.
+fn takes_more(rule: &Erasure, own: &[Numbered]) -> bool {
+    let around = own
+        .iter()
+        .map(|(_, own)| own)
+        .filter(|it| age_of(it).is_some() && it.keys.contains(&rule.keys));
+    let narrowest =
+        around.reduce(|one, next| if one.keys.contains(&next.keys) { next } else { one });
+    narrowest.is_none_or(|own| age_of(own) > age_of(rule))
 }
 
 #[cfg(test)]
@@ -306,7 +322,16 @@ mod tests {
         let later = [&later[..], &[hold("d/"), rule("a/", 9), guard()]].concat();
         let owed = listed(&later).owed(&own);
         assert_eq!(owed.rules, [rule("e/1/", 9), rule("e/", 2), rule("a/", 9), ends(2), ends(3)]);
-        assert_eq!((owed.holds, owed.left), (vec![], numbered(18, &[guard()])));
+        assert_eq!(owed.left, numbered(18, &[guard()]));
+        let holds: Vec<_> = owed.holds.iter().map(|hold| hold.reference.as_str()).collect();
+        assert_eq!(holds, ["rule-11-needs-review", "rule-10-needs-review"]);
+    }
+
+    #[test]
+    fn rule_that_is_shorter_than_the_narrowest_of_the_copy_is_stopped() {
+        let own = numbered(1, &[rule("a/1/", 9), rule("a/", 1)]);
+        let is_stopped = |prefix| listed(&[rule(prefix, 5)]).owed(&own).is_stopped;
+        assert_eq!(["a/", "a/2/", "a/1/", "a/1/x/"].map(is_stopped), [false, false, true, true]);
     }
 
     #[test]

@@ -10,6 +10,7 @@ use scribe_proof::Receipt;
 use serde::{Deserialize, Serialize};
 
 use super::covers::count;
+use super::deleted::Deleted;
 use super::draft::Draft;
 use super::erasures::{entries, erases, expect_in_force, in_words, order_of};
 use super::files::read_text;
@@ -47,6 +48,9 @@ pub(crate) struct Line {
     /// Whether the list is that of one order, or its writer could not see all entries.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) partial: bool,
+    /// Whether the erasure's keys were deleted, if the writer could tell. The receipt does not prove it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) deleted: Option<bool>,
 }
 
 /// The lines of a list of erasures, each with its number.
@@ -74,9 +78,11 @@ pub(crate) async fn write_list(
     draft.write(before.as_bytes())?;
     let bar = progress(Some(indexes.len() as u64), ProgressUnit::Entries)
         .with_finish(indicatif::ProgressFinish::AndClear);
+    let mut known = Deleted::default();
     for index in indexes {
-        let erasure = Some(client.erasure_receipt(*index).await?.to_text());
-        let line = serde_json::to_string(&Line { erasure, partial, ..Line::default() });
+        let receipt = client.erasure_receipt(*index).await?;
+        let (erasure, deleted) = (Some(receipt.to_text()), known.by(client, &receipt).await);
+        let line = serde_json::to_string(&Line { erasure, partial, deleted, ..Line::default() });
         draft.write((line.unwrap_or_default() + "\n").as_bytes())?;
         bar.inc(1);
     }
@@ -162,7 +168,11 @@ impl FollowArgs {
             if let Some(last) = indexes.last() {
                 return self.follow(client, client.erasure(*last).await?, &indexes).await.map(drop);
             } else if values == 0 {
-                return Ok(());
+                // An erasure on another ground may have taken what is due.
+                let overlaps = |view: &ErasureView| {
+                    view.keys().ok().flatten().is_some_and(|its| its.overlaps(&keys))
+                };
+                return self.follow_earlier(client, overlaps).await;
             } else if began.elapsed() >= patience
                 || problem.is_some() && began.elapsed() > 3 * LOOK_MAX
             {

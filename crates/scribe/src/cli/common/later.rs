@@ -26,15 +26,18 @@ pub(crate) const STOPPED_RULES: &str = "warning: retention is stopped, because t
 /// Reads the file of `scribe erasure list --out`, or that of a restore. Refuses one that is marked as not whole.
 pub(crate) fn read(path: &Path) -> Result<List, Failure> {
     match read_any(path)? {
-        (list, None) => Ok(list),
-        (_, Some(partial)) => Err(Failure::user(partial)
+        (list, None, _) => Ok(list),
+        (_, Some(partial), _) => Err(Failure::user(partial)
             .hint("nothing was erased; an operator, or a principal with the right `audit`, writes a whole list with `scribe erasure list --out`")
 .hint("append this file to a whole list, or give it to `scribe erase --again` on the running node")),
     }
 }
 
-/// The same, but returns what is to be said of a list that is not whole.
-pub(crate) fn read_any(path: &Path) -> Result<(List, Option<String>), Failure> {
+/// For each erasure of which a list says it: whether its keys were deleted.
+pub(crate) type Deletes = BTreeMap<LeafIndex, bool>;
+
+/// As [`read`], but returns what is to be said of a list that is not whole.
+pub(crate) fn read_any(path: &Path) -> Result<(List, Option<String>, Deletes), Failure> {
     let (text, mut origin, mut leaves) = (read_list(path)?, None, BTreeMap::new());
     let marks: Vec<bool> =
         parse_lines(&text).map(|(_, line)| line.is_ok_and(|line| line.partial)).collect();
@@ -51,14 +54,17 @@ pub(crate) fn read_any(path: &Path) -> Result<(List, Option<String>), Failure> {
             path.display()
         )
     });
+    let mut deletes = Deletes::new();
     for (number, line) in parse_lines(&text) {
+        let deleted = line.as_ref().ok().and_then(|line| line.deleted);
         let (index, leaf) = line.and_then(|line| entry(&line, &mut origin)).map_err(|error| {
             Failure::user(format!("`{}` line {number}: {error}", path.display()))
                 .hint("nothing was erased; `scribe erasure list --out FILE` writes such a file")
         })?;
         leaves.insert(index, leaf);
+        deletes.extend(deleted.map(|deleted| (index, deleted)));
     }
-    Ok((List { origin, leaves: leaves.into_iter().collect() }, partial))
+    Ok((List { origin, leaves: leaves.into_iter().collect() }, partial, deletes))
 }
 
 fn entry(line: &Line, origin: &mut Option<String>) -> Result<(LeafIndex, Bytes), String> {

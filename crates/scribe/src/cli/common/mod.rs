@@ -4,6 +4,7 @@ pub(super) mod advice;
 pub(super) mod archive;
 pub(super) mod certificates;
 pub(super) mod covers;
+mod deleted;
 pub(super) mod draft;
 pub(super) mod erasing;
 pub(super) mod erasures;

@@ -1,7 +1,7 @@
 //! What put, delete and transaction share: the moment to wait for, and how a write is shown.
 
-use scribe_client::Written;
 use scribe_client::client::Wait;
+use scribe_client::{Error, VerifyingClient, Written};
 
 use super::proved::{ProvedEntry, show_checkpoint, show_write};
 use crate::cli::output::{Failure, Output, say};
@@ -47,4 +47,22 @@ pub(crate) fn print_written(output: Output, written: &[Written]) -> Result<(), F
         say(format_args!("verified: the ledger has what was sent ({})", show_checkpoint(last)));
     }
     Ok(())
+}
+
+/// The failure of a command's only write with `--proved`. It says whether the write was appended.
+pub(crate) fn unproved(verifying: &VerifyingClient, error: Error) -> Failure {
+    let outcome = match (verifying.last_acknowledged(), &error) {
+        (Some(index), _) => Some(format!(
+            "the node says that it has appended the write, which ends at index {index}; a repetition without the same \
+             --idempotency-key appends it again"
+        )),
+        (None, Error::Verification(_) | Error::Pin(_) | Error::Transport(_)) => {
+            Some("nothing was written".to_owned())
+        }
+        // A refusal and an unknown outcome speak for themselves.
+        (None, _) => None,
+    };
+    let mut failure = Failure::from(error);
+    failure.hints.splice(..0, outcome);
+    failure
 }

@@ -34,7 +34,8 @@ pub(super) async fn requests(
     path: &Path,
     beside: &mut Beside,
 ) -> Result<Vec<ErasureRequest>, Failure> {
-    let ((list, partial), origin) = (later::read_any(path)?, client.ledger().await?.origin);
+    let ((list, partial, deletes), origin) =
+        (later::read_any(path)?, client.ledger().await?.origin);
     if let Some(partial) = partial {
         say(format_args!(
             "warning: {partial}. The others are not repeated, so retention may erase values that were held"
@@ -46,7 +47,7 @@ pub(super) async fn requests(
         Some((Erasure::of_leaf(&leaf, *index).ok()?, *index, leaf.timestamp_ms))
     };
     let listed: Vec<Listed> = list.leaves.iter().filter_map(read).collect();
-    let requests = erasures(client, arguments, &listed).await?;
+    let requests = erasures(client, arguments, &listed, &deletes).await?;
     let plan = rules::Plan::of(client, arguments, &listed, &list.leaves).await?;
     beside.changes_rules = plan.changes_rules();
     match arguments.yes {
@@ -59,8 +60,10 @@ async fn erasures(
     client: &Client,
     arguments: &Arguments,
     listed: &[Listed],
+    deletes: &later::Deletes,
 ) -> Result<Vec<ErasureRequest>, Failure> {
     let (mut requests, mut size_then, mut spared) = (Vec::<ErasureRequest>::new(), None, 0);
+    let mut is_guessed = false;
     for (erasure, index, timestamp_ms) in listed.iter().filter(|(erasure, ..)| erasure.erases()) {
         let Action::Erase { ground, below, only_last } = erasure.action else { continue };
         if ground == Ground::Lost {
@@ -84,7 +87,9 @@ async fn erasures(
         request.ground = Some(Ground::Again.name().to_owned());
         request.reference.get_or_insert_with(|| erasure.reference.clone());
         // The copy has an earlier erasure already, with its tombstones or on purpose without them.
-        if only_last || ground == Ground::Retention || index.get() < size {
+        let keeps = arguments.no_delete || ground == Ground::Retention || index.get() < size;
+        is_guessed |= !keeps && !deletes.contains_key(index);
+        if keeps || !deletes.get(index).copied().unwrap_or(!only_last) {
             request.tombstones = Some(false);
         }
         if !only_last {
@@ -98,6 +103,7 @@ async fn erasures(
         // The results of one search go into one transaction again.
         let goes_on = |last: &&mut ErasureRequest| {
             last.indexes.as_ref().is_some_and(|indexes| indexes.len() < ERASURE_INDEXES_MAX)
+                && last.tombstones == request.tombstones
                 && (last.keys(), &last.reference) == (request.keys(), &request.reference)
         };
         match requests.last_mut().filter(goes_on) {
@@ -107,6 +113,12 @@ async fn erasures(
                 requests.push(request);
             }
         }
+    }
+    if is_guessed {
+        say(
+            "warning: the list does not say of each erasure whether it deleted its keys. Then that of a key or a prefix \
+             deletes them, and that of single versions does not\nhint: --no-delete deletes no key",
+        );
     }
     if let Some(size) = arguments.below.filter(|_| spared > 0) {
         say(format_args!("warning: {}", too_small(size, spared)));

@@ -137,8 +137,9 @@ async fn write_all<'a>(
         Failure::verification(format!("the newest checkpoint does not hold: {error}"))
     })?;
     if let Some(trusted) = trusted {
-        trusted.evaluate(&signed).map_err(|error| {
-            Failure::verification(format!("the newest checkpoint does not match: {error}"))
+        trusted.evaluate(&signed).map_err(|error| match error {
+            scribe_proof::PolicyError::QuorumNotMet { .. } => Failure::missing_cosignature(error),
+            _ => Failure::verification(format!("the newest checkpoint does not match: {error}")),
         })?;
     }
     let mut export = Export::begin(source, directory, signed.checkpoint()).await?;

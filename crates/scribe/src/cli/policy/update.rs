@@ -110,6 +110,11 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
 
 /// A failed signature or proof is exit 3, an impossible request exit 1.
 fn failed(error: PolicyUpdateError) -> Failure {
+    if let PolicyUpdateError::OldNotSatisfied(scribe_proof::PolicyError::QuorumNotMet { .. }) =
+        error
+    {
+        return Failure::missing_cosignature(error);
+    }
     let text = error.to_string();
     let (rule, hint) = match text.split_once("; hint: ") {
         Some((rule, hint)) => (rule.to_owned(), Some(hint.to_owned())),

@@ -49,6 +49,7 @@ pub(crate) struct RouteSpec {
 const JSON: &str = "application/json";
 const BYTES: &str = "application/octet-stream";
 const READ_HEADERS: &[&str] = &["Scribe-Min-Index"];
+const RECEIPT_HEADERS: &[&str] = &["Scribe-Min-Index", "Scribe-Witnessed"];
 const WRITE_HEADERS: &[&str] = &[
     "Idempotency-Key",
     "If-Match",
@@ -80,7 +81,7 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
         status: StatusCode::OK, answer: (JSON, "History") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/keys/{key}/receipt", id: "receipt", summary: "The receipt (tlog-proof) of a version",
         needs: Needs::Receipts, purpose: Purpose::Read, label: Route::Receipt, serve: None,
-        query: &["key_encoding", "index", "at", "consistency"], headers: READ_HEADERS, body: None,
+        query: &["key_encoding", "index", "at", "consistency"], headers: RECEIPT_HEADERS, body: None,
         status: StatusCode::OK, answer: ("text/plain", "") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/answer", id: "answer", summary: "The latest version of a key, all of its versions, all keys of a range, or the matches of a search, with proof",
         needs: Needs::Answers, purpose: Purpose::Read, label: Route::Proof, serve: Some(|| get(answer::answer)),
@@ -113,7 +114,7 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
         status: StatusCode::OK, answer: (JSON, "KeysGetResponse") },
     RouteSpec { method: HttpMethod::Post, path: "/v1/receipts", id: "receipts", summary: "The receipts of many versions under one checkpoint",
         needs: Needs::Receipts, purpose: Purpose::Read, label: Route::Receipts, serve: Some(|| post(receipts::receipts)),
-        query: &["consistency"], headers: READ_HEADERS, body: Some((JSON, "ReceiptsRequest")),
+        query: &["consistency"], headers: RECEIPT_HEADERS, body: Some((JSON, "ReceiptsRequest")),
         status: StatusCode::OK, answer: (JSON, "ReceiptsResponse") },
     RouteSpec { method: HttpMethod::Post, path: "/v1/transactions", id: "transact", summary: "Append several entries, all or nothing",
         needs: Needs::Write, purpose: Purpose::Other, label: Route::Transaction, serve: Some(|| post(transactions::transaction)),
@@ -152,7 +153,7 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
         query: &["consistency"], headers: READ_HEADERS, body: None, status: StatusCode::OK, answer: (JSON, "ErasureView") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/erasures/{index}/receipt", id: "erasure_receipt", summary: "The receipt (tlog-proof) of an erasure entry",
         needs: Needs::Erasures, purpose: Purpose::Read, label: Route::Receipt, serve: Some(|| get(erasures::receipt)),
-        query: &["consistency"], headers: READ_HEADERS, body: None, status: StatusCode::OK, answer: ("text/plain", "") },
+        query: &["consistency"], headers: RECEIPT_HEADERS, body: None, status: StatusCode::OK, answer: ("text/plain", "") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/proofs/inclusion", id: "inclusion", summary: "An inclusion proof (RFC 6962)",
         needs: Needs::Hashes, purpose: Purpose::Hashes, label: Route::Proof, serve: Some(|| get(proofs::inclusion)),
         query: &["index", "tree_size", "consistency"], headers: &[], body: None,
@@ -221,7 +222,7 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
         query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "AccessSelf") },
     RouteSpec { method: HttpMethod::Get, path: "/checkpoint", id: "checkpoint", summary: "The newest checkpoint (c2sp.org/tlog-checkpoint)",
         needs: Needs::Hashes, purpose: Purpose::Hashes, label: Route::Checkpoint, serve: None,
-        query: &["consistency"], headers: &["If-None-Match"], body: None, status: StatusCode::OK, answer: ("text/plain", "") },
+        query: &["consistency"], headers: &["If-None-Match", "Scribe-Witnessed"], body: None, status: StatusCode::OK, answer: ("text/plain", "") },
     RouteSpec { method: HttpMethod::Get, path: "/tile/entries/{place}", id: "entry_bundle", summary: "256 leaves, or .p/W of them, each after its length (c2sp.org/tlog-tiles)",
         needs: Needs::Names, purpose: Purpose::Read, label: Route::Tile, serve: None,
         query: &["consistency"], headers: &["If-None-Match"], body: None, status: StatusCode::OK, answer: (BYTES, "") },

@@ -83,7 +83,10 @@ impl Plan {
             let mut due = String::new();
             if matches!(entry.action, Action::Retain { .. }) {
                 let values = send(client, &dry(&request(entry))).await?.values;
-                due = format!("; it erases up to {} at once", counted(values, "value"));
+                due = format!(
+                    "; unless a hold stops it, it erases up to {} at once",
+                    counted(values, "value")
+                );
             }
             say(format_args!("--yes repeats: {}{due}", self.words(entry)));
         }
