@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use scribe_store::internal::open_packing;
+
 use super::options::{NodeOptions, StartError};
 use crate::archive::remote::Remote;
 use crate::store::log::evicted::Elsewhere;
@@ -42,7 +44,8 @@ pub(super) fn open_store(
             ..CacheSizes::default()
         },
     };
-    let (store, report) = Store::open(disk, &options.data_dir, identity, store_options)?;
+    let open = if options.pack_files == Some(false) { Store::open } else { open_packing };
+    let (store, report) = open(disk, &options.data_dir, identity, store_options)?;
     Ok(OpenStore { store, report, remote })
 }
 

@@ -18,7 +18,7 @@ use super::{Kept, Leaves, NEW_NAME, PAGE_LEAVES, Run, Sorter, name};
 use crate::store::damage::corrupt;
 use crate::store::view::types::Covered;
 
-/// Erased leaves that are at most so far apart are read together. Each read may be a request to the archive.
+/// Erased leaves that are at most so far apart are read together.
 const GAP_LEAVES: u64 = 64;
 
 /// What the source of a field index knows of erasures.
@@ -37,6 +37,14 @@ pub trait Erasing {
     /// # Errors
     /// The key index cannot be read.
     fn covered(&self, editions: Range<TreeSize>) -> io::Result<Covered>;
+
+    /// The erased records of the first of these puts, as far as it is cheaper to read them together than to scan.
+    ///
+    /// # Errors
+    /// The archive does not answer.
+    fn read_together(&self, _puts: &[LeafIndex]) -> io::Result<Vec<FieldRecord>> {
+        Ok(Vec::new())
+    }
 }
 
 /// A state cannot be computed any more, because values that it needs were erased later. A newer state can.
@@ -57,26 +65,39 @@ fn erased_records(
     source: &dyn Leaves,
     mut take: impl FnMut(FieldRecord) -> io::Result<()>,
 ) -> io::Result<()> {
-    let (mut indexes, mut records) = (puts.iter().map(LeafIndex::get).peekable(), Vec::new());
-    while let Some(first) = indexes.next() {
-        let mut last = first;
-        while let Some(next) =
-            indexes.next_if(|next| next - last <= GAP_LEAVES && next - first < PAGE_LEAVES)
-        {
-            last = next;
+    let mut all = puts.iter().peekable();
+    while all.peek().is_some() {
+        let page: Vec<LeafIndex> = all.by_ref().take(PAGE_LEAVES as usize).collect();
+        let mut rest = &page[..];
+        while !rest.is_empty() {
+            // A damaged leaf is no damaged run.
+            let records = first_records(rest, source).map_err(io::Error::other)?;
+            rest = &rest[records.len().max(1)..];
+            records.into_iter().try_for_each(&mut take)?;
         }
-        let scanned = source.scan_leaves(first..last + 1, &mut |index, leaf| {
-            if puts.contains(index) {
+    }
+    Ok(())
+}
+
+/// The erased records of the first of these puts, at least one.
+fn first_records(puts: &[LeafIndex], source: &dyn Leaves) -> io::Result<Vec<FieldRecord>> {
+    let together = source.erasing().map(|erasing| erasing.read_together(puts));
+    let mut records = together.transpose()?.unwrap_or_default();
+    if records.is_empty() {
+        let first = puts[0].get();
+        let is_near = |pair: &&[LeafIndex]| {
+            pair[1].get() - pair[0].get() <= GAP_LEAVES && pair[1].get() - first < PAGE_LEAVES
+        };
+        let last = puts[puts.windows(2).take_while(is_near).count()].get();
+        source.scan_leaves(first..last + 1, &mut |index, leaf| {
+            if puts.get(records.len()) == Some(&index) {
                 let leaf = Leaf::parse(leaf).map_err(io::Error::other)?;
                 records.push(FieldRecord::erased(index, leaf.timestamp_ms));
             }
             Ok(())
-        });
-        // A damaged leaf is no damaged run.
-        scanned.map_err(io::Error::other)?;
-        records.drain(..).try_for_each(&mut take)?;
+        })?;
     }
-    Ok(())
+    Ok(records)
 }
 
 /// The records of a run of a field index, in order.

@@ -9,13 +9,16 @@
 //! ```
 //!
 //! The table has room for a record of each leaf. So the place of every part is known before the first record is written.
+//! These are the plain bytes: a finished file may be replaced by a packed one.
 
 use std::cell::RefCell;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use parking_lot::RwLock;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use scribe_proof::hash::{Hash, node_hash, root_of_few};
@@ -23,7 +26,9 @@ use scribe_proof::order::RunReader;
 use scribe_proof::tree::HashReader;
 
 use super::record::{Encoded, RECORD_LENGTH_MAX};
-use crate::store::damage::corrupt;
+use crate::pack::file::{Blocks, Writer, plain};
+use crate::pack::format::{Packing, pack, saves_enough};
+use crate::store::damage::{corrupt, is_damage};
 use crate::world::disk::{Disk, DiskFile, Open};
 
 const MAGIC: [u8; 16] = *b"scribe run v2\n\0\0";
@@ -41,6 +46,10 @@ const SYNC_LENGTH: usize = 4 << 20;
 const BUFFER_LENGTH: usize = 256 * 1_024;
 /// Memory for a run's blocks, about 1 KiB each with short keys. A billion leaves have five runs in files.
 const CACHED_BLOCKS_BYTES: u64 = 2 << 20;
+/// Unpacked blocks that a packed run keeps, 16 KiB each. They go with the run, so also with an erasure.
+const UNPACKED_BLOCKS: usize = 64;
+/// Places among the records that tell whether a run is worth packing.
+const SAMPLES: u64 = 8;
 /// Roots of a run's subtrees that stay in memory, about 100 bytes each.
 const CACHED_NODES: usize = 8_192;
 /// Records of the smallest run whose file has a [`Closer`].
@@ -66,7 +75,7 @@ const fn records_offset(count: u64) -> u64 {
 pub(super) enum Purpose {
     /// To be merged into others. It has zeros for hashes.
     Part,
-    /// Answers: a state names its root hash. A later state soon replaces it, so it is never synced.
+    /// Answers: a state names its root hash. A later state soon replaces it, so a restart does not keep it.
     State,
     /// Answers, also after a restart.
     DurableState,
@@ -124,9 +133,10 @@ impl Entry {
 
 #[derive(Debug)]
 pub(super) struct FileRun {
-    file: Arc<dyn DiskFile>,
-    /// After `file`, so that it is dropped later.
-    _closer: Closer,
+    /// Locked during each read: a replaced file is cut to nothing.
+    stored: RwLock<Stored>,
+    /// Whether it is packed, or stays plain.
+    is_settled: AtomicBool,
     pub(super) count: u64,
     /// Where the records begin in the file.
     records_offset: u64,
@@ -134,6 +144,31 @@ pub(super) struct FileRun {
     blocks: Cache<u64, Block, BlockBytes>,
     /// Proofs end with the same hashes. By height and number.
     nodes: Cache<(u32, u64), Hash>,
+}
+
+/// The open file of a run.
+#[derive(Debug)]
+pub(super) struct Stored {
+    file: Arc<dyn DiskFile>,
+    /// After `file`, so that it is dropped later.
+    _closer: Closer,
+}
+
+impl Stored {
+    pub(super) fn new(file: Arc<dyn DiskFile>, records: u64) -> Stored {
+        let _closer = Closer((records >= CLOSED_ASIDE_RECORDS).then(|| Arc::clone(&file)));
+        Stored { file, _closer }
+    }
+
+    /// From now on, a packed file reads as its plain bytes.
+    pub(super) fn unpack_reads(&mut self, path: &Path) -> io::Result<()> {
+        self.file = plain_bytes(&self.file, path)?;
+        Ok(())
+    }
+}
+
+fn plain_bytes(file: &Arc<dyn DiskFile>, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+    plain(Arc::clone(file), path, Some(&Blocks::new(UNPACKED_BLOCKS)))
 }
 
 /// Closes a large file on a thread of its own. To free a removed file takes up to seconds, and
@@ -171,25 +206,81 @@ impl FileRun {
         path: &Path,
         leaves: &Range<u64>,
     ) -> io::Result<Option<FileRun>> {
-        let file = disk.open(path, Open::READ)?;
+        let raw = disk.open(path, Open::READ)?;
+        let file = match plain_bytes(&raw, path) {
+            Err(error) if is_damage(&error) => return Ok(None),
+            file => file?,
+        };
         let mut found = vec![0; HEADER_LENGTH as usize];
         let is_read = file.read_exact_at(&mut found, 0).is_ok();
         let lacking = found[LACKING_OFFSET..].first_chunk().copied().map_or(0, u64::from_be_bytes);
         let count = (leaves.end - leaves.start).checked_sub(lacking);
         let count = count.filter(|_| is_read && found == header(leaves, lacking));
-        Ok(count.map(|count| FileRun::new(file, leaves, count)))
+        Ok(count.map(|count| {
+            let is_packed = !Arc::ptr_eq(&raw, &file);
+            let stored = Stored { file, ..Stored::new(raw, count) };
+            FileRun { is_settled: is_packed.into(), ..FileRun::new(stored, leaves, count) }
+        }))
     }
 
-    fn new(file: Arc<dyn DiskFile>, leaves: &Range<u64>, count: u64) -> FileRun {
+    fn new(stored: Stored, leaves: &Range<u64>, count: u64) -> FileRun {
         let records_offset = records_offset(leaves.end - leaves.start);
         let blocks = Cache::with_weighter(1_024, CACHED_BLOCKS_BYTES, BlockBytes);
-        let _closer = Closer((count >= CLOSED_ASIDE_RECORDS).then(|| Arc::clone(&file)));
-        FileRun { file, _closer, count, records_offset, blocks, nodes: Cache::new(CACHED_NODES) }
+        let (stored, nodes) = (RwLock::new(stored), Cache::new(CACHED_NODES));
+        FileRun { stored, is_settled: false.into(), count, records_offset, blocks, nodes }
+    }
+
+    fn read(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        self.stored.read().file.read_exact_at(buffer, offset)
+    }
+
+    pub(super) fn is_settled(&self) -> bool {
+        self.is_settled.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn settle(&self) {
+        self.is_settled.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_worth_packing(&self) -> io::Result<bool> {
+        let (bytes, block) = (self.bytes()?, u64::from(Packing::RUN.block_length));
+        // With few records for its leaves, most of the file is a hole, which takes no room.
+        if bytes < self.records_offset {
+            return Ok(false);
+        }
+        let mut sample = vec![0; bytes.min(SAMPLES * block) as usize];
+        for (number, part) in (0..).zip(sample.chunks_mut(block as usize)) {
+            self.read(part, self.records_offset + number * block.max(bytes / SAMPLES))?;
+        }
+        Ok(saves_enough(sample.len() as u64, pack(&sample, Packing::RUN)?.len() as u64))
+    }
+
+    /// Fills an empty file, and syncs it. Ends if `go_on` fails.
+    pub(super) fn pack_into(
+        &self,
+        copy: &dyn DiskFile,
+        go_on: &dyn Fn() -> io::Result<()>,
+    ) -> io::Result<()> {
+        let length = self.records_offset + self.bytes()?;
+        let (mut writer, mut bytes) = (Writer::new(copy, length, Some(Packing::RUN))?, Vec::new());
+        for offset in (0..length).step_by(BUFFER_LENGTH) {
+            go_on()?;
+            bytes.resize((length - offset).min(BUFFER_LENGTH as u64) as usize, 0);
+            self.read(&mut bytes, offset)?;
+            writer.append(&bytes)?;
+        }
+        writer.finish()
+    }
+
+    /// Takes the packed copy, and gives the plain file for it.
+    pub(super) fn swap(&self, copy: &mut Stored) {
+        std::mem::swap(&mut *self.stored.write(), copy);
+        self.settle();
     }
 
     /// Length of all records.
     pub(super) fn bytes(&self) -> io::Result<u64> {
-        Ok(self.file.len()?.saturating_sub(self.records_offset))
+        Ok(self.stored.read().file.len()?.saturating_sub(self.records_offset))
     }
 
     /// The entries of these blocks, by one read.
@@ -197,7 +288,7 @@ impl FileRun {
         let start = table_offset(blocks.start);
         let within = |block| (table_offset(block).min(records_offset(self.count)) - start) as usize;
         let mut bytes = vec![0; within(blocks.end)];
-        self.file.read_exact_at(&mut bytes, start)?;
+        self.read(&mut bytes, start)?;
         let entries = blocks.map(|block| Entry::parse(&bytes[within(block)..within(block + 1)]));
         let entries = entries.collect::<Option<_>>();
         entries.ok_or_else(|| corrupt("the table of a sorted run is damaged"))
@@ -211,7 +302,7 @@ impl FileRun {
         let end_of = |entry: &Entry| entry.end.saturating_sub(start) as usize;
         entries.truncate(entries.partition_point(|entry| end_of(entry) <= SCAN_LENGTH));
         out.resize(end_of(entries.last().ok_or_else(damaged)?), 0);
-        self.file.read_exact_at(out, self.records_offset.saturating_add(start))?;
+        self.read(out, self.records_offset.saturating_add(start))?;
         let mut at = 0;
         for entry in &entries {
             if out.get(at..end_of(entry)).map(crc32c::crc32c) != Some(entry.records_crc) {
@@ -433,6 +524,6 @@ impl RunWriter {
             self.file.write_all_at(&header(&self.leaves, lacking), 0)?;
             self.file.sync_data()?;
         }
-        Ok(FileRun::new(self.file, &self.leaves, self.count))
+        Ok(FileRun::new(Stored::new(self.file, self.count), &self.leaves, self.count))
     }
 }

@@ -5,12 +5,13 @@
 //! derived: a missing or damaged file is made again.
 //!
 //! From the first state on, the node keeps up with the ledger, and merges large runs before they are due (`ahead`).
-//! An erasure changes records of a field index (`erase`).
+//! An erasure changes records of a field index (`erase`). Finished runs are packed later (`packing`).
 
 mod ahead;
 mod erase;
 mod file;
 mod matches;
+pub(crate) mod packing;
 mod record;
 mod run;
 #[cfg(test)]
@@ -115,6 +116,8 @@ pub struct Sorter {
     ahead: Mutex<Vec<Arc<Ahead>>>,
     /// The state that a caller got last, while its runs are kept. Locked as `ahead`.
     last_asked: Mutex<Option<Sorted>>,
+    /// The run whose packed copy is being written. Locked as `ahead`.
+    packing: Mutex<Option<Arc<Run>>>,
     /// Where the newest runs end.
     sorted_size: AtomicU64,
     /// See [`Sorter::kept_from`].
@@ -212,6 +215,7 @@ impl Sorter {
             kept: Mutex::new(Kept { newest, edition, ..Kept::default() }),
             ahead: Mutex::new(ahead.collect()),
             last_asked: Mutex::default(),
+            packing: Mutex::default(),
         }
     }
 
@@ -445,8 +449,9 @@ impl Sorter {
 
     /// Tries each file, and returns the first error.
     fn try_remove_all_but(&self, kept: &[Arc<Run>]) -> io::Result<()> {
-        let kept = kept.iter().filter(|run| run.is_file());
-        let mut names: Vec<String> = kept.map(|run| run.name()).collect();
+        let files = kept.iter().filter(|run| run.is_file());
+        let mut names: Vec<String> = files.map(|run| run.name()).collect();
+        names.extend(self.keep_packing(kept));
         for ahead in self.ahead.lock().iter() {
             names.extend([name(&ahead.leaves, ahead.edition), ahead.temporary.clone()]);
         }
@@ -510,8 +515,11 @@ impl Sorter {
                     reached(count - 1)?;
                 }
             }
-            if !least.0.advance()? {
+            let advanced = least.0.advance();
+            if !matches!(advanced, Ok(true)) {
+                // Also after an error: the heap would compare a record that is gone.
                 PeekMut::pop(least);
+                advanced?;
             }
         }
         self.finish(writer, edition, temporary)

@@ -77,7 +77,14 @@ impl Run {
     }
 
     pub(super) fn is_file(&self) -> bool {
-        matches!(self.data, Data::File(_))
+        self.file().is_some()
+    }
+
+    pub(super) fn file(&self) -> Option<&FileRun> {
+        match &self.data {
+            Data::Memory(_) => None,
+            Data::File(run) => Some(run),
+        }
     }
 
     /// The number of its records. In a field index, not each leaf has one.

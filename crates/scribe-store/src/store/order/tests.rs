@@ -7,7 +7,9 @@ use scribe_proof::Question;
 use scribe_proof::hash::Hash;
 use scribe_proof::leaf::{KEY_LENGTH_MAX, LeafKind, Prev};
 
+use super::packing::{has_run_to_pack, pack_run};
 use super::*;
+use crate::pack::format::{is_packed, unpack};
 use crate::world::disk::simulated::SimDisk;
 
 struct Made(Vec<Bytes>);
@@ -322,4 +324,118 @@ fn sorter_of_a_field_leaves_the_reserve_to_the_log() {
     assert_eq!(order.at(size, &made).unwrap_err().kind(), io::ErrorKind::StorageFull);
     disk.set_capacity(Some(60 << 20));
     assert_eq!(order.at(size, &made).unwrap().state, made.state(size));
+}
+
+const FIRST_RUN: &str = "/data/order/0-4096.run";
+
+/// A disk with one durable run, which is plain.
+fn disk_with_a_run(made: &Made) -> (SimDisk, Vec<u8>) {
+    let disk = SimDisk::new();
+    open(&disk).at(TreeSize::new(5_200), made).unwrap();
+    for parent in ["/", "/data"] {
+        disk.sync_dir(Path::new(parent)).unwrap();
+    }
+    let plain = disk.bytes(Path::new(FIRST_RUN)).unwrap();
+    (disk, plain)
+}
+
+#[test]
+fn packed_runs_serve_the_state_before_a_restart_and_a_merge() {
+    let (made, disk) = (Made::new(9_300), SimDisk::new());
+    let (order, [size, then]) = (open(&disk), [7_000, 9_300].map(TreeSize::new));
+    let (sorted, plain) = (order.at(size, &made).unwrap(), disk.used_bytes());
+    while pack_run(&order, &made, 0).unwrap() > 0 {}
+    assert!(disk.files().iter().all(|path| is_packed(&disk.bytes(path).unwrap())));
+    assert!(2 * disk.used_bytes() < plain, "{} {plain}", disk.used_bytes());
+    for run in &sorted.runs {
+        let (question, mut shown, mut expected) = (Question::prefix(b"12"), Vec::new(), Vec::new());
+        question.show(size, &made.run(run.leaves.clone()), &mut expected).unwrap();
+        run.show(&question, size, false, &mut shown).unwrap();
+        assert!(shown == expected);
+    }
+    let order = open(&disk);
+    assert_eq!((order.sorted_size().get(), has_run_to_pack(&order)), (4_096, false));
+    assert_eq!(order.at(then, &made).unwrap().state, made.state(then));
+}
+
+#[test]
+fn power_cut_during_packing_keeps_the_run_and_no_copy() {
+    let made = Made::new(5_200);
+    let (before, plain) = disk_with_a_run(&made);
+    for step in 0..50 {
+        let disk = before.kill();
+        let order = open(&disk);
+        disk.crash_at(disk.operations() + step);
+        let has_ended = pack_run(&order, &made, 0).is_ok();
+        for disk in (0..8).map(|seed| disk.crash(seed)).chain([disk.kill()]) {
+            assert_eq!(open(&disk).sorted_size().get(), 4_096, "cut at {step}");
+            assert_eq!(disk.files(), [Path::new(FIRST_RUN)]);
+            let found = disk.bytes(Path::new(FIRST_RUN)).unwrap();
+            assert!(found == plain || unpack(&found, u64::MAX).unwrap() == plain);
+        }
+        if has_ended {
+            return assert!(step > 3);
+        }
+    }
+    panic!("no run was packed without a power cut");
+}
+
+/// Fills the disk when the copy begins.
+struct Filling<'a>(&'a SimDisk);
+
+impl Leaves for Filling<'_> {
+    fn scan_leaves(&self, _: Range<u64>, _: TakeLeaf<'_>) -> io::Result<()> {
+        unreachable!("packing reads no leaf")
+    }
+
+    fn go_on(&self) -> io::Result<()> {
+        self.0.set_capacity(Some(self.0.used_bytes() + 100));
+        Ok(())
+    }
+}
+
+#[test]
+fn run_stays_plain_until_its_copy_has_room() {
+    let made = Made::new(5_200);
+    let (disk, plain) = disk_with_a_run(&made);
+    let order = open(&disk);
+    disk.set_capacity(Some(1 << 20));
+    assert_eq!(pack_run(&order, &made, 900 << 10).unwrap(), 0);
+    pack_run(&order, &Filling(&disk), 0).unwrap_err();
+    assert_eq!(disk.files(), [Path::new(FIRST_RUN)]);
+    assert!(disk.bytes(Path::new(FIRST_RUN)).unwrap() == plain);
+    disk.set_capacity(None);
+    assert!(pack_run(&order, &made, 0).unwrap() > 0);
+}
+
+#[test]
+fn damaged_packed_run_is_made_again() {
+    let (made, size) = (Made::new(9_300), TreeSize::new(9_300));
+    let ((before, _), expected) = (disk_with_a_run(&made), made.state(size));
+    assert!(pack_run(&open(&before), &made, 0).unwrap() > 0);
+    let length = before.bytes(Path::new(FIRST_RUN)).unwrap().len() as u64;
+    for offset in [0, 20, 30, 200, length * 3 / 4, length - 1] {
+        let disk = before.kill();
+        assert!(disk.flip(Path::new(FIRST_RUN), offset, 1));
+        assert_eq!(open(&disk).at(size, &made).unwrap().state, expected, "byte {offset}");
+    }
+}
+
+#[test]
+fn run_that_would_save_little_stays_plain() {
+    let mut chance = SmallRng::seed_from_u64(4);
+    let leaf = |_| {
+        let mut key = [0_u8; 200];
+        chance.fill(&mut key[..]);
+        Bytes::from(Leaf { key: &key, ..Leaf::PUT }.encode().unwrap())
+    };
+    let random = Made((0..4_096).map(leaf).collect());
+    let sparse = Sparse(Made::new(4_096), AtomicU64::new(0));
+    for source in [&random as &dyn Leaves, &sparse] {
+        let order = open(&SimDisk::new());
+        order.at(TreeSize::new(4_096), source).unwrap();
+        assert!(has_run_to_pack(&order));
+        assert_eq!(pack_run(&order, source, 0).unwrap(), 0);
+        assert!(!has_run_to_pack(&order));
+    }
 }

@@ -11,6 +11,7 @@ use tokio::sync::{Semaphore, watch};
 
 use super::applier::Applier;
 use super::cache::Caches;
+use super::index::fjall::options::IndexPacking;
 use super::mask_table::Mask;
 use super::options::{OpenReport, StoreOptions};
 use super::tree::TreeFiles;
@@ -37,6 +38,16 @@ impl Store {
         identity: LogIdentity,
         options: StoreOptions,
     ) -> Result<(Self, OpenReport), StoreError> {
+        Self::open_with(disk, directory, identity, options, false)
+    }
+
+    pub(crate) fn open_with(
+        disk: Arc<dyn Disk>,
+        directory: &Path,
+        identity: LogIdentity,
+        options: StoreOptions,
+        packs_index: bool,
+    ) -> Result<(Self, OpenReport), StoreError> {
         let (log, recovered) = match &options.restore {
             None => Log::open(disk.clone(), directory, identity, options.log.clone())?,
             Some(rule) => {
@@ -46,7 +57,8 @@ impl Store {
         if let Some(elsewhere) = &options.elsewhere {
             log.set_elsewhere(Arc::clone(elsewhere));
         }
-        let opened = Self::open_view(disk, directory, log.clone(), recovered, &options);
+        let opened =
+            Self::open_view(disk, directory, log.clone(), recovered, &options, packs_index);
         if opened.is_err() {
             log.shutdown();
         }
@@ -59,14 +71,19 @@ impl Store {
         log: Log,
         recovered: RecoveredLog,
         options: &StoreOptions,
+        packs_index: bool,
     ) -> Result<(Self, OpenReport), StoreError> {
         let sealed = recovered.sealed.clone();
         let mut report = OpenReport { log: recovered, ..OpenReport::default() };
         let order = Sorter::open(Arc::clone(&disk), directory);
         let tree = TreeFiles::open(disk, &directory.join("tree"))?;
         report.tree_segments_rebuilt = rebuild::update_tree(directory, &log, &tree, &sealed)?;
+        let applied = sealed.last().map_or_else(Applied::default, applied_at_end);
+        let index_packing = IndexPacking::new(packs_index);
+        index_packing.reached(applied.level);
         let index_trouble = watch::Sender::new(false);
-        let index = rebuild::open_index(directory, options, &index_trouble, &mut report)?;
+        let index =
+            rebuild::open_index(directory, options, &index_packing, &index_trouble, &mut report)?;
         let deleted = &mut report.index_deleted;
         match rebuild::update_index(directory, &log, &tree, &*index, &sealed, deleted) {
             Ok(ingested) => report.index_segments_ingested = ingested,
@@ -78,7 +95,6 @@ impl Store {
             Err(error) => return Err(error),
         }
 
-        let applied = sealed.last().map_or_else(Applied::default, applied_at_end);
         let size = applied.tree_size;
         let builder = TreeBuilder::from_reader(&tree, size)
             .map_err(|error| StoreError::io("read tree in", directory, error))?;
@@ -87,6 +103,7 @@ impl Store {
             directory: directory.to_owned(),
             tree,
             index,
+            index_packing,
             order,
             index_rebuilding: AtomicBool::new(report.index_incomplete.is_some()),
             index_trouble,

@@ -14,7 +14,7 @@ use scribe_proof::tree::{TreeBuilder, level_length};
 use tokio::sync::watch;
 
 use super::index::fjall::FjallIndex;
-use super::index::fjall::options::IndexOptions;
+use super::index::fjall::options::{IndexOptions, IndexPacking};
 use super::index::memory::MemoryIndex;
 use super::index::{IndexKind, KeyIndex};
 use super::open_segment::{OpenSegment, identity, ingest};
@@ -195,6 +195,7 @@ fn take_frame(
 pub(crate) fn open_index(
     directory: &Path,
     options: &StoreOptions,
+    packing: &IndexPacking,
     trouble: &watch::Sender<bool>,
     report: &mut OpenReport,
 ) -> Result<Box<dyn KeyIndex>, StoreError> {
@@ -211,14 +212,14 @@ pub(crate) fn open_index(
                 disk_reserve_bytes: options.disk_reserve_bytes,
                 trouble: trouble.clone(),
             };
-            let opened = FjallIndex::open(&path, index_options.clone());
-            let index = match opened {
+            let open = || FjallIndex::open_with(&path, index_options.clone(), packing.clone());
+            let index = match open() {
                 Ok(index) => index,
                 Err(error) => {
                     tracing::warn!(%error, "cannot open the key index: rebuilding it");
                     report.index_deleted = Some(error.to_string());
                     FjallIndex::remove(&path).context("remove", &path)?;
-                    FjallIndex::open(&path, index_options).context("open", &path)?
+                    open().context("open", &path)?
                 }
             };
             Ok(Box::new(index))

@@ -27,13 +27,16 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use fjall::compaction::filter::Factory;
-use fjall::{AbstractTree as _, Database, Keyspace, KeyspaceCreateOptions, UserKey};
+use fjall::config::CompressionPolicy;
+use fjall::{
+    AbstractTree as _, CompressionType, Database, Keyspace, KeyspaceCreateOptions, UserKey,
+};
 use parking_lot::RwLock;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
 use self::known_keys::KnownKeys;
 use self::merge::{Forget, Merger, merge_all};
-use self::options::{IndexOptions, damaged, index_error};
+use self::options::{IndexOptions, IndexPacking, damaged, index_error};
 use super::{
     Forgotten, IndexedSegment, KeyIndex, ScanRange, Scanned, SegmentBatch, TAG_ERASURE,
     TAG_SEGMENT, TAG_VERSION, encode_remembered, encode_segment, encode_version, escape_into,
@@ -59,6 +62,7 @@ const FILES_OPEN_MIN: usize = 10;
 pub struct FjallIndex {
     directory: PathBuf,
     options: IndexOptions,
+    packing: IndexPacking,
     forget: Arc<Forget>,
     open: RwLock<Option<Arc<Open>>>,
     /// Set under the lock of `open`. A rebuild that runs on must not touch the index of the next process.
@@ -89,13 +93,22 @@ impl FjallIndex {
     ///
     /// If this fails, the caller deletes the index with [`FjallIndex::remove`] and fills a new one.
     pub fn open(directory: &Path, options: IndexOptions) -> io::Result<Self> {
+        Self::open_with(directory, options, IndexPacking::new(false))
+    }
+
+    pub(crate) fn open_with(
+        directory: &Path,
+        options: IndexOptions,
+        packing: IndexPacking,
+    ) -> io::Result<Self> {
         remove_dir(&deleting(directory))?;
         remove_dir(&beside(directory))?;
         let forget = Arc::default();
-        let open = open_database(directory, &options, &forget)?;
+        let open = open_database(directory, &options, &packing, &forget)?;
         Ok(Self {
             directory: directory.to_owned(),
             options,
+            packing,
             forget,
             open: RwLock::new(Some(Arc::new(open))),
             closed: AtomicBool::new(false),
@@ -166,9 +179,28 @@ impl FjallIndex {
         }
         wait_and_close(open.take());
         change()?;
-        let database = open_database(&self.directory, &self.options, &self.forget)?;
+        let database = open_database(&self.directory, &self.options, &self.packing, &self.forget)?;
         *open = Some(Arc::new(database));
         Ok(())
+    }
+
+    /// Replaces an empty, plain index by a packed one: a new ledger has its index before it has its level.
+    fn pack_if_empty(&self) -> io::Result<()> {
+        let is_due = |open: Arc<Open>| {
+            let policy = &open.versions.config.data_block_compression_policy;
+            open.versions.table_count() == 0 && *policy == CompressionPolicy::disabled()
+        };
+        // A repair fills the index beside this one.
+        let is_wanted = self.packing.is_on() && !*self.options.trouble.borrow();
+        if is_wanted && is_due(self.handle()?) && self.beside()?.map(drop).is_some() {
+            self.switch()?;
+        }
+        Ok(())
+    }
+
+    /// Asks a filter. Async tasks call it, so it does not wait while the database is opened again.
+    fn may(&self, ask: impl FnOnce(&Open) -> bool) -> bool {
+        self.open.try_read().is_none_or(|open| open.as_deref().is_none_or(ask))
     }
 
     fn handle(&self) -> io::Result<Arc<Open>> {
@@ -208,6 +240,7 @@ fn remove_dir(directory: &Path) -> io::Result<()> {
 fn open_database(
     directory: &Path,
     options: &IndexOptions,
+    packing: &IndexPacking,
     forget: &Arc<Forget>,
 ) -> io::Result<Open> {
     let started = Instant::now();
@@ -223,8 +256,9 @@ fn open_database(
             Err(error) => return Err(error),
         }
         // The database can panic on damage.
-        let result =
-            catch_unwind(AssertUnwindSafe(|| try_open(directory, options, forget.clone())));
+        let result = catch_unwind(AssertUnwindSafe(|| {
+            try_open(directory, options, packing, forget.clone())
+        }));
         match result {
             Ok(Ok(open)) => return Ok(open),
             // `LOCK` keeps other processes out: this is an earlier instance in this process, about to end.
@@ -277,19 +311,28 @@ fn check_lists(directory: &Path) -> io::Result<bool> {
 fn try_open(
     directory: &Path,
     options: &IndexOptions,
+    packing: &IndexPacking,
     forget: Arc<dyn Factory>,
 ) -> ::fjall::Result<Open> {
     let database = Database::builder(directory)
         .cache_size(options.cache_bytes)
         .worker_threads_unchecked(0)
+        .journal_compression(CompressionType::None)
         .max_cached_files(Some(options.files_open_max.max(FILES_OPEN_MIN)))
         .with_compaction_filter_factories(Arc::new(move |keyspace: &str| {
             (keyspace == "remembered").then(|| forget.clone())
         }))
         .open()?;
-    let versions = database
-        .keyspace("versions", || KeyspaceCreateOptions::default().expect_point_read_hits(true))?;
-    let remembered = database.keyspace("remembered", KeyspaceCreateOptions::default)?;
+    // A keyspace stores its options for good. The default ones name lz4, which earlier releases cannot parse.
+    let with = |compression| {
+        KeyspaceCreateOptions::default()
+            .data_block_compression_policy(CompressionPolicy::all(compression))
+    };
+    let compression = if packing.is_on() { CompressionType::Lz4 } else { CompressionType::None };
+    let versions =
+        database.keyspace("versions", || with(compression).expect_point_read_hits(true))?;
+    // Hashes gain nothing, and a search of the files must be able to show that an erased one is gone.
+    let remembered = database.keyspace("remembered", || with(CompressionType::None))?;
     let keyspaces = [versions.clone(), remembered.clone()];
     Ok(Open {
         merger: Merger::start(keyspaces, directory, options)?,
@@ -327,6 +370,7 @@ impl KeyIndex for FjallIndex {
         if merging_failed && !*self.options.trouble.borrow() {
             self.reopen(|| Ok(()))?;
         }
+        self.pack_if_empty()?;
         let open = self.handle()?;
         self.forget.expired.fetch_max(batch.expired.get(), Ordering::Relaxed);
 
@@ -371,11 +415,11 @@ impl KeyIndex for FjallIndex {
     }
 
     fn may_have(&self, key: &[u8]) -> bool {
-        self.open.read().as_ref().is_none_or(|open| open.keys.may_have(key))
+        self.may(|open| open.keys.may_have(key))
     }
 
     fn may_remember(&self, key_hash: &[u8; 16]) -> bool {
-        self.open.read().as_ref().is_none_or(|open| open.idempotency_keys.may_have(key_hash))
+        self.may(|open| open.idempotency_keys.may_have(key_hash))
     }
 
     fn latest(&self, key: &[u8], below: TreeSize) -> io::Result<Option<Version>> {
@@ -617,7 +661,7 @@ impl KeyIndex for FjallIndex {
         if RealDisk.free_bytes(&self.directory)? < needed {
             return Ok(None);
         }
-        Ok(Some(Box::new(Self::open(&directory, self.options.clone())?)))
+        Ok(Some(Box::new(Self::open_with(&directory, self.options.clone(), self.packing.clone())?)))
     }
 
     fn switch(&self) -> io::Result<()> {

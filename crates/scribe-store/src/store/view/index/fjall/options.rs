@@ -1,10 +1,13 @@
 //! Options and errors of the index database.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use fjall::LsmError;
 use tokio::sync::watch;
 
+use crate::ledger::level::FormatLevel;
 use crate::limits;
 use crate::store::damage::is_damage;
 
@@ -37,6 +40,28 @@ impl IndexOptions {
         if error.kind() == io::ErrorKind::InvalidData && !self.trouble.send_replace(true) {
             tracing::error!(%error, "the key index is damaged");
         }
+    }
+}
+
+/// Whether a new index compresses its versions. Earlier releases cannot open such an index. Clone = another handle.
+#[derive(Debug, Clone)]
+pub(crate) struct IndexPacking {
+    is_wanted: bool,
+    has_level: Arc<AtomicBool>,
+}
+
+impl IndexPacking {
+    pub(crate) fn new(is_wanted: bool) -> Self {
+        Self { is_wanted, has_level: Arc::default() }
+    }
+
+    /// The ledger has committed this level.
+    pub(crate) fn reached(&self, level: FormatLevel) {
+        self.has_level.fetch_or(level >= FormatLevel::PACKING, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_on(&self) -> bool {
+        self.is_wanted && self.has_level.load(Ordering::Relaxed)
     }
 }
 

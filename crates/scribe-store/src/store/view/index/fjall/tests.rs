@@ -268,3 +268,35 @@ fn open_finishes_an_interrupted_deletion() {
     assert!(path.exists() && !left.exists());
     assert_eq!(index.segments().unwrap(), []);
 }
+
+#[test]
+fn only_versions_are_compressed_and_only_if_wanted_at_the_level() {
+    use crate::ledger::level::FormatLevel;
+    let (low, high) = (FormatLevel::ERASURE, FormatLevel::PACKING);
+    let fill = |is_wanted, levels: [FormatLevel; 2]| {
+        let (dir, packing) = (tempfile::tempdir().unwrap(), IndexPacking::new(is_wanted));
+        let path = dir.path().join("index");
+        let index = FjallIndex::open_with(&path, IndexOptions::default(), packing.clone()).unwrap();
+        for (number, level) in (0..).zip(levels) {
+            packing.reached(level);
+            ingest_keys(&index, number);
+        }
+        drop(index);
+        // As the audit opens it.
+        let (index, mut records) = (FjallIndex::open(&path, IndexOptions::default()).unwrap(), 0);
+        index.visit_records(&mut |_, _| records += 1).unwrap();
+        assert_eq!((records, index.segments().unwrap().len()), (2_000, 2));
+        let open = index.handle().unwrap();
+        let names_lz4 = [&open.versions, &open.remembered].map(|keyspace| {
+            keyspace.config.data_block_compression_policy.contains(&CompressionType::Lz4)
+        });
+        (names_lz4, open.versions.disk_space())
+    };
+    let (names_lz4, packed) = fill(true, [high, high]);
+    assert_eq!(names_lz4, [true, false]);
+    for (is_wanted, levels) in [(true, [low, low]), (false, [high, high]), (true, [low, high])] {
+        let (names_lz4, plain) = fill(is_wanted, levels);
+        assert_eq!(names_lz4, [false, false]);
+        assert!(2 * packed < plain, "{packed} {plain}");
+    }
+}
