@@ -170,7 +170,7 @@ def main() -> None:
     parser.add_argument(
         "--events", type=int, default=10_000_000, help="each takes about 900 bytes of disk; 0 leaves this part out"
     )
-    parser.add_argument("--keep", default="1GiB", help="the node's `archive_keep`")
+    parser.add_argument("--keep", default="256MiB", help="the node's `archive_keep`, which counts packed bytes")
     parser.add_argument("--rate", type=int, default=2_000, help="writes per second beside the erasure")
     parser.add_argument("--erasures", type=int, default=100_000, help="a multiple of 1,000; 0 leaves this part out")
     parser.add_argument("--rounds", type=int, default=20, help="turns of 2 s for each figure, at least 2")

@@ -151,7 +151,9 @@ groups:
           description: "Entries of {{ $labels.job }} have waited {{ $value | humanizeDuration }} for the archive."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribearchivebehind
       - alert: ScribeErasurePending
-        expr: max by (job) (scribe_erasure_pending_seconds) > 24 * 3600
+        expr: >-
+          max by (job) (scribe_erasure_pending_seconds) > 24 * 3600
+          unless max by (job) (scribe_erasure_pending_seconds) <= 24 * 3600 + max by (job) (scribe_erasure_interval_seconds)
         for: 5m
         labels: { severity: warning }
         annotations:

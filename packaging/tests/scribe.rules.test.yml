@@ -123,6 +123,13 @@ tests:
       - { series: 'scribe_erasure_pending_seconds{job="scribe",instance="b"}', values: 86100+60x15 }
     alert_rule_test: [{ alertname: ScribeErasurePending, eval_time: 10m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeErasurePending",alertstate="firing"})', eval_time: 11m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeErasurePending, later by `erase_interval`
+    interval: 1m
+    input_series:
+      - { series: 'scribe_erasure_pending_seconds{job="scribe",instance="a"}', values: 86100+60x25 }
+      - { series: 'scribe_erasure_interval_seconds{job="scribe",instance="a"}', values: 600x25 }
+    alert_rule_test: [{ alertname: ScribeErasurePending, eval_time: 20m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeErasurePending",alertstate="firing"})', eval_time: 21m, exp_samples: [{ value: 1, labels: '{}' }] }]
   - name: ScribeRetentionStopped, after a day, also across a change of leader
     interval: 1m
     input_series:

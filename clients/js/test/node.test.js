@@ -52,7 +52,7 @@ describe('with a real node', { skip: !SCRIBE && 'SCRIBE does not name the binary
     const archive = join(directory, 'archive');
     mkdirSync(archive);
     const other = await rig.node('--data-dir', 'archived', '--key-dir', 'archived-keys',
-      '--archive', `file://${archive}`);
+      '--archive', `file://${archive}`, '--archive-pack=false');
     const archived = await connect(other.urls, { vkey: other.vkey });
     await archived.put('kept', '1', { wait: 'archived' });
     const folder = join(archive, 'log', '0000000000');

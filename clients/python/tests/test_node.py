@@ -151,7 +151,7 @@ def test_archived(tmp_path: Path, ledger: Any) -> None:
         ledger.put("nowhere", "1", wait="archived")
     assert refused.value.code == "not_supported" and ledger.get("nowhere") is None
     (tmp_path / "archive").mkdir()
-    node = Node(tmp_path, "--archive", f"file://{tmp_path}/archive")
+    node = Node(tmp_path, "--archive", f"file://{tmp_path}/archive", "--archive-pack=false")
     try:
         with scribe.connect(node.url, vkey=node.vkey) as archived:
             archived.put("kept", "1", wait="archived")

@@ -157,3 +157,18 @@ pub fn take_new_keys(
 {
     crate::node::repair::take_new_keys(options)
 }
+
+pub use crate::node::watching::WatchPages;
+
+/// Brings the evicted ones of these entries into the cache together, before the caller reads them one by one. Blocks.
+///
+/// # Errors
+/// The archive does not answer.
+pub fn read_ahead(node: &Node, indexes: impl Iterator<Item = LeafIndex>) -> Result<(), ReadError> {
+    node.read_ahead(indexes)
+}
+
+/// Stored and plain bytes of the archive's log, if this node knows them.
+pub fn archive_bytes(node: &Node) -> Option<(u64, u64)> {
+    node.archive_bytes()
+}

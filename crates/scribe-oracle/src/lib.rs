@@ -59,6 +59,7 @@ pub mod history;
 mod invariants;
 mod judge;
 pub mod mix;
+pub mod packed;
 mod places;
 pub mod segment;
 mod violation;

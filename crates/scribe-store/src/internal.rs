@@ -1,21 +1,53 @@
 //! What the other crates of the node need from this one, and do not re-export. No release promises these names.
 
+pub use crate::archive::inner::{
+    archive_level, complete_table, encode_table, known_bytes, load_table, places, with_packing,
+};
 pub use crate::archive::note_text::ErasedNote;
 pub use crate::archive::notes::{mark_moved, moved_to};
 pub use crate::ledger::erasures::compact::CompactErasures;
+pub use crate::pack::file::open_plain;
+#[cfg(feature = "fuzzing")]
+pub use crate::pack::fuzzing::{packed_bytes, seeds as packed_seeds};
+pub use crate::store::order::packing::{has_run_to_pack, pack_run};
+pub use crate::store::packing::{is_tight, next_to_pack, pack_ahead, pack_segment};
 pub use crate::store::pass::Pass;
+pub use crate::store::view::backlog::Backlog;
 
 use std::io;
 use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
 
 use scribe_proof::erasure::Keys;
 use scribe_proof::index::LeafIndex;
 
 use crate::ledger::level::{Feature, FormatLevel};
 use crate::store::Store;
+use crate::store::error::StoreError;
+use crate::store::log::Log;
+use crate::store::log::options::LogIdentity;
+use crate::store::segment::format::SealedSegment;
+use crate::store::view::options::{OpenReport, StoreOptions};
+use crate::store::view::types::{Entry, Version};
+use crate::world::disk::Disk;
 
 /// An erasure clears only the shared idempotency keys of its own streams, and sweeps clear the rest.
 pub const SWEEPS: Feature<'static> = Feature::new("a sweep", FormatLevel::SWEEPS);
+
+/// Files and pieces in zstd blocks.
+pub const PACKING: Feature<'static> = Feature::new("packing", FormatLevel::PACKING);
+
+/// The size at which this log seals a segment. A test ledger has its own.
+pub fn segment_bytes_max(log: &Log, configured: u64) -> u64 {
+    let cluster_id = log.identity().cluster_id;
+    crate::store::log::test_segments::TestSegments::bytes_of(cluster_id).unwrap_or(configured)
+}
+
+/// Bytes on the disk of a sealed segment that is not evicted.
+pub fn stored_length(log: &Log, segment: &SealedSegment) -> u64 {
+    log.stored_length(segment)
+}
 
 /// The file of [`Pass::save`].
 pub const PASS_NAME: &str = crate::store::paths::PASS_NAME;
@@ -67,4 +99,35 @@ pub fn is_unused(store: &Store, key_hash: &[u8; 16]) -> bool {
 /// What the disk refuses.
 pub fn probe_disk(store: &Store) -> io::Result<()> {
     store.log().probe_disk()
+}
+
+/// As [`Store::open`], but a new key index is compressed if the ledger has the level of [`PACKING`].
+///
+/// # Errors
+/// As [`Store::open`].
+pub fn open_packing(
+    disk: Arc<dyn Disk>,
+    directory: &Path,
+    identity: LogIdentity,
+    options: StoreOptions,
+) -> Result<(Store, OpenReport), StoreError> {
+    Store::open_with(disk, directory, identity, options, true)
+}
+
+/// The entries at these indexes, in this order, each as [`Store::entry`] gives it. Evicted ones are read together, some
+/// ahead of the caller and in bounded memory. For consecutive entries, page through [`Store::entries`]. Blocks.
+pub fn read_many(
+    store: &Store,
+    indexes: Vec<LeafIndex>,
+) -> impl Iterator<Item = io::Result<Option<Entry>>> {
+    store.0.many(indexes.into_iter().map(|index| (index, None)))
+}
+
+/// As [`read_many`], for versions from the key index.
+pub fn read_versions(
+    store: &Store,
+    versions: Vec<Version>,
+) -> impl Iterator<Item = io::Result<Entry>> {
+    let wanted = versions.into_iter().map(|version| (version.index, Some(version)));
+    store.0.many(wanted).filter_map(Result::transpose)
 }

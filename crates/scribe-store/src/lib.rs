@@ -15,5 +15,6 @@ pub mod keys;
 pub mod ledger;
 pub mod limits;
 mod not_ready;
+mod pack;
 pub mod store;
 pub mod world;

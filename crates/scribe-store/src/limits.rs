@@ -326,6 +326,8 @@ pub const EVICTED_READS_MS: u64 = 10 * 60 * 1_000;
 pub const ARCHIVE_READ_AHEAD_BYTES: u64 = 64 * MIB as u64;
 /// … and in number: a quiet ledger has many small ones.
 pub const ARCHIVE_READ_AHEAD_MAX: u64 = 64;
+/// Requests to the archive that one reader has under way. Each takes a connection.
+pub(crate) const ARCHIVE_REQUESTS_AT_ONCE: usize = 16;
 
 /// How long an answer waits for a state entry: clients give up after 12 s.
 pub const STATE_WAIT_MS: u64 = 8_000;

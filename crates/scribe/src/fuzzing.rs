@@ -41,6 +41,8 @@ targets! {
     manifest => crate::store::fuzzing::manifest,
     /// Keys and values of the key index.
     index_record => crate::store::fuzzing::index_record,
+    /// A packed file or piece.
+    packed_bytes => scribe_store::internal::packed_bytes,
     encrypted_object => crate::archive::fuzzing::encrypted_object,
     /// The file of `archive_key_file`.
     archive_keys => crate::archive::fuzzing::archive_keys,

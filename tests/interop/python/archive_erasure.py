@@ -24,6 +24,7 @@ from typing import Any
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2]))
 import rig
 from cryptography.cobblestone import Cobblestone256Decryptor, Cobblestone256Encryptor
+from rig.packed import plain
 from rig.stores import Store
 
 SECRET, NEIGHBOUR = b"marker-of-an-erased-value", b"marker-of-its-neighbour"
@@ -123,7 +124,7 @@ class Ledger:
         """The plain text of the current objects, or of all their versions."""
         listed = call(f"{self.bucket}?{'versions' if versions else 'list-type=2'}&prefix=a/log/").decode()
         found = re.findall(r"<Key>a/(log/\d+/\d+)</Key>(?:<VersionId>([^<]+))?", listed)
-        return b"".join(self.decrypt(name, call(f"{self.bucket}/a/{name}" + f"?versionId={version}" * versions))
+        return b"".join(plain(self.decrypt(name, call(f"{self.bucket}/a/{name}" + f"?versionId={version}" * versions)))
                         for name, version in found)
 
     def __enter__(self) -> "Ledger":

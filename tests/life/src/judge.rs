@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use scribe_oracle::{Breach, Rule, root_of};
-use scribe_proof::{Hash, SignedCheckpoint};
+use scribe_proof::{Hash, SignedCheckpoint, sha256};
 use serde_json::Value;
 
 use crate::http::Message;
@@ -18,6 +18,8 @@ const STRANGER_WAIT: Duration = Duration::from_millis(1_500);
 /// One for `archive_keep`, the four that docs/archive.md adds, and the empty file of the next one. Two more are for
 /// footers, and for small segments that arrive between two evictions.
 const SEGMENTS_ON_DISK_MAX: u64 = 1 + 4 + 1 + 2;
+/// So many more may wait for a field index.
+const UNINDEXED_SEGMENTS_MAX: u64 = 4;
 
 /// What a node shows of its ledger.
 pub struct View {
@@ -28,6 +30,16 @@ pub struct View {
 
 pub fn hash(text: &Value) -> Look<Hash> {
     Hash::from_hex(text.as_str().unwrap_or_default()).map_err(|error| format!("{text}: {error}"))
+}
+
+/// Short values pack well. Long ones must fill real segments and `archive_keep`, so they repeat nothing within a block.
+fn filler(length: usize) -> Vec<u8> {
+    if length <= READ_LENGTH_MAX {
+        return vec![b'.'; length];
+    }
+    let block: Vec<u8> =
+        (0..2_048_u32).flat_map(|n| *sha256(&n.to_be_bytes()).as_bytes()).collect();
+    block.repeat(length.div_ceil(block.len()))[..length].to_vec()
 }
 
 /// Fetches only the leaves that differ from `known`. Proofs need no store, and no checkpoint.
@@ -162,7 +174,7 @@ impl Life<'_> {
     pub fn put(&mut self, n: usize, length: usize, wait: &str) -> Done {
         let key = format!("k{}", self.fresh());
         self.tell(format!("{}: PUT {key}?wait={wait}, {length} bytes", self.nodes[n].name));
-        let value = [key.as_bytes(), &vec![b'.'; length]].concat();
+        let value = [key.as_bytes(), &filler(length)].concat();
         let known = (length <= READ_LENGTH_MAX / 2).then(|| value.clone());
         let request = Message::new(format!("PUT /v1/keys/{key}?wait={wait}"));
         let request = request.with("idempotency-key", &key).with_body(value);
@@ -259,7 +271,8 @@ impl Life<'_> {
         let lengths = self.nodes[n].log_lengths();
         // A segment ends with a whole frame, and one frame of an import is as long as many small segments.
         let imported = lengths.iter().max().filter(|_| self.past.contains(&State::Imported));
-        let allowed = SEGMENTS_ON_DISK_MAX * self.segment_bytes + imported.unwrap_or(&0);
+        let segments = SEGMENTS_ON_DISK_MAX + UNINDEXED_SEGMENTS_MAX * u64::from(self.was_indexed);
+        let allowed = segments * self.segment_bytes + imported.unwrap_or(&0);
         let found: u64 = lengths.iter().sum();
         if self.nodes[n].settings.contains_key("archive_keep") && found > allowed {
             let evidence =

@@ -13,6 +13,7 @@ use rand::{Rng as _, SeedableRng as _};
 use scribe_oracle::{Breach, Chronicle, Rule};
 
 use crate::node::{Node, Role, Settings};
+use crate::packing::Seen;
 use crate::secrets::Secrets;
 use crate::states::State;
 use crate::steps::events::Event;
@@ -92,7 +93,12 @@ pub struct Life<'a> {
     /// Each event that a stream has acknowledged.
     pub events: Vec<Event>,
     pub is_indexed: bool,
+    /// Whether the log ever declared a field index.
+    pub was_indexed: bool,
     pub secrets: Secrets,
+    pub seen: Seen,
+    /// How often a node was started.
+    pub starts: u64,
     /// Seeded anew for each step, so that a step does the same in a shorter life.
     pub dice: StdRng,
     count: u64,
@@ -121,7 +127,10 @@ impl<'a> Life<'a> {
             newest: None,
             events: Vec::new(),
             is_indexed: false,
+            was_indexed: false,
             secrets: Secrets::default(),
+            seen: Seen::default(),
+            starts: 0,
             dice: StdRng::seed_from_u64(0),
             count: 0,
             journal: File::create(dir.join("journal"))?,
@@ -269,10 +278,12 @@ impl<'a> Life<'a> {
     }
 
     pub fn spawn(&mut self, n: usize) -> Done {
+        self.draw_packing(n);
         let node = &self.nodes[n];
         let shown = node
             .settings
             .iter()
+            .chain(&node.packing)
             .filter(|(name, _)| !["archive_interval", "archive_endpoint"].contains(name));
         let settings: Vec<_> = shown.map(|(name, value)| format!("{name}={value}")).collect();
         let version = if node.program == self.setup.program { "" } else { "the release; " };

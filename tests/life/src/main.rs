@@ -4,6 +4,7 @@ mod http;
 mod judge;
 mod life;
 mod node;
+mod packing;
 mod plan;
 mod run;
 mod secrets;
@@ -25,6 +26,7 @@ use clap::Parser;
 use parking_lot::Mutex;
 
 use crate::life::Setup;
+use crate::packing::Seen;
 use crate::plan::Plan;
 use crate::run::{Finding, Lived, Runner};
 use crate::steps::Step;
@@ -224,6 +226,7 @@ fn report(
     }
     let steps: usize = lives.values().map(|lived| lived.plan.steps.len()).sum();
     let violations: usize = kinds.values().map(Vec::len).sum();
-    println!("\n{} lives, {steps} steps, {violations} violations", lives.len());
+    println!("\n{}", Seen::summary(lives.values().map(|lived| &lived.seen)));
+    println!("{} lives, {steps} steps, {violations} violations", lives.len());
     Ok(violations == 0)
 }

@@ -45,6 +45,8 @@ pub struct Node {
     /// Its id in the cluster, once it has been ready.
     pub id: u64,
     pub settings: Settings,
+    /// More settings, in which members may differ.
+    pub packing: Settings,
     /// Flags of `scribe serve`.
     pub flags: Vec<String>,
     pub http: SocketAddr,
@@ -57,8 +59,8 @@ impl Node {
         let ([http, raft], dir) = (free_addresses()?, home.join(&name));
         fs::create_dir(&dir)?;
         let (program, role, flags) = (program.to_owned(), Role::Aside, Vec::new());
-        let server = Server::new(dir.join("log"));
-        Ok(Self { name, dir, program, role, id: 0, settings, flags, http, raft, server })
+        let (server, packing) = (Server::new(dir.join("log")), Settings::new());
+        Ok(Self { name, dir, program, role, id: 0, settings, packing, flags, http, raft, server })
     }
 
     /// `scribe` with these arguments, on this machine. Its directories are `data` and `keys`.
@@ -74,7 +76,7 @@ impl Node {
             .env("SCRIBE_HTTP_ADDR", self.http.to_string())
             .env("SCRIBE_RAFT_ADDR", self.raft.to_string());
         command.envs(TIMERS);
-        for (name, value) in &self.settings {
+        for (name, value) in self.settings.iter().chain(&self.packing) {
             command.env(format!("SCRIBE_{}", name.to_uppercase()), value);
         }
         command

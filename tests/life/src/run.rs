@@ -11,6 +11,7 @@ use rand::{Rng as _, SeedableRng as _};
 use scribe_oracle::Breach;
 
 use crate::life::{Done, Life, Setup, Stop};
+use crate::packing::Seen;
 use crate::plan::{Birth, Plan};
 use crate::states::State;
 use crate::steps::{STEPS, Step, ledger};
@@ -41,6 +42,7 @@ pub struct Lived {
     pub findings: Vec<Finding>,
     /// Has the journal and the nodes' logs, if there are findings.
     pub dir: PathBuf,
+    pub seen: Seen,
 }
 
 pub struct Runner<'a> {
@@ -101,6 +103,7 @@ impl Runner<'_> {
             }
             let new = life.noted[findings.len()..].to_vec();
             findings.extend(new.into_iter().map(|breach| Finding { breach, plan: plan.clone() }));
+            life.count_files();
             let mut states = life.states();
             if ended {
                 break;
@@ -118,11 +121,13 @@ impl Runner<'_> {
                 self.table.lock().add(&states, step);
             }
         }
+        life.count_pieces();
+        let seen = std::mem::take(&mut life.seen);
         drop(life);
         if findings.is_empty() {
             fs::remove_dir_all(&dir)?;
         }
-        Ok(Lived { plan, findings, dir })
+        Ok(Lived { plan, findings, dir, seen })
     }
 
     /// Leaves out runs of steps, then single ones, while a breach of the same kind stays. Returns the shortest life with it.

@@ -6,7 +6,7 @@ use std::io::{self, Read as _};
 use std::path::Path;
 
 use memchr::memmem;
-use scribe_oracle::{Rule, segment};
+use scribe_oracle::{Rule, packed, segment};
 
 use crate::life::{Done, Life, Look};
 use crate::node::Role;
@@ -49,9 +49,15 @@ fn written_part(path: &Path) -> Vec<u8> {
     bytes
 }
 
-/// The first of these traces in a file.
+/// The plain bytes of a file or piece. Empty if it does not unpack: a node frees a file that it has replaced.
+pub fn plain(stored: &[u8]) -> Vec<u8> {
+    packed::plain(stored).unwrap_or_default().into_owned()
+}
+
+/// The first of these traces in a file, plain or packed.
 pub fn look_for(traces: &[Trace], name: &str, file: &[u8]) -> Look<(), (&'static str, String)> {
-    let Some(trace) = traces.iter().find(|trace| trace.is_in(file)) else { return Ok(()) };
+    let file = packed::searchable(file);
+    let Some(trace) = traces.iter().find(|trace| trace.is_in(&file)) else { return Ok(()) };
     Err((trace.what, format!("{name} has {}", trace.bytes.escape_ascii())))
 }
 
@@ -63,7 +69,7 @@ impl Life<'_> {
             path.extension().is_some_and(|end| end == "seg") && !path.ends_with("next.seg")
         });
         files.sort();
-        files.into_iter().rev().map(|(path, _)| written_part(&path))
+        files.into_iter().rev().map(|(path, _)| plain(&written_part(&path)))
     }
 
     /// Salt and fingerprint of a secret, as a node's log has them. So each trace was seen once before it must be gone.
@@ -150,11 +156,11 @@ impl Life<'_> {
         self.with_role(Role::Voter).into_iter().for_each(|n| self.search_node(n));
         let is_encrypted = self.is(State::Encrypted);
         // No marker, and no name of a key.
-        let plain = [Trace::new("text", b"marker-"), Trace::new("text", b"people/")];
+        let texts = [Trace::new("text", b"marker-"), Trace::new("text", b"people/")];
         for (name, bytes) in self.objects("")? {
             self.note_trace("the archive", look_for(&self.secrets.gone, &name, &bytes));
             if is_encrypted && name.contains("/log/") {
-                let found = look_for(&plain, &name, &bytes);
+                let found = look_for(&texts, &name, &bytes);
                 self.note(found.map_err(|(_, evidence)| {
                     Rule::Closed.breach("an encrypted archive has plain text", evidence)
                 }));
@@ -176,7 +182,7 @@ impl Life<'_> {
         Ok(())
     }
 
-    /// Each sealed segment has the same bytes on all voters, and in the archive if that has all of it.
+    /// Each sealed segment has the same plain bytes on all voters, and in the archive if that has all of it.
     pub fn compare_segments(&mut self) -> Done {
         let mut first = BTreeMap::new();
         if self.store.is_whole() && !self.is(State::Encrypted) {
@@ -185,7 +191,7 @@ impl Life<'_> {
                 joined
                     .entry(name.rsplit_once('/').unwrap_or_default().0.to_owned())
                     .or_default()
-                    .extend(bytes);
+                    .extend(plain(&bytes));
             }
             let sealed =
                 |file: Vec<u8>| Some((segment::sealed(&file)?.0, ("the archive".to_owned(), file)));
@@ -196,7 +202,7 @@ impl Life<'_> {
                 let file = if path.ends_with("next.seg") {
                     Vec::new()
                 } else {
-                    fs::read(path).unwrap_or_default()
+                    plain(&fs::read(path).unwrap_or_default())
                 };
                 let Some((number, _)) = segment::sealed(&file) else { continue };
                 let name = &self.nodes[n].name;

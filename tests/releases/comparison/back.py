@@ -5,7 +5,7 @@ from pathlib import Path
 
 from rig import Node
 
-from comparison.ledger import fill, path_of, seal
+from comparison.ledger import fill, packed_below, path_of, seal
 from comparison.trial import Trial
 
 SOCKET = "unix:scribe-keys/operator.sock"
@@ -36,6 +36,7 @@ def compare(trial: Trial, work: Path) -> None:
     (node.directory / "checkpoint").write_bytes(node.publish())
     new.output("export", "--out", "export", "--server", SOCKET, cwd=node.directory)
     node.stop(signal.SIGKILL)
+    trial.expect("back: an upgrade alone packs no file and no piece", packed_below(work), [])
 
     audit = ("--vkey", "vkey", "--checkpoint", "checkpoint")
     for name, arguments in {

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from rig import make_leader, start_cluster
 
-from comparison.ledger import path_of, versions_of
+from comparison.ledger import path_of, segments_of, versions_of
 from comparison.retries import settled
 from comparison.trial import Trial
 from comparison.writes import LINES, request
@@ -53,6 +53,6 @@ def compare(trial: Trial, work: Path) -> None:
     new.stop()
     new.start(trial.old).publish()
     trial.succeeds("erasure: a member goes back", trial.old, new, "audit", new.url, "--policy", "../policy")
-    segments = [path.read_bytes() for node in nodes for path in node.directory.glob("scribe-data/log/0*.seg")]
+    segments = [segment for node in nodes for segment in segments_of(node)]
     stored = tuple(any(value in segment for segment in segments) for value in (b'"ann"', b"forgotten"))
     trial.expect("erasure: the segments have the kept values, and no erased one", stored, (True, False))

@@ -1,5 +1,6 @@
 """Entries of every kind, and copies of one ledger for the two binaries."""
 
+import contextlib
 import json
 import shutil
 import signal
@@ -9,6 +10,7 @@ from typing import Any
 from urllib.parse import quote
 
 from rig import Binary, Node, wait_for
+from rig.packed import is_packed, plain
 
 ODD_KEYS = (b"\xff\x00", b"two words", b"line\nbreak", b'"quotes"', b"base64:eA==", "schlüssel".encode(), b"x" * 1024)
 
@@ -28,6 +30,26 @@ def versions_of(node: Node, key: str) -> list[Any]:
     path = f"{path_of(key)}/history"
     response = wait_for(f"GET {path}", lambda: found if (found := node.request("GET", path)).status in (200, 404) else None)
     return list(response.json().get("versions", []))
+
+
+def segments_of(node: Node) -> list[bytes]:
+    """Their plain bytes, oldest first. The last one is open."""
+
+    def read(path: Path) -> bytes:
+        before, stored = path.stat().st_ino, path.read_bytes()
+        # A node frees a file that it has replaced, also during this read.
+        return plain(stored).rstrip(b"\0") if path.stat().st_ino == before else read(path)
+
+    return [read(path) for path in sorted(node.directory.glob("scribe-data/log/0*.seg"))]
+
+
+def packed_below(folder: Path) -> list[Path]:
+    found = []
+    for path in filter(Path.is_file, folder.rglob("*")):
+        with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
+            if is_packed(file.read(16)):
+                found.append(path)
+    return found
 
 
 def fill(node: Node, prefix: str) -> None:

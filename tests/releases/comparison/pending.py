@@ -5,7 +5,7 @@ from pathlib import Path
 
 from rig import Binary, Node, make_leader, start_cluster, wait_for
 
-from comparison.ledger import path_of
+from comparison.ledger import packed_below, path_of, segments_of
 from comparison.trial import Trial
 
 
@@ -31,11 +31,11 @@ def compare(trial: Trial, work: Path) -> None:
     (work / "policy").write_text(first.ask(trial.old, "policy", "show"))
 
     def stored(node: Node) -> bytes:
-        return b"".join(path.read_bytes().rstrip(b"\0") for path in node.directory.glob("scribe-data/log/0*.seg"))
+        return b"".join(segments_of(node))
 
     def finish(erasure: int, stage: str) -> None:
         wait_for(f"{stage}: the erasure is done", lambda: all(is_done(node, erasure) for node in nodes))
-        sealed = [sorted(digests(node, "scribe-data/log/0*.seg").items())[:-1] for node in nodes]
+        sealed = [[hashlib.sha256(segment).hexdigest() for segment in segments_of(node)[:-1]] for node in nodes]
         trial.expect(f"pending: {stage}: sealed segments are equal", sealed, [sealed[0] or "some"] * 3)
         trial.expect(f"pending: {stage}: the value is gone", [b"forgotten" in stored(node) for node in nodes], [False] * 3)
 
@@ -65,7 +65,9 @@ def compare(trial: Trial, work: Path) -> None:
 
     for node in nodes:
         restart(node, trial.new)
+    trial.expect("pending: an upgrade alone packs nothing", packed_below(work), [])
     first.ask(trial.new, "cluster", "raise-level", "6", "--yes")
+    wait_for("the release's segments are packed", lambda: packed_below(away.directory / "scribe-data/log"))
     finish(erase(first, "raised"), "level 6")
     away.stop()
     before = digests(away, "scribe-*/**/*")

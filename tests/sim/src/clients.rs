@@ -81,6 +81,7 @@ impl Clients {
         if let Some(outsiders) = self.outsiders.clone() {
             tokio::spawn(outsiders.run(Arc::clone(&self)));
         }
+        tokio::spawn(crate::packing::raise_level(Arc::clone(&self)));
         for task in tasks {
             task.await?;
             self.running.fetch_sub(1, Relaxed);

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use scribe::cluster::files::create_cluster;
 use scribe::consensus::PeerAddress;
 use scribe::world::disk::Disk as _;
-use scribe_oracle::NodeId;
+use scribe_oracle::{NodeId, packed, segment};
 use turmoil::Sim;
 
 use crate::archive::store::Store;
@@ -135,6 +135,34 @@ impl Cluster {
             .map(|(id, _)| id)
     }
 
+    /// Whether both nodes run in one term, and one has entries that the other lacks.
+    pub fn logs_differ(&self, a: u64, b: u64) -> bool {
+        let [a, b] = [a, b].map(|id| Some(self.machine(id).node()?.health()));
+        a.zip(b).is_some_and(|(a, b)| {
+            a.current_term == b.current_term && a.last_log_index != b.last_log_index
+        })
+    }
+
+    /// Counts the plain and the packed files that the disks have in the end.
+    pub fn count_files(&mut self) {
+        for machine in self.machines.clone() {
+            let disk = machine.disk.lock().clone();
+            for path in disk.files() {
+                let file = disk.bytes(&path).unwrap_or_default();
+                match (packed::is_packed(&file), path.extension().is_some_and(|end| end == "seg")) {
+                    (true, true) => self.count("segments_packed"),
+                    (true, false) => self.count("other_files_packed"),
+                    (false, true) if segment::sealed(&file).is_some() => {
+                        self.count("segments_plain")
+                    }
+                    _ => {}
+                }
+            }
+            *self.counts.entry("power_cuts_in_copies").or_default() +=
+                machine.copy_cuts.count.load(Relaxed);
+        }
+    }
+
     /// Excuses a node that ends because of its disk: for so long, or until its next start.
     pub fn disturb(&mut self, id: u64, ms: Option<u64>) {
         let until = ms.map(|ms| self.trace.now_ms() + ms);
@@ -166,6 +194,9 @@ impl Cluster {
     ) {
         let machine = self.machine(id);
         let down = machine.is_down();
+        if self.leader().is_some_and(|leader| self.logs_differ(leader, id)) {
+            self.count("crashes_during_appends");
+        }
         // The last check before the process is gone: the next one must find all of this.
         if let Some(forgot) = machine.check_disk() {
             self.court.violated(forgot);

@@ -8,7 +8,9 @@ use bytes::Bytes;
 use memchr::memmem;
 use parking_lot::{Mutex, MutexGuard};
 use scribe::node::Entry;
-use scribe_oracle::{ClientId, Erasures, Request as Asked, Served, Write as AskedWrite, segment};
+use scribe_oracle::{
+    ClientId, Erasures, Request as Asked, Served, Write as AskedWrite, packed, segment,
+};
 use scribe_proof::erasure::{Action, Erasure, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
@@ -21,6 +23,7 @@ use crate::cluster::{Cluster, Counts};
 use crate::http;
 use crate::machine::{Machine, Presence};
 use crate::options::Fault;
+use crate::packing::COPY_OPERATIONS;
 use crate::searches::{FIELD, PREFIX};
 
 /// Client id of the tombstones that an erasure writes.
@@ -37,6 +40,13 @@ struct Wish {
 }
 
 impl Wish {
+    fn names(&self, key: &[u8], index: u64) -> bool {
+        let is_listed = |indexes: &Vec<_>| indexes.contains(&LeafIndex::new(index));
+        self.keys.has(key)
+            && self.below.is_none_or(|below| index < below.get())
+            && self.indexes.as_ref().is_none_or(is_listed)
+    }
+
     fn allows(&self, erasure: &Erasure) -> bool {
         let Action::Erase { below, only_last, .. } = erasure.action else { return false };
         let is_named = |indexes: &Vec<_>| {
@@ -62,6 +72,8 @@ pub struct Known {
     wishes: BTreeMap<String, Wish>,
     /// Each order that has returned, with the entries below which it must have erased all that it names.
     fulfilled: Vec<(Wish, u64)>,
+    /// Plain bytes by stored bytes: the same files are searched again and again.
+    unpacked: BTreeMap<Vec<u8>, Option<Bytes>>,
     counts: Counts,
 }
 
@@ -88,13 +100,38 @@ impl Known {
         self.values.insert(index.get(), Bytes::copy_from_slice(text));
     }
 
+    /// `None` if the file is packed, and does not unpack.
+    fn plain(&mut self, stored: Vec<u8>) -> Option<Bytes> {
+        if !packed::is_packed(&stored) {
+            return Some(stored.into());
+        }
+        let unpack = |stored: &Vec<u8>| Some(packed::plain(stored)?.into_owned().into());
+        self.unpacked.entry(stored).or_insert_with_key(unpack).clone()
+    }
+
+    /// Offset, key and leaf index of each value of a client in these bytes.
+    fn values_in(&self, file: &[u8]) -> Vec<(usize, &(Bytes, u64))> {
+        let start = format!("{{\"{FIELD}\":");
+        let found = memmem::find_iter(file, start.as_bytes());
+        found.filter_map(|at| Some((at, self.places.get(marker(&file[at..])?)?))).collect()
+    }
+
+    /// Counts the values of a wish in a machine's packed files. So the search is not blind when it finds none later.
+    fn count_packed(&mut self, machine: &Machine, wish: &Wish) {
+        let disk = machine.disk.lock().clone();
+        let files = disk.files().into_iter().filter_map(|path| disk.bytes(&path));
+        for stored in files.filter(|stored| packed::is_packed(stored)) {
+            let file = self.plain(stored).unwrap_or_default();
+            let found = self.values_in(&file).into_iter();
+            let named = found.filter(|(_, (key, index))| wish.names(key, *index)).count();
+            self.count("erased_from_packed_files", named as u64);
+        }
+    }
+
     /// Looks for the text of each value whose erasure is done, in a file of any kind.
     fn search(&self, file: &[u8]) -> Result<(), String> {
-        for at in memmem::find_iter(file, format!("{{\"{FIELD}\":").as_bytes()) {
-            let place = marker(&file[at..]).and_then(|marker| self.places.get(marker));
-            if let Some((_, index)) =
-                place.filter(|(key, index)| self.erasures.is_done(key, *index))
-            {
+        for (at, (key, index)) in self.values_in(&packed::searchable(file)) {
+            if self.erasures.is_done(key, *index) {
                 let done = self.erasures.done();
                 return Err(format!(
                     "byte {at} begins the value of entry {index}, although all erasures below {done} are done"
@@ -104,9 +141,13 @@ impl Known {
         Ok(())
     }
 
-    fn judge_file(&mut self, file: &[u8], may_be_damaged: bool) -> Result<(), String> {
-        self.search(file)?;
-        let marks = if may_be_damaged { 0 } else { self.erasures.sealed_file(file)? };
+    fn judge_file(&mut self, stored: &[u8], may_be_damaged: bool) -> Result<(), String> {
+        let plain = self.plain(stored.to_vec());
+        self.search(plain.as_deref().unwrap_or(stored))?;
+        let marks = match may_be_damaged {
+            true => 0,
+            false => self.erasures.sealed_file(&plain.ok_or("it does not unpack")?)?,
+        };
         self.count("files_searched", 1);
         self.count("marks_checked", marks);
         Ok(())
@@ -200,9 +241,9 @@ impl Erasing {
         (all_are_well && store_answers).then(|| format!("erasure {index} is not done"))
     }
 
-    /// When all erasures are done, each sealed segment has the same bytes on all members.
+    /// When all erasures are done, each sealed segment has the same plain bytes on all members.
     pub fn compare_files(&self, cluster: &Cluster) -> Result<(), String> {
-        let known = self.known();
+        let mut known = self.known();
         if known.erasures.entries().range(known.erasures.done()..).next().is_some() {
             return Ok(());
         }
@@ -216,6 +257,9 @@ impl Erasing {
                 .filter(|path| path.starts_with(&log))
                 .filter_map(|path| disk.bytes(path))
             {
+                let file = known
+                    .plain(file)
+                    .ok_or_else(|| format!("a segment of {} does not unpack", machine.name))?;
                 let Some((number, _)) = segment::sealed(&file) else { continue };
                 let (other, bytes) =
                     first.entry(number).or_insert_with(|| (&machine.name, file.clone()));
@@ -242,10 +286,7 @@ impl Erasing {
             }
         }
         for (wish, below) in &known.fulfilled {
-            let is_named = |key: &[u8], index: u64| {
-                let is_listed = |indexes: &Vec<_>| indexes.contains(&LeafIndex::new(index));
-                index < *below && wish.keys.has(key) && wish.indexes.as_ref().is_none_or(is_listed)
-            };
+            let is_named = |key: &[u8], index: u64| index < *below && wish.names(key, index);
             let mut named = known.places.values().filter(|(key, index)| is_named(key, *index));
             if let Some((_, index)) =
                 named.find(|(key, index)| known.erasures.erased_by(key, *index).is_none())
@@ -317,6 +358,8 @@ impl Erasing {
             {
                 let disk = victim.disk.lock();
                 disk.crash_at(disk.operations() + chance.between(1..=PASS_OPERATIONS));
+            } else if options.faults.contains(&Fault::PowerCutInside) {
+                victim.copy_cuts.after.store(chance.between(1..=COPY_OPERATIONS), Relaxed);
             }
             let (key, tombstones) = match chance.percent(25) {
                 // Only the mix writes its keys, also their tombstones.
@@ -326,6 +369,7 @@ impl Erasing {
                 false => (clients::key(chance.below(options.keys)), chance.percent(30)),
             };
             let (wish, mut order) = self.draw(&mut chance, &clients, &key);
+            self.known().count_packed(machine, &wish);
             let reference = format!("order-{number}");
             for key in
                 (0..options.keys).map(clients::key).filter(|key| tombstones && wish.keys.has(key))

@@ -14,6 +14,7 @@ use crate::links::SlowLinks;
 use crate::machine::{self, Machine, name};
 use crate::operator::Operator;
 use crate::options::{Fault, Options};
+use crate::packing::COPY_OPERATIONS;
 use crate::requests::Request;
 use crate::trace::Trace;
 
@@ -100,6 +101,7 @@ impl Faults {
         }
         for machine in &cluster.machines {
             let disk = machine.disk.lock();
+            machine.copy_cuts.after.store(0, Relaxed);
             disk.forget_faults();
             disk.set_capacity(None);
         }
@@ -182,6 +184,8 @@ impl Faults {
                 ));
                 disk.crash_at(disk.operations() + after);
                 cluster.disturb(victim, None);
+                let other = cluster.machine(*self.chance.pick(&running));
+                other.copy_cuts.after.store(self.chance.between(1..=COPY_OPERATIONS), Relaxed);
             }
             Fault::Kill => cluster.kill(sim, victim, restart),
             Fault::KillMany => {
@@ -348,6 +352,13 @@ impl Faults {
             if lossy { ", what they send is lost" } else { "" }
         ));
         cluster.count("partitions");
+        let leader = cluster.leader();
+        let is_busy = |&(a, b): &(u64, u64)| {
+            [Some(a), Some(b)].contains(&leader) && cluster.logs_differ(a, b)
+        };
+        if lossy && pairs.iter().any(is_busy) {
+            cluster.count("links_cut_during_appends");
+        }
         for (a, b) in &pairs {
             match lossy {
                 true => sim.partition(name(*a), name(*b)),

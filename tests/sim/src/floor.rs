@@ -160,6 +160,7 @@ pub const FEATURES: [Feature; 3] = [
         seeds: ("archives", "seeds with an archive"),
         floors: &[
             ("pieces_stored", "pieces uploaded", 70),
+            ("pieces_packed", "packed pieces", 5),
             ("waits_for_archive", "waits for the archive", 10),
             ("evictions", "evictions", 50),
             ("evicted_reads", "reads of evicted segments", 500),
@@ -224,11 +225,22 @@ impl Feature {
 /// Simulated minutes from which on even the rarest form of request must have been judged.
 const FORMS_MINUTES_MIN: u64 = 30;
 
-/// The forms of requests and the slow faults that a run lacks.
+/// The forms of requests, the rare faults and the kinds of files that a run lacks.
 fn never_happened(totals: &BTreeMap<String, u64>) -> Vec<String> {
     let mut forms = scribe_oracle::mix::forms();
     forms.retain(|form| count(totals, "archives") > 0 || !form.ends_with("=archived"));
-    let others = ["requests_to_deposed_leaders", "slow_syncs", "thin_links", "distant_voters"];
+    let others = [
+        "requests_to_deposed_leaders",
+        "slow_syncs",
+        "thin_links",
+        "distant_voters",
+        "links_cut_during_appends",
+        "crashes_during_appends",
+        "segments_plain",
+        "segments_packed",
+        "power_cuts_in_copies",
+        "erased_from_packed_files",
+    ];
     let names = forms.iter().map(|form| format!("judged {form}")).chain(others.map(str::to_owned));
     names
         .filter(|name| count(totals, name) == 0)

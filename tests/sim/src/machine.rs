@@ -18,12 +18,14 @@ use scribe::world::descriptors::Descriptors;
 use scribe::world::disk::Disk as _;
 use scribe::world::disk::simulated::SimDisk;
 use scribe::world::{Clock, Entropy, World};
+use scribe_store::internal::with_packing;
 use tokio::sync::mpsc;
 
 use crate::archive::store::Store;
 use crate::chance::Chance;
 use crate::kept::Kept;
 use crate::options::Options;
+use crate::packing::{CopyCuts, CuttingDisk};
 use crate::requests::{self, Request};
 use crate::trace::Trace;
 
@@ -115,6 +117,9 @@ pub struct Machine {
     pub damaged: AtomicBool,
     /// Whether a sync may have gone to the wrong place: the node may have lost its newest writes without noticing.
     pub misdirected: AtomicBool,
+    pub copy_cuts: Arc<CopyCuts>,
+    /// Draws how each process packs.
+    packing: Mutex<Chance>,
     presence: Mutex<Presence>,
     /// Whether its node votes, as far as the operator knows for certain.
     voter: AtomicBool,
@@ -199,6 +204,8 @@ impl Machine {
             process: Mutex::default(),
             damaged: AtomicBool::new(false),
             misdirected: AtomicBool::new(false),
+            copy_cuts: Arc::default(),
+            packing: Mutex::new(chance),
             presence: Mutex::new(match founder {
                 true => Presence::Member,
                 false => Presence::Waiting,
@@ -222,7 +229,7 @@ impl Machine {
 
     /// Runs one process, from its start to its end.
     pub async fn run(self: Arc<Self>) -> turmoil::Result {
-        let disk = self.disk.lock().clone();
+        let disk = CuttingDisk(self.disk.lock().clone(), Arc::clone(&self.copy_cuts));
         *self.process.lock() = Process::Starting;
         self.started_ms.store(self.trace.now_ms(), Ordering::Relaxed);
         let life = self.lives.fetch_add(1, Ordering::Relaxed);
@@ -235,7 +242,14 @@ impl Machine {
             self.trace.line(format_args!("{} has lost its key index", self.name));
             MemoryIndex::keep_for(&self.options.data_dir);
         }
-        let started = Node::start_on(self.options.clone(), Arc::new(disk), IndexKind::Memory).await;
+        let draw = || *self.packing.lock().pick(&[None, None, Some(true), Some(false)]);
+        // A new bucket: a process knows nothing of the pieces that the last one saw.
+        let mut archive = self.store.as_ref().map(|store| store.options_of(self.id));
+        if let Some(archive) = &mut archive {
+            archive.bucket = with_packing(archive.bucket.clone(), draw());
+        }
+        let options = NodeOptions { archive, pack_files: draw(), ..self.options.clone() };
+        let started = Node::start_on(options, Arc::new(disk), IndexKind::Memory).await;
         let node = match started {
             Ok(node) => node,
             Err(error) => return self.end(format!("does not start: {error}")).await,

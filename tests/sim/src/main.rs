@@ -28,6 +28,7 @@ mod many;
 mod operator;
 mod options;
 mod outsiders;
+mod packing;
 mod planted;
 mod probes;
 mod real_time;
@@ -344,6 +345,13 @@ fn run_many(args: &ManyArgs) -> Outcome {
     for feature in &floor::FEATURES {
         println!("{}", feature.sums(&totals));
     }
+    let [packed, plain, cuts, erased] =
+        ["segments_packed", "segments_plain", "power_cuts_in_copies", "erased_from_packed_files"]
+            .map(|name| totals.get(name).copied().unwrap_or_default());
+    println!(
+        "sealed files in the end: packed {packed}, plain {plain}; power cuts within a copy {cuts}; values found in a \
+         packed file before their erasure {erased}"
+    );
     print_counts(&totals);
     if broken.is_empty() {
         let asked = args.shape.kinds()?;

@@ -15,7 +15,7 @@ pub enum Fault {
     PowerCut,
     /// Several nodes, often all, lose their power at the same moment.
     PowerCutMany,
-    /// The power is cut within the next disk operations.
+    /// The power is cut within the next disk operations. Another node loses it within its next copy of a segment.
     PowerCutInside,
     /// One process is killed. Its writes stay.
     Kill,
@@ -225,7 +225,7 @@ impl ArchiveShape {
     fn draw(chance: &mut Chance) -> Self {
         Self {
             interval_ms: *chance.pick(&[200, 1_000, 3_000]),
-            keep_bytes: *chance.pick(&[16, 48, 200]) * 1_024,
+            keep_bytes: *chance.pick(&[16, 48, 128]) * 1_024,
             keep_all_percent: *chance.pick(&[0, 30]),
             tiles: chance.percent(50),
             first: chance.percent(25),

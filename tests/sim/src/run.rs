@@ -94,6 +94,7 @@ pub fn run(
     world.compare();
     world.lose_machines(&mut sim)?;
     world.judge(|erasing, _| erasing.finish());
+    world.cluster.count_files();
     let checked = world.court.finish();
     Ok(world.report(options.seed, checked))
 }
@@ -399,8 +400,8 @@ impl World {
     fn compare(&mut self) {
         if self.court.erasing().has_begun() {
             self.judge(Erasing::search_files);
-            self.judge(Erasing::compare_files);
         }
+        self.judge(Erasing::compare_files);
         let mut longest = Vec::new();
         for machine in &self.cluster.machines {
             let damaged = machine.damaged.load(Relaxed);

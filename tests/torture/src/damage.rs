@@ -54,6 +54,16 @@ pub fn files(data: &Path, keys: &Path, kind: FileKind) -> Result<Vec<PathBuf>> {
     })
 }
 
+/// How many of these files are packed.
+pub fn count_packed(files: &[PathBuf]) -> u64 {
+    let is_packed = |path: &&PathBuf| {
+        let mut start = [0; 16];
+        let read = File::open(path).and_then(|file| file.read_exact_at(&mut start, 0));
+        read.is_ok() && scribe_oracle::packed::is_packed(&start)
+    };
+    files.iter().filter(is_packed).count() as u64
+}
+
 /// All non-empty files below a directory, sorted.
 fn below(directory: &Path) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();

@@ -68,6 +68,8 @@ impl Node {
             // On all addresses, because membership changes are accepted on the loopback address only.
             .args(["--http-addr", &format!("0.0.0.0:{HTTP_PORT}"), "--insecure"])
             .args(["--http-advertise-addr", &network.http_addr(self.place)])
+            // A cluster has both kinds of files.
+            .env("SCRIBE_PACK_FILES", if self.place == 3 { "false" } else { "auto" })
             .args(&self.flags)
             .args(more)
             .envs(self.environment.iter().map(|(name, value)| (name, value)));

@@ -6,8 +6,8 @@ use scribe_proof::PolicyError;
 pub(super) fn words(error: &PolicyError) -> String {
     match error {
         PolicyError::QuorumNotMet { .. } => format!(
-            "a cosignature is missing: {error}. That is no sign of a change: a witness or a node may be away, or the \
-             policy is out of date"
+            "a cosignature is missing: {error}. That alone proves no change: a witness or a node may be away, or the \
+             policy is out of date. But a witness also refuses a second history, so find out why"
         ),
         _ => error.to_string(),
     }

@@ -32,11 +32,17 @@ pub struct ArchiveReport {
     /// The archive's facts.
     #[serde(default)]
     pub recorded: ArchiveRecord,
+    /// Bytes that the log takes in the store. Only the leader knows them, once it has listed the archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored_bytes: Option<u64>,
+    /// Bytes of the same objects before packing and encryption.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plain_bytes: Option<u64>,
 }
 
 impl ArchiveReport {
     /// Adds the field `recorded` to the archive's state.
     pub fn new(state: ArchiveState, recorded: ArchiveRecord) -> Self {
-        Self { state, recorded }
+        Self { state, recorded, stored_bytes: None, plain_bytes: None }
     }
 }

@@ -5,6 +5,7 @@
 pub(super) mod erase;
 pub(super) mod finish;
 pub(crate) mod order;
+pub(super) mod pack;
 mod plan;
 pub(super) mod progress;
 pub(super) mod retain;

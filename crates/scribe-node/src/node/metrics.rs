@@ -55,6 +55,7 @@ pub fn render(node: &Node) -> String {
         node.admitted_bytes() as u64,
     );
     metric(out, "scribe_sealed_segments Sealed segments", node.sealed_segments() as u64);
+    sealed_bytes(out, node);
     repairs(out, node);
     let head = "scribe_duty_failures_total Steps of a background task that failed, and are retried";
     family(out, head, "duty", node.inner.tasks.failures());
@@ -92,12 +93,25 @@ pub fn render(node: &Node) -> String {
     text
 }
 
+fn sealed_bytes(out: &mut String, node: &Node) {
+    let (log, sealed) = (node.inner.store.log(), node.inner.store.log().sealed());
+    let here = sealed.iter().filter(|segment| !log.is_evicted(segment.number));
+    let plain: u64 = here.map(|segment| segment.file_length).sum();
+    let stored = log.sealed_bytes_here();
+    metric(out, "scribe_sealed_stored_bytes Bytes that sealed segments take on this disk", stored);
+    metric(out, "scribe_sealed_plain_bytes Bytes of the same segments without packing", plain);
+}
+
 fn erasures(out: &mut String, node: &Node) {
     let stats = node.erasure_stats();
     for (head, value) in [
         (
             "scribe_erasure_pending_seconds Age of the oldest erasure that is not done; 0 without one",
             node.erasure_pending().as_secs(),
+        ),
+        (
+            "scribe_erasure_interval_seconds The setting `erase_interval`",
+            node.inner.options.erase_interval_ms / 1_000,
         ),
         (
             "scribe_erasure_rewritten_bytes_total Bytes of segments that erasures rewrote on this node",
@@ -224,6 +238,10 @@ fn archive(out: &mut String, node: &Node) {
         ),
     ] {
         metric(out, head, value);
+    }
+    if let Some((stored, plain)) = node.archive_bytes() {
+        metric(out, "scribe_archive_stored_bytes Bytes that the log takes in the archive", stored);
+        metric(out, "scribe_archive_plain_bytes The same before packing and encryption", plain);
     }
     let requests = [("put", &stats.puts), ("get", &stats.gets), ("list", &stats.lists)];
     let requests = requests.map(|(kind, counter)| (kind, load(counter)));

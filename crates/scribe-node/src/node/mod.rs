@@ -32,7 +32,7 @@ pub mod status;
 mod streams;
 mod tiles;
 mod waiting;
-mod watching;
+pub(crate) mod watching;
 mod writing;
 
 #[doc(hidden)]
@@ -318,7 +318,8 @@ impl Node {
         limit: usize,
     ) -> Result<Vec<Entry>, ReadError> {
         let versions = self.inner.store.history(key, below, limit)?;
-        versions.iter().map(|version| self.load(version)).collect()
+        let entries = scribe_store::internal::read_versions(&self.inner.store, versions);
+        entries.map(|entry| Ok(entry?.with_value()?)).collect()
     }
 
     /// Keys from `start` up to but not including `end`, in byte order, each with its version at tree size `at`.

@@ -70,8 +70,12 @@ pub struct NodeOptions {
     pub descriptors: Descriptors,
     /// How fast the scrubber reads; 0 turns it off.
     pub scrub_bytes_per_second: u64,
-    /// How fast an erasure goes through segments and archive; 0 for no limit.
+    /// How fast an erasure goes through segments and archive, and how fast segments are packed; 0 for no limit.
     pub erase_bytes_per_second: u64,
+    /// Least time from the end of one pass of erasure to the start of the next.
+    pub erase_interval_ms: u64,
+    /// Whether files are packed, from format level 6 on. `None`: derived files, and the segments that have a second copy.
+    pub pack_files: Option<bool>,
     /// Whether entries are imported. Then a new ledger gets no genesis entry of its own.
     pub importing: bool,
     /// Whether the operator confirms this machine's clock, however far it moved since the last start.
@@ -110,6 +114,8 @@ impl Default for NodeOptions {
             descriptors: Descriptors::default(),
             scrub_bytes_per_second: 8 * limits::MIB as u64,
             erase_bytes_per_second: 32 * limits::MIB as u64,
+            erase_interval_ms: 0,
+            pack_files: None,
             importing: false,
             clock_is_right: false,
             consensus: ConsensusOptions::default(),
@@ -128,6 +134,12 @@ impl NodeOptions {
     /// The settings of the archive, if they name this place.
     pub(super) fn archive_at(&self, bucket: &Bucket) -> Option<&ArchiveOptions> {
         self.archive.as_ref().filter(|own| own.bucket.url() == bucket.url())
+    }
+
+    /// A restore or a catch-up packs on its way if the plain segments would leave fewer free bytes than this.
+    pub(super) fn packs_ahead_below(&self) -> Option<u64> {
+        let reserve = self.disk_reserve_bytes.max(limits::DISK_RESERVE_BYTES);
+        (self.pack_files != Some(false)).then_some(reserve.saturating_mul(2))
     }
 
     /// An error of the disk, with the data directory as its path. `action` says what failed, such as `read the log in`.

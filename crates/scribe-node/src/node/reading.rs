@@ -141,6 +141,29 @@ impl Node {
         }
     }
 
+    /// Brings the evicted ones of these entries into the cache together, up to a page of bytes. Blocks.
+    pub(crate) fn read_ahead(
+        &self,
+        indexes: impl Iterator<Item = LeafIndex>,
+    ) -> Result<(), ReadError> {
+        let (store, mut bytes) = (&self.inner.store, 0);
+        let evicted: Vec<_> = indexes.filter(|index| store.is_evicted(*index)).collect();
+        if evicted.len() < 2 {
+            return Ok(());
+        }
+        for entry in scribe_store::internal::read_many(store, evicted) {
+            match entry.map_err(ReadError::from) {
+                // The caller's own read reports it.
+                Err(ReadError::Damaged(_)) => break,
+                entry => bytes += entry?.map_or(0, |entry| entry.byte_length()),
+            }
+            if bytes >= crate::limits::PAGE_BYTES_MAX {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     async fn newest_size(&self, consistency: Consistency) -> Result<TreeSize, ReadError> {
         match consistency {
             Consistency::Linearizable => self.barrier().await,

@@ -250,6 +250,10 @@ impl Node {
         if let (Some(archive), Some(remote)) = (archive.clone().or(followed), remote) {
             node.start_duty(evict::Evict::new(&node, archive, remote));
         }
+        if !node.inner.options.importing {
+            // After the eviction, and before a leader can offer a snapshot.
+            node.start_duty(super::erasing::pack::PackSegments::new(&node));
+        }
         if let Err(error) = node.repeat_erasures().await {
             node.inner.tasks.stop().await;
             return Err(error);
@@ -294,6 +298,7 @@ impl Node {
             node.start_duty(erase::EraseInFiles);
             node.start_duty(erase::EraseInArchive);
             node.start_duty(super::erasing::finish::FinishErasures);
+            node.start_duty(super::erasing::pack::PackRuns);
             node.start_duty(retain::Retain::default());
         }
         Ok(node)

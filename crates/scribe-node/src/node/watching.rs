@@ -1,20 +1,54 @@
-//! Follows the puts and deletes of a ledger, for a program that embeds the node.
+//! Follows the puts and deletes of a ledger.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use scribe_proof::index::LeafIndex;
+use parking_lot::Mutex;
+use scribe_proof::erasure::Keys;
+use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
+use scribe_store::internal::Backlog;
 
 use super::{Entry, Node, ReadError};
 use crate::consensus::Leadership;
 use crate::world::blocking;
 
-const PAGE_ENTRIES: usize = 256;
+const PAGE_ENTRIES: u64 = 256;
+/// What a client that does not read keeps in memory.
 const PAGE_BYTES: usize = 64 * 1_024;
 /// How often a watch without new entries checks that its node still runs and is connected.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Reads the pages of one watch.
+#[derive(Debug, Clone)]
+pub struct WatchPages(Option<Arc<Mutex<Backlog>>>);
+
+impl WatchPages {
+    /// For these keys; with `None`, for all entries.
+    pub fn new(keys: Option<Keys>) -> Self {
+        Self(keys.map(|keys| Arc::new(Mutex::new(Backlog::new(keys)))))
+    }
+
+    /// Some entries from `from` on among the first `size`. May leave out those that do not concern the keys. Blocks.
+    ///
+    /// # Errors
+    /// An entry cannot be read.
+    pub fn read(
+        &self,
+        node: &Node,
+        from: LeafIndex,
+        size: TreeSize,
+    ) -> Result<Vec<Entry>, ReadError> {
+        let limit = size.get().saturating_sub(from.get()).min(PAGE_ENTRIES) as usize;
+        let found = self
+            .0
+            .as_ref()
+            .map(|backlog| backlog.lock().page(&node.inner.store, from, size, limit, PAGE_BYTES));
+        found.transpose()?.flatten().map_or_else(|| node.entries(from, limit, PAGE_BYTES), Ok)
+    }
+}
 
 /// The puts and deletes below a prefix, each once and in the order of the ledger. [`Node::watch`] makes one.
 #[derive(Debug)]
@@ -24,12 +58,15 @@ pub struct Watch {
     /// The first entry that is not in `page`.
     next: LeafIndex,
     page: VecDeque<Entry>,
+    pages: WatchPages,
 }
 
 impl Node {
     /// Follows the keys that begin with `prefix`, from the entry `from` on. An empty prefix takes all keys.
     pub fn watch(&self, prefix: impl Into<Bytes>, from: LeafIndex) -> Watch {
-        Watch { node: self.clone(), prefix: prefix.into(), next: from, page: VecDeque::new() }
+        let prefix: Bytes = prefix.into();
+        let pages = WatchPages::new((!prefix.is_empty()).then(|| Keys::prefix(&prefix)));
+        Watch { node: self.clone(), prefix, next: from, page: VecDeque::new(), pages }
     }
 }
 
@@ -67,8 +104,8 @@ impl Watch {
                 reached => break reached?,
             }
         }
-        let read = move || node.inner.store.entries(from, PAGE_ENTRIES, PAGE_BYTES);
-        let page = blocking::io(read).await?;
+        let pages = self.pages.clone();
+        let page = blocking::io(move || Ok(pages.read(&node, from, node.applied_size()))).await??;
         let missing = || ReadError::Damaged(format!("the entry at index {from} cannot be read"));
         self.next = page.last().ok_or_else(missing)?.index.next();
         self.page = page.into();

@@ -1,6 +1,10 @@
 //! The object store that holds an archive. Only this module and `service` name the library.
 
 mod encrypted;
+mod listing;
+mod owner;
+mod packed;
+mod ranges;
 
 use std::collections::BTreeSet;
 use std::error::Error as _;
@@ -9,6 +13,7 @@ use std::io::Read as _;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -21,34 +26,30 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{
-    Attribute, BackoffConfig, Error, GetOptions, GetRange, GetResultPayload, ObjectMeta,
+    Attribute, BackoffConfig, Error, GetOptions, GetRange, GetResult, GetResultPayload, ObjectMeta,
     ObjectStore, PutMode, PutOptions, PutPayload, PutResult, RetryConfig, UpdateVersion,
 };
 use parking_lot::Mutex;
 use scribe_proof::SignedCheckpoint;
 
 use super::cipher::MessageKey;
-use super::cursor::{LOG_PREFIX, Place};
+use super::cursor::Place;
 use super::keyring::{KeyId, Keyring};
-use super::note_text::{ERASED_NAME, ErasedNote};
 use super::service::{Connector, time_to_send};
-use crate::codec::{hex, parse_hex};
-use crate::ledger::level::{Feature, FormatLevel, NEWER_HINT};
+use super::table::{Stored, Table};
 use crate::limits;
+use crate::pack::format::{Head, Packing};
 use crate::world::{World, blocking};
 
 pub use super::service::{BucketStats, Lock};
 
 /// Name of the object that says whose archive this is.
 pub const OWNER_NAME: &str = "ledger";
-/// Name of the object with which an empty place is tried.
-const PROBE_NAME: &str = "probe";
-/// Begins the first line of that object. The version follows.
-const OWNER_FORMAT: &str = "scribe-archive/v";
-/// Its fourth line, in an encrypted archive.
-const ENCRYPTION: &str = "encryption cobblestone-256";
-/// Encrypted objects whose keys stay in memory, about 1 KiB each. Another one costs a read of its head.
+/// Pieces whose [`Layout`] stays in memory, up to about 4 KiB each. Another one costs a read of its head.
 const HEADS_KEPT: usize = 4_096;
+
+/// An encrypted piece that is packed has a multiple of this length before the cipher.
+const PADDING: u64 = 4_096;
 
 const KEY_HINT: &str = "nothing is lost: `archive_key_file` must name a file with each key that `scribe archive check` \
                         lists (docs/archive.md)";
@@ -65,7 +66,19 @@ pub struct Bucket {
     stats: Arc<BucketStats>,
     /// For an encrypted archive.
     keys: Option<Keyring>,
+    /// The setting `archive_pack`; `None`: unless the archive is encrypted.
+    pub(crate) pack: Option<bool>,
+    pub(super) packing: Packing,
     known: Arc<Known>,
+}
+
+/// What it takes to read a range of one version of a piece.
+struct Layout {
+    e_tag: Option<String>,
+    stored_length: u64,
+    key: Option<Arc<MessageKey>>,
+    /// `None` for a plain piece.
+    head: Option<Head>,
 }
 
 /// How the objects below `log/` are stored.
@@ -79,8 +92,11 @@ enum Form {
 /// What the clones of a bucket have learned.
 struct Known {
     form: Mutex<Option<Form>>,
-    /// The keys of objects of which a range was read, by name.
-    heads: quick_cache::sync::Cache<String, Arc<MessageKey>>,
+    /// Whether `ledger` has named a level with packed pieces. Older programs refuse the archive then.
+    may_pack: AtomicBool,
+    table: Mutex<Table>,
+    /// Of the pieces of which a range was read, by name.
+    heads: quick_cache::sync::Cache<String, Arc<Layout>>,
     keys_used: Mutex<BTreeSet<KeyId>>,
     /// The object that was encrypted last. The next one takes its memory.
     last_sent: Mutex<Bytes>,
@@ -91,6 +107,8 @@ impl Default for Known {
         let heads = quick_cache::sync::Cache::new(HEADS_KEPT);
         Self {
             form: Mutex::default(),
+            may_pack: AtomicBool::new(false),
+            table: Mutex::default(),
             heads,
             keys_used: Mutex::default(),
             last_sent: Mutex::default(),
@@ -112,6 +130,7 @@ pub struct Rewritable {
     /// Whether the store may keep older versions of it.
     pub may_keep_versions: bool,
     version: UpdateVersion,
+    stored_length: u64,
     /// The new object keeps it: each reader of the old one has that key.
     key_id: Option<KeyId>,
 }
@@ -127,7 +146,7 @@ pub struct BucketError {
 }
 
 impl BucketError {
-    /// Whether an encrypted object is damaged. The store itself works then.
+    /// Whether an encrypted or packed object is damaged. The store itself works then.
     pub fn is_damage(&self) -> bool {
         self.hint == Some(DAMAGED_HINT)
     }
@@ -157,29 +176,6 @@ pub struct Owner {
     pub origin: String,
     /// Id in each of its segments.
     pub cluster_id: [u8; 16],
-}
-
-impl Owner {
-    fn to_text(&self, level: FormatLevel, encrypted: bool) -> String {
-        let (version, cluster) = (level.version(), hex(&self.cluster_id));
-        let fourth = if encrypted { format!("{ENCRYPTION}\n") } else { String::new() };
-        format!("{OWNER_FORMAT}{version}\norigin {}\ncluster {cluster}\n{fourth}", self.origin)
-    }
-
-    fn version(text: &[u8]) -> Option<u32> {
-        let first = text.split(|byte| *byte == b'\n').next()?;
-        std::str::from_utf8(first).ok()?.trim_end().strip_prefix(OWNER_FORMAT)?.parse().ok()
-    }
-
-    fn parse(text: &[u8]) -> Option<(Self, Form)> {
-        Self::version(text)?;
-        let mut lines = std::str::from_utf8(text).ok()?.lines().skip(1);
-        let origin = lines.next()?.strip_prefix("origin ")?.to_owned();
-        let cluster_id = parse_hex(lines.next()?.strip_prefix("cluster ")?)?;
-        let encrypted = lines.next() == Some(ENCRYPTION);
-        let form = if encrypted { Form::Encrypted(cluster_id) } else { Form::Plain };
-        Some((Self { origin, cluster_id }, form))
-    }
 }
 
 impl Bucket {
@@ -273,7 +269,17 @@ impl Bucket {
     pub fn in_store(store: Arc<dyn ObjectStore>) -> Self {
         let url = "memory:".into();
         let (stats, known) = (Arc::default(), Arc::default());
-        Self { store, prefix: Path::default(), folder: None, url, stats, keys: None, known }
+        Self {
+            store,
+            prefix: Path::default(),
+            folder: None,
+            url,
+            stats,
+            keys: None,
+            pack: None,
+            packing: Packing::LOG,
+            known,
+        }
     }
 
     /// Fails if the folder of a `file://` archive is missing. Each request asks this first: the library would take a
@@ -309,7 +315,7 @@ impl Bucket {
     /// The store refused, or did not answer: the object may exist.
     pub async fn create(&self, name: &str, bytes: Bytes) -> Result<bool, BucketError> {
         self.expect_folder().await?;
-        let bytes = self.encrypted(name, bytes, None).await?;
+        let bytes = self.encoded(name, bytes, None).await?;
         match self.put(name, bytes, PutMode::Create.into()).await {
             Err(Error::AlreadyExists { .. }) => Ok(false),
             Err(error) => Err(self.failed("create", name, &error)),
@@ -323,10 +329,11 @@ impl Bucket {
     /// As [`Bucket::read`].
     pub async fn read_to_rewrite(&self, name: &str) -> Result<Option<Rewritable>, BucketError> {
         let Some((stored, meta)) = self.get_with_meta(name, None).await? else { return Ok(None) };
-        let (bytes, key_id) = self.decrypted(name, stored).await?;
+        let (bytes, key_id) = self.decoded(name, stored).await?;
+        self.note_read(name, &meta, bytes.len());
         let may_keep_versions = self.may_keep(meta.version.as_deref());
         let version = UpdateVersion { e_tag: meta.e_tag, version: meta.version };
-        Ok(Some(Rewritable { bytes, may_keep_versions, version, key_id }))
+        Ok(Some(Rewritable { bytes, may_keep_versions, version, stored_length: meta.size, key_id }))
     }
 
     /// Replaces an object of the log after an erasure, if it is still the one that was read. A folder cannot check that.
@@ -345,10 +352,20 @@ impl Bucket {
             Some(_) => PutMode::Overwrite,
             None => PutMode::Update(old.version.clone()),
         };
-        let bytes = self.encrypted(name, bytes, old.key_id).await?;
-        let put = self.put(name, bytes, mode.into()).await.map_err(|error| {
+        let bytes = self.encoded(name, bytes, old.key_id).await?;
+        let length = bytes.len() as u64;
+        let before = Place::parse(name).map(|place| (place, self.table().row(place.segment)));
+        let put = self.put(name, bytes, mode.into()).await;
+        let is_refused =
+            matches!(put, Err(Error::PermissionDenied { .. } | Error::AlreadyExists { .. }));
+        if let Some((place, row)) = before.filter(|_| !is_refused) {
+            let old = Stored::new(place, old.stored_length, old.version.e_tag.as_deref());
+            let new = put.as_ref().ok().map(|put| Stored::new(place, length, put.e_tag.as_deref()));
+            self.table().replaced(row, old, new);
+            self.known.heads.remove(name);
+        }
+        let put = put.map_err(|error| {
             let failed = self.failed("replace", name, &error);
-            let is_refused = matches!(error, Error::PermissionDenied { .. } | Error::AlreadyExists { .. });
             let hint = match error {
                 Error::Precondition { .. } => "the object was replaced meanwhile: the next attempt reads it again",
                 _ if self.folder.is_none() && (!is_refused || failed.hint == Some(CREDENTIALS)) => return failed,
@@ -371,7 +388,7 @@ impl Bucket {
     /// The store refused, or did not answer: the object may be the old or the new one.
     pub async fn replace(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
         self.expect_folder().await?;
-        let bytes = self.encrypted(name, bytes, None).await?;
+        let bytes = self.encoded(name, bytes, None).await?;
         let put = self.put(name, bytes, PutMode::Overwrite.into()).await;
         put.map(drop).map_err(|error| self.failed("replace", name, &error))
     }
@@ -424,22 +441,17 @@ impl Bucket {
     /// # Errors
     /// The store refused or did not answer, or the object is longer than any of an archive.
     pub async fn read(&self, name: &str) -> Result<Option<Bytes>, BucketError> {
-        let Some(stored) = self.get_stored(name, None).await? else { return Ok(None) };
-        Ok(Some(self.decrypted(name, stored).await?.0))
+        Ok(self.read_to_rewrite(name).await?.map(|found| found.bytes))
     }
 
-    /// A range of an object's bytes; `None` if there is none of this name.
-    ///
-    /// # Errors
-    /// As [`Bucket::read`].
-    pub async fn read_range(
-        &self,
-        name: &str,
-        range: Range<u64>,
-    ) -> Result<Option<Bytes>, BucketError> {
-        match self.keys_for(name).await? {
-            Some(_) => self.decrypt_range(name, range).await,
-            None => self.get_stored(name, Some(range)).await,
+    pub(crate) fn table(&self) -> parking_lot::MutexGuard<'_, Table> {
+        self.known.table.lock()
+    }
+
+    fn note_read(&self, name: &str, meta: &ObjectMeta, plain_length: usize) {
+        if let Some(place) = Place::parse(name) {
+            self.table()
+                .read(Stored::new(place, meta.size, meta.e_tag.as_deref()), plain_length as u64);
         }
     }
 
@@ -458,9 +470,22 @@ impl Bucket {
         range: Option<Range<u64>>,
     ) -> Result<Option<(Bytes, ObjectMeta)>, BucketError> {
         self.expect_folder().await?;
+        match self.get(name, range, None).await {
+            Err(Error::NotFound { .. }) => Ok(None),
+            got => got.map(Some).map_err(|error| self.failed("read", name, &error)),
+        }
+    }
+
+    async fn get(
+        &self,
+        name: &str,
+        range: Option<Range<u64>>,
+        if_match: Option<String>,
+    ) -> Result<(Bytes, ObjectMeta), Error> {
         self.stats.gets.fetch_add(1, Relaxed);
         let path = self.path(name);
-        let options = GetOptions { range: range.map(GetRange::Bounded), ..GetOptions::default() };
+        let options =
+            GetOptions { range: range.map(GetRange::Bounded), if_match, ..GetOptions::default() };
         let got = async {
             let found = self.store.get_opts(&path, options).await?;
             let length = found.range.end - found.range.start;
@@ -472,51 +497,43 @@ impl Bucket {
             let meta = found.meta.clone();
             Ok((found.bytes().await?, meta))
         };
-        match within(limits::ARCHIVE_OBJECT_LENGTH_MAX, got).await {
-            Ok((bytes, meta)) => {
-                self.stats.received_bytes.fetch_add(bytes.len() as u64, Relaxed);
-                Ok(Some((bytes, meta)))
-            }
-            Err(Error::NotFound { .. }) => Ok(None),
-            Err(error) => Err(self.failed("read", name, &error)),
-        }
+        let (bytes, meta) = within(limits::ARCHIVE_OBJECT_LENGTH_MAX, got).await?;
+        self.stats.received_bytes.fetch_add(bytes.len() as u64, Relaxed);
+        Ok((bytes, meta))
     }
 
-    /// Whether there is an object with exactly these bytes. Compares them as they arrive, without a second copy in memory.
+    /// Whether there is an object with exactly these plain bytes. Makes no second copy of them in memory.
     ///
     /// # Errors
     /// The store refused or did not answer.
-    pub async fn holds(&self, name: &str, mut bytes: Bytes) -> Result<bool, BucketError> {
+    pub async fn holds(&self, name: &str, bytes: Bytes) -> Result<bool, BucketError> {
         self.expect_folder().await?;
-        if self.keys_for(name).await?.is_some() {
-            return self.holds_encrypted(name, bytes).await;
-        }
+        let is_encrypted = self.keys_for(name).await?.is_some();
         self.stats.gets.fetch_add(1, Relaxed);
         let (path, length) = (self.path(name), bytes.len() as u64);
         let compared = async {
             let found = self.store.get_opts(&path, GetOptions::default()).await?;
-            if found.range != (0..length) {
-                return Ok(false);
+            let meta = found.meta.clone();
+            let inner = if is_encrypted { self.decrypted_length(meta.size) } else { meta.size };
+            if inner > length {
+                return Ok(Ok(false));
             }
-            self.stats.received_bytes.fetch_add(length, Relaxed);
-            match found.payload {
-                GetResultPayload::Stream(mut parts) => {
-                    while let Some(part) = parts.try_next().await? {
-                        if bytes.split_to(part.len().min(bytes.len())) != part {
-                            return Ok(false);
-                        }
-                    }
-                    Ok(bytes.is_empty())
-                }
-                // The library's stream of a file changes threads for each 8 KiB.
-                GetResultPayload::File(file, _) => blocking::io(move || begins_with(file, &bytes))
-                    .await
-                    .map_err(|error| Error::Generic { store: "archive", source: error.into() }),
+            self.stats.received_bytes.fetch_add(meta.size, Relaxed);
+            let same = match is_encrypted {
+                _ if inner < length => self.holds_packed(name, found.bytes().await?, bytes).await,
+                true => self.holds_encrypted(name, found, bytes).await?,
+                false => Ok(holds_plain(found, bytes).await?),
+            };
+            if same == Ok(true) {
+                self.note_read(name, &meta, length as usize);
             }
+            Ok(same)
         };
         match within(length, compared).await {
             Err(Error::NotFound { .. }) => Ok(false),
-            compared => compared.map_err(|error| self.failed("read", name, &error)),
+            Err(error) => Err(self.failed("read", name, &error)),
+            Ok(Err(error)) if error.is_damage() => Ok(false),
+            Ok(same) => same,
         }
     }
 
@@ -550,29 +567,6 @@ impl Bucket {
         Ok(found.extensions.get::<Lock>().cloned())
     }
 
-    /// All pieces whose names begin with `folder`, in order, with their lengths in bytes. Other objects are left out.
-    ///
-    /// # Errors
-    /// As [`Bucket::read`].
-    pub async fn pieces(&self, folder: &str) -> Result<Vec<(Place, u64)>, BucketError> {
-        self.list(folder, None).await
-    }
-
-    /// As [`Bucket::pieces`]: those of this segment and of all later ones.
-    ///
-    /// # Errors
-    /// As [`Bucket::read`].
-    pub async fn pieces_from(&self, segment: u32) -> Result<Vec<(Place, u64)>, BucketError> {
-        let after =
-            segment.checked_sub(1).map(|segment| Place { segment, offset: u32::MAX.into() });
-        self.list(LOG_PREFIX, after).await
-    }
-
-    /// As [`Bucket::pieces`]: those that begin after this place.
-    pub async fn pieces_after(&self, place: Place) -> Result<Vec<(Place, u64)>, BucketError> {
-        self.list(LOG_PREFIX, Some(place)).await
-    }
-
     /// The checkpoint that the archive shows; `Some(Err)` has the reason why it is damaged. Its signatures are not
     /// verified. Read it before the list of pieces: a running ledger adds pieces first.
     pub async fn checkpoint(
@@ -581,168 +575,6 @@ impl Bucket {
         let note = self.read(CHECKPOINT).await?;
         let parse = |note: Bytes| SignedCheckpoint::parse(&String::from_utf8_lossy(&note));
         Ok(note.map(|note| parse(note).map_err(|error| error.to_string())))
-    }
-
-    async fn list(
-        &self,
-        folder: &str,
-        after: Option<Place>,
-    ) -> Result<Vec<(Place, u64)>, BucketError> {
-        let mut pieces = self.list_stored(folder, after).await?;
-        if !pieces.is_empty() {
-            self.form().await?;
-        }
-        pieces.iter_mut().for_each(|(_, length)| *length = self.plain_length(*length));
-        Ok(pieces)
-    }
-
-    async fn list_stored(
-        &self,
-        folder: &str,
-        after: Option<Place>,
-    ) -> Result<Vec<(Place, u64)>, BucketError> {
-        let piece = |name: String, length| Some((Place::parse(&name)?, length));
-        let mut pieces = self.objects(folder, after, piece).await?;
-        pieces.sort_unstable();
-        Ok(pieces)
-    }
-
-    /// What `keep` makes of the name and the stored length of each object in a folder.
-    pub(super) async fn objects<T>(
-        &self,
-        folder: &str,
-        after: Option<Place>,
-        keep: impl Fn(String, u64) -> Option<T>,
-    ) -> Result<Vec<T>, BucketError> {
-        self.expect_folder().await?;
-        self.stats.lists.fetch_add(1, Relaxed);
-        let path = self.path(folder);
-        let listed = match after {
-            Some(after) => self.store.list_with_offset(Some(&path), &self.path(&after.name())),
-            None => self.store.list(Some(&path)),
-        };
-        let listed = listed.map_ok(|found| {
-            let name = found.location.prefix_match(&self.prefix).map(|parts| {
-                parts.map(|part| part.as_ref().to_owned()).collect::<Vec<_>>().join("/")
-            });
-            keep(name?, found.size)
-        });
-        let kept = listed.try_collect::<Vec<_>>().await;
-        Ok(kept
-            .map_err(|error| self.failed("list", folder, &error))?
-            .into_iter()
-            .flatten()
-            .collect())
-    }
-
-    /// Whose archive this is; `None` if there is none.
-    ///
-    /// # Errors
-    /// The store does not answer, the place is used for something else, or the archive needs a newer version.
-    pub async fn owner(&self) -> Result<Option<Owner>, BucketError> {
-        Ok(self.owner_and_level().await?.map(|(owner, _)| owner))
-    }
-
-    /// Makes older programs refuse the archive. Call it before frames of this level are sent.
-    ///
-    /// # Errors
-    /// As [`Bucket::owner`], or the store refuses to replace an object.
-    pub async fn raise(&self, level: FormatLevel) -> Result<(), BucketError> {
-        match self.owner_and_level().await? {
-            Some((owner, found)) if found < level => {
-                if level >= FormatLevel::SWEEPS {
-                    // So each backup has a note, which replaces a later one if the backup is copied over the archive.
-                    self.create(ERASED_NAME, ErasedNote::default().to_text().into()).await?;
-                }
-                self.replace(OWNER_NAME, owner.to_text(level, self.keys.is_some()).into()).await
-            }
-            _ => Ok(()),
-        }
-    }
-
-    pub(super) async fn owner_and_level(
-        &self,
-    ) -> Result<Option<(Owner, FormatLevel)>, BucketError> {
-        let Some((owner, level, form)) = self.read_owner().await? else { return Ok(None) };
-        self.accept(form)?;
-        Ok(Some((owner, level)))
-    }
-
-    async fn read_owner(&self) -> Result<Option<(Owner, FormatLevel, Form)>, BucketError> {
-        let Some(text) = self.get_stored(OWNER_NAME, None).await? else {
-            return Ok(None);
-        };
-        let level = FormatLevel::of_version(Owner::version(&text).unwrap_or(1));
-        let level = level.map_err(|newer| BucketError {
-            message: format!("the archive {} {newer}", self.url),
-            hint: Some(NEWER_HINT),
-        })?;
-        let (owner, form) = Owner::parse(&text).ok_or_else(|| BucketError {
-            message: format!("`{OWNER_NAME}` in {} is not the archive of a ledger", self.url),
-            hint: Some("choose a folder of its own"),
-        })?;
-        Ok(Some((owner, level, form)))
-    }
-
-    /// Claims the place for a ledger, and checks that the store can hold an archive: creating an object again must fail.
-    ///
-    /// # Errors
-    /// The place is another ledger's, the store ignores the condition, refuses, or does not answer.
-    pub async fn claim(&self, owner: &Owner) -> Result<(), BucketError> {
-        let encrypted = self.keys.is_some();
-        let level = if encrypted { Feature::ARCHIVE_ENCRYPTION.level } else { FormatLevel::BASE };
-        let text = Bytes::from(owner.to_text(level, encrypted));
-        let found = self.owner_and_level().await?;
-        let described = match &found {
-            Some((found, _)) if found.cluster_id != owner.cluster_id => {
-                return Err(BucketError {
-                    message: format!(
-                        "{} is the archive of another ledger, `{}`",
-                        self.url, found.origin
-                    ),
-                    hint: Some("each ledger has a folder of its own"),
-                });
-            }
-            // The same bytes again: they change nothing if the store ignores the condition.
-            Some((found, level)) => found.to_text(*level, encrypted).into(),
-            None => {
-                self.form_of_pieces().await?.map(|form| self.accept(form)).transpose()?;
-                self.create(OWNER_NAME, text.clone()).await?;
-                text
-            }
-        };
-        // The place may have been another ledger's when this bucket first read it.
-        self.take_form_of(owner);
-        match self.create(OWNER_NAME, described).await? {
-            false => Ok(()),
-            true => Err(self.ignores_conditions()),
-        }
-    }
-
-    /// Checks that the store can hold an archive, at an empty place. Leaves one small object there.
-    ///
-    /// # Errors
-    /// As [`Bucket::claim`].
-    pub async fn probe(&self) -> Result<(), BucketError> {
-        let text = Bytes::from_static(b"scribe archive check\n");
-        self.create(PROBE_NAME, text.clone()).await?;
-        match self.create(PROBE_NAME, text).await? {
-            false => Ok(()),
-            true => Err(self.ignores_conditions()),
-        }
-    }
-
-    fn ignores_conditions(&self) -> BucketError {
-        BucketError {
-            message: format!(
-                "{} cannot hold an archive: the store replaces an object when it is asked to create it (it ignores \
-                 If-None-Match), so two nodes could overwrite each other",
-                self.url
-            ),
-            hint: Some(
-                "docs/archive.md lists stores that work; Ceph ignores it in buckets with versions",
-            ),
-        }
     }
 
     fn path(&self, name: &str) -> Path {
@@ -754,6 +586,40 @@ impl Bucket {
         let reason = reason_of(error);
         let hint = HINTS.iter().find(|(word, _)| reason.contains(word)).map(|(_, hint)| *hint);
         BucketError { message: format!("cannot {what} `{name}` in {}: {reason}", self.url), hint }
+    }
+}
+
+/// Runs the cipher or zstd over so many bytes. More than a few would hold up an async worker.
+async fn compute<T: Send + 'static>(
+    bytes: usize,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, BucketError> {
+    // A simulated reader that blocks cannot wait for another task.
+    if bytes <= limits::ARCHIVE_STEP_LENGTH || cfg!(feature = "simulation") {
+        return Ok(work());
+    }
+    let stopped = |error| BucketError {
+        message: format!("the work on an object stopped: {error}"),
+        hint: None,
+    };
+    blocking::run(work).await.map_err(stopped)
+}
+
+/// Compares an object of the right length as it arrives.
+async fn holds_plain(found: GetResult, mut bytes: Bytes) -> Result<bool, Error> {
+    match found.payload {
+        GetResultPayload::Stream(mut parts) => {
+            while let Some(part) = parts.try_next().await? {
+                if bytes.split_to(part.len().min(bytes.len())) != part {
+                    return Ok(false);
+                }
+            }
+            Ok(bytes.is_empty())
+        }
+        // The library's stream of a file changes threads for each 8 KiB.
+        GetResultPayload::File(file, _) => blocking::io(move || begins_with(file, &bytes))
+            .await
+            .map_err(|error| Error::Generic { store: "archive", source: error.into() }),
     }
 }
 

@@ -206,7 +206,9 @@ async fn copy_tiles(
     to: &Bucket,
     progress: &mut impl FnMut(Stage, u64, u64),
 ) -> Result<(), BucketError> {
-    let tile = |name: String, length| TilePath::parse(&name).is_ok().then_some((name, length));
+    let tile = |name: String, length, _: Option<&str>| {
+        TilePath::parse(&name).is_ok().then_some((name, length))
+    };
     let there: BTreeMap<_, _> = to.objects("tile", None, tile).await?.into_iter().collect();
     let mut tiles = from.objects("tile", None, tile).await?;
     tiles.retain(|(name, _)| !there.contains_key(name));

@@ -32,6 +32,11 @@ impl Place {
         format!("{LOG_PREFIX}/{segment:010}/")
     }
 
+    /// A place after all pieces of the earlier segments, if there are any.
+    pub(super) fn before(segment: u32) -> Option<Self> {
+        segment.checked_sub(1).map(|segment| Self { segment, offset: u32::MAX.into() })
+    }
+
     /// The place that a name stands for; `None` for other names.
     pub fn parse(name: &str) -> Option<Self> {
         let (segment, offset) =

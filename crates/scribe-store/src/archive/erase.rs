@@ -1,4 +1,4 @@
-//! Carries erasures out in the archive: replaces pieces by their filtered bytes. Names and lengths stay.
+//! Carries erasures out in the archive: replaces pieces by their filtered bytes. Names and plain lengths stay.
 
 use std::io;
 use std::path::Path;

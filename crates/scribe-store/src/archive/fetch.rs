@@ -17,7 +17,7 @@ pub enum FetchError {
     /// The store refused or did not answer.
     #[error(transparent)]
     Bucket(BucketError),
-    /// An encrypted object is not what its key has encrypted.
+    /// An encrypted object is not what its key has encrypted, or a packed one does not unpack.
     #[error(transparent)]
     NotAuthentic(BucketError),
     /// An object is missing, or does not have the length that the store's list says.
@@ -58,7 +58,13 @@ impl Pieces {
     pub async fn list(bucket: &Bucket) -> Result<Self, FetchError> {
         match Self::list_to_gap(bucket, 0).await? {
             (pieces, None) => Ok(pieces),
-            (_, Some(gap)) => Err(FetchError::missing(gap)),
+            (pieces, Some(gap)) => {
+                // A packed piece with a damaged head looks like a short one.
+                if let Some((last, _)) = pieces.0.last() {
+                    bucket.read(&last.name()).await?;
+                }
+                Err(FetchError::missing(gap))
+            }
         }
     }
 

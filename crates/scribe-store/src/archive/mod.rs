@@ -13,7 +13,8 @@
 //! | File | What it does |
 //! |---|---|
 //! | [`cursor`] | what must follow at a place of the series. Pure |
-//! | [`bucket`] | the object store, and whose archive it holds |
+//! | [`bucket`] | the object store, and whose archive it holds. It packs and encrypts: all other files see plain bytes |
+//! | `table` | which pieces follow each other without a gap, and their bytes. Pure |
 //! | [`keyring`], `cipher` | the keys and the cipher of an encrypted archive |
 //! | [`source`] | the log that is archived |
 //! | [`upload`] | finds the end of the archive and goes on there |
@@ -34,6 +35,7 @@ pub mod fetch;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
+pub(crate) mod inner;
 pub mod keyring;
 pub(crate) mod note_text;
 pub(crate) mod notes;
@@ -42,6 +44,7 @@ pub mod remote;
 mod service;
 pub mod settings;
 pub mod source;
+mod table;
 #[cfg(test)]
 mod tests;
 pub mod upload;

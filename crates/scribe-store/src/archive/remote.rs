@@ -5,10 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::runtime::Handle;
@@ -28,8 +30,49 @@ use crate::store::{Finished, Missing, Repair, Staging};
 use crate::world::blocking;
 use crate::world::disk::DiskFile;
 
-/// Beginnings and lengths of a segment's pieces.
-type Places = Arc<Vec<(u64, u64)>>;
+/// A piece of up to so many bytes is read whole: its head would take a request, too.
+const SMALL_LENGTH: u64 = 64 * 1_024;
+
+/// Where a segment's pieces begin.
+type Places = Arc<[u64]>;
+
+/// Bytes of one piece.
+struct Part {
+    piece: Place,
+    within: Range<u64>,
+    reads_whole: bool,
+}
+
+impl Part {
+    /// The parts of a range of a segment. Each piece seems to reach the next one: a short read shows a gap.
+    fn all(segment: &SealedSegment, starts: &[u64], range: &Range<u64>) -> Vec<Part> {
+        let (mut parts, mut at) = (Vec::new(), range.start);
+        while at < range.end {
+            let after = starts.partition_point(|start| *start <= at);
+            let start = starts[..after].last().copied().unwrap_or(0);
+            let end = starts.get(after).copied().unwrap_or(segment.file_length.max(range.end));
+            let within = at - start..end.min(range.end) - start;
+            let reads_whole = end - start <= SMALL_LENGTH.max(within.end - within.start);
+            parts.push(Part {
+                piece: Place { segment: segment.number, offset: start },
+                within,
+                reads_whole,
+            });
+            at = end;
+        }
+        parts
+    }
+
+    async fn read(self, bucket: Bucket) -> Result<Bytes, BucketError> {
+        let name = self.piece.name();
+        if !self.reads_whole {
+            return Ok(bucket.read_range(&name, self.within).await?.unwrap_or_default());
+        }
+        let whole = bucket.read(&name).await?.unwrap_or_default();
+        let within = |at: u64| whole.len().min(at as usize);
+        Ok(whole.slice(within(self.within.start)..within(self.within.end)))
+    }
+}
 
 /// The archive as a source of segment files.
 #[derive(Debug)]
@@ -105,12 +148,22 @@ impl Remote {
         self.wanted.lock().pop_first()
     }
 
-    /// Runs a request on the thread for requests, and waits for it.
-    fn wait<T: Send + 'static>(
+    /// Runs a request for each item on the thread for requests, several at once, and waits for all.
+    fn each<I: Send + 'static, T: Send + 'static, F>(
         &self,
-        request: impl Future<Output = Result<T, BucketError>> + Send + 'static,
-    ) -> io::Result<T> {
-        let answer = blocking::wait(&self.requests, request);
+        items: Vec<I>,
+        request: fn(I, Bucket) -> F,
+    ) -> io::Result<Vec<T>>
+    where
+        F: Future<Output = Result<T, BucketError>> + Send + 'static,
+    {
+        if items.is_empty() {
+            return Ok(Vec::new());
+        }
+        let bucket = self.bucket.clone();
+        let requests = stream::iter(items).map(move |item| request(item, bucket.clone()));
+        let all = requests.buffered(limits::ARCHIVE_REQUESTS_AT_ONCE).try_collect::<Vec<T>>();
+        let answer = blocking::wait(&self.requests, all);
         let answer = answer.ok_or_else(|| unreachable_archive(&"the node is stopping"))?;
         answer.map_err(|error| match error.is_damage() {
             true => corrupt(error),
@@ -118,50 +171,30 @@ impl Remote {
         })
     }
 
-    fn pieces_of(&self, segment: u32) -> io::Result<Places> {
-        if let Some(known) = self.pieces.lock().get(&segment) {
-            return Ok(Arc::clone(known));
+    /// The bytes of each range. Those that the archive lacks are left out.
+    fn read_listed(&self, ranges: &[(&SealedSegment, Range<u64>)]) -> io::Result<Vec<Bytes>> {
+        let numbers: Vec<u32> = ranges.iter().map(|(segment, _)| segment.number).collect();
+        let (mut parts, mut counts) = (Vec::new(), Vec::new());
+        for ((segment, range), starts) in ranges.iter().zip(self.piece_starts(&numbers)?) {
+            let own = Part::all(segment, &starts, range);
+            counts.push(own.len());
+            parts.extend(own);
         }
-        let bucket = self.bucket.clone();
-        let found = self.wait(async move { bucket.pieces(&Place::folder(segment)).await })?;
-        let found: Vec<_> =
-            found.into_iter().map(|(place, length)| (place.offset, length)).collect();
-        let found = Arc::new(found);
-        self.pieces.lock().insert(segment, Arc::clone(&found));
-        Ok(found)
-    }
-
-    fn read(&self, segment: u32, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        let began = Instant::now();
-        let pieces = self.pieces_of(segment)?;
-        let at = pieces.partition_point(|(start, _)| *start <= offset);
-        let piece = at.checked_sub(1).and_then(|at| pieces.get(at)).copied();
-        let missing = || {
-            // The leader may create the object again, with another length.
-            self.pieces.lock().remove(&segment);
-            io::Error::new(
-                io::ErrorKind::InvalidData,
-                format!("the archive lacks byte {offset} of segment {segment}"),
-            )
-        };
-        let (start, length) = piece.ok_or_else(missing)?;
-        let end = (start + length).min(offset + buffer.len() as u64);
-        if end <= offset {
-            return Err(missing());
-        }
-        let (bucket, name) = (self.bucket.clone(), Place { segment, offset: start }.name());
-        let range = offset - start..end - start;
-        let found = self.wait(async move { bucket.read_range(&name, range).await })?;
-        let found = found.ok_or_else(missing)?;
-        let read = found.len().min(buffer.len());
-        buffer[..read].copy_from_slice(&found[..read]);
-        self.count(segment, began);
-        Ok(read)
+        let shared = parts.chunk_by(|one, next| one.piece == next.piece);
+        let shared =
+            shared.filter(|same| same.len() > 1 && !same[0].reads_whole).map(|same| same[0].piece);
+        self.each(shared.collect(), |piece: Place, bucket| async move {
+            bucket.learn_head(&piece.name()).await
+        })?;
+        let mut found = self.each(parts, Part::read)?.into_iter();
+        let joined = counts.into_iter().map(|count| match count {
+            1 => found.next().unwrap_or_default(),
+            _ => found.by_ref().take(count).collect::<Vec<_>>().concat().into(),
+        });
+        Ok(joined.collect())
     }
 
     fn count(&self, segment: u32, began: Instant) {
-        self.stats.reads.fetch_add(1, Ordering::Relaxed);
-        self.stats.reads_us.fetch_add(began.elapsed().as_micros() as u64, Ordering::Relaxed);
         let mut reads = self.reads.lock();
         let (since, count) = reads.entry(segment).or_insert((began, 0));
         if since.elapsed() > Duration::from_millis(limits::EVICTED_READS_MS) {
@@ -182,24 +215,25 @@ impl Remote {
         take: fn(&mut T, u64, &Bytes) -> io::Result<()>,
     ) -> Result<T, FetchError> {
         let (mut end, mut places) = (0, Vec::new());
-        for (place, length) in self.bucket.pieces(&Place::folder(segment.number)).await? {
+        for place in self.bucket.places(&Place::folder(segment.number), None).await? {
             if place.offset != end {
                 break;
             }
             let bytes = self.bucket.read(&place.name()).await?;
             let bytes = bytes.ok_or_else(|| FetchError::missing(place))?;
+            let length = bytes.len() as u64;
             let taken = blocking::io(move || take(&mut into, end, &bytes).map(|()| into));
             into = taken.await.map_err(|error| FetchError::Incomplete {
                 name: place.name(),
                 reason: error.to_string(),
             })?;
-            places.push((end, length));
+            places.push(end);
             end += length;
         }
         if end != segment.file_length {
             return Err(FetchError::missing(Place { segment: segment.number, offset: end }));
         }
-        self.pieces.lock().insert(segment.number, Arc::new(places));
+        self.pieces.lock().insert(segment.number, places.into());
         Ok(into)
     }
 
@@ -327,9 +361,54 @@ impl Elsewhere for Remote {
     fn open(&self, segment: &SealedSegment) -> Arc<dyn DiskFile> {
         Arc::new(RemoteFile {
             remote: self.this.clone(),
-            segment: segment.number,
-            length: segment.file_length,
+            segment: segment.clone(),
+            read_end: AtomicU64::new(0),
         })
+    }
+
+    fn piece_starts(&self, segments: &[u32]) -> io::Result<Vec<Places>> {
+        let known = |number: &u32| Some((*number, self.pieces.lock().get(number)?.clone()));
+        let mut all: BTreeMap<u32, Places> = segments.iter().filter_map(known).collect();
+        let unknown: BTreeSet<u32> =
+            segments.iter().copied().filter(|number| !all.contains_key(number)).collect();
+        let listed = self.each(Vec::from_iter(unknown), |number, bucket| async move {
+            let pieces = bucket.list_stored(&Place::folder(number), None).await?;
+            let starts =
+                pieces.iter().filter(|piece| piece.length > 0).map(|piece| piece.place.offset);
+            Ok((number, starts.collect::<Places>()))
+        })?;
+        self.pieces.lock().extend(listed.iter().cloned());
+        all.extend(listed);
+        Ok(segments.iter().map(|number| Arc::clone(&all[number])).collect())
+    }
+
+    fn read_ranges(
+        &self,
+        ranges: &[(&SealedSegment, Range<u64>)],
+        is_scan: bool,
+    ) -> io::Result<Vec<Bytes>> {
+        let (began, mut is_listed_anew) = (Instant::now(), false);
+        let found = loop {
+            let found = self.read_listed(ranges)?;
+            let mut pairs = ranges.iter().zip(&found);
+            let short =
+                pairs.find(|((_, range), bytes)| bytes.len() as u64 != range.end - range.start);
+            let Some(((segment, Range { start, end }), _)) = short else { break found };
+            // The leader may create a lost object again, with another length.
+            ranges.iter().for_each(|(segment, _)| drop(self.pieces.lock().remove(&segment.number)));
+            if std::mem::replace(&mut is_listed_anew, true) {
+                let number = segment.number;
+                return Err(corrupt(format!(
+                    "the archive lacks bytes between {start} and {end} of segment {number}"
+                )));
+            }
+        };
+        self.stats.reads.fetch_add(1, Ordering::Relaxed);
+        self.stats.reads_us.fetch_add(began.elapsed().as_micros() as u64, Ordering::Relaxed);
+        if !is_scan {
+            ranges.iter().for_each(|(segment, _)| self.count(segment.number, began));
+        }
+        Ok(found)
     }
 }
 
@@ -337,8 +416,9 @@ impl Elsewhere for Remote {
 #[derive(Debug)]
 struct RemoteFile {
     remote: Weak<Remote>,
-    segment: u32,
-    length: u64,
+    segment: SealedSegment,
+    /// Where the last read has ended. A long one that begins there is a scan.
+    read_end: AtomicU64,
 }
 
 /// No damage: the bytes are there, and cannot be asked for now.
@@ -352,16 +432,22 @@ fn read_only() -> io::Error {
 
 impl DiskFile for RemoteFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        if offset >= self.length || buffer.is_empty() {
+        if offset >= self.segment.file_length || buffer.is_empty() {
             return Ok(0);
         }
         let remote = self.remote.upgrade();
         let remote = remote.ok_or_else(|| unreachable_archive(&"the node is stopping"))?;
-        remote.read(self.segment, buffer, offset)
+        let end = self.segment.file_length.min(offset + buffer.len() as u64);
+        let is_scan =
+            self.read_end.swap(end, Ordering::Relaxed) == offset && end - offset >= SMALL_LENGTH;
+        let found =
+            remote.read_ranges(&[(&self.segment, offset..end)], is_scan)?.pop().unwrap_or_default();
+        buffer[..found.len()].copy_from_slice(&found);
+        Ok(found.len())
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.length)
+        Ok(self.segment.file_length)
     }
 
     fn write_all_at(&self, _: &[u8], _: u64) -> io::Result<()> {

@@ -150,7 +150,7 @@ impl<S: Source> Uploader<S> {
     }
 
     /// Creates the pieces again that the store has lost before `end`, which [`Uploader::find`] found. Lists the whole
-    /// archive: one request for 1,000 pieces.
+    /// archive: one request for 1,000 pieces, and one for each packed piece that the bucket does not know.
     ///
     /// # Errors
     /// See [`UploadError`]. The piece before a gap must be from this log.
@@ -379,7 +379,7 @@ async fn last_two_pieces(
     let mut back = 1_u32;
     loop {
         let mut places =
-            bucket.pieces_from(own.saturating_sub(back)).await?.into_iter().map(|(place, _)| place);
+            bucket.places(LOG_PREFIX, Place::before(own.saturating_sub(back))).await?.into_iter();
         let (last, before) = (places.next_back(), places.next_back());
         if before.is_some() || back >= own {
             return Ok((before, last));

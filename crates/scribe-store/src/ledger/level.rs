@@ -26,6 +26,8 @@ impl FormatLevel {
     pub const ERASURE: Self = Self(5);
     /// Changes which idempotency keys an erasure removes, and adds sweeps.
     pub(crate) const SWEEPS: Self = Self(6);
+    /// The same level also allows packed files and pieces.
+    pub(crate) const PACKING: Self = Self(6);
     /// The highest level that this program knows.
     pub const KNOWN: Self = Self::SWEEPS;
 

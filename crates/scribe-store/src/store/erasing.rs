@@ -15,10 +15,8 @@ use std::sync::atomic::Ordering;
 use scribe_proof::index::TreeSize;
 
 use super::damage::CheckError;
-use super::paths::{
-    DAMAGED_DIR, ERASED_NAME, ERASING_NAME, INCOMING_DIR, LOG_DIR, PASS_NAME, file_path,
-};
-use super::segment::check::{check_footer, check_frames, header_of};
+use super::paths::{DAMAGED_DIR, ERASED_NAME, INCOMING_DIR, LOG_DIR, PASS_NAME};
+use super::rewrite::Copied;
 use super::segment::erased::{
     check_records, filtered_frame, first_damaged, overwrite, sealed_filter,
 };
@@ -27,14 +25,8 @@ use super::segment::reader::{Frames, PlacedFrame};
 use super::view::index::Forgotten;
 use super::view::{Store, View};
 use crate::ledger::filter::FullFilter;
-use crate::limits;
+use crate::pack::format::Packing;
 use crate::world::disk::{DiskFile, Open};
-
-/// Bytes of a copy that are written at once, and synced: the log's own syncs must not wait behind a whole segment.
-const STEP_BYTES: usize = 2 * limits::MIB;
-
-/// A frame, and its new bytes if the filter changes it.
-type Filtered = (PlacedFrame, Option<Vec<u8>>);
 
 impl Store {
     /// The erasures among so many leaves are carried out in segments and field indexes, and in the key index.
@@ -85,11 +77,14 @@ impl Store {
         while let Some((_, new)) = inner.next_filtered(&mut frames, below)? {
             if new.is_some() {
                 drop(frames);
-                let replaced = inner.replace_filtered(segment, segment.before(&sealed), below);
-                if let Err(CheckError::Damage(_)) = &replaced {
-                    self.suspect(number);
-                }
-                inner.remove_copy()?;
+                // A packed file stays packed: the plain ones might not fit on the disk.
+                let packing = inner.log.is_packed(number).then_some(Packing::LOG);
+                let replaced = inner.rewrite(
+                    segment,
+                    packing,
+                    |frames| inner.next_filtered(frames, below),
+                    |placed| inner.judge_marks(placed),
+                );
                 return Ok((segment.file_length, replaced?));
             }
         }
@@ -185,7 +180,7 @@ impl View {
         &self,
         frames: &mut Frames<'_>,
         below: TreeSize,
-    ) -> Result<Option<Filtered>, CheckError> {
+    ) -> Result<Option<Copied>, CheckError> {
         let damage = match frames.next_frame() {
             Ok(None) => return Ok(None),
             Ok(Some(placed)) => {
@@ -242,73 +237,6 @@ impl View {
             }
         }
         Ok(changed)
-    }
-
-    /// Returns `false` if the segment was evicted meanwhile.
-    fn replace_filtered(
-        &self,
-        segment: &SealedSegment,
-        previous: Option<&SealedSegment>,
-        below: TreeSize,
-    ) -> Result<bool, CheckError> {
-        let (free, needed) = (self.log.free_bytes(), segment.file_length);
-        if free < needed.saturating_add(limits::REPAIR_RESERVE_BYTES) {
-            let reason = format!(
-                "a copy of segment {} needs {needed} bytes above a reserve of {}, and the disk has {free} free",
-                segment.number,
-                limits::REPAIR_RESERVE_BYTES
-            );
-            return Err(io::Error::new(io::ErrorKind::StorageFull, reason).into());
-        }
-        self.remove_copy()?;
-        let (disk, path) = (self.log.disk(), self.directory.join(ERASING_NAME));
-        let file = self.working().and_then(|_held| disk.open(&path, Open::CREATE))?;
-        let (mut step, mut written) = (header_of(segment, previous).encode().to_vec(), 0);
-        let mut frames = self.log.frames_of(segment)?;
-        while let Some((placed, new)) = self.next_filtered(&mut frames, below)? {
-            step.extend_from_slice(new.as_deref().unwrap_or(&placed.raw));
-            if step.len() >= STEP_BYTES {
-                file.write_all_at(&step, written)?;
-                file.sync_data()?;
-                written += step.len() as u64;
-                step.clear();
-            }
-        }
-        file.write_all_at(&step, written)?;
-        file.sync_all()?;
-        // The check reads what the device has.
-        file.drop_cache();
-        let name = Path::new(ERASING_NAME);
-        let (frames, edge) = (Frames::of(&file, segment, name), || self.tree.edge_of(segment));
-        let whole =
-            check_frames(frames, segment, previous, &edge, |placed| self.judge_marks(placed))?;
-        file.write_all_at(&whole.encode_footer(), segment.body_length)?;
-        file.sync_all()?;
-        file.drop_cache();
-        check_footer(&file, &whole, name)?;
-
-        let _held = self.working()?;
-        if self.log.is_evicted(segment.number) {
-            return Ok(false);
-        }
-        disk.sync_dir(&self.directory)?;
-        // Crash here: the name stands for the old file or the new one. The next pass looks at it again.
-        let log_dir = self.directory.join(LOG_DIR);
-        disk.rename(&path, &file_path(&log_dir, segment.first_log_index))?;
-        self.log.replaced(&whole);
-        disk.sync_dir(&log_dir)?;
-        disk.sync_dir(&self.directory)?;
-        Ok(true)
-    }
-
-    fn remove_copy(&self) -> io::Result<()> {
-        let _held = self.working()?;
-        let (disk, path) = (self.log.disk(), self.directory.join(ERASING_NAME));
-        if disk.exists(&path)? {
-            disk.remove(&path)?;
-            disk.sync_dir(&self.directory)?;
-        }
-        Ok(())
     }
 
     /// The caller holds `working`.

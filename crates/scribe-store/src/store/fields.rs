@@ -1,7 +1,7 @@
 //! The field indexes of a ledger: see [`scribe_proof::field_index`].
 //!
 //! Each has a [`Sorter`] of its own, with its runs in `fields/<leaf index of the declaration>-<index salt>-*`. They are
-//! derived from the values, and made when a caller asks: a write does nothing for an index.
+//! derived from the values, and made in the background: a write does nothing for an index.
 
 use std::io;
 use std::ops::Range;
@@ -14,6 +14,7 @@ use scribe_proof::field_index::{Declaration, FieldRecord, IndexState, Indexes, R
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::INDEX_SUBTYPE;
 
+use super::damage::is_damage;
 use super::order::{Erasing, Leaves, Sorted, Sorter, TakeLeaf};
 use super::paths::FIELDS_DIR;
 use super::system_entries::system_entries;
@@ -183,6 +184,22 @@ impl Erasing for Records<'_> {
 
     fn covered(&self, editions: Range<TreeSize>) -> io::Result<Covered> {
         self.store.covered(editions.start, editions.end)
+    }
+
+    fn read_together(&self, puts: &[LeafIndex]) -> io::Result<Vec<FieldRecord>> {
+        let evicted = puts.iter().take_while(|index| self.store.is_evicted(**index));
+        let mut records = Vec::new();
+        for entry in self.store.0.many(evicted.map(|index| (*index, None))) {
+            self.go_on()?;
+            let entry = match entry {
+                // The leaf may be good without its value.
+                Err(error) if is_damage(&error) => None,
+                entry => entry?,
+            };
+            let Some(entry) = entry else { break };
+            records.push(FieldRecord::erased(entry.index, entry.parsed()?.timestamp_ms));
+        }
+        Ok(records)
     }
 }
 

@@ -46,7 +46,7 @@ pub const ERASED_NAME: &str = "erased";
 /// How far a running pass of erasure has come, in the data directory.
 pub(crate) const PASS_NAME: &str = "erasing.pass";
 
-/// The copy of a segment that an erasure is writing, in the data directory.
+/// The copy of a segment that is being erased or packed, in the data directory.
 pub const ERASING_NAME: &str = "erasing.part";
 
 /// Ends the names of these footers.

@@ -95,7 +95,7 @@ Example: a new key; then give the file to each node, and send each SIGHUP
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Copy an archive to an empty place: to move it, to encrypt it, or to retire a key
+    /// Copy an archive to an empty place: to move, pack or encrypt it, or to retire a key
     ///
     /// Needs no node, and changes no entry in FROM. Checks every byte, leaves erased values out, and reads each new object back.
     /// With `archive_key_file`, the copy is encrypted under the file's first key. If the command is interrupted, or FROM
@@ -268,6 +268,13 @@ async fn status(arguments: &ClientArgs) -> Result<(), Failure> {
     }
     arguments.output().print(text, &report)?;
     if !arguments.output().is_json() {
+        // Not on stdout: scripts read its last line.
+        say(match report.stored_bytes.zip(report.plain_bytes) {
+            Some((stored, plain)) => {
+                format!("its log takes {stored} bytes in the store, for {plain} plain bytes")
+            }
+            None => "only the leader knows its bytes, once it has listed the archive".to_owned(),
+        });
         say(describe(&report.recorded).unwrap_or_else(|| {
             "the ledger has not recorded this archive: see `scribe archive record --help`"
                 .to_owned()

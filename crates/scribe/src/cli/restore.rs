@@ -7,6 +7,7 @@ use scribe_client::witness::{NoCosignature, Witness, for_witnesses};
 use scribe_proof::SignedCheckpoint;
 use scribe_proof::index::TreeSize;
 use scribe_proof::witness::AddCheckpoint;
+use scribe_store::internal::places;
 use serde::Serialize;
 
 use super::args::{DirectoryArgs, OutputArgs, parse_at};
@@ -17,6 +18,7 @@ use super::logging::start_logging;
 use super::output::{Failure, Output, ProgressUnit, progress, say, shell_word, show_time};
 use super::settings::Config;
 use crate::archive::Bucket;
+use crate::archive::cursor::LOG_PREFIX;
 use crate::node::repair::{TrustError, Trusted, trust_checkpoint};
 use crate::node::restore::{
     Carried, LATER_FILE, RestoreError, Restored, Until, restore_with_erasures,
@@ -197,7 +199,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let key_lock = signs.then(|| DirLock::take(&RealDisk, &config.key_dir)).transpose()?;
     // Before the entries are listed: the ledger may be alive, and sign more meanwhile.
     let (signed, by) = known_outside(&config, &bucket, note.as_deref()).await?;
-    let pieces_before = bucket.pieces_from(0).await?.len();
+    let pieces_before = places(&bucket, LOG_PREFIX, None).await?.len();
     let bar = progress(Some(0), ProgressUnit::Bytes);
     let restored = restore_with_erasures(
         &options,
@@ -222,7 +224,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             "{by} knows a checkpoint of {signed} entries, the archive held {}",
             restored.size
         );
-        if bucket.pieces_from(0).await?.len() <= pieces_before {
+        if places(&bucket, LOG_PREFIX, None).await?.len() <= pieces_before {
             return Err(Failure::verification(format!("entries are lost: {found}"))
                 .hint("if the ledger runs, its archive is only late: repeat this command after archive_interval")
                 .hint(NEW_KEYS));

@@ -243,6 +243,8 @@ async fn evicted_entries_are_read_from_the_archive_and_come_back_when_used() {
     let mut ledger = TestLedger::start_with(|options| {
         options.archive = archive(&store)
             .map(|archive| ArchiveOptions { keep_bytes: Some(4 * 64 * 1_024), ..archive });
+        // Packed, all of them would fit.
+        options.pack_files = Some(false);
     })
     .await;
     fill(&ledger, 0..600).await;
@@ -304,7 +306,10 @@ async fn evicted_entries_are_read_from_the_archive_and_come_back_when_used() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damaged_segment_of_a_node_alone_is_repaired_from_the_archive() {
     let store = store();
-    let mut ledger = TestLedger::start_with(|options| options.archive = archive(&store)).await;
+    let mut ledger = TestLedger::start_with(|options| {
+        (options.archive, options.pack_files) = (archive(&store), Some(false))
+    })
+    .await;
     fill(&ledger, 0..300).await;
     let size = ledger.node.applied_size();
     ledger.node.wait_archived(size).await.unwrap();

@@ -22,7 +22,7 @@ use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, check_log, options, put};
 
 const SEGMENT_BYTES: u64 = 64 * 1_024;
-/// `archive_keep`, in segments.
+/// `archive_keep`, in plain segments. So the nodes here pack no files.
 const KEPT: usize = 3;
 
 fn keeping(store: &Arc<dyn ObjectStore>) -> Option<ArchiveOptions> {
@@ -72,7 +72,9 @@ async fn leader_of_many_segments(store: &Arc<dyn ObjectStore>) -> TestCluster {
 async fn join(cluster: &mut TestCluster, home: &Path, archive: Option<ArchiveOptions>) -> u64 {
     let (data_dir, size) = (home.to_owned(), cluster.node(1).applied_size());
     let id = cluster
-        .join_with(1, |options| *options = NodeOptions { archive, data_dir, ..options.clone() })
+        .join_with(1, |options| {
+            *options = NodeOptions { archive, data_dir, pack_files: Some(false), ..options.clone() }
+        })
         .await;
     let is_announced = || cluster.node(id).applied_size() > size;
     eventually("it has announced its key", async || is_announced()).await;
@@ -94,6 +96,7 @@ async fn node_that_joins_evicts_on_the_way() {
         let data_dir = home.path().to_owned();
         let settings = |options: &mut NodeOptions| {
             (options.archive, options.data_dir) = (keeping(&store), data_dir);
+            options.pack_files = Some(false);
         };
         id = cluster.join_with(leader, settings).await;
         // After the restart it has a membership without the leader, and has forgotten how far the archive is.
@@ -114,7 +117,8 @@ async fn node_that_joins_takes_from_the_leader_what_the_archive_has_wrong() {
     let mut cluster = leader_of_many_segments(&store).await;
     let name = "log/0000000002/0000000000".into();
     let mut bytes = store.get(&name).await.unwrap().bytes().await.unwrap().to_vec();
-    bytes[20_000] ^= 1;
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
     store.put(&name, bytes.into()).await.unwrap();
     let id = join(&mut cluster, home.path(), keeping(&store)).await;
     let node = cluster.node(id);
@@ -126,7 +130,8 @@ async fn node_that_joins_takes_from_the_leader_what_the_archive_has_wrong() {
 async fn copy_for_reading_evicts_at_its_start_and_later() {
     let (store, home) = (store(), tempfile::tempdir().unwrap());
     let ledger = archived(&store, 700).await;
-    let mut options = NodeOptions { archive: keeping(&store), ..options(home.path()) };
+    let mut options =
+        NodeOptions { archive: keeping(&store), pack_files: Some(false), ..options(home.path()) };
     let bucket = Bucket::in_store(store);
     let mut most = 0;
     let seen = |_, _| most = most.max(segments_in(&options.data_dir));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use axum::Router;
-use axum::http::{StatusCode, Uri};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use scribe::archive::Bucket;
 use scribe::archive::progress::ArchiveOptions;
@@ -111,7 +111,7 @@ async fn serve_s3(
     before: impl Fn(&Uri) -> Option<Response> + Send + Sync + 'static,
 ) -> String {
     let before = Arc::new(before);
-    let answer = move |uri: Uri| {
+    let answer = move |uri: Uri, asked: HeaderMap| {
         let answer = before(&uri).unwrap_or_else(|| {
             if uri.query().is_some_and(|query| query.contains("list-type")) {
                 let object = |(name, size)| {
@@ -127,7 +127,12 @@ async fn serve_s3(
                 ("x-amz-object-lock-retain-until-date", locked_until),
             ];
             let object = std::fs::read(folder.join(uri.path().trim_start_matches("/bucket/")));
-            object.map(|bytes| (headers, bytes)).map_err(|_| StatusCode::NOT_FOUND).into_response()
+            let Ok(mut bytes) = object else { return StatusCode::NOT_FOUND.into_response() };
+            let Some(range) = asked.get("range") else { return (headers, bytes).into_response() };
+            let last: usize = range.to_str().unwrap().strip_prefix("bytes=0-").unwrap().parse().unwrap();
+            let sent = [("content-range", format!("bytes 0-{}/{}", last.min(bytes.len() - 1), bytes.len()))];
+            bytes.truncate(last + 1);
+            (StatusCode::PARTIAL_CONTENT, headers, sent, bytes).into_response()
         });
         std::future::ready(answer)
     };

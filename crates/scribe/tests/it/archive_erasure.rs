@@ -17,6 +17,7 @@ use scribe::node::restore::{Carried, LATER_FILE, Until, follow, restore_with_era
 use scribe::node::{ErasureOrder, Node, Order, ReadError, Write, Writer};
 use scribe::store::segment::format::SEGMENT_HEADER_LENGTH;
 use scribe::store::segment::frame;
+use scribe::world::disk::real::RealDisk;
 use scribe_proof::erasure::{Action, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 
@@ -47,7 +48,12 @@ pub async fn holds(bucket: &Bucket, text: &str) -> bool {
 
 fn is_on_disk(options: &NodeOptions, text: &str) -> bool {
     let log = options.data_dir.join("log");
-    files(&log).iter().any(|name| has(&std::fs::read(log.join(name)).unwrap_or_default(), text))
+    let plain = |name: &String| {
+        let file = scribe_store::internal::open_plain(&RealDisk, &log.join(name))?;
+        let mut bytes = vec![0; file.len()? as usize];
+        file.read_exact_at(&mut bytes, 0).map(|()| bytes)
+    };
+    files(&log).iter().any(|name| has(&plain(name).unwrap_or_default(), text))
 }
 
 async fn order(node: &Node, what: Order) -> LeafIndex {
@@ -356,6 +362,8 @@ async fn copy_for_reading_that_has_sealed_filtered_frames_restarts_repairs_and_e
     archive_all(&ledger.node).await;
     let mut options = options(home.path());
     options.key_dir = options.data_dir.join("follower");
+    // The test compares its files.
+    options.pack_files = Some(false);
     // The copy has its cursor, and is slow to take what follows.
     let cursor = follow(&options, &bucket, |_, _| {}).await.unwrap();
     let secret = ledger.put("person", SECRET).await.tree_size.last_index().unwrap();

@@ -277,7 +277,7 @@ async fn restore_and_reads_stay_within_archive_keep() {
     let place = tempfile::tempdir().unwrap();
     let keep_bytes = Some(4 * SEGMENT_BYTES);
     let archive = archive(&store).map(|archive| ArchiveOptions { keep_bytes, ..archive });
-    let new = NodeOptions { archive, ..options(place.path()) };
+    let new = NodeOptions { archive, pack_files: Some(false), ..options(place.path()) };
     let segments = || {
         files(&new.data_dir)
             .iter()

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::tidy::{NODE_SOURCES, PACKAGES, Report, SourceFile, root, rust_files};
 
 /// Folders of the node's crates from top to bottom. All may use the others (limits, codecs).
-const FLOORS: [&str; 15] = [
+const FLOORS: [&str; 16] = [
     "cli",
     "http",
     "node",
@@ -24,6 +24,7 @@ const FLOORS: [&str; 15] = [
     "store",
     "access",
     "ledger",
+    "pack",
     "world",
 ];
 

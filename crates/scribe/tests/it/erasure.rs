@@ -144,11 +144,10 @@ async fn bytes_go_from_members_archive_and_copy_and_nothing_else_does() {
     for number in 0..cluster.node(joined).sealed_segments() {
         let mut pieces = files_in(&bucket.path().join(format!("log/{number:010}")));
         pieces.sort();
-        let pieces: Vec<u8> =
-            pieces.iter().flat_map(|piece| std::fs::read(piece).unwrap()).collect();
+        let pieces: Vec<u8> = pieces.iter().flat_map(|piece| read_plain(piece)).collect();
         for id in [1, 3, joined] {
             let path = segment_path(&cluster.data_dir(id), cluster.node(id), number);
-            assert!(std::fs::read(path).unwrap() == pieces, "segment {number} of node {id}");
+            assert!(read_plain(&path) == pieces, "segment {number} of node {id}");
         }
     }
 
@@ -178,7 +177,7 @@ async fn old_file_rebuilt_index_and_lost_object_bring_nothing_back() {
     let old = std::fs::read(&path).unwrap();
     let erasure = erase(&ledger.node, "ada/").await;
     wait_done(&ledger.node, erasure).await;
-    let new = std::fs::read(&path).unwrap();
+    let new = read_plain(&path);
 
     ledger.node.shutdown().await;
     std::fs::write(&path, old).unwrap();
@@ -188,7 +187,7 @@ async fn old_file_rebuilt_index_and_lost_object_bring_nothing_back() {
     ledger.restart().await;
     expect_only_ada_erased(&ledger.node, erasure).await;
     eventually("no file has the bytes", async || files_with(&data_dir, &secrets).is_empty()).await;
-    assert!(std::fs::read(&path).unwrap() == new);
+    assert!(read_plain(&path) == new);
     eventually("the object is back", async || {
         bucket.path().join("log/0000000001/0000000000").exists()
     })

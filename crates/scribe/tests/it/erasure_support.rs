@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use scribe::ledger::batch::Batch;
 use scribe::node::{ErasureOrder, Node, Order, OrderError, Ordered, Writer};
 use scribe::store::segment::frame;
+use scribe_oracle::packed;
 use scribe_proof::erasure::{Action, Ground, Keys};
 use scribe_proof::index::LeafIndex;
 
@@ -40,15 +41,23 @@ pub fn files_in(folder: &Path) -> Vec<PathBuf> {
     paths.flat_map(|path| if path.is_dir() { files_in(&path) } else { vec![path] }).collect()
 }
 
-/// The files below a folder that have one of these byte strings.
+/// The plain bytes of a file or piece that may be packed. Empty if it is gone.
+pub fn read_plain(path: &Path) -> Vec<u8> {
+    let read = || Some(packed::plain(&std::fs::read(path).unwrap_or_default())?.into_owned());
+    // A node frees a file that it has replaced, also during this read.
+    read().or_else(read).unwrap_or_else(|| panic!("{} does not unpack", path.display()))
+}
+
+/// The files below a folder that have one of these byte strings, plain or packed.
 pub fn files_with(folder: &Path, secrets: &[Vec<u8>]) -> Vec<PathBuf> {
     let has = |path: &PathBuf| {
         // A node may remove a file meanwhile.
         let bytes = std::fs::read(path).unwrap_or_default();
         // Allocated files end with megabytes of zeros.
         let used = bytes.chunks(4_096).rposition(|page| page != &[0; 4_096][..page.len()]);
-        let bytes = &bytes[..bytes.len().min(used.map_or(0, |page| (page + 1) * 4_096))];
-        secrets.iter().any(|secret| memchr::memmem::find(bytes, secret).is_some())
+        let bytes = &bytes[..bytes.len().min(used.map_or(0, |page| (page + 2) * 4_096))];
+        let bytes = packed::searchable(bytes);
+        secrets.iter().any(|secret| memchr::memmem::find(&bytes, secret).is_some())
     };
     files_in(folder).into_iter().filter(has).collect()
 }
@@ -60,7 +69,7 @@ pub fn salts_and_fingerprints(data_dir: &Path, marker: &str) -> Vec<Vec<u8>> {
         .iter()
         .filter(|path| path.extension().is_some_and(|end| end == "seg"))
     {
-        let (bytes, mut at) = (bytes::Bytes::from(std::fs::read(path).unwrap_or_default()), 64);
+        let (bytes, mut at) = (bytes::Bytes::from(read_plain(path)), 64);
         while let Some(Ok(parsed)) = (at < bytes.len()).then(|| frame::parse(&bytes.slice(at..))) {
             at += parsed.length;
             let frame = parsed.frame;

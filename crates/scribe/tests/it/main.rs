@@ -13,6 +13,8 @@ mod archive_encryption;
 mod archive_erasure;
 mod archive_facts;
 mod archive_losses;
+mod archive_packing;
+mod archive_reads;
 mod archive_signing;
 mod arrows;
 mod audit;
@@ -94,6 +96,7 @@ mod monitor;
 #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has namespaces"))]
 mod namespaces;
 mod one_place;
+mod packing;
 mod peer_calls;
 mod peer_hostile;
 mod peer_join;

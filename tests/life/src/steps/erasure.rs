@@ -13,6 +13,7 @@ use crate::life::{Done, Life, Ran, last_words};
 use crate::secrets::{Fate, Secret, prefix};
 use crate::states::State;
 use crate::store::objects::files_below;
+use crate::traces::plain;
 
 impl Life<'_> {
     /// Whether all that *done* waits for is there.
@@ -111,6 +112,9 @@ impl Life<'_> {
 
     /// Runs `scribe erase`, which must erase exactly the secrets that `is_named` chooses.
     fn erase(&mut self, arguments: &str, is_named: impl Fn(&Secret) -> bool) -> Done {
+        let named = self.secrets.all.iter().filter(|it| it.fate == Fate::Kept && is_named(it));
+        let markers: Vec<_> = named.map(|secret| secret.marker.clone()).collect();
+        self.count_packed_secrets(&markers);
         let (ran, at_once) = self.order(&format!("erase {arguments} --yes"))?;
         let told: Value = serde_json::from_str(&ran.out).unwrap_or_default();
         let n = self.any_running();
@@ -309,7 +313,7 @@ pub fn old_copy(life: &mut Life<'_>) -> Done {
         segment::sealed(file).is_some() && segment::batches(file).any(has_mark)
     };
     let mut lost = files_below(&life.nodes[n].dir.join("data/log"));
-    lost.retain(|(path, _)| fs::read(path).is_ok_and(|file| is_marked(&file)));
+    lost.retain(|(path, _)| fs::read(path).is_ok_and(|file| is_marked(&plain(&file))));
     for (path, _) in &lost {
         life.tell(format!("{}$ rm {}", life.nodes[n].name, path.display()));
         fs::remove_file(path)?;

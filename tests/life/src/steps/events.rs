@@ -112,6 +112,7 @@ pub fn stream(life: &mut Life<'_>) -> Done {
 }
 
 pub fn add_index(life: &mut Life<'_>) -> Done {
+    life.was_indexed = true;
     let (n, line) = (life.any_running(), format!("index add {STREAM} user --time at --no-wait"));
     let ran = life.run(n, &format!("{line} {SOCKET}"))?;
     // The first index raises the format level, which needs every member.

@@ -195,6 +195,21 @@ pub fn upgrade(life: &mut Life<'_>) -> Done {
     if life.nodes[n].runs() { life.restart(n) } else { Ok(()) }
 }
 
+/// From this level on, nodes pack. A ledger that began with an archive has it already.
+pub fn raise_level(life: &mut Life<'_>) -> Done {
+    let n = life.any_running();
+    if life.setup.is_recent {
+        life.insist(n, "cluster raise-level 6 --yes")?;
+    }
+    fill(life)
+}
+
+/// Seals a few small segments, so that the earlier entries may be packed.
+pub fn fill(life: &mut Life<'_>) -> Done {
+    let n = life.any_running();
+    (0..6).try_for_each(|_| life.put(n, SMALL_SEGMENT_BYTES as usize * 5 / 8, "appended"))
+}
+
 pub fn delete_derived(life: &mut Life<'_>) -> Done {
     life.need_store()?;
     let n = life.any_running();

@@ -217,6 +217,10 @@ pub fn flip_bit(life: &mut Life<'_>) -> Done {
         return Ok(());
     }
     let (n, number) = (life.any_running(), life.fresh());
+    // In a packed file, the bit would take the leaves of a whole block with it.
+    while life.nodes[n].packing.get("pack_files").is_some_and(|packs| packs == "true") {
+        life.restart(n)?;
+    }
     let (key, value) = (format!("rot/{number}"), format!("rots-{number}-x"));
     let index = life.put_aside(&key, &value)?;
     let person = life.confide()?;

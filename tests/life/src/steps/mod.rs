@@ -43,6 +43,8 @@ pub static STEPS: &[Step] = &[
     step("rotate-key", 2, &[], &[AllLost, Lagging, DiskLost], ledger::rotate_key),
     step("restart", 5, &[], &[AllLost], ledger::restart),
     step("upgrade", 20, &[Release], &[], ledger::upgrade),
+    step("raise-level", 6, &[], &[AllLost, Lagging, DiskLost, Release], ledger::raise_level),
+    step("fill", 5, &[], &[AllLost, Release], ledger::fill),
     step("delete-derived", 1, &[], &[AllLost], ledger::delete_derived),
     step("check-stopped", 2, &[], &[AllLost], ledger::check_stopped),
     step("stream", 3, &[], &[AllLost, Release], events::stream),

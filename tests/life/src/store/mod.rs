@@ -4,10 +4,13 @@ pub mod objects;
 mod proxy;
 pub mod weed;
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+
+use scribe_oracle::packed;
 
 use self::objects::{BUCKET, Objects};
 use self::proxy::Proxy;
@@ -164,12 +167,28 @@ impl Store {
     }
 
     /// An encrypted piece has a head of 84 bytes, and a tag for each chunk.
-    fn plain_length(&self, length: usize) -> usize {
+    fn decrypted_length(&self, length: usize) -> usize {
         let chunks = length.saturating_sub(84);
         if self.is_encrypted {
             chunks.saturating_sub(16 * (chunks / (16 * 1_024 + 16) + 1))
         } else {
             length
+        }
+    }
+
+    /// In an encrypted piece, only the padding shows it.
+    pub fn is_packed(&self, piece: &[u8]) -> bool {
+        match self.is_encrypted {
+            true => self.decrypted_length(piece.len()).is_multiple_of(4_096),
+            false => packed::is_packed(piece),
+        }
+    }
+
+    /// `None` if the cipher hides it.
+    fn plain_length(&self, piece: &[u8]) -> Option<usize> {
+        match self.is_encrypted {
+            true => (!self.is_packed(piece)).then(|| self.decrypted_length(piece.len())),
+            false => Some(packed::plain(piece)?.len()),
         }
     }
 
@@ -181,23 +200,30 @@ impl Store {
             let (segment, offset) = name.rsplit_once('/')?;
             Some((format!("{segment}/"), offset.parse::<usize>().ok()?))
         };
+        let mut there = BTreeMap::<String, Vec<(usize, usize)>>::new();
+        for name in self.names("log/")? {
+            let Some((segment, offset)) = split(&name) else { continue };
+            // Of a hidden length, this much is known: a piece that was sent again fills its gap, and no other reaches into it.
+            let is_sent_again = damage.saved.iter().any(|(lost, _)| *lost == name);
+            let assumed = if is_sent_again { usize::MAX - offset } else { 1 };
+            let length = self.plain_length(&objects.get(&name)?).unwrap_or(assumed);
+            there.entry(segment).or_default().push((offset, length));
+        }
         for (name, bytes) in &damage.saved {
             let Some((segment, first)) = split(name) else {
                 objects.put(name, bytes)?;
                 continue;
             };
-            let (mut at, end) = (first, first + self.plain_length(bytes.len()));
-            let pieces = objects.list(&segment)?.into_iter();
-            let pieces = pieces.filter_map(|(name, length)| {
-                Some((split(&name)?.1, self.plain_length(length as usize)))
-            });
+            let (mut at, end) = (first, first + self.plain_length(bytes).unwrap_or(1));
+            let pieces = there.get(&segment).into_iter().flatten().copied();
             for (offset, length) in pieces.chain([(end, 0)]) {
                 let gap_end = offset.min(end);
                 if (at, gap_end) == (first, end) {
                     objects.put(name, bytes)?;
                 } else if at < gap_end && !self.is_encrypted {
+                    let plain = packed::plain(bytes).ok_or(io::ErrorKind::InvalidData)?;
                     objects
-                        .put(&format!("{segment}{at:010}"), &bytes[at - first..gap_end - first])?;
+                        .put(&format!("{segment}{at:010}"), &plain[at - first..gap_end - first])?;
                 }
                 at = at.max(offset + length);
             }

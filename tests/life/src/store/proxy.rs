@@ -1,13 +1,15 @@
 //! An S3 endpoint with faults. It forwards to a real server, or serves a folder itself.
 
+use std::fs::File;
 use std::io::{self, BufReader, Read};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::{Condvar, Mutex};
 use percent_encoding::percent_decode_str;
-use scribe_proof::sha256;
 
 use super::Outage;
 use super::objects::{BUCKET, Objects, WAIT};
@@ -72,6 +74,14 @@ fn refusal(status: u16, code: &str) -> Message {
         .with_body(format!("<Error><Code>{code}</Code></Error>"))
 }
 
+/// An object and its ETag. Each put makes a new file, so the tag needs no byte of it.
+fn open(path: &Path) -> io::Result<(File, String)> {
+    let file = File::open(path)?;
+    let about = file.metadata()?;
+    let tag = format!("\"{}-{}-{}\"", about.ino(), about.mtime(), about.mtime_nsec());
+    if about.is_file() { Ok((file, tag)) } else { Err(io::ErrorKind::NotFound.into()) }
+}
+
 impl Shared {
     fn serve(&self, mut stream: TcpStream) -> io::Result<()> {
         stream.set_nodelay(true)?;
@@ -112,7 +122,10 @@ impl Shared {
     }
 
     fn pass(&self, mut request: Message) -> io::Result<Message> {
-        let Objects::Server(address) = self.objects else { return self.serve_folder(&request) };
+        let address = match &self.objects {
+            Objects::Server(address) => *address,
+            Objects::Folder(root) => return self.serve_folder(root, &request),
+        };
         request.headers.retain(|(name, _)| !["host", "authorization"].contains(&&name[..]));
         let mut response = request.send(address, WAIT);
         if response.status() == 0 {
@@ -125,7 +138,7 @@ impl Shared {
         Ok(response)
     }
 
-    fn serve_folder(&self, request: &Message) -> io::Result<Message> {
+    fn serve_folder(&self, root: &Path, request: &Message) -> io::Result<Message> {
         let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
         let (method, target) = request.line.split_once(' ').unwrap_or_default();
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
@@ -134,33 +147,42 @@ impl Shared {
         let parameter =
             |name: &str| query.split('&').find_map(|pair| pair.strip_prefix(name)).map(decode);
         let _writing = (method == "PUT").then(|| self.writing.lock());
-        let found = self.objects.get(&name);
-        let tag = format!("\"{}\"", sha256(found.as_deref().unwrap_or_default()));
+        let (found, tag) = open(&root.join(&name)).ok().unzip();
+        let tag = tag.unwrap_or_else(|| "\"\"".to_owned());
+        let is_other = request.header("if-match").is_some_and(|seen| seen != tag);
         let success = |line: &str| {
             Message::new(line)
                 .with("etag", &tag)
                 .with("last-modified", "Thu, 01 Jan 2026 00:00:00 GMT")
         };
         if method == "PUT" {
-            let is_other = request.header("if-match").is_some_and(|seen| seen != tag);
-            if is_other || (request.header("if-none-match").is_some() && found.is_ok()) {
+            if is_other || (request.header("if-none-match").is_some() && found.is_some()) {
                 return Ok(refusal(412, "PreconditionFailed"));
             }
             self.objects.put(&name, &request.body)?;
-            return Ok(success("200 OK").with_body([]));
+            return Ok(Message::new("200 OK")
+                .with("etag", open(&root.join(&name))?.1)
+                .with_body([]));
         }
         if parameter("list-type=").is_some() {
             let after = parameter("start-after=").unwrap_or_default();
             let found = self.objects.list(&parameter("prefix=").unwrap_or_default())?;
             let mut list = "<ListBucketResult>".to_owned();
-            for (name, length) in found.iter().filter(|(name, _)| *name > after) {
+            for (name, _) in found.iter().filter(|(name, _)| *name > after) {
+                let Ok((file, tag)) = open(&root.join(name)) else { continue };
+                let length = file.metadata()?.len();
                 list += &format!(
-                    "<Contents><Key>{name}</Key><Size>{length}</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>"
+                    "<Contents><Key>{name}</Key><Size>{length}</Size><ETag>{tag}</ETag><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>"
                 );
             }
             return Ok(success("200 OK").with_body(list + "</ListBucketResult>"));
         }
-        let Ok(bytes) = found else { return Ok(refusal(404, "NoSuchKey")) };
+        let Some(mut file) = found else { return Ok(refusal(404, "NoSuchKey")) };
+        if is_other {
+            return Ok(refusal(412, "PreconditionFailed"));
+        }
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes)?;
         let range =
             request.header("range").and_then(|range| range.strip_prefix("bytes=")?.split_once('-'));
         let Some((first, last)) = range else { return Ok(success("200 OK").with_body(bytes)) };

@@ -41,9 +41,9 @@ fn error(reason: impl ToString) -> Error {
     Error::Generic { store: "simulation", source: reason.to_string().into() }
 }
 
-fn meta(name: &str, size: u64) -> ObjectMeta {
+fn meta(name: &str, size: u64, e_tag: Option<String>) -> ObjectMeta {
     let last_modified = Default::default();
-    ObjectMeta { location: Path::from(name), last_modified, size, e_tag: None, version: None }
+    ObjectMeta { location: Path::from(name), last_modified, size, e_tag, version: None }
 }
 
 impl Link {
@@ -99,20 +99,23 @@ impl Link {
         let bytes =
             bytes.ok_or_else(|| Error::NotFound { path: name.to_owned(), source: "404".into() })?;
         let size = bytes.len() as u64;
+        let meta = meta(name, size, state.e_tag(name));
+        options.check_preconditions(&meta)?;
+        // Only a read of an evicted segment blocks.
+        if is_blocked() {
+            state.count("evicted_reads");
+        }
         let range = match &options.range {
-            Some(range) => {
-                state.count("evicted_reads");
-                range.as_range(size).map_err(error)?
-            }
+            Some(range) => range.as_range(size).map_err(error)?,
             None => 0..size,
         };
-        if range == (0..size) && !options.head {
+        if options.range.is_none() && !options.head {
             state.note_read(self.machine, name);
         }
         let part = bytes.slice(range.start as usize..range.end as usize);
         Ok(GetResult {
             payload: GetResultPayload::Stream(stream::iter([Ok(part)]).boxed()),
-            meta: ObjectMeta { e_tag: state.e_tag(name), ..meta(name, size) },
+            meta,
             range,
             attributes: Default::default(),
             extensions: Default::default(),
@@ -138,11 +141,11 @@ impl ObjectStore for Link {
             }
         }
         self.arrive().await?;
-        let (stored, lost, repeated) = {
+        let (stored, e_tag, lost, repeated) = {
             let mut state = self.store.lock();
             let stored = state.put(self.machine, name, bytes, &options.mode);
             let lost = state.trouble == Some(Trouble::LosesAnswers) && state.chance.percent(50);
-            (stored, lost, state.chance.percent(50))
+            (stored, state.e_tag(name), lost, state.chance.percent(50))
         };
         self.travel().await;
         if lost {
@@ -153,7 +156,7 @@ impl ObjectStore for Link {
         }
         // A put with a condition that the library repeats finds its own object.
         match stored && (!lost || options.mode == PutMode::Overwrite) {
-            true => Ok(PutResult { e_tag: None, version: None, extensions: Default::default() }),
+            true => Ok(PutResult { e_tag, version: None, extensions: Default::default() }),
             false if create => {
                 Err(Error::AlreadyExists { path: name.to_owned(), source: "412".into() })
             }
@@ -174,7 +177,7 @@ impl ObjectStore for Link {
             link.arrive().await?;
             let found = link.store.lock().list(&folder.unwrap_or_default());
             link.travel().await;
-            Ok::<_, Error>(stream::iter(found).map(|(name, size)| Ok(meta(&name, size))))
+            Ok::<_, Error>(stream::iter(found).map(|(name, size, tag)| Ok(meta(&name, size, tag))))
         };
         stream::once(listed).try_flatten().boxed()
     }

@@ -11,6 +11,7 @@ use scribe::archive::bucket::CHECKPOINT;
 use scribe::archive::cursor::Place;
 use scribe::archive::progress::ArchiveOptions;
 use scribe::store::segment::format::SegmentHeader;
+use scribe_oracle::packed;
 use scribe_oracle::segment::differ_only_in_private;
 use scribe_proof::SignedCheckpoint;
 use scribe_proof::index::TreeSize;
@@ -55,7 +56,10 @@ pub(super) struct State {
     pub(super) trouble: Option<Trouble>,
     /// Creates that arrive when the silence ends: machine, name, bytes.
     pub(super) late: Vec<(u64, String, Bytes)>,
+    /// Their plain bytes.
     pieces: BTreeMap<Place, Bytes>,
+    /// What the store has in place of these, if the last put was packed.
+    packed: BTreeMap<Place, Bytes>,
     /// All other objects.
     others: BTreeMap<String, Bytes>,
     accepted: Accepted,
@@ -111,6 +115,16 @@ impl State {
             self.others.insert(name.to_owned(), bytes);
             return true;
         };
+        let Some(plain) = packed::plain(&bytes).map(|plain| plain.into_owned()) else {
+            self.court.violated(format!("archive: n{by} puts `{name}`, which does not unpack"));
+            return true;
+        };
+        self.packed.remove(&place);
+        if packed::is_packed(&bytes) {
+            self.packed.insert(place, bytes);
+            self.count("pieces_packed");
+        }
+        let bytes = Bytes::from(plain);
         let erases = self.court.erasing().has_begun();
         if *mode != PutMode::Create {
             let is_erased = |old: &Bytes| {
@@ -154,7 +168,11 @@ impl State {
     }
 
     pub(super) fn object(&self, name: &str) -> Option<&Bytes> {
-        Place::parse(name).map_or_else(|| self.others.get(name), |place| self.pieces.get(&place))
+        Place::parse(name).map_or_else(|| self.others.get(name), |place| self.stored(&place))
+    }
+
+    fn stored(&self, place: &Place) -> Option<&Bytes> {
+        self.pieces.get(place).map(|plain| self.packed.get(place).unwrap_or(plain))
     }
 
     /// Notes that a machine has got a whole object.
@@ -169,12 +187,13 @@ impl State {
         }
     }
 
-    /// Names and lengths of the objects below a folder, in order.
-    pub(super) fn list(&self, folder: &str) -> Vec<(String, u64)> {
-        let pieces = self.pieces.iter().map(|(place, bytes)| (place.name(), bytes));
+    /// Names, lengths and ETags of the objects below a folder, in order.
+    pub(super) fn list(&self, folder: &str) -> Vec<(String, u64, Option<String>)> {
+        let pieces =
+            self.pieces.keys().filter_map(|place| Some((place.name(), self.stored(place)?)));
         let all = pieces.chain(self.others.iter().map(|(name, bytes)| (name.clone(), bytes)));
         let below = all.filter(|(name, _)| name.starts_with(folder));
-        below.map(|(name, bytes)| (name, bytes.len() as u64)).collect()
+        below.map(|(name, bytes)| (name.clone(), bytes.len() as u64, self.e_tag(&name))).collect()
     }
 }
 
@@ -185,6 +204,7 @@ impl Store {
             trouble: None,
             late: Vec::new(),
             pieces: BTreeMap::new(),
+            packed: BTreeMap::new(),
             others: BTreeMap::new(),
             accepted: Accepted::default(),
             changed: BTreeSet::new(),
@@ -267,10 +287,14 @@ impl Store {
         let reach = if state.chance.percent(40) { places.len().min(3) } else { places.len() };
         let Some(place) = places.get(state.chance.below(reach as u64) as usize) else { return };
         let name = if change {
-            let mut bytes = state.pieces[place].to_vec();
+            let stored = match state.packed.contains_key(place) {
+                true => &mut state.packed,
+                false => &mut state.pieces,
+            };
+            let mut bytes = stored[place].to_vec();
             let at = state.chance.below(bytes.len() as u64) as usize;
             bytes[at] ^= 1 << state.chance.below(8);
-            state.pieces.insert(*place, bytes.into());
+            stored.insert(*place, bytes.into());
             state.changed.insert(*place);
             state.new_version(&place.name());
             place.name()
@@ -301,6 +325,7 @@ impl Store {
                 let bytes = Bytes::copy_from_slice(state.accepted.bytes(place, length));
                 state.trace.line(format_args!("operator: puts `{}` back", place.name()));
                 state.pieces.insert(place, bytes);
+                state.packed.remove(&place);
                 state.new_version(&place.name());
                 if state.court.erasing().has_begun() {
                     state.stale.insert(place);

@@ -32,14 +32,19 @@ fn failed(error: impl std::fmt::Display) -> AnswerError {
     AnswerError::Failed(error.to_string())
 }
 
-/// Keeps the disk within `archive_keep` while this node catches up.
+/// Keeps the disk within `archive_keep`, or within its size, while this node catches up.
 #[async_trait::async_trait]
 pub(crate) trait DiskBound: Send + Sync {
+    /// Whether it bounds the fetch of so many bytes, for a snapshot that ends with this segment.
+    fn applies(&self, _bytes: u64, _last: &SealedSegment) -> bool {
+        true
+    }
+
     /// Fetches and checks a segment from the archive. After `false` the leader sends what is still missing.
     async fn fetch(&self, wanted: &Missing) -> bool;
 
-    /// Evicts what may be evicted.
-    async fn evict(&self);
+    /// Evicts or packs what it may.
+    async fn free_space(&self);
 }
 
 /// The fetch of one snapshot.
@@ -114,6 +119,9 @@ impl ConsensusNode {
             );
         }
         let bound = self.catch_up.bound.get().and_then(Weak::upgrade);
+        let bound = bound.filter(|bound| {
+            segments.last().is_some_and(|last| bound.applies(fetching.total, last))
+        });
         // Each beginning of the list is a snapshot, too. So a node with a bound installs one segment after the other.
         let first_end = match (&bound, missing.first()) {
             (Some(_), Some(first)) => first.segment.number as usize + 1,
@@ -139,7 +147,7 @@ impl ConsensusNode {
                 break;
             }
             if let Some(bound) = &bound {
-                ticking(progress, bound.evict()).await;
+                ticking(progress, bound.free_space()).await;
             }
         }
         if fetching.total > 0 && answer == vote {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use scribe_proof::index::TreeSize;
+use scribe_store::internal::{segment_bytes_max, stored_length};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -20,6 +21,7 @@ use crate::node::Node;
 use crate::node::archiving::evicted_to;
 use crate::node::duties::duty::{Backoff, Duty, Step, Wake};
 use crate::node::duties::tasks::resume_panic;
+use crate::publisher::sorting::Sorting;
 use crate::store::segment::format::SealedSegment;
 use crate::store::{Missing, Repair, Store};
 use crate::world::blocking;
@@ -34,6 +36,8 @@ const DAMAGED_PAUSE: Duration = Duration::from_secs(60 * 60);
 const SEGMENTS_KEPT_MIN: u64 = 3;
 /// With more segments than this beyond `archive_keep`, eviction no longer gives way to writers: they would fill the disk.
 const LATE_SEGMENTS: u64 = 2;
+/// Segments wait for the field indexes only in the room of so many full ones. So a broken index cannot fill the disk.
+const UNINDEXED_SEGMENTS: u64 = 4;
 /// A segment that a catch-up has read from the archive this recently is evicted without a second reading.
 const JUST_READ: Duration = Duration::from_secs(10 * 60);
 /// How long a node that has just started waits to hear how far the archive is.
@@ -47,6 +51,8 @@ struct Evictor {
     remote: Arc<Remote>,
     store: Store,
     consensus: ConsensusNode,
+    sorting: Arc<Sorting>,
+    unindexed_bytes_max: u64,
     /// Free bytes below which the node refuses writes. No fetch uses them.
     reserve_bytes: u64,
     /// Segments whose copy in the archive is damaged, and when that was found.
@@ -66,11 +72,15 @@ impl Evict {
     /// With `archive_keep`, the eviction also bounds each catch-up.
     pub(crate) fn new(node: &Node, archive: Arc<Archive>, remote: Arc<Remote>) -> Evict {
         let is_bounded = archive.options.keep_bytes.is_some();
+        let segment_bytes =
+            segment_bytes_max(node.inner.store.log(), node.inner.options.segment_bytes_max);
         let eviction = Arc::new(Eviction(Mutex::new(Evictor {
             archive,
             remote,
             store: node.inner.store.clone(),
             consensus: node.inner.consensus.clone(),
+            sorting: Arc::clone(node.sorting()),
+            unindexed_bytes_max: segment_bytes.saturating_mul(UNINDEXED_SEGMENTS),
             reserve_bytes: node.inner.options.disk_reserve_bytes,
             damaged: BTreeMap::new(),
             just_read: BTreeMap::new(),
@@ -132,7 +142,7 @@ impl DiskBound for Eviction {
         staged.is_ok()
     }
 
-    async fn evict(&self) {
+    async fn free_space(&self) {
         let mut evictor = self.0.lock().await;
         if !evictor.archive.is_stuck() {
             // If it is late, a later step evicts.
@@ -151,7 +161,7 @@ impl Evictor {
     async fn make_room(&mut self, more_bytes: u64) -> bool {
         let Some(keep_bytes) = self.archive.options.keep_bytes else { return true };
         let keep_bytes = keep_bytes.saturating_sub(more_bytes);
-        for segment in self.due(keep_bytes) {
+        for segment in self.without_unindexed(self.due(keep_bytes)).await {
             // An archive that another copy has taken may be replaced by an empty one. One that loses objects gets no more
             // only copies.
             let unsafe_now = self.archive.is_taken() || self.archive.has_gap();
@@ -160,6 +170,27 @@ impl Evictor {
             }
         }
         self.store.log().sealed_bytes_here() <= keep_bytes
+    }
+
+    /// Leaves out the segments that a field index has not read yet, as far as there is room for them.
+    async fn without_unindexed(&self, mut due: Vec<SealedSegment>) -> Vec<SealedSegment> {
+        let (log, mut room) = (self.store.log(), self.unindexed_bytes_max);
+        // Below twice the reserve, no index is kept up.
+        if due.is_empty()
+            || log.free_bytes() < self.reserve_bytes.saturating_mul(2).saturating_add(room)
+        {
+            return due;
+        }
+        let fields = self.sorting.fields().await.unwrap_or_default();
+        let indexed = fields.iter().map(|field| field.sorter(&self.store).sorted_size()).min();
+        due.retain(|segment| {
+            let length = stored_length(log, segment);
+            let waits =
+                length <= room && indexed.is_some_and(|size| size < segment.footer.end_size);
+            room -= if waits { length } else { 0 };
+            !waits
+        });
+        due
     }
 
     /// The segments to evict, so that those left have at most `keep_bytes`.
@@ -180,7 +211,7 @@ impl Evictor {
             let stays =
                 segment.number as usize >= newest || self.damaged.contains_key(&segment.number);
             if segment.footer.end_size <= archived && !stays {
-                bytes -= segment.file_length;
+                bytes = bytes.saturating_sub(stored_length(log, &segment));
                 due.push(segment);
             }
         }

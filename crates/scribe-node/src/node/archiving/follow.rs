@@ -4,10 +4,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use scribe_store::internal::places;
 use tokio::time::Instant;
 
 use crate::archive::bucket::{BucketError, CHECKPOINT};
-use crate::archive::cursor::{Place, Unit};
+use crate::archive::cursor::{LOG_PREFIX, Place, Unit};
 use crate::archive::fetch::FetchError;
 use crate::node::Node;
 use crate::node::duties::duty::{Duty, Step, Wake};
@@ -43,11 +44,11 @@ async fn has_last_piece(Follow(follow, last): &mut Follow) -> Result<bool, Bucke
     let Some(segment) = end.segment.checked_sub(u32::from(end.offset == 0)) else {
         return Ok(true);
     };
-    let pieces = bucket.pieces(&Place::folder(segment)).await?;
-    let Some((place, length)) = pieces.into_iter().rfind(|(place, _)| *place < end) else {
+    let pieces = places(bucket, &Place::folder(segment), None).await?;
+    let Some(place) = pieces.into_iter().rfind(|place| *place < end) else {
         return Ok(false);
     };
-    let found = bucket.read_range(&place.name(), 0..length.min(head(place) as u64)).await?;
+    let found = bucket.read_range(&place.name(), 0..head(place) as u64).await?;
     *last = found.map(|bytes| (place, bytes));
     Ok(last.is_some())
 }
@@ -97,7 +98,7 @@ async fn sign_of_loss(follow: &FollowOptions) -> Result<Option<String>, BucketEr
     }
     let shown = bucket.checkpoint().await?.and_then(Result::ok);
     let had_more = shown.is_some_and(|shown| shown.checkpoint().size > cursor.tree_size)
-        || !bucket.pieces_after(cursor.place).await?.is_empty();
+        || !places(bucket, LOG_PREFIX, Some(cursor.place)).await?.is_empty();
     Ok(had_more.then(|| FetchError::missing(cursor.place).to_string()))
 }
 

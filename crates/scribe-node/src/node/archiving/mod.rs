@@ -8,6 +8,7 @@ pub(super) mod keys;
 pub(super) mod mirror;
 mod settings;
 pub(super) mod status;
+mod table;
 pub(super) mod upload;
 
 use std::sync::Arc;

@@ -58,6 +58,15 @@ impl Node {
         })
     }
 
+    /// Stored and plain bytes of the archive's pieces. Only a leader that has listed them knows.
+    pub(crate) fn archive_bytes(&self) -> Option<(u64, u64)> {
+        let archive = self.inner.archiving.archive.as_ref()?;
+        let leads = matches!(*self.inner.leadership.borrow(), Leadership::Leading { .. });
+        let is_listed = archive.listed.lock().is_some();
+        scribe_store::internal::known_bytes(&archive.options.bucket)
+            .filter(|_| leads && is_listed && !archive.has_gap())
+    }
+
     /// Counters of this node's requests to the archive; `None` without one.
     pub fn archive_stats(&self) -> Option<&BucketStats> {
         Some(self.inner.archiving.archive.as_ref()?.options.bucket.stats())

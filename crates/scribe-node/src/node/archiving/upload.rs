@@ -19,7 +19,7 @@ use crate::consensus::{ConsensusNode, Leadership, NodeId};
 use crate::ledger::level::FormatLevel;
 use crate::limits;
 use crate::node::Node;
-use crate::node::archiving::evicted_to;
+use crate::node::archiving::{evicted_to, table};
 use crate::node::duties::duty::{Backoff, Duty, Step, Wake};
 use crate::node::duties::tasks::resume_panic;
 use crate::store::Store;
@@ -169,11 +169,13 @@ async fn lead(archive: Arc<Archive>, store: Store) -> Result<(), UploadError> {
         let listed = *archive.listed.lock();
         if let Some(listed) = listed {
             tokio::time::sleep_until(listed + LIST_INTERVAL).await;
+        } else {
+            table::load(&store, bucket).await;
         }
         while let Err(error) = Uploader::fill_gaps(store.clone(), bucket.clone(), end).await {
             let problem = format!("older objects cannot be listed or created again: {error}");
             tracing::error!(hint = "`scribe archive check` names a missing object", "{problem}");
-            if let UploadError::Bucket(_) = error {
+            if matches!(&error, UploadError::Bucket(error) if !error.is_damage()) {
                 *archive.list_problem.lock() = Some(problem);
             } else {
                 archive.set_gap(Some(problem));
@@ -185,6 +187,7 @@ async fn lead(archive: Arc<Archive>, store: Store) -> Result<(), UploadError> {
         let lacking = lacking_key(bucket).await;
         *archive.list_problem.lock() = lacking;
         *archive.listed.lock() = Some(Instant::now());
+        table::keep(&store, bucket).await;
         Ok(())
     };
     tokio::try_join!(append(&archive, &store, uploader), fill_gaps).map(drop)
@@ -224,6 +227,7 @@ async fn append(
     loop {
         let level = applied.borrow().level;
         // The pieces matter more than the mark: an older program also stops at the frame that raises the level.
+        // Without the mark, the bucket packs no piece.
         if marked < level && Instant::now() >= mark_from {
             match archive.options.bucket.raise(level).await {
                 Ok(()) => marked = level,

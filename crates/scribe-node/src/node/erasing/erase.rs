@@ -99,10 +99,13 @@ impl Duty for EraseInArchive {
 
 impl Node {
     async fn erase_in_files(&self) -> io::Result<()> {
-        let store = &self.inner.store;
+        let (store, finished) = (&self.inner.store, &self.inner.erasing.in_files);
         let (below, (from, in_index)) = (store.sealed_erasures()?, store.carried_out());
         if from < below {
-            let finished = &self.inner.erasing.in_files;
+            if self.rest_after(finished).is_some() {
+                return Ok(());
+            }
+            let _copying = self.inner.erasing.copying.lock().await;
             let pass = self.slowly(|node| Ok(Pass::of_files(&node.inner.store))).await?;
             let erase = |number| self.erase_on_disk(number, below);
             let note = |pass: Pass, _| async move {
@@ -115,7 +118,7 @@ impl Node {
                 .map_err(io::Error::other)?;
             self.erase_in_indexes(below).await?;
             self.slowly(move |node| node.inner.store.files_erased(below)).await?;
-            *finished.lock() = Finished::default();
+            *finished.lock() = Finished { ended: Some(Instant::now()), ..Finished::default() };
         }
         if in_index < below {
             self.slowly(move |node| node.inner.store.erase_in_key_index(below)).await?;
@@ -178,7 +181,7 @@ impl Node {
     }
 
     /// Runs work that waits for the disk, with less priority than requests.
-    async fn slowly<T: Send + 'static>(
+    pub(super) async fn slowly<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Node) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
@@ -190,7 +193,7 @@ impl Node {
             .map_err(io::Error::other)?
     }
 
-    async fn keep_pace(&self, began: Instant, bytes: u64) {
+    pub(super) async fn keep_pace(&self, began: Instant, bytes: u64) {
         let rate = self.inner.options.erase_bytes_per_second;
         if rate > 0 {
             tokio::time::sleep_until(began + Duration::from_secs_f64(bytes as f64 / rate as f64))
@@ -220,6 +223,7 @@ impl Node {
             known.read_at.elapsed() < NOTE_INTERVAL && listed <= Some(known.read_at)
         };
         if below.is_empty()
+            || (known.is_some() && self.rest_after(&self.inner.erasing.in_archive).is_some())
             || known.is_some_and(|known| known.note.pass.from >= below && is_fresh(known))
         {
             return Ok(());
@@ -250,6 +254,7 @@ impl Node {
         let outcome =
             self.each_segment(&self.inner.erasing.in_archive, pass, below, erase, note).await?;
         if note(Pass::behind(below), outcome).await {
+            self.inner.erasing.in_archive.lock().ended = Some(Instant::now());
             tracing::info!(%below, "erasures are carried out in the archive");
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! How far erasures are carried out: here, on the other members, and in the archive.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
@@ -27,6 +28,9 @@ pub(in crate::node) struct Erasing {
     pub(super) in_files: Mutex<Finished>,
     pub(super) in_archive: Mutex<Finished>,
     pub(super) retention_problem: Mutex<Option<String>>,
+    /// Held for a whole pass over the files, and while a segment is packed: a copy from before an erasure must not
+    /// replace the erased file.
+    pub(super) copying: Arc<tokio::sync::Mutex<()>>,
     /// Held while a rule of retention runs on this node.
     pub(super) retaining: tokio::sync::Mutex<()>,
 }
@@ -49,6 +53,8 @@ pub(in crate::node) struct Finished {
     pub(super) segments: BTreeMap<u32, InArchive>,
     /// How many segments the running attempt still has to read.
     pub(super) left: usize,
+    /// When the pass ended.
+    pub(super) ended: Option<Instant>,
 }
 
 /// Counters since the start.
@@ -131,9 +137,21 @@ impl Node {
         ErasureProgress { nodes, archive, reason }
     }
 
+    /// How long `erase_interval` still holds the next pass back.
+    pub(super) fn rest_after(&self, pass: &Mutex<Finished>) -> Option<Duration> {
+        let interval = Duration::from_millis(self.inner.options.erase_interval_ms);
+        interval.checked_sub(pass.lock().ended?.elapsed()).filter(|rest| !rest.is_zero())
+    }
+
     /// How much this node still has to rewrite.
     fn pass_reason(&self) -> String {
         let (erasing, own) = (&self.inner.erasing, self.health().node_id);
+        if let Some(rest) =
+            self.rest_after(&erasing.in_files).max(self.rest_after(&erasing.in_archive))
+        {
+            let minutes = rest.as_secs() / 60 + 1;
+            return format!("`erase_interval` holds the rewrite back for up to {minutes} min more");
+        }
         let (on_disk, in_archive) = (erasing.in_files.lock().left, erasing.in_archive.lock().left);
         let mut reason = "the segments are being rewritten, at the pace of `erase_rate`".to_owned();
         reason.extend((on_disk > 1).then(|| format!("; node {own} has {on_disk} left")));

@@ -10,6 +10,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, KEY_LENGTH_MAX, Leaf, LeafKind};
 use scribe_proof::search::covered_until_ms;
 use scribe_proof::{Question, Search};
+use scribe_store::internal::read_many;
 use tokio::time::Instant;
 
 use super::answers::{ProvedState, Proving, twice};
@@ -250,19 +251,20 @@ impl Writer {
             versions.reverse();
         }
         let (mut entries, mut budget) = (Vec::new(), PageBudget::new(&self.node));
-        for version in
-            versions.iter().filter(|version| values && (!is_list || version.kind == LeafKind::Put))
-        {
+        versions.retain(|version| values && (!is_list || version.kind == LeafKind::Put));
+        let store = self.node.inner.store.clone();
+        let mut read = read_many(&store, versions.iter().map(|version| version.index).collect());
+        for version in &versions {
             if budget.is_spent() {
                 question = narrowed(&question, version);
                 answered =
                     self.node.prove_answer(state, question, Some(at), Proving::AtMost(most))?;
                 break;
             }
-            let entry = self
-                .node
-                .entry(version.index)?
-                .ok_or_else(|| ReadError::Damaged(format!("entry {} is missing", version.index)))?;
+            let entry =
+                read.next().transpose()?.flatten().ok_or_else(|| {
+                    ReadError::Damaged(format!("entry {} is missing", version.index))
+                })?;
             budget.spend(&entry);
             entries.push(entry.with_value()?);
         }

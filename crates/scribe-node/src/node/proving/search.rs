@@ -10,6 +10,7 @@ use scribe_proof::field_index::{ERASED, FieldRecord, Place, Rule, TIME_END, Tag,
 use scribe_proof::index::TreeSize;
 use scribe_proof::search::{Matches, TEXT_LENGTH_MAX};
 use scribe_proof::{Search, SearchAnswer};
+use scribe_store::internal::read_many;
 
 use super::answers::{ProvedState, twice};
 use crate::limits;
@@ -21,7 +22,7 @@ use crate::world::blocking;
 
 /// How long a search waits for this node's runs. Then it tells the progress.
 const BUILD_WAIT: Duration = Duration::from_secs(2);
-/// A page ends early after this time: entries in the archive take a request each.
+/// A page ends early after this time: entries in the archive take long.
 const PAGE_TIME_MS: u64 = 3_000;
 /// Bars of a chart are one of these long, or a number of the last.
 const CHART_STEPS_S: [u64; 10] = [1, 5, 15, 60, 300, 900, 3_600, 3 * 3_600, 6 * 3_600, 24 * 3_600];
@@ -353,6 +354,8 @@ impl Node {
     ) -> Result<Loaded, ReadError> {
         let (records, mut page) = self.next_records(searching, sorted, at, limit)?;
         let (mut matches, mut budget) = (Vec::with_capacity(records.len()), PageBudget::new(self));
+        let mut entries =
+            read_many(&self.inner.store, records.iter().map(|record| record.place.index).collect());
         for record in records {
             if budget.is_spent() {
                 page.end = record.place;
@@ -362,7 +365,7 @@ impl Node {
             let is_erased_since = |entry: &Entry| {
                 entry.erased_by.is_some_and(|by| !sorted.state.covered.contains(by))
             };
-            match self.entry(record.place.index)? {
+            match entries.next().transpose()?.flatten() {
                 Some(entry)
                     if is_erased_since(&entry)
                         || searching.index.record_of(&entry)? == Some(record) =>

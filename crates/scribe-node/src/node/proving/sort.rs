@@ -1,4 +1,4 @@
-//! Keeps the sorted runs up with the ledger, so that no answer waits for a large merge.
+//! Keeps the sorted runs up with the ledger, so that no answer waits for a large merge, and no search for the archive.
 
 use std::io;
 use std::ops::Range;
@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use scribe_proof::index::LeafIndex;
+use scribe_proof::index::{LeafIndex, TreeSize};
 
+use crate::limits;
 use crate::node::duties::duty::Backoff;
 use crate::node::{Inner, Node};
 use crate::publisher::sorting::Subject;
@@ -19,13 +20,8 @@ use tokio::sync::watch;
 
 /// Least time between two looks at a ledger that grows.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
-/// A question sorts at once, whatever the pause.
-const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_secs(60 * 60));
-
-/// A field index is kept up for so long after a search. From then on, writers pay nothing for it.
-const SEARCHED_LATELY: Duration = Duration::from_secs(60);
-/// A node builds an index unasked if it was declared so lately.
-const DECLARED_LATELY_MS: u64 = 60 * 60 * 1_000;
+/// A question sorts at once, whatever the pause. An attempt may read much of the archive.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_secs(24 * 60 * 60));
 
 /// What limits work that no client waits for.
 #[derive(Clone)]
@@ -59,7 +55,10 @@ impl Leaves for Limited<'_> {
         self.go_on()?;
         let Unasked { store, subject, .. } = self.limits;
         // Reading the archive costs money, and the last question may be years old.
-        if subject.unused_for().is_none() && store.is_evicted(LeafIndex::new(leaves.start)) {
+        if subject.field.is_none()
+            && subject.unused_for().is_none()
+            && store.is_evicted(LeafIndex::new(leaves.start))
+        {
             return Err(io::Error::other(
                 "they are evicted, and no client has asked since the start",
             ));
@@ -102,9 +101,8 @@ async fn keep_all_up(inner: Weak<Inner>, store: Store) -> Option<()> {
             let Some(index) = subject.field.as_ref().filter(|_| subject.id() > newest) else {
                 continue;
             };
-            if Node::of(&inner)?.ledger_time_ms()
-                < index.declared_ms.saturating_add(DECLARED_LATELY_MS)
-            {
+            // A build from the archive is left to `keep_up`, which tries again while the store is away.
+            if index.read_size().is_empty() && store.log().evicted_segments() == 0 {
                 sorting.begin(&subject);
             }
             newest = subject.id();
@@ -131,14 +129,26 @@ async fn keep_up(inner: Weak<Inner>, store: Store, subject: Subject) -> Option<(
     let mut applied = store.watch_applied();
     let mut merges = FuturesUnordered::new();
     let (mut backoff, mut next_try) = (BACKOFF, tokio::time::Instant::now());
+    // Eviction waits until each field index has read a segment.
+    let evicts = inner
+        .upgrade()?
+        .options
+        .archive
+        .as_ref()
+        .is_some_and(|archive| archive.keep_bytes.is_some());
     while !subject.is_dropped() {
         let size = applied.borrow_and_update().tree_size;
-        let is_wanted = subject.field.is_none()
-            || subject.unused_for().is_some_and(|unused| unused < SEARCHED_LATELY);
-        if is_wanted
-            && subject.sorter(&store).is_behind(size)
-            && next_try <= tokio::time::Instant::now()
-        {
+        let sorter = subject.sorter(&store);
+        let is_due = subject.field.as_ref().is_some_and(|index| {
+            let step = TreeSize::new(size.get() / limits::RUN_AHEAD_MIN * limits::RUN_AHEAD_MIN);
+            let full = if evicts {
+                store.open_segment_start().max(index.declared.tree_size())
+            } else {
+                step
+            };
+            sorter.sorted_size() < full.max(step).min(size)
+        });
+        if (is_due || sorter.is_behind(size)) && next_try <= tokio::time::Instant::now() {
             // More than the reserve, where writes are refused.
             let free_min = inner.upgrade()?.options.disk_reserve_bytes.saturating_mul(2);
             let unasked = Unasked { store: store.clone(), subject: subject.clone(), free_min };
@@ -163,6 +173,7 @@ async fn keep_up(inner: Weak<Inner>, store: Store, subject: Subject) -> Option<(
             // First: a merge begins when it is polled.
             biased;
             Some(()) = merges.next() => {}
+            () = tokio::time::sleep_until(next_try), if next_try > tokio::time::Instant::now() => {}
             () = grown(&mut applied) => {}
         }
     }

@@ -5,6 +5,7 @@ use std::io;
 use bytes::Bytes;
 use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::{Leaf, LeafKind};
+use scribe_store::internal::{PACKING, archive_level, is_tight, pack_ahead};
 
 use super::erasures::Marks;
 use super::error::RestoreError;
@@ -127,12 +128,14 @@ pub(super) async fn expect_same_job(
     }
 }
 
-/// Fetches everything that the store lacks. Evicts older segments on the way, if `room` says so.
+/// Fetches everything that the store lacks. Evicts older segments on the way, if `room` says so. Else packs them, if
+/// they would leave less than `packs_below` free.
 pub(super) async fn fetch(
     store: &Store,
     bucket: &Bucket,
     until: Until,
     room: &Room,
+    packs_below: Option<u64>,
     follows: bool,
     progress: &mut impl FnMut(u64, u64),
 ) -> Result<Fetched, RestoreError> {
@@ -143,7 +146,12 @@ pub(super) async fn fetch(
     let (pieces, gap) = Pieces::list_to_gap(bucket, first).await?;
     let mut done: u64 = sealed.iter().map(|segment| segment.file_length).sum();
     let total = done + pieces.bytes_from(first);
-    if until == Until::END && !room.evicts() {
+    let needs_packing =
+        !room.evicts() && packs_below.is_some_and(|free| is_tight(store, total - done, free));
+    // A restore that ends earlier may end before the frame that raised the level.
+    let packs_all =
+        needs_packing && until == Until::END && archive_level(bucket).await? >= Some(PACKING.level);
+    if until == Until::END && !room.evicts() && !packs_all {
         room.expect_free(store, total - done)?;
     }
     let mut read = pieces.read(bucket, first);
@@ -180,9 +188,15 @@ pub(super) async fn fetch(
             let (whole, room) = (std::mem::take(&mut segment), room.clone());
             room.expect_free(store, footer.file_length)?;
             // Crash after the copy: the next restore finds the same objects there.
-            room.copy(&whole).await?;
+            room.copy(&footer, &whole).await?;
             on_disk(store, move |store| {
                 install(store, &footer, &whole)?;
+                if packs_all || (needs_packing && footer.footer.level >= PACKING.level) {
+                    // The next segment finds a disk that is really full, and says what to do.
+                    let is_full = |error: &io::Error| error.kind() == io::ErrorKind::StorageFull;
+                    pack_ahead(store)
+                        .or_else(|error| if is_full(&error) { Ok(()) } else { Err(error) })?;
+                }
                 room.evict(store)
             })
             .await?;

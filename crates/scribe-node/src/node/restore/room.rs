@@ -5,6 +5,7 @@ use std::io;
 
 use bytes::Bytes;
 use scribe_proof::hash::sha256;
+use scribe_store::internal::{PACKING, stored_length};
 
 use super::erasures::Marks;
 use super::error::RestoreError;
@@ -69,7 +70,7 @@ impl Room {
         let room = Self { new_archive: Some(new.clone()), ..Self::in_archive(options, new) };
         for segment in sealed.iter() {
             if copied.get(&segment.number) != Some(&segment.file_length) {
-                room.copy(&read_again(old, store, segment, &sealed).await?).await?;
+                room.copy(segment, &read_again(old, store, segment, &sealed).await?).await?;
             }
         }
         Ok(room)
@@ -98,8 +99,16 @@ impl Room {
     }
 
     /// Creates the pieces of a sealed segment in the new archive, if there is one, and reads them back.
-    pub(super) async fn copy(&self, pieces: &[(Place, Bytes)]) -> Result<(), RestoreError> {
+    pub(super) async fn copy(
+        &self,
+        segment: &SealedSegment,
+        pieces: &[(Place, Bytes)],
+    ) -> Result<(), RestoreError> {
         let Some(new) = &self.new_archive else { return Ok(()) };
+        // Not by the old archive's level: the restore may end before the frame that raised it.
+        if segment.footer.level >= PACKING.level {
+            new.raise(segment.footer.level).await?;
+        }
         for (place, bytes) in pieces {
             new.create(&place.name(), bytes.clone()).await?;
             if !new.holds(&place.name(), bytes.clone()).await? {
@@ -121,8 +130,8 @@ impl Room {
             if bytes <= *keep_bytes {
                 break;
             }
+            bytes = bytes.saturating_sub(stored_length(log, &segment));
             evicted_to::evict(store, url, segment.number)?;
-            bytes -= segment.file_length;
         }
         Ok(())
     }

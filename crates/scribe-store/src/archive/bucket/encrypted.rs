@@ -5,23 +5,19 @@
 
 use std::collections::BTreeSet;
 use std::io::Read as _;
-use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use object_store::{Error, GetOptions, GetResultPayload};
+use object_store::{Error, GetResult, GetResultPayload};
 
-use super::{Bucket, BucketError, DAMAGED_HINT, Form, KEY_HINT, within};
+use super::{Bucket, BucketError, DAMAGED_HINT, Form, KEY_HINT, compute};
 use crate::archive::cipher::{self, CHUNK_LENGTH, MessageKey, SEALED_CHUNK_LENGTH};
 use crate::archive::cursor::Place;
 use crate::archive::keyring::{HEAD_LENGTH, Head, KeyId, Keyring, Locked, show_ids};
 use crate::limits;
 use crate::world::blocking;
 
-/// Attempts to read a range. An erasure may replace the object between the reads of its head and of its chunks.
-const RANGE_ATTEMPTS: usize = 3;
 /// Heads that are asked for at once.
 const HEADS_AT_ONCE: usize = 16;
 
@@ -75,7 +71,10 @@ impl Bucket {
     /// The pieces that are long enough for a head, whatever the archive's form is.
     async fn stored_pieces(&self) -> Result<Vec<Place>, BucketError> {
         let pieces = self.list_stored(crate::archive::cursor::LOG_PREFIX, None).await?.into_iter();
-        Ok(pieces.filter(|(_, length)| *length >= HEAD_LENGTH as u64).map(|(at, _)| at).collect())
+        Ok(pieces
+            .filter(|piece| piece.length >= HEAD_LENGTH as u64)
+            .map(|piece| piece.place)
+            .collect())
     }
 
     async fn head_at(&self, place: Place) -> Result<Option<Head>, BucketError> {
@@ -141,8 +140,8 @@ impl Bucket {
         Ok(self.keys.as_ref())
     }
 
-    /// The length of a piece that the store lists with this one. A cut piece counts as shorter.
-    pub(super) fn plain_length(&self, stored: u64) -> u64 {
+    /// The length before the cipher of a piece that the store lists with this one. A cut piece counts as shorter.
+    pub(super) fn decrypted_length(&self, stored: u64) -> u64 {
         if self.keys.is_none() {
             return stored;
         }
@@ -198,77 +197,33 @@ impl Bucket {
         Ok((plain.await?.ok_or_else(|| self.damaged(name))?, Some(key_id)))
     }
 
-    /// A range of an encrypted object's plain text. Reads whole chunks, and the head if it is not known.
-    pub(super) async fn decrypt_range(
-        &self,
-        name: &str,
-        range: Range<u64>,
-    ) -> Result<Option<Bytes>, BucketError> {
-        let chunks = cipher::chunks_of(&range);
-        let offset = |chunk: u64| HEAD_LENGTH as u64 + chunk * SEALED_CHUNK_LENGTH as u64;
-        for _ in 0..RANGE_ATTEMPTS {
-            let key = match self.known.heads.get(name) {
-                Some(key) => key,
-                None => match self.get_stored(name, Some(0..HEAD_LENGTH as u64)).await? {
-                    Some(head) => Arc::new(self.unlock(name, &head)?.0),
-                    None => return Ok(None),
-                },
-            };
-            let stored = self.get_stored(name, Some(offset(chunks.start)..offset(chunks.end)));
-            let Some(stored) = stored.await? else { return Ok(None) };
-            let (first, used) = (chunks.start, Arc::clone(&key));
-            let plain = compute(stored.len(), move || {
-                let mut bytes = BytesMut::from(stored);
-                let length = used.decrypt(first, &mut bytes, 0).ok()?;
-                Some(bytes.freeze().slice(..length))
-            });
-            if let Some(plain) = plain.await? {
-                self.known.heads.insert(name.to_owned(), key);
-                let within = |at: u64| plain.len().min((at - first * CHUNK_LENGTH as u64) as usize);
-                return Ok(Some(plain.slice(within(range.start)..within(range.end))));
-            }
-            self.known.heads.remove(name);
-        }
-        Err(self.damaged(name))
-    }
-
-    /// As [`Bucket::holds`], for an encrypted object.
+    /// As [`Bucket::holds`], for an encrypted object of the right length.
     pub(super) async fn holds_encrypted(
         &self,
         name: &str,
+        found: GetResult,
         plain: Bytes,
-    ) -> Result<bool, BucketError> {
-        self.stats.gets.fetch_add(1, Relaxed);
-        let length = HEAD_LENGTH as u64 + cipher::sealed_length(plain.len() as u64);
+    ) -> Result<Result<bool, BucketError>, Error> {
         let mut comparison = Comparison::new(self, name, plain);
-        let compared = async {
-            let found = self.store.get_opts(&self.path(name), GetOptions::default()).await?;
-            if found.range != (0..length) {
-                return Ok(Ok(false));
-            }
-            self.stats.received_bytes.fetch_add(length, Relaxed);
-            match found.payload {
-                GetResultPayload::Stream(mut parts) => {
-                    while let Some(part) = parts.try_next().await? {
-                        comparison.take(&part);
-                    }
-                    Ok(comparison.finish())
+        match found.payload {
+            GetResultPayload::Stream(mut parts) => {
+                while let Some(part) = parts.try_next().await? {
+                    comparison.take(&part);
                 }
-                GetResultPayload::File(file, _) => blocking::io(move || comparison.read(file))
-                    .await
-                    .map_err(|error| Error::Generic { store: "archive", source: error.into() }),
+                Ok(comparison.finish())
             }
-        };
-        match within(length, compared).await {
-            Err(Error::NotFound { .. }) => Ok(false),
-            Err(error) => Err(self.failed("read", name, &error)),
-            Ok(Err(error)) if error.is_damage() => Ok(false),
-            Ok(compared) => compared,
+            GetResultPayload::File(file, _) => blocking::io(move || comparison.read(file))
+                .await
+                .map_err(|error| Error::Generic { store: "archive", source: error.into() }),
         }
     }
 
     /// The key of the object that begins with these bytes.
-    fn unlock(&self, name: &str, start: &[u8]) -> Result<(MessageKey, KeyId), BucketError> {
+    pub(super) fn unlock(
+        &self,
+        name: &str,
+        start: &[u8],
+    ) -> Result<(MessageKey, KeyId), BucketError> {
         let form = *self.known.form.lock();
         let head = Head::parse(start).filter(|head| form == Some(Form::Encrypted(head.cluster_id)));
         let (head, keys) = head.zip(self.keys()).ok_or_else(|| self.damaged(name))?;
@@ -289,26 +244,13 @@ impl Bucket {
         }
     }
 
-    fn damaged(&self, name: &str) -> BucketError {
+    pub(super) fn damaged(&self, name: &str) -> BucketError {
         let message = format!(
             "the archive is damaged: `{name}` in {} is changed, cut, or a copy of another object",
             self.url
         );
         BucketError { message, hint: Some(DAMAGED_HINT) }
     }
-}
-
-/// Runs the cipher over so many bytes. More than a few would hold up an async worker.
-async fn compute<T: Send + 'static>(
-    bytes: usize,
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, BucketError> {
-    if bytes <= limits::ARCHIVE_STEP_LENGTH {
-        return Ok(work());
-    }
-    let stopped =
-        |error| BucketError { message: format!("the cipher stopped: {error}"), hint: None };
-    blocking::run(work).await.map_err(stopped)
 }
 
 /// Compares an encrypted object with plain text as its bytes arrive, in the memory of one chunk.

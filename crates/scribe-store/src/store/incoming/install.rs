@@ -131,6 +131,7 @@ impl View {
         // and a leader has applied all committed entries, these included.)
         self.tree.write_levels(loaded.levels())?;
         self.tree.sync()?;
+        self.index_packing.reached(segment.footer.level);
         if !self.index_rebuilding.load(Ordering::Acquire)
             && self.index_segments().len() == segment.number as usize
         {

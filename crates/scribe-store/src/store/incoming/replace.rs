@@ -28,6 +28,7 @@ use tokio::sync::watch;
 
 use super::fetch::remove_all_but;
 use crate::limits;
+use crate::pack::file::plain;
 use crate::store::damage::{CheckError, invalid, is_damage};
 use crate::store::paths::{INCOMING_DIR, LOG_DIR, file_path};
 use crate::store::segment::check::{check_footer, check_frames, header_of};
@@ -284,6 +285,7 @@ impl View {
         let file = self.log.disk().open(&path, Open::READ)?;
         file.drop_cache();
         let name = sealed_path(segment);
+        let file = plain(file, &name, None)?;
         let frames = Frames::of(&file, segment, &name);
         let (previous, edge) = (segment.before(&sealed), || self.tree.edge_of(segment));
         let whole =

@@ -17,6 +17,11 @@ impl Log {
         self.inner.evicted.lock().elsewhere = Some(elsewhere);
     }
 
+    /// Where an evicted segment is.
+    pub(crate) fn elsewhere(&self, segment: u32) -> io::Result<Arc<dyn Elsewhere>> {
+        self.inner.evicted.lock().elsewhere.clone().ok_or_else(|| no_archive(segment))
+    }
+
     /// Whether the frames of a sealed segment are elsewhere.
     pub fn is_evicted(&self, segment: u32) -> bool {
         self.inner.evicted.lock().segments.contains(&segment)
@@ -27,11 +32,11 @@ impl Log {
         self.inner.evicted.lock().segments.len()
     }
 
-    /// Bytes of the sealed segments whose frames are here.
+    /// Bytes on the disk of the sealed segments whose frames are here.
     pub fn sealed_bytes_here(&self) -> u64 {
         let sealed = self.sealed();
         let here = sealed.iter().filter(|segment| !self.is_evicted(segment.number));
-        here.map(|segment| segment.file_length).sum()
+        here.map(|segment| self.stored_length(segment)).sum()
     }
 
     /// The sealed segments that may be evicted, least recently read first: all whose frames are here, but for those that
@@ -101,12 +106,14 @@ impl Shared {
         let segment = self.state.lock().sealed_segment(number).cloned();
         match (elsewhere, segment) {
             (Some(elsewhere), Some(segment)) => Ok(Some(elsewhere.open(&segment))),
-            _ => Err(io::Error::new(
-                io::ErrorKind::HostUnreachable,
-                format!(
-                    "segment {number} is only in the archive, and the setting `archive` names none"
-                ),
-            )),
+            _ => Err(no_archive(number)),
         }
     }
+}
+
+fn no_archive(number: u32) -> io::Error {
+    io::Error::new(
+        io::ErrorKind::HostUnreachable,
+        format!("segment {number} is only in the archive, and the setting `archive` names none"),
+    )
 }

@@ -5,8 +5,12 @@
 //! `evict` deletes files.
 
 use std::collections::BTreeSet;
+use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+
+use bytes::Bytes;
 
 use crate::store::error::{IoContext, StoreError};
 use crate::store::segment::format::{FOOTER_LENGTH_MAX, SealedSegment};
@@ -17,6 +21,30 @@ pub trait Elsewhere: Send + Sync + std::fmt::Debug {
     /// The file of a segment. Its reads are slow, and may fail for a while: with the kind `HostUnreachable`, which is no
     /// damage.
     fn open(&self, segment: &SealedSegment) -> Arc<dyn DiskFile>;
+
+    /// For each segment, the offsets at which a read needs another request. They ascend, and lie between frames.
+    ///
+    /// # Errors
+    /// As a read of the file.
+    fn piece_starts(&self, segments: &[u32]) -> io::Result<Vec<Arc<[u64]>>> {
+        Ok(segments.iter().map(|_| Arc::default()).collect())
+    }
+
+    /// All bytes of each range, perhaps several at once. A scan is no sign that a segment is read often.
+    ///
+    /// # Errors
+    /// As a read of the file.
+    fn read_ranges(
+        &self,
+        ranges: &[(&SealedSegment, Range<u64>)],
+        _is_scan: bool,
+    ) -> io::Result<Vec<Bytes>> {
+        let read = ranges.iter().map(|(segment, range)| {
+            let mut bytes = vec![0; (range.end - range.start) as usize];
+            self.open(segment).read_exact_at(&mut bytes, range.start).map(|()| bytes.into())
+        });
+        read.collect()
+    }
 }
 
 #[derive(Debug, Default)]

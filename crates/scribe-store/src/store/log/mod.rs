@@ -15,6 +15,7 @@ pub mod lost_end;
 mod next_segment;
 mod open_files;
 pub mod options;
+mod packed;
 pub(crate) mod queue;
 mod read;
 pub mod recovery;
@@ -59,6 +60,7 @@ use super::segment::frame::{
     self, FRAME_LENGTH_MAX, Frame, FramePosition, LogId, LogIndex, Vote, private_crc,
 };
 use super::segment::reader::Frames;
+use crate::pack::file::Blocks;
 use crate::world::disk::{Disk, DiskFile};
 use crate::world::worker::Condition;
 
@@ -66,6 +68,9 @@ pub use self::queue::Flushed;
 
 /// Offsets in a segment are 32-bit numbers, and the last frame may begin right below the limit.
 const SEGMENT_BYTES_CEILING: u64 = 1 << 31;
+
+/// Unpacked blocks of sealed files that stay in memory: 16 MiB.
+const CACHED_BLOCKS: usize = 256;
 
 /// A test ledger's own size wins over the options.
 fn segment_bytes_max(options: &LogOptions, identity: LogIdentity) -> u64 {
@@ -93,6 +98,7 @@ impl Log {
 
     /// Drops the frames of sealed segments from memory: they may have values that the files have lost.
     pub(crate) fn uncache_sealed(&self) {
+        self.inner.blocks.clear();
         let mut state = self.inner.state.lock();
         let last = state.sealed.last().map(|sealed| sealed.last_log_id);
         state.cache.shrink(0, last);
@@ -127,6 +133,7 @@ impl Log {
         }
         inner.files.lock().forget(segment.number);
         drop(state);
+        self.measure(segment);
         self.is_back(segment);
     }
 
@@ -207,6 +214,8 @@ impl Log {
             queue: Queue::default(),
             files: Mutex::new(files),
             evicted: Mutex::new(Evicted { segments: recovered.evicted, elsewhere: None }),
+            packed: Mutex::default(),
+            blocks: Blocks::new(CACHED_BLOCKS),
             suspects: Suspects::default(),
             manifest: Mutex::new(recovered.manifest),
             counters: Counters::default(),
@@ -217,7 +226,10 @@ impl Log {
         }
         let writer = Writer::new(inner.clone(), current, recovered.vote, recovered.marks);
         let threads = Arc::new(Threads::start(inner.clone(), writer)?);
-        Ok((Self { inner, threads }, report))
+        let log = Self { inner, threads };
+        let here = report.sealed.iter().filter(|segment| !log.is_evicted(segment.number));
+        here.for_each(|segment| log.measure(segment));
+        Ok((log, report))
     }
 
     /// Appends frames. They can be read when this returns; `done` is called when they are on disk.

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::shared::Shared;
+use crate::pack::file::plain;
 use crate::store::damage::corrupt;
 use crate::store::paths::file_path;
 use crate::store::segment::format::{SEGMENT_HEADER_LENGTH, SPARSE_BYTES};
@@ -30,11 +31,17 @@ impl Shared {
             return Ok(file);
         }
         let sealed = self.state.lock().sealed.last().map(|last| last.number);
-        let how = match sealed >= Some(number) {
-            true => Open::READ,
-            false => Open::READ_WRITE,
+        let path = file_path(&self.log_dir, first);
+        let opened = match sealed >= Some(number) {
+            true => (self.disk.open(&path, Open::READ))
+                .and_then(|file| plain(file, &path, Some(&self.blocks))),
+            false => self.disk.open(&path, Open::READ_WRITE),
         };
-        let file = self.disk.open(&file_path(&self.log_dir, first), how)?;
+        let file = match opened {
+            Ok(file) => file,
+            // It may have been evicted meanwhile, which is no damage.
+            Err(error) => return self.evicted_file(number)?.ok_or(error),
+        };
         let state = self.state.lock();
         let mut files = self.files.lock();
         // If the file was replaced meanwhile, only this reader may use the handle.

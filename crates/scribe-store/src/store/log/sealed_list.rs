@@ -11,6 +11,7 @@ use super::files::manifest::{ManifestFile, ManifestRecord, Replay};
 use super::options::SealedDamage;
 use super::state::show;
 use crate::limits::MIB;
+use crate::pack::file::{open_plain, packed_length};
 use crate::store::error::{IoContext, StoreError};
 use crate::store::paths::{
     EVICTED_ENDING, INCOMING_DIR, LOG_DIR, MANIFEST_NAME, evicted_path, file_path, parse_file_name,
@@ -20,11 +21,11 @@ use crate::store::segment::footer::read_footer;
 use crate::store::segment::format::{SEGMENT_HEADER_LENGTH, SealedSegment};
 use crate::store::segment::frame::{LogId, LogIndex};
 use crate::store::segment::reader::Scanner;
-use crate::world::disk::{Disk, Open};
+use crate::world::disk::Disk;
 
 /// Reads or rebuilds the MANIFEST.
 ///
-/// Purged frames have a durable record. So a MANIFEST that ends before them is damaged, not torn.
+/// Purged frames and packed files have a durable record. So a MANIFEST that ends before them is damaged, not torn.
 pub(crate) fn open_manifest(
     disk: &dyn Disk,
     dir: &Path,
@@ -44,12 +45,15 @@ pub(crate) fn open_manifest(
             match file {
                 Some(file) => {
                     let sealed = replay_sealed(disk, dir, records, evicted, damage)?;
-                    if has_all_purged(&sealed, purged) {
+                    let lacking = if !has_all_purged(&sealed, purged) {
+                        format!("{}, up to which the log was purged", show(purged))
+                    } else if !has_all_packed(disk, &log_dir, &sealed)? {
+                        "a packed segment".to_owned()
+                    } else {
                         return Ok((file, sealed));
-                    }
+                    };
                     warnings.push(format!(
-                        "MANIFEST: it ends before {}, up to which the log was purged: rebuilt from the footers",
-                        show(purged)
+                        "MANIFEST: it ends before {lacking}: rebuilt from the footers"
                     ));
                     damage.clear();
                     evicted.clear();
@@ -104,6 +108,14 @@ pub(crate) fn open_manifest(
         let path = dir.join(crate::store::paths::MANIFEST_NAME);
         return Err(StoreError::damaged(&path, 0, reason));
     }
+    // Recovery would take such a file for a damaged end of the log, which may be cut.
+    if !has_all_packed(disk, &log_dir, &sealed)? {
+        let reason = format!(
+            "MANIFEST and footers list segments only up to {}, but a later one is sealed and packed",
+            show(sealed.last().map(|last| last.last_log_id))
+        );
+        return Err(StoreError::damaged(&dir.join(MANIFEST_NAME), 0, reason));
+    }
     let records: Vec<ManifestRecord> =
         sealed.iter().cloned().map(|s| ManifestRecord::Sealed(Box::new(s))).collect();
     let file = ManifestFile::create(disk, dir, cluster_id, &records, damaged)?;
@@ -113,6 +125,21 @@ pub(crate) fn open_manifest(
 fn has_all_purged(sealed: &[SealedSegment], purged: Option<LogId>) -> bool {
     let end = sealed.last().map(|last| last.last_log_id.index);
     purged.map(|purged| purged.index) <= end
+}
+
+fn has_all_packed(
+    disk: &dyn Disk,
+    log_dir: &Path,
+    sealed: &[SealedSegment],
+) -> Result<bool, StoreError> {
+    let end = sealed.last().map(|last| last.last_log_id.index);
+    for first in own_segments(disk, log_dir)?.into_iter().filter(|first| Some(*first) > end) {
+        let path = file_path(log_dir, first);
+        if packed_length(disk, &path).context("read", &path)?.is_some() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 fn replay_sealed(
@@ -187,7 +214,7 @@ fn footer_of_a_newer_release(
 
 /// Whether the footer belongs to the body in front of it: by its SHA-256, or after an erasure by the frames.
 fn body_matches(disk: &dyn Disk, path: &Path, footer: &SealedSegment) -> Result<bool, StoreError> {
-    let file = disk.open(path, Open::READ).context("open", path)?;
+    let file = open_plain(disk, path).context("open", path)?;
     let mut scanner = Scanner::new(&file, footer.body_length);
     let mut sha = Sha256::new();
     let mut at = 0;

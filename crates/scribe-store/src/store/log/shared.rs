@@ -1,5 +1,6 @@
 //! The state that the handles to the log, its writer and its allocator share.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,13 +14,14 @@ use super::open_files::OpenFiles;
 use super::options::{LogIdentity, LogOptions, LogStats};
 use super::queue::Queue;
 use super::state::{Cut, LogState};
+use crate::pack::file::Blocks;
 use crate::store::damage::Suspects;
 use crate::store::lock::DirLock;
 use crate::store::segment::frame::LogId;
 use crate::world::disk::Disk;
 use crate::world::worker::Condition;
 
-/// **Order of locks**: `order`, `manifest`, `state`, then `files`, `queue` or `evicted`. Only the first two are held
+/// **Order of locks**: `order`, `manifest`, `state`, then `files`, `queue`, `evicted` or `packed`. Only the first two are held
 /// over I/O.
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -35,6 +37,8 @@ pub(crate) struct Shared {
     pub(crate) queue: Queue,
     pub(crate) files: Mutex<OpenFiles>,
     pub(crate) evicted: Mutex<Evicted>,
+    pub(crate) packed: Mutex<Packed>,
+    pub(crate) blocks: Arc<Blocks>,
     pub(crate) suspects: Suspects,
     /// Sealing and installing use it, one at a time.
     pub(crate) manifest: Mutex<ManifestFile>,
@@ -51,6 +55,14 @@ pub(crate) struct Order {
     pub(crate) staged: Option<LogId>,
     /// Cuts made in memory that the writer has not got yet: see [`Log::truncate_after`].
     pub(crate) deferred: Vec<Cut>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Packed {
+    /// The stored length of each packed file.
+    pub(crate) lengths: BTreeMap<u32, u64>,
+    /// Plain files that packing would not shorten enough.
+    pub(crate) left_plain: BTreeSet<u32>,
 }
 
 #[derive(Debug, Default)]

@@ -87,7 +87,7 @@ impl Sorter {
         };
         let packed = work();
         if packed.as_ref().is_err_and(is_damage) {
-            // Whoever needs the damaged bytes makes the run again.
+            // The reader that needs the damaged bytes makes the run again.
             file.settle();
         }
         let _kept = self.kept.lock();

@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use super::format::{SEGMENT_FORMAT, SealedSegment, SegmentError, TRAILER_LENGTH, parse_trailer};
+use crate::pack::file::open_plain;
 use crate::store::error::{IoContext, StoreError};
-use crate::world::disk::{Disk, Open};
+use crate::world::disk::Disk;
 
 /// Reads the footer of a segment file. The inner error says why it is damaged.
 pub(crate) fn read_footer(
@@ -21,7 +22,7 @@ fn find_footer(disk: &dyn Disk, path: &Path) -> Result<Result<SealedSegment, Str
     if !disk.exists(path).context("look for", path)? {
         return Ok(Err("the file is missing".into()));
     }
-    let file = disk.open(path, Open::READ).context("open", path)?;
+    let file = open_plain(disk, path).context("open", path)?;
     let length = file.len().context("read", path)?;
     let mut trailer = [0; TRAILER_LENGTH];
     let Some(trailer_at) = length.checked_sub(TRAILER_LENGTH as u64) else {

@@ -42,6 +42,8 @@ pub struct Scanner {
     pub(crate) end: u64,
     window: Bytes,
     window_start: u64,
+    /// Whether the window begins with the rest of the one before.
+    is_joined: bool,
     memory: Arc<Vec<u8>>,
     /// Ranges of the file in the window that are unreadable.
     gone: Vec<Range<u64>>,
@@ -56,6 +58,7 @@ impl Scanner {
             end,
             window: Bytes::new(),
             window_start: 0,
+            is_joined: false,
             memory: Arc::default(),
             gone: Vec::new(),
             read_length: READ_LENGTH,
@@ -74,15 +77,28 @@ impl Scanner {
         if offset < self.window_start || offset + length as u64 > window_end {
             let wanted = length.max(self.read_length) as u64;
             let wanted = wanted.min(self.end.saturating_sub(offset)) as usize;
+            self.is_joined =
+                self.gone.is_empty() && (self.window_start..window_end).contains(&offset);
+            let kept = if self.is_joined { (window_end - offset) as usize } else { 0 };
+            let rest = self.window.len() - kept..self.window.len();
             self.window = Bytes::new();
             // Reused unless a frame is still in use: new memory would cost a tenth of hashing the window.
-            let memory = std::mem::take(&mut self.memory);
-            let mut buffer = Arc::into_inner(memory).unwrap_or_default();
-            if buffer.len() < wanted {
-                buffer = vec![0; wanted];
-            }
+            let mut memory = std::mem::take(&mut self.memory);
+            let mut buffer = match Arc::get_mut(&mut memory).filter(|old| old.len() >= wanted) {
+                Some(old) => {
+                    old.copy_within(rest, 0);
+                    std::mem::take(old)
+                }
+                None => {
+                    let mut new = vec![0; wanted];
+                    new[..kept].copy_from_slice(&memory[rest]);
+                    new
+                }
+            };
+            drop(memory);
             self.gone.clear();
-            let read = read_around(&*self.file, &mut buffer[..wanted], offset, &mut self.gone)?;
+            let (unread, from) = (&mut buffer[kept..wanted], offset + kept as u64);
+            let read = kept + read_around(&*self.file, unread, from, &mut self.gone)?;
             self.memory = Arc::new(buffer);
             self.window = Bytes::from_owner(Window(Arc::clone(&self.memory))).slice(..read);
             self.window_start = offset;
@@ -117,7 +133,14 @@ impl Scanner {
         if self.is_unreadable(offset, header.total_length()) {
             return Ok(Err(FrameError::Unreadable));
         }
-        Ok(frame::parse(&bytes))
+        match frame::parse(&bytes) {
+            // An erasure may have replaced a piece of the archive between two reads.
+            Err(FrameError::Private { .. }) if self.is_joined => {
+                self.window = Bytes::new();
+                Ok(frame::parse(&self.bytes(offset, header.total_length())?))
+            }
+            parsed => Ok(parsed),
+        }
     }
 
     /// End of the last byte from `offset` on that is not zero; `offset` if all are zero.
@@ -298,6 +321,12 @@ impl<'a> Frames<'a> {
 
     pub(crate) fn with_read_length(mut self, bytes: usize) -> Self {
         self.scanner.read_length = bytes.clamp(SMALL_READ_LENGTH, READ_LENGTH);
+        self
+    }
+
+    /// Ends at this byte, between two frames.
+    pub(crate) fn up_to(mut self, end: u64) -> Self {
+        self.scanner.end = end;
         self
     }
 

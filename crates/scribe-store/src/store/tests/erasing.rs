@@ -20,10 +20,10 @@ use crate::store::{Finished, Verdict};
 use crate::world::disk::simulated::SimDisk;
 use crate::world::disk::{Disk as _, Open};
 
-const DIR: &str = "/data";
+pub(super) const DIR: &str = "/data";
 
 /// The frames of a model, and after them each erasure with a roll.
-fn frames_with(model: &Model, erasures: &[Erasure]) -> Vec<Frame> {
+pub(super) fn frames_with(model: &Model, erasures: &[Erasure]) -> Vec<Frame> {
     let mut frames = model.frames.clone();
     let blank = frames.iter().find(|frame| frame.kind == FrameKind::Blank).unwrap().clone();
     let level = FormatLevel::ERASURE.get().to_be_bytes().to_vec().into();
@@ -56,17 +56,17 @@ fn frames_with(model: &Model, erasures: &[Erasure]) -> Vec<Frame> {
     numbered.collect()
 }
 
-fn erasure(key: u8, below: u64) -> Erasure {
+pub(super) fn erasure(key: u8, below: u64) -> Erasure {
     let action =
         Action::Erase { ground: Ground::Request, below: TreeSize::new(below), only_last: false };
     Erasure::new(action, Keys::one(&key_bytes(key)))
 }
 
-fn open_on(disk: &SimDisk) -> Store {
+pub(super) fn open_on(disk: &SimDisk) -> Store {
     open(Arc::new(disk.clone()), Path::new(DIR), IndexKind::Memory).0
 }
 
-fn pass(store: &Store) -> io::Result<()> {
+pub(super) fn pass(store: &Store) -> io::Result<()> {
     let (below, (from, _)) = (store.sealed_erasures()?, store.carried_out());
     let pass = Pass::of_files(store);
     assert_eq!(pass.from, from);
@@ -78,14 +78,14 @@ fn pass(store: &Store) -> io::Result<()> {
     store.erase_in_key_index(below)
 }
 
-fn files(disk: &SimDisk, store: &Store) -> Vec<Vec<u8>> {
+pub(super) fn files(disk: &SimDisk, store: &Store) -> Vec<Vec<u8>> {
     let paths =
         (0..store.log().sealed().len()).map(|number| segment_path(store, Path::new(DIR), number));
     paths.map(|path| disk.bytes(&path).unwrap()).collect()
 }
 
 /// Each value is that of the model, unless one of the erasures covers it.
-fn compare(store: &Store, model: &Model, erasures: &[Erasure]) {
+pub(super) fn compare(store: &Store, model: &Model, erasures: &[Erasure]) {
     for (index, (leaf, value, _)) in (0..).map(LeafIndex::new).zip(&model.leaves) {
         let is_covered =
             erasures.iter().any(|erasure| erasure.covers(&Leaf::parse(leaf).unwrap(), index));
@@ -107,7 +107,7 @@ fn all_frames(store: &Store) -> Vec<PlacedFrame> {
     all
 }
 
-fn filled(frames: &[Frame]) -> SimDisk {
+pub(super) fn filled(frames: &[Frame]) -> SimDisk {
     let disk = SimDisk::new();
     let store = open_on(&disk);
     feed(&store, frames).unwrap();

@@ -5,6 +5,7 @@ mod damage;
 mod erasing;
 mod install;
 mod model;
+mod packing;
 mod repair;
 mod restore;
 mod unreadable;

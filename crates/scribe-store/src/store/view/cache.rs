@@ -4,8 +4,10 @@
 //! `insert_latest` only under its read lock, by a reader that has just checked that no newer version was applied. So
 //! a cached version is never older than the applied state when a reader started.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 use scribe_proof::hash::{Hash, node_hash};
@@ -13,6 +15,7 @@ use scribe_proof::index::LeafIndex;
 use scribe_proof::tile::{Tile, TilePath};
 
 use super::types::{Entry, StoredTile, Version};
+use crate::store::segment::frame::Frame;
 
 /// Larger entries are not cached: one of them would push out hundreds.
 pub const ENTRY_BYTES_MAX: usize = 256 * 1_024;
@@ -22,6 +25,18 @@ const ENTRY_OVERHEAD: u64 = 160;
 const LATEST_OVERHEAD: u64 = 112;
 /// Memory of a cached tile besides its bytes.
 const TILE_OVERHEAD: u64 = 128;
+
+/// Most scans whose [`Rest`] is kept, and the memory for all of them.
+const RESTS_MAX: usize = 64;
+const RESTS_BYTES: u64 = 24 * crate::limits::MIB as u64;
+
+/// The frames that a scan has read and not used up.
+#[derive(Debug, Default)]
+pub(super) struct Rest {
+    pub(super) frames: VecDeque<Frame>,
+    /// The memory that they hold.
+    pub(super) bytes: u64,
+}
 
 /// Sizes of the caches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,6 +109,8 @@ pub(crate) struct Caches {
     latest: Cache<Box<[u8]>, Option<Version>, LatestWeight>,
     tiles: Cache<TilePath, StoredTile, TileWeight>,
     proofs: Cache<Tile, Arc<TileNodes>, NodesWeight>,
+    /// By the leaf with which each scan goes on, oldest first.
+    rests: Mutex<VecDeque<(LeafIndex, Rest)>>,
 }
 
 impl std::fmt::Debug for Caches {
@@ -119,6 +136,25 @@ impl Caches {
             proofs: Cache::with_weighter(proofs, sizes.proof_bytes, NodesWeight),
             entries: Cache::with_weighter(entries, sizes.entry_bytes, EntryWeight),
             latest: Cache::with_weighter(latest, sizes.latest_bytes, LatestWeight),
+            rests: Mutex::default(),
+        }
+    }
+
+    pub(super) fn take_rest(&self, next: LeafIndex) -> Option<Rest> {
+        let mut rests = self.rests.lock();
+        let at = rests.iter().rposition(|(index, _)| *index == next)?;
+        rests.remove(at).map(|(_, rest)| rest)
+    }
+
+    pub(super) fn keep_rest(&self, next: LeafIndex, rest: Rest) {
+        let mut rests = self.rests.lock();
+        rests.push_back((next, rest));
+        // The newest stays, however long its frame is.
+        while rests.len() > RESTS_MAX
+            || (rests.len() > 1
+                && rests.iter().map(|(_, rest)| rest.bytes).sum::<u64>() > RESTS_BYTES)
+        {
+            rests.pop_front();
         }
     }
 
@@ -158,11 +194,12 @@ impl Caches {
 
     pub(crate) fn clear_entries(&self) {
         self.entries.clear();
+        self.rests.lock().clear();
     }
 
     /// Clears all caches. The caller holds the view's write lock.
     pub(crate) fn clear(&self) {
-        self.entries.clear();
+        self.clear_entries();
         self.latest.clear();
         self.tiles.clear();
         self.proofs.clear();

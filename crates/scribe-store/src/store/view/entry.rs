@@ -10,12 +10,13 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind};
 
 use super::cache::ENTRY_BYTES_MAX;
+use super::spans::Span;
 use super::types::Entry;
 use super::{Store, View};
 use crate::ledger::batch::{DIGEST_LENGTH, PrivateRecord};
 use crate::ledger::opening::Opened;
 use crate::store::damage::{corrupt, is_damage};
-use crate::store::segment::format::{SEGMENT_HEADER_LENGTH, SPARSE_BYTES, SealedSegment};
+use crate::store::segment::format::{SPARSE_BYTES, SealedSegment};
 use crate::store::segment::frame::{
     self, Frame, FrameHeader, FramePosition, HEADER_LENGTH, damaged_at,
 };
@@ -52,13 +53,9 @@ impl View {
         sealed: &SealedSegment,
         index: LeafIndex,
     ) -> io::Result<(FramePosition, u16)> {
-        let after = sealed.sparse.partition_point(|entry| entry.first_leaf <= index.get());
-        let (offset, mut tree_size) =
-            match after.checked_sub(1).and_then(|at| sealed.sparse.get(at)) {
-                Some(entry) => (u64::from(entry.offset), TreeSize::new(entry.first_leaf)),
-                None => (SEGMENT_HEADER_LENGTH as u64, sealed.footer.start_size),
-            };
-        let frames = self.log.frames(sealed, offset, tree_size)?;
+        let span = Span::of(sealed, index);
+        let mut tree_size = TreeSize::new(span.leaves.start);
+        let frames = self.log.frames(sealed, span.bytes.start, tree_size)?;
         let read_length = match self.log.is_evicted(sealed.number) {
             true => SPARSE_BYTES as usize,
             false => SMALL_READ_LENGTH,
@@ -226,30 +223,6 @@ impl View {
             self.log.suspects().add(segment.number);
         }
     }
-
-    /// Adds the entries of a sealed segment from this frame and slot on.
-    pub(crate) fn fill_from_sealed(
-        &self,
-        sealed: &SealedSegment,
-        position: FramePosition,
-        slot: u16,
-        page: &mut Page,
-    ) -> io::Result<()> {
-        let offset = u64::from(position.offset);
-        let tree_size = TreeSize::new(page.next.get() - u64::from(slot));
-        let frames = self.log.frames(sealed, offset, tree_size)?;
-        let mut frames = frames.with_read_length(page.bytes_left);
-        let mut slot = slot;
-        while !page.full()
-            && let Some(placed) = frames.next_frame()?
-        {
-            if placed.takes_leaves {
-                page.take_from(&placed.frame, slot)?;
-                slot = 0;
-            }
-        }
-        Ok(())
-    }
 }
 
 fn expect_hash(index: LeafIndex, leaf: &[u8], stored: &[Hash]) -> io::Result<()> {
@@ -341,7 +314,7 @@ pub(crate) fn check_commitment(entry: &Entry) -> io::Result<()> {
     Opened::of(&leaf, entry.private.as_ref()).expect_good(entry.index).map_err(corrupt)
 }
 
-fn compact(entry: Entry) -> Entry {
+pub(super) fn compact(entry: Entry) -> Entry {
     let Some(private) = &entry.private else {
         return Entry { leaf: Bytes::copy_from_slice(&entry.leaf), ..entry };
     };

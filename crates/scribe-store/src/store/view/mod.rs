@@ -3,12 +3,14 @@
 //! On disk for sealed segments (`tree/`, `index/`), in memory for open ones ([`open_segment`]).
 
 mod applier;
+pub(crate) mod backlog;
 pub mod cache;
 mod covered;
 pub mod entry;
 pub mod index;
 mod key_filter;
 mod key_map;
+mod many;
 mod mask;
 mod mask_table;
 mod open;
@@ -17,8 +19,10 @@ pub mod options;
 pub mod proofs;
 mod read;
 pub mod rebuild;
+mod scan;
 pub(crate) mod sealer;
 pub mod since;
+mod spans;
 mod sweeps;
 mod tiles;
 pub mod tree;
@@ -43,6 +47,7 @@ use tokio::sync::{Semaphore, watch};
 use self::applier::Applier;
 use self::cache::Caches;
 use self::index::KeyIndex;
+use self::index::fjall::options::IndexPacking;
 use self::mask_table::Mask;
 use self::open_segment::{OpenSegment, SealJob};
 use self::tree::TreeFiles;
@@ -68,6 +73,7 @@ pub(crate) struct View {
     pub(crate) directory: PathBuf,
     pub(crate) tree: TreeFiles,
     pub(crate) index: Box<dyn KeyIndex>,
+    pub(crate) index_packing: IndexPacking,
     /// The leaves sorted by key, for answers.
     pub(crate) order: Sorter,
     /// Set while the index is being rebuilt or lacks a segment: sealed keys cannot be read then.

@@ -13,7 +13,7 @@ use scribe_proof::hash::Hash;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::tree::{HashReader, level_length, root_at};
 
-use super::entry::{Page, entry_from};
+use super::entry::entry_from;
 use super::index::{KeyIndex, ScanRange, Scanned};
 use super::open_segment::OpenSegment;
 use super::types::{Entry, Remembered, Version};
@@ -274,8 +274,8 @@ impl Store {
     pub fn entry(&self, index: LeafIndex) -> io::Result<Option<Entry>> {
         let entry = match self.0.caches.entry(index) {
             Some(entry) => entry,
-            None => match self.0.locate(index)? {
-                Some((position, slot)) => self.0.load(index, position, slot)?,
+            None => match self.0.load_at(index)? {
+                Some(entry) => entry,
                 None => return Ok(None),
             },
         };
@@ -361,22 +361,7 @@ impl Store {
         limit: usize,
         bytes_max: usize,
     ) -> io::Result<Vec<Entry>> {
-        let mut page = Page { out: Vec::new(), limit, bytes_left: bytes_max, next: from };
-        while !page.full() {
-            let found = self.0.locate(page.next)?;
-            let Some((position, slot)) = found else {
-                break;
-            };
-            let sealed = self.0.sealed_segment_of(page.next);
-            match sealed {
-                Some(sealed) => self.0.fill_from_sealed(&sealed, position, slot, &mut page)?,
-                None => {
-                    let frame = self.0.log.frame_at(position)?;
-                    page.take_from(&frame, slot)?;
-                }
-            }
-        }
-        page.out.into_iter().map(|entry| self.0.masked(entry)).collect()
+        self.0.scan(from, limit, bytes_max)?.into_iter().map(|entry| self.0.masked(entry)).collect()
     }
 
     /// The newest write with an idempotency key, even if the key has expired.
@@ -421,8 +406,13 @@ impl Store {
         while low < high {
             let middle = low + (high - low) / 2;
             let index = LeafIndex::new(middle);
-            let (position, slot) = self.0.locate_sealed(segment, index)?;
-            let entry = self.0.load_uncached(index, position, slot)?;
+            let entry = match self.0.load_evicted(index)? {
+                Some(entry) => entry,
+                None => {
+                    let (position, slot) = self.0.locate_sealed(segment, index)?;
+                    self.0.load_uncached(index, position, slot)?
+                }
+            };
             let leaf = entry.parsed()?;
             if leaf.timestamp_ms <= timestamp_ms {
                 low = middle + 1;

@@ -184,7 +184,7 @@ impl Store {
 
     /// Whether a leaf is in the archive only.
     pub fn is_evicted(&self, index: LeafIndex) -> bool {
-        self.0.sealed_segment_of(index).is_some_and(|segment| self.0.log.is_evicted(segment.number))
+        self.0.is_evicted(index)
     }
 
     /// Makes all sorted runs again, because one of them gave a wrong answer.
@@ -198,6 +198,13 @@ impl View {
         let mut page = Page { take, next: LeafIndex::new(leaves.start), end: leaves.end };
         while !page.full() {
             let index = page.next;
+            if let Some(entries) = self.evicted_page(index, page.end)?
+                && let Some(last) = entries.last()
+            {
+                entries.iter().try_for_each(|entry| (page.take)(entry.index, &entry.leaf))?;
+                page.next = last.index.next();
+                continue;
+            }
             let Some((position, slot)) = self.locate(index)? else {
                 return Err(invalid(format!("leaf {index} is not in the tree")));
             };

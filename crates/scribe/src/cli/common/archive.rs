@@ -36,7 +36,7 @@ pub(crate) fn open(url: &str, config: &Config) -> Result<Bucket, Failure> {
         Failure { exit: Exit::User, ..error.into() }
             .hint("`archive_key_file` has one key a line; for a new archive, `scribe archive keygen FILE` makes it")
     })?;
-    Ok(bucket.with_keys(keys))
+    Ok(scribe_store::internal::with_packing(bucket.with_keys(keys), config.archive_pack))
 }
 
 /// Reads the archive's keys again at each SIGHUP. Never resolves.

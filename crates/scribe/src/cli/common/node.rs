@@ -45,6 +45,8 @@ pub(crate) fn node_options(config: &Config) -> Result<NodeOptions, Failure> {
         descriptors: Descriptors::of_process(),
         scrub_bytes_per_second: config.scrub_bytes_per_second,
         erase_bytes_per_second: config.erase_bytes_per_second,
+        erase_interval_ms: config.erase_interval_ms,
+        pack_files: config.pack_files,
         peer_timeouts: PeerTimeouts {
             connect_ms: config.peer_connect_ms,
             request_ms: config.peer_request_ms,

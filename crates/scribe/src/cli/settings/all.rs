@@ -176,6 +176,16 @@ settings! {
     "archive_first", Kind::Flag, "false",
         "sign no checkpoint that the archive does not hold yet: then losing every node breaks no promise",
         archive_first: bool = flag;
+    "archive_pack", Kind::Text, "auto",
+        "compress new objects of the archive, from format level 6 on: true, false, or auto, which is true unless the \
+         archive is encrypted",
+        /// Whether the archive's pieces are packed; `None`: unless they are encrypted.
+        archive_pack: Option<bool> = flag_or_auto;
+    "pack_files", Kind::Text, "auto",
+        "compress older files on this disk, from format level 6 on: true, false, or auto, which leaves out the segments \
+         that no archive and no other node could repair",
+        /// Whether files are packed; `None`: those that can be repaired.
+        pack_files: Option<bool> = flag_or_auto;
     "disk_reserve", Kind::Bytes(0, u64::MAX), "256MiB",
         "refuse writes with status 507 while less disk space than this is free; reads go on",
         disk_reserve_bytes: u64 = number;
@@ -189,8 +199,12 @@ settings! {
         "bytes per second that are read and checked in the background to find damage; 0 turns it off",
         scrub_bytes_per_second: u64 = number;
     "erase_rate", Kind::Bytes(0, u64::MAX), "32MiB", tuning = true,
-        "bytes per second that an erasure reads and writes again, on this disk and in the archive; 0 means no limit",
+        "plain bytes per second that an erasure rewrites, on this disk and in the archive, or that are packed on this disk; \
+         0 means no limit",
         erase_bytes_per_second: u64 = number;
+    "erase_interval", Kind::Duration(0, 30 * 24 * HOUR_MS), "0s", tuning = true,
+        "least time between two rewrites of files and archive, so that one serves many erasures; each is in force at once",
+        erase_interval_ms: u64 = number;
     "log", Kind::Text, "info",
         "what is logged to stderr: error, warn, info, debug, trace, or a filter like info,scribe=debug",
         log: String = any_text;

@@ -102,6 +102,15 @@ impl Values {
         Ok(self.text(name) == AUTO)
     }
 
+    pub(super) fn flag_or_auto(&self, name: &'static str) -> Result<Option<bool>, ConfigError> {
+        match self.text(name) {
+            AUTO => Ok(None),
+            "true" => Ok(Some(true)),
+            "false" => Ok(Some(false)),
+            _ => Err(self.invalid(name, "it is `auto`, `true` or `false`")),
+        }
+    }
+
     pub(super) fn is_json(&self, name: &'static str) -> Result<bool, ConfigError> {
         match self.text(name) {
             "text" => Ok(false),

@@ -65,7 +65,10 @@ pub(crate) async fn archive(State(app): State<App>) -> Reply {
         problem: status.problem,
         taken: status.taken,
     };
-    Ok(json_reply(&ArchiveReport::new(state, record_of(app.node.archive_facts().as_deref()))))
+    let mut report = ArchiveReport::new(state, record_of(app.node.archive_facts().as_deref()));
+    (report.stored_bytes, report.plain_bytes) =
+        scribe_node::internal::archive_bytes(&app.node).unzip();
+    Ok(json_reply(&report))
 }
 
 pub(super) fn record_of(facts: Option<&ArchiveFacts>) -> ArchiveRecord {

@@ -140,7 +140,11 @@ pub(super) fn document(routes: impl Iterator<Item = Described>) -> OpenApi {
             "LedgerInfo" => vec![("format", named("Format"))],
             "Appended" | "TransactionResponse" => vec![("proof", named("Proof"))],
             "StreamAppended" => vec![("warning", plain(Type::String))],
-            "ArchiveState" => vec![("recorded", named("ArchiveRecord"))],
+            "ArchiveState" => vec![
+                ("recorded", named("ArchiveRecord")),
+                ("stored_bytes", plain(Type::Integer)),
+                ("plain_bytes", plain(Type::Integer)),
+            ],
             "Version" => vec![
                 ("author", plain(Type::String)),
                 ("author_base64", plain(Type::String)),

@@ -99,6 +99,8 @@ pub(crate) async fn receipts(
     let receipts = caught_up!(app, {
         let (node, found, published) = (app.node.clone(), Arc::clone(&found), published.clone());
         let prove = move || {
+            let indexes = found.iter().filter_map(|(_, index)| index.as_ref().ok().copied());
+            scribe_node::internal::read_ahead(&node, indexes)?;
             let prove = |(key, index)| receipt(&node, key, index, published.as_deref());
             found.iter().cloned().map(prove).collect::<Result<Vec<_>, ApiError>>()
         };

@@ -300,6 +300,11 @@ fn scan_page(
         let wanted = (limit - keys.len() - prefixes.len()).clamp(64, most);
         let (found, rest) = node.scan_steps(&start, end.as_deref(), size, wanted, SCAN_KEYS_MAX)?;
         let is_short = found.len() < wanted;
+        if details && folders.is_none() {
+            let puts = found.iter().filter(|(_, version)| version.kind == LeafKind::Put);
+            let shown = puts.map(|(_, version)| version.index).take(limit - keys.len());
+            scribe_node::internal::read_ahead(node, shown)?;
+        }
         for (key, version) in found {
             looked_at += 1;
             if keys.len() + prefixes.len() == limit || looked_at > SCAN_KEYS_MAX {

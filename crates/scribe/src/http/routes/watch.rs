@@ -20,6 +20,7 @@ use scribe_client::code::ErrorCode;
 use scribe_client::wire::{
     EVENT_ENTRY, EVENT_ERASED, EVENT_ERASURE, EVENT_ERROR, EVENT_PROGRESS, WatchProgress,
 };
+use scribe_node::internal::WatchPages;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_store::internal::CompactErasures as _;
 use tokio::sync::{Semaphore, watch};
@@ -40,9 +41,6 @@ use crate::http::request::query::{self, Query};
 use crate::limits;
 use crate::node::{Applied, Entry, Purpose};
 
-const PAGE_ENTRIES: usize = 256;
-/// What a client that does not read keeps in memory.
-const PAGE_BYTES: usize = 64 * 1_024;
 /// After this silence a comment keeps proxies from closing the connection, and detects a client that is gone.
 const HEARTBEAT: Duration = Duration::from_secs(15);
 /// Shortest time between two progress events of a filtered watch.
@@ -98,6 +96,7 @@ pub(crate) async fn watch(
         next: from,
         last: None,
         told: from,
+        pages: WatchPages::new(filter.keys()),
         filter,
         backlog_end,
         unpaid: 0,
@@ -206,6 +205,7 @@ struct Watcher {
     /// The client knows that all entries below were read.
     told: LeafIndex,
     filter: Filter,
+    pages: WatchPages,
     /// The entries below this size were there when the watch began.
     backlog_end: TreeSize,
     /// How much of them was read and not yet counted as a request, in bytes.
@@ -328,15 +328,13 @@ impl Watcher {
     /// Events of the next page of entries; perhaps none match.
     async fn page(&mut self, size: TreeSize) -> Result<(Vec<u8>, Portion), ApiError> {
         let from = self.next;
-        let left = usize::try_from(size.get() - from.get()).unwrap_or(PAGE_ENTRIES);
-        let limit = left.min(PAGE_ENTRIES);
         let app = self.app.clone();
         let (page, share) = within!(app.answers.of(self.caller.id()), |page| page.text.len(), {
             caught_up!(app, {
-                let node = app.node.clone();
-                let read = move || Ok(node.entries(from, limit, PAGE_BYTES)?);
+                let (node, pages) = (app.node.clone(), self.pages.clone());
+                let read = move || Ok(pages.read(&node, from, size)?);
                 // A few new entries are in memory: no other thread is needed.
-                let entries = match limit <= 16 {
+                let entries = match size.get() - from.get() <= 16 {
                     true => read()?,
                     false => app.read_page(read).await?,
                 };

@@ -55,7 +55,7 @@ fn assert_keeps(released: &Value, today: &Value, place: &str) {
 }
 
 fn has_text(directory: &Path, wanted: &str) -> bool {
-    let read = |name: &String| fs::read(directory.join(name)).unwrap();
+    let read = |name: &String| crate::erasure_support::read_plain(&directory.join(name));
     files(directory)
         .iter()
         .map(read)

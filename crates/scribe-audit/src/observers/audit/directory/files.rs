@@ -152,7 +152,7 @@ impl Inventory {
                     "`{name}` says how far a running erasure has come, and was not read"
                 )),
                 ERASING_NAME => self.notes.push(format!(
-                    "`{ERASING_NAME}` is a segment that an erasure has not finished, and was not read"
+                    "`{ERASING_NAME}` is an unfinished copy of a segment, for an erasure or for packing, and was not read"
                 )),
                 RESTORING_NAME => self.notes.push(format!(
                     "`{RESTORING_NAME}`: the end of the log was damaged, and the node has not resynced yet"

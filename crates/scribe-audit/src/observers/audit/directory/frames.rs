@@ -1,7 +1,7 @@
 //! Reads the frames of a segment file in order, and names the entry that a damaged frame concerns.
 
-use std::fs::File;
 use std::io;
+use std::ops::Range;
 
 use bytes::Bytes;
 use scribe_proof::TreeSize;
@@ -17,6 +17,33 @@ use crate::store::segment::frame::{
     FrameError, FrameHeader, FrameKind, HEADER_LENGTH, ParsedFrame,
 };
 use crate::store::segment::reader::Scanner;
+use crate::world::disk::{DiskFile, PAGE_LENGTH, Unreadable};
+
+/// A failed read of a segment file. Its offset counts stored bytes, also in a packed file.
+pub(crate) fn unreadable(name: &str, error: &io::Error) -> AuditError {
+    let mut failed = AuditError::io(name, error);
+    if let (AuditError::Finding(finding), Some(gone)) = (&mut failed, Unreadable::of(error)) {
+        finding.reason = format!("it cannot be read: {}", gone.source);
+        finding.offset = Some(gone.offset);
+    }
+    failed
+}
+
+/// Reads page by page, so that an error names the first byte that is lost.
+pub(crate) fn read_exactly(
+    file: &dyn DiskFile,
+    name: &str,
+    range: Range<u64>,
+) -> Result<Vec<u8>, AuditError> {
+    let (mut bytes, mut done) = (vec![0; (range.end - range.start) as usize], 0);
+    while done < bytes.len() {
+        let at = range.start + done as u64;
+        let end = bytes.len().min(done + PAGE_LENGTH - at as usize % PAGE_LENGTH);
+        file.read_exact_at(&mut bytes[done..end], at).map_err(|error| unreadable(name, &error))?;
+        done = end;
+    }
+    Ok(bytes)
+}
 
 /// The frame at one place of a segment file, or why there is none.
 pub(crate) struct Found {
@@ -31,7 +58,7 @@ impl Found {
     /// the first of them.
     pub(crate) fn at(
         scanner: &mut Scanner,
-        file: &File,
+        file: &dyn DiskFile,
         name: &str,
         offset: u64,
     ) -> Result<Self, AuditError> {
@@ -45,13 +72,8 @@ impl Found {
                 .map_or(HEADER_LENGTH, |header| header.total_length()),
         };
         if matches!(frame, Err(FrameError::Unreadable)) {
-            return Err(AuditError::read(
-                file,
-                name,
-                offset,
-                length,
-                &rustix::io::Errno::IO.into(),
-            ));
+            read_exactly(file, name, offset..offset + length as u64)?;
+            return Err(failed(rustix::io::Errno::IO.into()));
         }
         let raw = scanner.bytes(offset, length).map_err(failed)?;
         Ok(Self { offset, frame, raw })

@@ -2,10 +2,8 @@
 //! one before it.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::hash::RandomState;
 use std::ops::Range;
-use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -13,10 +11,11 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use scribe_proof::hash::Hash;
 use scribe_proof::{LeafIndex, LeafKind, TreeSize};
+use scribe_store::internal::open_plain;
 use sha2::{Digest as _, Sha256};
 
 use super::derived::{IndexCopy, TreeReader, record_fingerprint};
-use super::frames::{Found, is_mark_or_empty, locate};
+use super::frames::{Found, is_mark_or_empty, locate, read_exactly, unreadable};
 use crate::ledger::archive::ArchiveFacts;
 use crate::ledger::batch::{Batch, ZEROS, parse_refusals};
 use crate::ledger::level::FormatLevel;
@@ -32,8 +31,8 @@ use crate::store::segment::frame::{Frame, FrameKind, FramePosition, LogId, Parse
 use crate::store::segment::reader::{self, Scanner};
 use crate::store::view::index::{encode_version, version_key_into};
 use crate::store::{Remembered, Version};
+use crate::world::disk::DiskFile;
 use crate::world::disk::real::RealDisk;
-use crate::world::disk::{Disk as _, DiskFile, Open};
 
 /// A tree head that the nodes agreed on.
 #[derive(Debug, Clone, Copy)]
@@ -346,7 +345,7 @@ impl Job {
     pub(crate) fn run(&self, shared: &Shared<'_>) -> Result<Facts, AuditError> {
         let (name, sealed) = (self.name.as_str(), &self.sealed);
         let file = open_file(&self.path, name)?;
-        let length = file.metadata().map_err(|error| AuditError::io(name, &error))?.len();
+        let length = file.len().map_err(|error| AuditError::io(name, &error))?;
         if length != sealed.file_length || sealed.body_length > length {
             let reason =
                 format!("the file has {length} bytes, the MANIFEST says {}", sealed.file_length);
@@ -355,7 +354,7 @@ impl Job {
                 .entry(sealed.footer.start_size.get())
                 .into());
         }
-        let header = read_header(&file, name, length)?;
+        let header = read_header(&*file, name, length)?;
         let wanted = SegmentHeader {
             number: sealed.number,
             first_log_index: sealed.first_log_index,
@@ -388,10 +387,10 @@ impl Job {
         };
         let mut sparse = SparseBuilder::new(sealed.footer.start_size);
         let start = SEGMENT_HEADER_LENGTH as u64;
-        let mut scanner = Scanner::new(&open_as_disk_file(&self.path, name)?, sealed.body_length);
+        let mut scanner = Scanner::new(&file, sealed.body_length);
         let (mut offset, mut filtered, mut stray) = (start, false, None);
         while offset < sealed.body_length {
-            let found = Found::at(&mut scanner, &file, name, offset)?;
+            let found = Found::at(&mut scanner, &*file, name, offset)?;
             offset += found.raw.len() as u64;
             let parsed = match &found.frame {
                 Ok(parsed) => parsed,
@@ -412,10 +411,7 @@ impl Job {
             }
             (shared.read)(found.raw.len() as u64);
         }
-        let mut footer = vec![0; (length - sealed.body_length) as usize];
-        file.read_exact_at(&mut footer, sealed.body_length).map_err(|error| {
-            AuditError::read(&file, name, sealed.body_length, footer.len(), &error)
-        })?;
+        let footer = read_exactly(&*file, name, sealed.body_length..length)?;
         (shared.read)(footer.len() as u64);
         Ok(Facts {
             hashes: rules.hashes,
@@ -440,27 +436,23 @@ impl Job {
     }
 }
 
-pub(crate) fn open_file(path: &std::path::Path, name: &str) -> Result<File, AuditError> {
-    File::open(path).map_err(|error| match error.kind() {
-        std::io::ErrorKind::NotFound => Finding::new(name, "the file is missing").into(),
-        _ => AuditError::io(name, &error),
-    })
-}
-
-/// As [`open_file`], for [`Scanner`].
-pub(crate) fn open_as_disk_file(
+/// Opens a segment file, which may be packed.
+pub(crate) fn open_file(
     path: &std::path::Path,
     name: &str,
 ) -> Result<Arc<dyn DiskFile>, AuditError> {
-    let file = RealDisk.open(path, Open::READ);
-    file.map_err(|error| AuditError::io(name, &error))
+    open_plain(&RealDisk, path).map_err(|error| match error.kind() {
+        std::io::ErrorKind::NotFound => Finding::new(name, "the file is missing").into(),
+        _ => unreadable(name, &error),
+    })
 }
 
-pub(crate) fn read_header(file: &File, name: &str, length: u64) -> Result<Vec<u8>, AuditError> {
-    let mut header = vec![0; length.min(SEGMENT_HEADER_LENGTH as u64) as usize];
-    file.read_exact_at(&mut header, 0)
-        .map_err(|error| AuditError::read(file, name, 0, header.len(), &error))?;
-    Ok(header)
+pub(crate) fn read_header(
+    file: &dyn DiskFile,
+    name: &str,
+    length: u64,
+) -> Result<Vec<u8>, AuditError> {
+    read_exactly(file, name, 0..length.min(SEGMENT_HEADER_LENGTH as u64))
 }
 
 /// Compares a segment header with the expected one.

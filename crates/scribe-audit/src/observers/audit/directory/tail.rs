@@ -9,9 +9,7 @@ use super::derived::TreeReader;
 use super::files::{Inventory, blank};
 use super::frames::{Found, locate};
 use super::ledger::Ledger;
-use super::segment::{
-    Cleared, FrameRules, Head, expect_header, open_as_disk_file, open_file, read_header,
-};
+use super::segment::{Cleared, FrameRules, Head, expect_header, open_file, read_header};
 use crate::ledger::level::FormatLevel;
 use crate::observers::audit::entries::EntryRules;
 use crate::observers::audit::lineage::Gathered;
@@ -131,14 +129,14 @@ impl OpenJob {
     ) -> Result<u64, AuditError> {
         let name = self.name.as_str();
         let file = open_file(&self.path, name)?;
-        let length = file.metadata().map_err(|error| AuditError::io(name, &error))?.len();
-        let header = read_header(&file, name, length)?;
+        let length = file.len().map_err(|error| AuditError::io(name, &error))?;
+        let header = read_header(&*file, name, length)?;
         if self.behind.is_none() && !header.is_empty() && header.iter().all(|byte| *byte == 0) {
             // A new file without a header yet.
             return Ok(0);
         }
         expect_header(name, &header, &self.wanted)?;
-        let mut scanner = Scanner::new(&open_as_disk_file(&self.path, name)?, length);
+        let mut scanner = Scanner::new(&file, length);
         let mut end = SEGMENT_HEADER_LENGTH as u64;
         loop {
             if self.behind == Some(rules.expected.index) {
@@ -148,7 +146,7 @@ impl OpenJob {
             if end >= length {
                 return Ok(end);
             }
-            let found = Found::at(&mut scanner, &file, name, end)?;
+            let found = Found::at(&mut scanner, &*file, name, end)?;
             match &found.frame {
                 Ok(parsed) => {
                     rules.frame(found.offset, &found.raw, parsed)?;

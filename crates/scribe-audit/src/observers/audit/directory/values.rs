@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::files::Inventory;
-use super::segment::open_as_disk_file;
+use super::segment::open_file;
 use crate::ledger::batch::Batch;
 use crate::observers::audit::values::{Beside, Values};
 use crate::observers::audit::{AuditError, Finding};
@@ -23,7 +23,7 @@ pub(super) fn read(
         let name = format!("log/{}", file_name(first));
         let (path, failed) = (directory.join(&name), |error| AuditError::io(&name, &error));
         let end = body_length.unwrap_or(path.metadata().map_err(failed)?.len());
-        let mut scanner = Scanner::new(&open_as_disk_file(&path, &name)?, end);
+        let mut scanner = Scanner::new(&open_file(&path, &name)?, end);
         let mut offset = SEGMENT_HEADER_LENGTH as u64;
         while offset < end && values.wants_more() {
             let wrong =

@@ -39,6 +39,14 @@ impl Filter {
         }
     }
 
+    pub(super) fn keys(&self) -> Option<Keys> {
+        match self {
+            Filter::All => None,
+            Filter::Prefix(prefix) => Some(Keys::prefix(prefix)),
+            Filter::Key(key) => Some(Keys::one(key)),
+        }
+    }
+
     /// Whether the entry erases values of watched keys. A watch of all entries gets it as any other.
     pub(super) fn is_erasure(&self, entry: &Entry) -> bool {
         let leaf = Leaf::parse(&entry.leaf).ok();

@@ -1,0 +1,160 @@
+//! The object `ledger`: whose archive a place holds, and at which format level.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+
+use super::{Bucket, BucketError, Form, OWNER_NAME, Owner};
+use crate::archive::note_text::{ERASED_NAME, ErasedNote};
+use crate::codec::{hex, parse_hex};
+use crate::ledger::level::{Feature, FormatLevel, NEWER_HINT};
+
+/// Name of the object with which an empty place is tried.
+const PROBE_NAME: &str = "probe";
+/// Begins the first line of `ledger`. The version follows.
+const OWNER_FORMAT: &str = "scribe-archive/v";
+/// Its fourth line, in an encrypted archive.
+const ENCRYPTION: &str = "encryption cobblestone-256";
+
+impl Owner {
+    fn to_text(&self, level: FormatLevel, encrypted: bool) -> String {
+        let (version, cluster) = (level.version(), hex(&self.cluster_id));
+        let fourth = if encrypted { format!("{ENCRYPTION}\n") } else { String::new() };
+        format!("{OWNER_FORMAT}{version}\norigin {}\ncluster {cluster}\n{fourth}", self.origin)
+    }
+
+    fn version(text: &[u8]) -> Option<u32> {
+        let first = text.split(|byte| *byte == b'\n').next()?;
+        std::str::from_utf8(first).ok()?.trim_end().strip_prefix(OWNER_FORMAT)?.parse().ok()
+    }
+
+    fn parse(text: &[u8]) -> Option<(Self, Form)> {
+        Self::version(text)?;
+        let mut lines = std::str::from_utf8(text).ok()?.lines().skip(1);
+        let origin = lines.next()?.strip_prefix("origin ")?.to_owned();
+        let cluster_id = parse_hex(lines.next()?.strip_prefix("cluster ")?)?;
+        let encrypted = lines.next() == Some(ENCRYPTION);
+        let form = if encrypted { Form::Encrypted(cluster_id) } else { Form::Plain };
+        Some((Self { origin, cluster_id }, form))
+    }
+}
+
+impl Bucket {
+    /// Whose archive this is; `None` if there is none.
+    ///
+    /// # Errors
+    /// The store does not answer, the place is used for something else, or the archive needs a newer version.
+    pub async fn owner(&self) -> Result<Option<Owner>, BucketError> {
+        Ok(self.owner_and_level().await?.map(|(owner, _)| owner))
+    }
+
+    /// Makes older programs refuse the archive. Call it before frames of this level are sent.
+    ///
+    /// # Errors
+    /// As [`Bucket::owner`], or the store refuses to replace an object.
+    pub async fn raise(&self, level: FormatLevel) -> Result<(), BucketError> {
+        match self.owner_and_level().await? {
+            Some((owner, found)) if found < level => {
+                if level >= FormatLevel::SWEEPS {
+                    // So each backup has a note, which replaces a later one if the backup is copied over the archive.
+                    self.create(ERASED_NAME, ErasedNote::default().to_text().into()).await?;
+                }
+                self.replace(OWNER_NAME, owner.to_text(level, self.keys.is_some()).into()).await?;
+                self.known.may_pack.fetch_or(level >= FormatLevel::PACKING, Relaxed);
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(in crate::archive) async fn owner_and_level(
+        &self,
+    ) -> Result<Option<(Owner, FormatLevel)>, BucketError> {
+        let Some((owner, level, form)) = self.read_owner().await? else { return Ok(None) };
+        self.accept(form)?;
+        self.known.may_pack.fetch_or(level >= FormatLevel::PACKING, Relaxed);
+        Ok(Some((owner, level)))
+    }
+
+    pub(super) async fn read_owner(
+        &self,
+    ) -> Result<Option<(Owner, FormatLevel, Form)>, BucketError> {
+        let Some(text) = self.get_stored(OWNER_NAME, None).await? else {
+            return Ok(None);
+        };
+        let level = FormatLevel::of_version(Owner::version(&text).unwrap_or(1));
+        let level = level.map_err(|newer| BucketError {
+            message: format!("the archive {} {newer}", self.url),
+            hint: Some(NEWER_HINT),
+        })?;
+        let (owner, form) = Owner::parse(&text).ok_or_else(|| BucketError {
+            message: format!("`{OWNER_NAME}` in {} is not the archive of a ledger", self.url),
+            hint: Some("choose a folder of its own"),
+        })?;
+        Ok(Some((owner, level, form)))
+    }
+
+    /// Claims the place for a ledger, and checks that the store can hold an archive: creating an object again must fail.
+    ///
+    /// # Errors
+    /// The place is another ledger's, the store ignores the condition, refuses, or does not answer.
+    pub async fn claim(&self, owner: &Owner) -> Result<(), BucketError> {
+        let encrypted = self.keys.is_some();
+        let level = if encrypted { Feature::ARCHIVE_ENCRYPTION.level } else { FormatLevel::BASE };
+        let text = Bytes::from(owner.to_text(level, encrypted));
+        let found = self.owner_and_level().await?;
+        let described = match &found {
+            Some((found, _)) if found.cluster_id != owner.cluster_id => {
+                return Err(BucketError {
+                    message: format!(
+                        "{} is the archive of another ledger, `{}`",
+                        self.url, found.origin
+                    ),
+                    hint: Some("each ledger has a folder of its own"),
+                });
+            }
+            // The same bytes again: they change nothing if the store ignores the condition.
+            Some((found, level)) => found.to_text(*level, encrypted).into(),
+            None => {
+                self.form_of_pieces().await?.map(|form| self.accept(form)).transpose()?;
+                self.create(OWNER_NAME, text.clone()).await?;
+                text
+            }
+        };
+        // The place may have been another ledger's when this bucket first read it.
+        self.take_form_of(owner);
+        self.known
+            .may_pack
+            .store(found.is_some_and(|(_, level)| level >= FormatLevel::PACKING), Relaxed);
+        match self.create(OWNER_NAME, described).await? {
+            false => Ok(()),
+            true => Err(self.ignores_conditions()),
+        }
+    }
+
+    /// Checks that the store can hold an archive, at an empty place. Leaves one small object there.
+    ///
+    /// # Errors
+    /// As [`Bucket::claim`].
+    pub async fn probe(&self) -> Result<(), BucketError> {
+        let text = Bytes::from_static(b"scribe archive check\n");
+        self.create(PROBE_NAME, text.clone()).await?;
+        match self.create(PROBE_NAME, text).await? {
+            false => Ok(()),
+            true => Err(self.ignores_conditions()),
+        }
+    }
+
+    fn ignores_conditions(&self) -> BucketError {
+        BucketError {
+            message: format!(
+                "{} cannot hold an archive: the store replaces an object when it is asked to create it (it ignores \
+                 If-None-Match), so two nodes could overwrite each other",
+                self.url
+            ),
+            hint: Some(
+                "docs/archive.md lists stores that work; Ceph ignores it in buckets with versions",
+            ),
+        }
+    }
+}

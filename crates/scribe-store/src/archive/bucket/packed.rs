@@ -1,0 +1,105 @@
+//! Packs pieces before the cipher, and unpacks them after it. Callers of [`Bucket`] see only plain bytes.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+
+use super::{Bucket, BucketError, DAMAGED_HINT, PADDING, compute};
+use crate::archive::cursor::Place;
+use crate::archive::keyring::KeyId;
+use crate::limits;
+use crate::pack::format::{Head, PackError, pack, pad, saves_enough, unpack};
+
+/// Whether a piece begins as a container does, but for one byte at most. So a flipped bit in a magic is damage of this
+/// piece, and does not look like a short plain piece with a gap after it.
+pub(super) fn looks_packed(start: &[u8]) -> bool {
+    let magics = start.iter().take(4).chain(start.iter().skip(8));
+    magics.zip(b"\x50\x2a\x4d\x18SCRPACK1").filter(|(found, wanted)| found == wanted).count() >= 11
+}
+
+impl Bucket {
+    /// The bytes to store for an object. `key_id` names the key, if not the one for new objects.
+    pub(super) async fn encoded(
+        &self,
+        name: &str,
+        mut bytes: Bytes,
+        key_id: Option<KeyId>,
+    ) -> Result<Bytes, BucketError> {
+        let (is_encrypted, packing) = (self.keys.is_some(), self.packing);
+        // Packed lengths tell of the content, also through the cipher.
+        let is_wanted = self.pack.unwrap_or(!is_encrypted);
+        if is_wanted && self.known.may_pack.load(Relaxed) && Place::parse(name).is_some() {
+            let packed = compute(usize::MAX, move || {
+                let mut packed = pack(&bytes, packing)?;
+                if is_encrypted {
+                    pad(&mut packed, PADDING as usize);
+                }
+                let saves = saves_enough(bytes.len() as u64, packed.len() as u64);
+                std::io::Result::Ok(if saves { packed.into() } else { bytes })
+            });
+            let failed = |error| BucketError {
+                message: format!("cannot pack `{name}`: {error}"),
+                hint: None,
+            };
+            bytes = packed.await?.map_err(failed)?;
+        }
+        self.encrypted(name, bytes, key_id).await
+    }
+
+    /// The plain bytes of a whole stored object, and its key if it has one.
+    pub(super) async fn decoded(
+        &self,
+        name: &str,
+        stored: Bytes,
+    ) -> Result<(Bytes, Option<KeyId>), BucketError> {
+        let (bytes, key_id) = self.decrypted(name, stored).await?;
+        if Place::parse(name).is_none() || !looks_packed(&bytes) {
+            return Ok((bytes, key_id));
+        }
+        let length = self.parse_head(name, &bytes)?.plain_length();
+        let plain = compute(length as usize, move || unpack(&bytes, length)).await?;
+        Ok((plain.map_err(|error| self.badly_packed(name, &error))?.into(), key_id))
+    }
+
+    /// As [`Bucket::holds`], for an object that is shorter than `plain`.
+    pub(super) async fn holds_packed(
+        &self,
+        name: &str,
+        stored: Bytes,
+        plain: Bytes,
+    ) -> Result<bool, BucketError> {
+        let (packed, _) = self.decrypted(name, stored).await?;
+        let head = self.parse_head(name, &packed)?;
+        if head.plain_length() != plain.len() as u64 || !self.fits(&head, packed.len() as u64) {
+            return Ok(false);
+        }
+        compute(plain.len(), move || {
+            head.blocks(0..head.plain_length()).all(|block| {
+                let (from, to) =
+                    (head.stored_range(block..block + 1), head.plain_range(block..block + 1));
+                let found = head.unpack(block..block + 1, &packed[from.start as usize..]);
+                found.is_ok_and(|found| found == plain[to.start as usize..to.end as usize])
+            })
+        })
+        .await
+    }
+
+    /// Whether a container with this head can have so many bytes. Only the cipher's are padded.
+    pub(super) fn fits(&self, head: &Head, length: u64) -> bool {
+        length == head.stored_length() || (self.keys.is_some() && length > head.stored_length())
+    }
+
+    pub(super) fn parse_head(&self, name: &str, start: &[u8]) -> Result<Head, BucketError> {
+        let head = Head::parse(start).map_err(|error| self.badly_packed(name, &error))?;
+        let (found, allowed) = (head.plain_length(), limits::ARCHIVE_OBJECT_LENGTH_MAX);
+        match found <= allowed {
+            true => Ok(head),
+            false => Err(self.badly_packed(name, &PackError::TooLong { found, allowed })),
+        }
+    }
+
+    pub(super) fn badly_packed(&self, name: &str, error: &PackError) -> BucketError {
+        let message = format!("the archive is damaged: `{name}` in {}: {error}", self.url);
+        BucketError { message, hint: Some(DAMAGED_HINT) }
+    }
+}

@@ -1,0 +1,58 @@
+//! What a node needs of a bucket, and no release promises.
+
+use super::bucket::{Bucket, BucketError};
+use super::cursor::Place;
+use crate::ledger::level::FormatLevel;
+
+/// The format level that the archive names.
+///
+/// # Errors
+/// As [`Bucket::owner`].
+pub async fn archive_level(bucket: &Bucket) -> Result<Option<FormatLevel>, BucketError> {
+    Ok(bucket.owner_and_level().await?.map(|(_, level)| level))
+}
+
+/// The same place, with the setting `archive_pack`.
+pub fn with_packing(mut bucket: Bucket, pack: Option<bool>) -> Bucket {
+    bucket.pack = pack;
+    bucket
+}
+
+/// Where the pieces of a folder begin, in order. Unlike [`Bucket::pieces`], it only lists.
+///
+/// # Errors
+/// The store refuses, or does not answer.
+pub async fn places(
+    bucket: &Bucket,
+    folder: &str,
+    after: Option<Place>,
+) -> Result<Vec<Place>, BucketError> {
+    bucket.places(folder, after).await
+}
+
+/// Stored and plain bytes of the pieces that this bucket has listed or read; `None` if it has missed some.
+pub fn known_bytes(bucket: &Bucket) -> Option<(u64, u64)> {
+    bucket.table().bytes()
+}
+
+/// Lists the segments that keep [`known_bytes`] from a result.
+///
+/// # Errors
+/// The store refuses, or does not answer.
+pub async fn complete_table(bucket: &Bucket) -> Result<(), BucketError> {
+    let incomplete = bucket.table().incomplete();
+    for segment in incomplete {
+        bucket.pieces(&Place::folder(segment)).await?;
+    }
+    Ok(())
+}
+
+/// The table of pieces, for [`load_table`] after a restart; `None` with fewer pieces than `pieces_min`.
+pub fn encode_table(bucket: &Bucket, pieces_min: u64) -> Option<Vec<u8>> {
+    bucket.table().encode(pieces_min)
+}
+
+/// Takes an encoded table, unless it is damaged.
+pub fn load_table(bucket: &Bucket, bytes: &[u8]) {
+    bucket.table().load(bytes);
+}

@@ -1,0 +1,16 @@
+//! Packing: bytes in zstd blocks that can be read at any offset. Byte map in `docs/format-pack.md`.
+//!
+//! One container serves sealed segments, sorted runs and the archive's pieces. Everything above it speaks of *plain*
+//! bytes and offsets. Never compare *stored* bytes: two versions of zstd pack differently.
+//!
+//! | File | What it does |
+//! |---|---|
+//! | `format` | the head and the blocks. Pure |
+//! | `file` | reads and writes packed files |
+
+pub(crate) mod file;
+pub(crate) mod format;
+#[cfg(feature = "fuzzing")]
+pub(crate) mod fuzzing;
+#[cfg(test)]
+mod tests;

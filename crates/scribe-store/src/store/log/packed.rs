@@ -1,0 +1,63 @@
+//! Which sealed files are packed, and what they take on the disk. The files themselves say it: nothing records it.
+
+use std::io;
+
+use super::Log;
+use super::queue::poisoned;
+use crate::ledger::level::FormatLevel;
+use crate::pack::file::packed_length;
+use crate::store::paths::file_path;
+use crate::store::segment::format::SealedSegment;
+
+impl Log {
+    /// Makes programs that cannot unpack refuse the directory.
+    pub(crate) fn allow_packing(&self) -> io::Result<()> {
+        self.inner.queue.check()?;
+        let raised = self.inner.manifest.lock().raise(FormatLevel::PACKING);
+        raised.map_err(|error| poisoned(&self.inner.poison(&error.to_string())))
+    }
+
+    /// Looks at the file of a segment, at the start or after another one took its place.
+    pub(super) fn measure(&self, segment: &SealedSegment) {
+        let path = file_path(&self.inner.log_dir, segment.first_log_index);
+        // A file that cannot be read counts as plain, which is more. Its readers report it.
+        let length = packed_length(&*self.inner.disk, &path).ok().flatten();
+        let mut packed = self.inner.packed.lock();
+        packed.left_plain.remove(&segment.number);
+        match length {
+            Some(length) => packed.lengths.insert(segment.number, length),
+            None => packed.lengths.remove(&segment.number),
+        };
+    }
+
+    /// Makes the next reader of a packed file take its head and its blocks from the disk.
+    pub(crate) fn reopen_packed(&self, number: u32) {
+        if self.is_packed(number) {
+            self.inner.files.lock().forget(number);
+        }
+    }
+
+    /// Whether the segment is here, in a packed file.
+    pub(crate) fn is_packed(&self, number: u32) -> bool {
+        !self.is_evicted(number) && self.inner.packed.lock().lengths.contains_key(&number)
+    }
+
+    /// Bytes of the file of a segment that is here.
+    pub(crate) fn stored_length(&self, segment: &SealedSegment) -> u64 {
+        let packed = self.inner.packed.lock().lengths.get(&segment.number).copied();
+        packed.unwrap_or(segment.file_length)
+    }
+
+    /// Among the first `count` segments, those with a plain file that this process has not tried to pack.
+    pub(crate) fn unpacked(&self, count: u32) -> Vec<u32> {
+        let is_tried = |number: &u32| {
+            let packed = self.inner.packed.lock();
+            packed.lengths.contains_key(number) || packed.left_plain.contains(number)
+        };
+        (0..count).filter(|number| !self.is_evicted(*number) && !is_tried(number)).collect()
+    }
+
+    pub(crate) fn leave_plain(&self, number: u32) {
+        self.inner.packed.lock().left_plain.insert(number);
+    }
+}

@@ -1,0 +1,81 @@
+//! Packs the files of sealed segments. The caller paces it, and lets it take turns with erasures: see `rewrite`.
+
+use std::io;
+
+use super::damage::is_damage;
+use super::segment::format::SealedSegment;
+use super::view::Store;
+use crate::ledger::level::FormatLevel;
+use crate::limits;
+use crate::pack::format::{Packing, pack, saves_enough};
+
+/// Blocks from all over a file that tell whether it is worth packing.
+const SAMPLES: u64 = 16;
+
+/// The newest segment that waits to be packed, among the first `count`. Eviction begins at the other end. Reads no file.
+pub fn next_to_pack(store: &Store, count: usize) -> Option<u32> {
+    (store.applied().level >= FormatLevel::PACKING).then(|| waiting(store, count))?
+}
+
+/// Whether so many more bytes of plain segments, with their derived files, may leave less than `free_min` on the disk.
+pub fn is_tight(store: &Store, plain_bytes: u64, free_min: u64) -> bool {
+    store.log().free_bytes() < plain_bytes.saturating_mul(2).saturating_add(free_min)
+}
+
+/// Packs all that waits, during a restore or a catch-up. The ledger has the level of packing, but its frame may be in a
+/// segment that is still to come.
+///
+/// # Errors
+/// As [`pack_segment`].
+pub fn pack_ahead(store: &Store) -> io::Result<()> {
+    while let Some(number) = waiting(store, usize::MAX) {
+        store.0.working().and_then(|_held| store.log().allow_packing())?;
+        pack_segment(store, number)?;
+    }
+    Ok(())
+}
+
+fn waiting(store: &Store, count: usize) -> Option<u32> {
+    let log = store.log();
+    // Followers and most readers want the newest ones.
+    let count = count.min(log.sealed().len().saturating_sub(limits::SEGMENTS_KEPT_AS_LOG));
+    log.unpacked(count as u32).into_iter().rev().find(|number| !log.suspects().has(*number))
+}
+
+/// Packs the segment from [`next_to_pack`], unless that would save little. Returns the plain bytes that it has read.
+///
+/// # Errors
+/// Kind `InvalidData` if the segment is damaged; it is queued for its repair. Kind `StorageFull` if the copy does not fit.
+pub fn pack_segment(store: &Store, number: u32) -> io::Result<u64> {
+    let (log, sealed) = (store.log(), store.log().sealed());
+    let Some(segment) = sealed.get(number as usize).filter(|_| !log.is_evicted(number)) else {
+        return Ok(0);
+    };
+    let sample = sample(store, segment).inspect_err(|error| {
+        if is_damage(error) && !log.is_evicted(number) {
+            store.suspect(number);
+        }
+    })?;
+    if !saves_enough(sample.len() as u64, pack(&sample, Packing::LOG)?.len() as u64) {
+        log.leave_plain(number);
+        return Ok(sample.len() as u64);
+    }
+    store.0.rewrite(
+        segment,
+        Some(Packing::LOG),
+        |frames| Ok(frames.next_frame()?.map(|placed| (placed, None))),
+        // Marks are not judged: a node that catches up gets them before their erase entry.
+        |_| Ok(()),
+    )?;
+    Ok(segment.file_length)
+}
+
+fn sample(store: &Store, segment: &SealedSegment) -> io::Result<Vec<u8>> {
+    let (file, block) = (store.log().segment_file(segment.number)?, Packing::LOG.block_length);
+    let mut sample = vec![0; segment.file_length.min(SAMPLES * u64::from(block)) as usize];
+    let step = (segment.file_length / SAMPLES).max(block.into());
+    for (number, part) in (0..).zip(sample.chunks_mut(block as usize)) {
+        file.read_exact_at(part, number * step)?;
+    }
+    Ok(sample)
+}

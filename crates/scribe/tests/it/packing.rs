@@ -1,0 +1,237 @@
+//! Packed segments on real nodes: who packs, and that erasure, audit, repair and a join see through it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use scribe::node::Node;
+use scribe::node::restore::{Until, restore};
+use scribe_node::internal::raise_level;
+use scribe_oracle::packed::is_packed;
+use scribe_proof::sha256;
+
+use crate::archive::{archive, store};
+use crate::audit_erasures::audit;
+use crate::erasure_support::{erase, files_with, read_plain, wait_done};
+use crate::files::{flip, segment_files, wait_for_closed_index};
+use crate::test_cluster::{TestCluster, eventually};
+use crate::test_ledger::{TestLedger, append_all, check_log, options, put};
+
+const SEALED: usize = 4;
+/// The newest two stay plain.
+const PACKED: usize = SEALED - 2;
+
+/// It repeats itself, so no packed file has it as it is.
+fn secret() -> String {
+    "secret ".repeat(100)
+}
+
+/// Seals [`SEALED`] segments, and waits until an archive has them.
+async fn fill(node: &Node) {
+    let mut round = 0;
+    while node.sealed_segments() < SEALED {
+        round += 1;
+        let keys = (0..10).map(|n| format!("{}/{round}/{n}", ["ada", "bob"][n % 2]));
+        let write = |key: String| {
+            let text = if key.starts_with("ada") { secret() } else { "public ".repeat(100) };
+            put(&key, &format!("{} {text}", sha256(key.as_bytes())))
+        };
+        append_all(node, keys.map(write)).await;
+    }
+    if node.archive_status().is_some() {
+        node.wait_archived(node.applied_size()).await.unwrap();
+    }
+}
+
+fn packed_files(data_dir: &Path) -> Vec<PathBuf> {
+    let mut files = segment_files(data_dir);
+    files.retain(|path| fs::read(path).is_ok_and(|file| is_packed(&file)));
+    files
+}
+
+/// Waits until the first segments are packed, and returns the first.
+async fn first_packed(data_dir: &Path) -> PathBuf {
+    let is_done = async || {
+        let all = segment_files(data_dir);
+        all.get(..PACKED).is_some_and(|first| packed_files(data_dir).starts_with(first))
+    };
+    eventually("the older segments are packed", is_done).await;
+    segment_files(data_dir).swap_remove(0)
+}
+
+async fn packed_ledger() -> (TestLedger, PathBuf) {
+    let ledger = TestLedger::start_with(|options| options.archive = archive(&store())).await;
+    fill(&ledger.node).await;
+    let first = first_packed(&ledger.options.data_dir).await;
+    (ledger, first)
+}
+
+fn length(path: &Path) -> u64 {
+    fs::metadata(path).unwrap().len()
+}
+
+/// Stored and plain bytes, by the metrics.
+fn sealed_bytes(node: &Node) -> [u64; 2] {
+    let text = scribe::node::metrics::render(node);
+    ["scribe_sealed_stored_bytes ", "scribe_sealed_plain_bytes "]
+        .map(|name| text.lines().find_map(|line| line.strip_prefix(name)).unwrap().parse().unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lone_node_packs_at_level_6_with_an_archive_or_when_it_is_told_to() {
+    let mut alone = TestLedger::start().await;
+    raise_level(&alone.node, 6, false).await.unwrap();
+    let old = TestLedger::start_with(|options| options.pack_files = Some(true)).await;
+    let unwilling = TestLedger::start_with(|options| {
+        (options.archive, options.pack_files) = (archive(&store()), Some(false));
+    })
+    .await;
+    for ledger in [&alone, &old, &unwilling] {
+        fill(&ledger.node).await;
+    }
+    // This one begins later, so the others have had their turn when it has packed.
+    packed_ledger().await;
+    for ledger in [&alone, &old, &unwilling] {
+        assert_eq!(packed_files(&ledger.options.data_dir), Vec::<&Path>::new());
+        let [stored, plain] = sealed_bytes(&ledger.node);
+        assert_eq!(stored, plain);
+    }
+
+    let files = segment_files(&alone.options.data_dir);
+    let before = fs::read(&files[0]).unwrap();
+    alone.options.pack_files = Some(true);
+    alone.restart().await;
+    let first = first_packed(&alone.options.data_dir).await;
+    assert!(read_plain(&first) == before && length(&first) < before.len() as u64 / 4);
+    eventually("the metrics have the sizes of the files", async || {
+        let sealed = files.iter().take(alone.node.sealed_segments());
+        let plain: u64 = sealed.clone().map(|path| read_plain(path).len() as u64).sum();
+        sealed_bytes(&alone.node) == [sealed.map(|path| length(path)).sum::<u64>(), plain]
+    })
+    .await;
+    assert!(packed_files(&alone.options.data_dir).len() <= alone.node.sealed_segments() - 2);
+    alone.check_log(alone.node.applied_size().get()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erased_value_leaves_a_packed_file_and_the_file_shrinks() {
+    let (ledger, first) = packed_ledger().await;
+    let (data_dir, secrets) = (&ledger.options.data_dir, [secret().into_bytes()]);
+    let before = fs::read(&first).unwrap();
+    assert_eq!(memchr::memmem::find(&before, &secrets[0]), None);
+    assert!(files_with(data_dir, &secrets).contains(&first));
+
+    wait_done(&ledger.node, erase(&ledger.node, "ada/").await).await;
+    assert_eq!(files_with(data_dir, &secrets), Vec::<&Path>::new());
+    assert!(files_with(data_dir, &["public ".repeat(100).into()]).contains(&first));
+    assert!(length(&first) < before.len() as u64 * 9 / 10);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn flipped_bit_is_reported_by_the_audit_and_repaired_by_the_node() {
+    let (mut ledger, first) = packed_ledger().await;
+    let (home, good) = (ledger.directory.path().to_owned(), read_plain(&first));
+    ledger.node.publish(ledger.node.applied_size()).await.unwrap();
+    ledger.options.scrub_bytes_per_second = 1 << 30;
+    // The magic, the table of the head, and a block.
+    for at in [9, 33, length(&first) as usize / 2] {
+        ledger.node.shutdown().await;
+        wait_for_closed_index(&home.join("data/index"));
+        audit(&home, 0, "data");
+        flip(&first, at);
+        let damaged = fs::read(&first).unwrap();
+        let finding = audit(&home, 3, "data")["finding"].to_string();
+        assert!(finding.contains(first.file_name().unwrap().to_str().unwrap()), "{finding}");
+
+        ledger.restart().await;
+        let is_replaced = async || fs::read(&first).is_ok_and(|file| file != damaged);
+        eventually("the file is repaired", is_replaced).await;
+        assert!(read_plain(&first_packed(&home.join("data")).await) == good, "byte {at}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_pack_and_a_node_joins_from_their_files() {
+    let mut cluster = TestCluster::new(3).await;
+    let leader = cluster.leader().await;
+    let is_raised = async || raise_level(cluster.node(leader), 6, false).await.is_ok();
+    eventually("the level rises", is_raised).await;
+    fill(cluster.node(leader)).await;
+    let mut firsts = Vec::new();
+    for id in cluster.ids() {
+        firsts.push(first_packed(&cluster.data_dir(id)).await);
+    }
+
+    let joined = cluster.join_with(leader, |options| options.pack_files = Some(false)).await;
+    let node = cluster.node(joined);
+    eventually("its key is announced", async || node.ledger().verifier_keys.len() == 5).await;
+    check_log(node, cluster.same_everywhere().await.0.get()).await;
+    let its_first = fs::read(&segment_files(&cluster.data_dir(joined))[0]).unwrap();
+    assert!(firsts.iter().all(|first| read_plain(first) == its_first));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erase_interval_holds_the_next_pass_back_while_the_erasure_is_in_force() {
+    let mut ledger = TestLedger::start_with(|options| options.erase_interval_ms = 3_600_000).await;
+    let (data_dir, secrets) = (ledger.options.data_dir.clone(), [secret().into_bytes()]);
+    ledger.put("bob/1", "x").await;
+    ledger.put("ada/1", &secret()).await;
+    wait_done(&ledger.node, erase(&ledger.node, "bob/").await).await;
+
+    let (node, size) = (&ledger.node, ledger.node.applied_size());
+    let second = erase(node, "ada/").await;
+    let version = node.latest(b"ada/1", size).unwrap().unwrap();
+    assert_eq!((version.erased_by, version.private.is_none()), (Some(second), true));
+    eventually("the node names the setting", async || {
+        let is_sealed = node.sealed_list().iter().any(|it| it.footer.end_size.contains(second));
+        is_sealed && format!("{:?}", node.erasure_progress(second).await).contains("erase_interval")
+    })
+    .await;
+    // A ledger without the setting begins later, and ends two passes meanwhile.
+    let other = TestLedger::start().await;
+    for _ in 0..2 {
+        other.put("ada/1", "x").await;
+        wait_done(&other.node, erase(&other.node, "ada/").await).await;
+    }
+    assert!(!node.with_erasures(|all| all.done().contains(second)).unwrap());
+    assert!(!files_with(&data_dir, &secrets).is_empty());
+
+    ledger.options.erase_interval_ms = 0;
+    ledger.restart().await;
+    wait_done(&ledger.node, second).await;
+    assert_eq!(files_with(&data_dir, &secrets), Vec::<&Path>::new());
+}
+
+/// With this reserve, each disk is too small for the plain segments.
+const ALL_OF_THE_DISK: u64 = u64::MAX / 4;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_onto_a_small_disk_packs_on_its_way() {
+    let (ledger, first) = packed_ledger().await;
+    // The marks come before their erase entry.
+    wait_done(&ledger.node, erase(&ledger.node, "ada/").await).await;
+    let place = tempfile::tempdir().unwrap();
+    let mut new = options(place.path());
+    new.disk_reserve_bytes = ALL_OF_THE_DISK;
+    let bucket = &ledger.options.archive.as_ref().unwrap().bucket;
+    restore(&new, bucket, Until::END, |_, _| {}).await.unwrap();
+    let packed = packed_files(&new.data_dir);
+    assert!(packed.len() >= PACKED && read_plain(&packed[0]) == read_plain(&first));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_with_a_small_disk_packs_while_it_joins() {
+    let mut cluster = TestCluster::new(3).await;
+    let leader = cluster.leader().await;
+    fill(cluster.node(leader)).await;
+    // The level's frame and the erase entry are in the last segment.
+    let is_raised = async || raise_level(cluster.node(leader), 6, false).await.is_ok();
+    eventually("the level rises", is_raised).await;
+    wait_done(cluster.node(leader), erase(cluster.node(leader), "ada/").await).await;
+    let joined = cluster.join_with(leader, |options| {
+        // At this pace the background packs only one segment.
+        (options.disk_reserve_bytes, options.erase_bytes_per_second) = (ALL_OF_THE_DISK, 1);
+    });
+    let joined = joined.await;
+    let first = first_packed(&cluster.data_dir(joined)).await;
+    assert!(read_plain(&first) == read_plain(&segment_files(&cluster.data_dir(leader))[0]));
+}
