@@ -267,7 +267,8 @@ async fn restore_to_a_point_stops_retention_that_was_changed_later() {
     let held = node.with_erasures(|all| {
         all.holds().map(|(hold, _)| hold.erasure.keys.clone()).collect::<Vec<_>>()
     });
-    assert_eq!(held.unwrap(), [keys("ended/"), keys("longer/")]);
+    // The restore has stopped two rules, and the new keys stop the third.
+    assert_eq!(held.unwrap(), [keys("ended/"), keys("longer/"), keys("same/")]);
     node.shutdown().await;
 }
 

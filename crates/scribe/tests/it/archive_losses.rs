@@ -51,6 +51,12 @@ async fn evicting() -> (TestLedger, PathBuf, TempDir) {
     (ledger, folder, share)
 }
 
+/// Others may go before it: the order is that of the last reads.
+fn has_evicted_first(cluster: &TestCluster, id: u64) -> bool {
+    let names = files(&cluster.data_dir(id).join("log"));
+    names.iter().min().is_some_and(|first| first.ends_with(".evicted"))
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_starts_and_signs_while_its_store_is_away() {
     let (mut ledger, folder, share) = evicting().await;
@@ -160,7 +166,7 @@ async fn leader_fills_a_gap_from_a_member_that_has_the_segment() {
     }
     let size = cluster.node(2).barrier().await.unwrap();
     cluster.node(2).wait_archived(size).await.unwrap();
-    eventually("node 2 evicts", async || evicted(cluster.node(2)) > 0).await;
+    eventually("node 2 evicts", async || has_evicted_first(&cluster, 2)).await;
     let (bucket, lost) = (Bucket::in_store(Arc::clone(&store)), "log/0000000000/0000000000");
     store.delete(&lost.into()).await.unwrap();
     cluster.make_leader(2).await;
@@ -203,7 +209,7 @@ async fn leader_fills_a_gap_when_the_member_with_the_segment_is_back() {
     for id in [2, 3] {
         let size = cluster.node(id).barrier().await.unwrap();
         cluster.node(id).wait_archived(size).await.unwrap();
-        eventually("it evicts", async || evicted(cluster.node(id)) > 0).await;
+        eventually("it evicts", async || has_evicted_first(&cluster, id)).await;
     }
     cluster.same_sealed().await;
     cluster.stop(1).await;
