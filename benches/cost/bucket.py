@@ -1,5 +1,6 @@
 """As much of S3 as a node needs, in memory and on loopback. It counts requests and bytes, and can be slow."""
 
+import contextlib
 import http.server
 import threading
 import time
@@ -36,6 +37,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
     server: Bucket
+
+    def handle(self) -> None:
+        # A node that stops does not wait for its responses.
+        with contextlib.suppress(ConnectionError):
+            super().handle()
 
     def decide(self, body: bytes) -> Reply:
         url = urlsplit(self.path)
