@@ -32,7 +32,7 @@ const FAILURES_MAX: u8 = 8;
 /// Of a key and its value.
 pub(crate) type Digest = [u8; 16];
 
-/// Is in each digest. Nobody else knows it, so nobody can search for two values with the same digest.
+/// Is in each digest. Only this process knows it, so no node can search for two values with the same digest.
 #[derive(Clone, Copy)]
 pub(crate) struct Secret([u8; 16]);
 

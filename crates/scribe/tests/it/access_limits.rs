@@ -99,7 +99,7 @@ async fn questions_alone_append_three_state_entries_at_most() {
 #[tokio::test(flavor = "multi_thread")]
 async fn watch_pays_a_request_for_each_page_of_old_entries() {
     let server = TestServer::start().await;
-    append_all(&server.node, (0..3_600).map(|n| put(&format!("stock/{n}"), ""))).await;
+    append_all(&server.node, (0..3_600).map(|n| put(&format!("orders/{n}"), ""))).await;
     server.must_put("orders%2F1", b"last").await;
     let slow = Principal { requests_per_second: Some(1), ..below_orders("slow") };
     let (_, slow) = admit(&server.node, 1, slow).await;
