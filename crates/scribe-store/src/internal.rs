@@ -1,7 +1,8 @@
 //! What the other crates of the node need from this one, and do not re-export. No release promises these names.
 
 pub use crate::archive::inner::{
-    archive_level, complete_table, encode_table, known_bytes, load_table, places, with_packing,
+    archive_level, complete_table, encode_table, known_bytes, load_table, places, salvage,
+    with_packing,
 };
 pub use crate::archive::note_text::ErasedNote;
 pub use crate::archive::notes::{mark_moved, moved_to};

@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
+use scribe_store::internal::PACKING;
 
 use super::{AdminError, Node};
 use crate::cluster::messages::{AdminAnswer, AdminRequest, StatusAnswer, admin};
 use crate::consensus::{ConsensusError, Leadership, NodeId, Proposal, ProposalResult};
 use crate::ledger::level::{Feature, FormatLevel};
+use crate::limits;
 use crate::sequencer::error::AppendError;
 
 const UPGRADE_HINT: &str =
@@ -89,6 +91,12 @@ impl Node {
                     feature = feature.name,
                     "format level raised"
                 );
+                // A joining node learns from a footer that it may pack. If this roll is lost, the next seal says it.
+                if feature.level == PACKING.level
+                    && self.sealed_segments() > limits::SEGMENTS_KEPT_AS_LOG
+                {
+                    self.inner.consensus.propose(Proposal::Roll, term).await.result().await;
+                }
                 AdminAnswer::default()
             }
             // A second frame of the same level does no harm, so the caller may ask again.

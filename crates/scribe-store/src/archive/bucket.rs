@@ -131,6 +131,7 @@ pub struct Rewritable {
     pub may_keep_versions: bool,
     version: UpdateVersion,
     stored_length: u64,
+    is_packed: bool,
     /// The new object keeps it: each reader of the old one has that key.
     key_id: Option<KeyId>,
 }
@@ -329,11 +330,18 @@ impl Bucket {
     /// As [`Bucket::read`].
     pub async fn read_to_rewrite(&self, name: &str) -> Result<Option<Rewritable>, BucketError> {
         let Some((stored, meta)) = self.get_with_meta(name, None).await? else { return Ok(None) };
-        let (bytes, key_id) = self.decoded(name, stored).await?;
+        let (bytes, key_id, is_packed) = self.decoded(name, stored).await?;
         self.note_read(name, &meta, bytes.len());
         let may_keep_versions = self.may_keep(meta.version.as_deref());
         let version = UpdateVersion { e_tag: meta.e_tag, version: meta.version };
-        Ok(Some(Rewritable { bytes, may_keep_versions, version, stored_length: meta.size, key_id }))
+        Ok(Some(Rewritable {
+            bytes,
+            may_keep_versions,
+            version,
+            stored_length: meta.size,
+            is_packed,
+            key_id,
+        }))
     }
 
     /// Replaces an object of the log after an erasure, if it is still the one that was read. A folder cannot check that.
@@ -352,7 +360,7 @@ impl Bucket {
             Some(_) => PutMode::Overwrite,
             None => PutMode::Update(old.version.clone()),
         };
-        let bytes = self.encoded(name, bytes, old.key_id).await?;
+        let bytes = self.encoded(name, bytes, Some(old)).await?;
         let length = bytes.len() as u64;
         let before = Place::parse(name).map(|place| (place, self.table().row(place.segment)));
         let put = self.put(name, bytes, mode.into()).await;

@@ -76,7 +76,7 @@ pub struct Copied {
 }
 
 /// Copies an archive: checks each piece, removes what its erasures cover, and writes it under the keys of `to`. With
-/// `public`, tiles and checkpoint follow. A repetition writes only what is missing, or has an erased value.
+/// `public`, tiles and checkpoint follow. A repetition writes only what is missing, has an erased value, or is not packed as asked.
 /// `progress` gets the bytes done and the bytes in all.
 ///
 /// # Errors
@@ -185,10 +185,10 @@ async fn copy_piece(
     let wanted = filtered(bytes).await.map_err(|error| stopped(&error))?;
     if exists || !to.create(&name, wanted.clone()).await? {
         let found = to.read_to_rewrite(&name).await?.ok_or_else(in_use)?;
-        if found.bytes == wanted {
+        if found.bytes == wanted && !to.would_repack(&name, &found).await? {
             return Ok(false);
         }
-        // An earlier run has copied it before an erasure.
+        // An earlier run has copied it before an erasure, or with other packing.
         if filtered(found.bytes.clone()).await.ok().as_ref() != Some(&wanted) {
             return Err(in_use());
         }

@@ -56,3 +56,11 @@ pub fn encode_table(bucket: &Bucket, pieces_min: u64) -> Option<Vec<u8>> {
 pub fn load_table(bucket: &Bucket, bytes: &[u8]) {
     bucket.table().load(bytes);
 }
+
+/// What is left of a piece that does not unpack. The caller must check each frame.
+///
+/// # Errors
+/// The store refuses, or does not answer.
+pub async fn salvage(bucket: &Bucket, place: Place) -> Result<Option<bytes::Bytes>, BucketError> {
+    bucket.salvage(&place.name()).await
+}

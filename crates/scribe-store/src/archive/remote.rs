@@ -36,6 +36,14 @@ const SMALL_LENGTH: u64 = 64 * 1_024;
 /// Where a segment's pieces begin.
 type Places = Arc<[u64]>;
 
+/// What a fetch does with a packed piece that has a damaged block.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Damaged {
+    Refuse,
+    /// Takes its other blocks: another copy may have the damaged frames.
+    Salvage,
+}
+
 /// Bytes of one piece.
 struct Part {
     piece: Place,
@@ -211,6 +219,7 @@ impl Remote {
     async fn fetch<T: Send + 'static>(
         &self,
         segment: &SealedSegment,
+        damaged: Damaged,
         mut into: T,
         take: fn(&mut T, u64, &Bytes) -> io::Result<()>,
     ) -> Result<T, FetchError> {
@@ -219,7 +228,12 @@ impl Remote {
             if place.offset != end {
                 break;
             }
-            let bytes = self.bucket.read(&place.name()).await?;
+            let bytes = match self.bucket.read(&place.name()).await {
+                Err(error) if error.is_damage() && damaged == Damaged::Salvage => {
+                    Some(self.bucket.salvage(&place.name()).await?.ok_or(error)?)
+                }
+                read => read?,
+            };
             let bytes = bytes.ok_or_else(|| FetchError::missing(place))?;
             let length = bytes.len() as u64;
             let taken = blocking::io(move || take(&mut into, end, &bytes).map(|()| into));
@@ -244,13 +258,18 @@ impl Remote {
     pub async fn confirm(&self, segment: &SealedSegment) -> Result<(), FetchError> {
         self.expect_owner(segment).await?;
         let parts = (Sha256::new(), Vec::new(), segment.body_length);
-        let read = self.fetch(segment, parts, |(body, footer, body_length), offset, bytes| {
-            let left = body_length.saturating_sub(offset) as usize;
-            let (frames, behind) = bytes.split_at(left.min(bytes.len()));
-            body.update(frames);
-            footer.extend_from_slice(behind);
-            Ok(())
-        });
+        let read = self.fetch(
+            segment,
+            Damaged::Refuse,
+            parts,
+            |(body, footer, body_length), offset, bytes| {
+                let left = body_length.saturating_sub(offset) as usize;
+                let (frames, behind) = bytes.split_at(left.min(bytes.len()));
+                body.update(frames);
+                footer.extend_from_slice(behind);
+                Ok(())
+            },
+        );
         let (body, footer, _) = read.await?;
         if body.finalize()[..] == segment.body_sha256.0 && footer == segment.encode_footer() {
             return Ok(());
@@ -271,29 +290,30 @@ impl Remote {
     ) -> Result<(), FetchError> {
         self.expect_owner(segment).await?;
         let cursor = Cursor::behind(segment.before(&own.sealed()), segment.cluster_id);
-        let read = self.fetch(segment, (own, cursor), |(own, cursor), offset, bytes| {
-            let (from, sealed) = (*cursor, own.sealed());
-            let segment = &sealed[from.place.segment as usize];
-            let checked = cursor.advance(bytes, false, |_, _, unit| match unit {
-                // A copy for reading may have got filtered frames, and then has sealed them with another hash.
-                Unit::Footer(found)
-                    if !segment.is_same(&SealedSegment {
-                        body_sha256: segment.body_sha256,
-                        ..found.clone()
-                    }) =>
-                {
-                    Err("it is not the footer that this node has".to_owned())
+        let read =
+            self.fetch(segment, Damaged::Refuse, (own, cursor), |(own, cursor), offset, bytes| {
+                let (from, sealed) = (*cursor, own.sealed());
+                let segment = &sealed[from.place.segment as usize];
+                let checked = cursor.advance(bytes, false, |_, _, unit| match unit {
+                    // A copy for reading may have got filtered frames, and then has sealed them with another hash.
+                    Unit::Footer(found)
+                        if !segment.is_same(&SealedSegment {
+                            body_sha256: segment.body_sha256,
+                            ..found.clone()
+                        }) =>
+                    {
+                        Err("it is not the footer that this node has".to_owned())
+                    }
+                    _ => Ok(()),
+                });
+                checked.map_err(corrupt)?;
+                let length = segment.body_length.saturating_sub(offset).min(bytes.len() as u64);
+                let ours = own.read(segment.number, offset, length)?;
+                match own.is_same(&from, &ours, &bytes.slice(..ours.len()))? {
+                    true => Ok(()),
+                    false => Err(corrupt("is not the segment that this node has")),
                 }
-                _ => Ok(()),
             });
-            checked.map_err(corrupt)?;
-            let length = segment.body_length.saturating_sub(offset).min(bytes.len() as u64);
-            let ours = own.read(segment.number, offset, length)?;
-            match own.is_same(&from, &ours, &bytes.slice(..ours.len()))? {
-                true => Ok(()),
-                false => Err(corrupt("is not the segment that this node has")),
-            }
-        });
         read.await.map(drop)
     }
 
@@ -308,13 +328,18 @@ impl Remote {
     /// Fetches a segment that this node lacks, and checks it against the leader's record of it.
     pub async fn stage(&self, staging: Staging, wanted: Missing) -> Result<(), FetchError> {
         let segment = wanted.segment.clone();
-        let filled = self.fetch(&segment, (staging, wanted), |(staging, wanted), offset, bytes| {
-            let known = wanted.have.saturating_sub(offset);
-            match bytes.get(known as usize..) {
-                None | Some([]) => Ok(()),
-                Some(new) => staging.write(wanted.segment.number, offset + known, new),
-            }
-        });
+        let filled = self.fetch(
+            &segment,
+            Damaged::Refuse,
+            (staging, wanted),
+            |(staging, wanted), offset, bytes| {
+                let known = wanted.have.saturating_sub(offset);
+                match bytes.get(known as usize..) {
+                    None | Some([]) => Ok(()),
+                    Some(new) => staging.write(wanted.segment.number, offset + known, new),
+                }
+            },
+        );
         let (staging, wanted) = filled.await?;
         let finished = blocking::io(move || staging.finish(&wanted.segment, |_, _| {})).await;
         finished.map_err(|error| FetchError::Incomplete {
@@ -335,12 +360,15 @@ impl Remote {
             reason: error.to_string(),
         };
         let (part, before) = (repair.clone(), repair.have());
-        let filled = self.fetch(&segment, repair, |repair, offset, bytes| {
-            if offset == 0 {
-                repair.clear();
+        let filled = self.fetch(&segment, Damaged::Salvage, repair, |repair, offset, bytes| {
+            // It goes on after the frames that other copies gave. The repair makes the footer itself.
+            let have = repair.have();
+            match bytes.get(have.saturating_sub(offset) as usize..) {
+                Some(new) if !new.is_empty() && have < repair.wanted() => {
+                    repair.append(have.max(offset), new)
+                }
+                _ => Ok(()),
             }
-            // Behind the frames there is the footer, which the repair makes itself.
-            if offset < repair.wanted() { repair.append(offset, bytes) } else { Ok(()) }
         });
         let filled = filled.await;
         if filled.is_err() && part.have() != before {

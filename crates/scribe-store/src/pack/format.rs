@@ -12,6 +12,8 @@ use std::ops::{Range, RangeInclusive};
 use zstd::bulk::{Compressor, Decompressor};
 use zstd::zstd_safe::CParameter;
 
+use crate::world::disk::GONE;
+
 const SKIPPABLE: [u8; 4] = 0x184d_2a50_u32.to_le_bytes();
 /// Magic and length of a skippable frame.
 const SKIPPABLE_LENGTH: usize = 8;
@@ -216,6 +218,18 @@ impl Head {
             }
         }
         Ok(())
+    }
+
+    /// The plain bytes of a whole container. In place of each damaged block are bytes that fail every check.
+    pub(crate) fn salvage(&self, stored: &[u8]) -> Vec<u8> {
+        let mut out = vec![0; self.plain_length as usize];
+        for (block, to) in out.chunks_mut(self.block_length as usize).enumerate() {
+            let from = stored.get(self.stored_range(block..block + 1).start as usize..);
+            if self.unpack_into(block..block + 1, from.unwrap_or_default(), to).is_err() {
+                to.fill(GONE);
+            }
+        }
+        out
     }
 
     /// As [`Self::unpack_into`], into new memory.

@@ -47,6 +47,10 @@ fn waiting(store: &Store, count: usize) -> Option<u32> {
 /// # Errors
 /// Kind `InvalidData` if the segment is damaged; it is queued for its repair. Kind `StorageFull` if the copy does not fit.
 pub fn pack_segment(store: &Store, number: u32) -> io::Result<u64> {
+    store.log().unnoticed(number, || pack_if_worth_it(store, number))
+}
+
+fn pack_if_worth_it(store: &Store, number: u32) -> io::Result<u64> {
     let (log, sealed) = (store.log(), store.log().sealed());
     let Some(segment) = sealed.get(number as usize).filter(|_| !log.is_evicted(number)) else {
         return Ok(0);

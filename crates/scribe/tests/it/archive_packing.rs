@@ -46,6 +46,9 @@ async fn evicted_archive_of_an_older_level_is_packed_by_a_copy_then_erased_and_r
     ledger.node.shutdown().await;
     let (from, to) = (Bucket::in_store(Arc::clone(&old)), Bucket::in_store(Arc::clone(&new)));
     let owner = from.owner().await.unwrap().unwrap();
+    // The second copy mends a first one with the wrong setting.
+    let unpacked = scribe_store::internal::with_packing(to.clone(), Some(false));
+    copy::copy(&from, &owner, &unpacked, false, |_, _, _| {}).await.unwrap();
     copy::copy(&from, &owner, &to, false, |_, _, _| {}).await.unwrap();
     assert!(pieces(&from).await == pieces(&to).await && holds(&to, SECRET).await);
 

@@ -3,8 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use object_store::ObjectStoreExt as _;
 use scribe::node::Node;
-use scribe::node::restore::{Until, restore};
+use scribe::node::restore::{RestoreError, Until, restore};
 use scribe_node::internal::raise_level;
 use scribe_oracle::packed::is_packed;
 use scribe_proof::sha256;
@@ -223,10 +224,12 @@ async fn node_with_a_small_disk_packs_while_it_joins() {
     let mut cluster = TestCluster::new(3).await;
     let leader = cluster.leader().await;
     fill(cluster.node(leader)).await;
-    // The level's frame and the erase entry are in the last segment.
+    // The marks come before their erase entry, and the level's frame comes last.
+    wait_done(cluster.node(leader), erase(cluster.node(leader), "ada/").await).await;
     let is_raised = async || raise_level(cluster.node(leader), 6, false).await.is_ok();
     eventually("the level rises", is_raised).await;
-    wait_done(cluster.node(leader), erase(cluster.node(leader), "ada/").await).await;
+    let sealed_level = || cluster.node(leader).sealed_list().last().unwrap().footer.level.get();
+    eventually("a footer has the level", async || sealed_level() == 6).await;
     let joined = cluster.join_with(leader, |options| {
         // At this pace the background packs only one segment.
         (options.disk_reserve_bytes, options.erase_bytes_per_second) = (ALL_OF_THE_DISK, 1);
@@ -234,4 +237,38 @@ async fn node_with_a_small_disk_packs_while_it_joins() {
     let joined = joined.await;
     let first = first_packed(&cluster.data_dir(joined)).await;
     assert!(read_plain(&first) == read_plain(&segment_files(&cluster.data_dir(leader))[0]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn good_blocks_of_a_damaged_piece_serve_a_repair_and_a_restore() {
+    let objects = store();
+    let mut ledger = TestLedger::start_with(|options| {
+        (options.archive, options.segment_bytes_max) = (archive(&objects), 400_000);
+        (options.segment_leaves_max, options.scrub_bytes_per_second) = (9_999, 1 << 30);
+    })
+    .await;
+    fill(&ledger.node).await;
+    let data_dir = ledger.options.data_dir.clone();
+    let good = read_plain(&first_packed(&data_dir).await);
+    let bucket = ledger.options.archive.clone().unwrap().bucket;
+    let pieces = bucket.pieces("log/0000000000").await.unwrap();
+    let name = pieces.iter().max_by_key(|(_, length)| *length).unwrap().0.name().as_str().into();
+    let whole = objects.get(&name).await.unwrap().bytes().await.unwrap();
+    for (on_disk, in_archive) in [(7, 2), (2, 7)] {
+        let (first, mut piece) = (first_packed(&data_dir).await, whole.to_vec());
+        ledger.node.shutdown().await;
+        piece[whole.len() * in_archive / 10] ^= 1;
+        objects.put(&name, piece.into()).await.unwrap();
+        flip(&first, length(&first) as usize * on_disk / 10);
+        let damaged = fs::read(&first).unwrap();
+        ledger.restart().await;
+        eventually("it is repaired", async || fs::read(&first).unwrap() != damaged).await;
+        assert!(read_plain(&first) == good);
+    }
+    let place = tempfile::tempdir().unwrap();
+    let half = ledger.node.sealed_list()[0].footer.end_size.get() / 2;
+    match restore(&options(place.path()), &bucket, Until::END, |_, _| {}).await {
+        Err(RestoreError::Partly { size, .. }) => assert!(size.get() > half, "{size}"),
+        other => panic!("{other:?}"),
+    }
 }

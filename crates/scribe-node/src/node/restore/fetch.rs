@@ -5,7 +5,7 @@ use std::io;
 use bytes::Bytes;
 use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::{Leaf, LeafKind};
-use scribe_store::internal::{PACKING, archive_level, is_tight, pack_ahead};
+use scribe_store::internal::{PACKING, archive_level, is_tight, pack_ahead, salvage};
 
 use super::erasures::Marks;
 use super::error::RestoreError;
@@ -146,11 +146,11 @@ pub(super) async fn fetch(
     let (pieces, gap) = Pieces::list_to_gap(bucket, first).await?;
     let mut done: u64 = sealed.iter().map(|segment| segment.file_length).sum();
     let total = done + pieces.bytes_from(first);
-    let needs_packing =
-        !room.evicts() && packs_below.is_some_and(|free| is_tight(store, total - done, free));
-    // A restore that ends earlier may end before the frame that raised the level.
+    let may_pack = !room.evicts() && archive_level(bucket).await? >= Some(PACKING.level);
+    let packs_below = packs_below.filter(|_| may_pack);
+    // A restore that ends earlier may end below that level. So it packs only when the disk is nearly full.
     let packs_all =
-        needs_packing && until == Until::END && archive_level(bucket).await? >= Some(PACKING.level);
+        until == Until::END && packs_below.is_some_and(|free| is_tight(store, total - done, free));
     if until == Until::END && !room.evicts() && !packs_all {
         room.expect_free(store, total - done)?;
     }
@@ -160,9 +160,18 @@ pub(super) async fn fetch(
     let stop = loop {
         progress(done, total);
         let missing = Stop::Broken(FetchError::missing(cursor.place));
+        let mut damage = None;
         let (place, bytes) = match read.recv().await {
             None => break gap.map(|_| missing),
             Some(Err(FetchError::Bucket(error))) => return Err(error.into()),
+            Some(Err(error @ FetchError::NotAuthentic(_))) => {
+                let Some(left) = salvage(bucket, cursor.place).await? else {
+                    break Some(Stop::Broken(error));
+                };
+                damage = Some(error);
+                // The frames before the damage count, but such a piece never ends well.
+                (cursor.place, left.slice(..left.len().saturating_sub(1)))
+            }
             Some(Err(error)) => break Some(Stop::Broken(error)),
             Some(Ok((place, _))) if place != cursor.place => break Some(missing),
             Some(Ok(piece)) => piece,
@@ -181,8 +190,10 @@ pub(super) async fn fetch(
         cursor = after;
         let footer = find_footer(&good, place.offset);
         segment.push((place, good));
-        if stop.is_some() {
-            break stop;
+        match (stop, damage) {
+            (None, None) => {}
+            (None | Some(Stop::Broken(_)), Some(error)) => break Some(Stop::Broken(error)),
+            (stop, _) => break stop,
         }
         if let Some(footer) = footer {
             let (whole, room) = (std::mem::take(&mut segment), room.clone());
@@ -191,7 +202,9 @@ pub(super) async fn fetch(
             room.copy(&footer, &whole).await?;
             on_disk(store, move |store| {
                 install(store, &footer, &whole)?;
-                if packs_all || (needs_packing && footer.footer.level >= PACKING.level) {
+                if packs_all
+                    || packs_below.is_some_and(|free| is_tight(store, footer.file_length, free))
+                {
                     // The next segment finds a disk that is really full, and says what to do.
                     let is_full = |error: &io::Error| error.kind() == io::ErrorKind::StorageFull;
                     pack_ahead(store)

@@ -49,22 +49,24 @@ pub(super) async fn find(
         if let Some(missing) = later.next.filter(|next| *next != place) {
             later.skip(missing);
         }
-        match read.recv().await {
-            Some(Ok((_, bytes))) => {
-                done += bytes.len() as u64;
-                let store = store.clone();
-                let scanned = blocking::io(move || later.piece(&store, place, &bytes)).await;
-                later = scanned
-                    .map_err(|error| BucketError { message: error.to_string(), hint: None })?;
-                progress(done, total);
-            }
+        let found = match read.recv().await {
+            Some(Ok((_, bytes))) => Some(bytes),
             Some(Err(FetchError::Bucket(error))) => return Err(error),
             _ => {
-                later.skip(place);
                 read =
                     pieces.starting_at(Place { offset: place.offset + 1, ..place }).read(bucket, 0);
+                scribe_store::internal::salvage(bucket, place).await?
             }
-        }
+        };
+        let Some(bytes) = found else {
+            later.skip(place);
+            continue;
+        };
+        done += bytes.len() as u64;
+        let store = store.clone();
+        let scanned = blocking::io(move || later.piece(&store, place, &bytes)).await;
+        later = scanned.map_err(|error| BucketError { message: error.to_string(), hint: None })?;
+        progress(done, total);
     }
     Ok(later)
 }

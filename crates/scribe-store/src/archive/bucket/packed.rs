@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 
-use super::{Bucket, BucketError, DAMAGED_HINT, PADDING, compute};
+use super::{Bucket, BucketError, DAMAGED_HINT, PADDING, Rewritable, compute};
 use crate::archive::cursor::Place;
 use crate::archive::keyring::KeyId;
 use crate::limits;
@@ -18,17 +18,32 @@ pub(super) fn looks_packed(start: &[u8]) -> bool {
 }
 
 impl Bucket {
-    /// The bytes to store for an object. `key_id` names the key, if not the one for new objects.
+    fn wants_packed(&self, old: Option<&Rewritable>) -> bool {
+        // Packed lengths tell of the content, also through the cipher. An object that is packed was asked for.
+        let by_default = self.keys.is_none() || old.is_some_and(|old| old.is_packed);
+        self.pack.unwrap_or(by_default) && self.known.may_pack.load(Relaxed)
+    }
+
+    /// Whether a rewrite with the same bytes would pack a plain piece, or unpack a packed one.
+    pub(in crate::archive) async fn would_repack(
+        &self,
+        name: &str,
+        old: &Rewritable,
+    ) -> Result<bool, BucketError> {
+        Ok(self.wants_packed(Some(old)) != old.is_packed
+            && self.encoded(name, old.bytes.clone(), Some(old)).await?.len() as u64
+                != old.stored_length)
+    }
+
+    /// The bytes to store for an object. One that replaces `old` keeps its key.
     pub(super) async fn encoded(
         &self,
         name: &str,
         mut bytes: Bytes,
-        key_id: Option<KeyId>,
+        old: Option<&Rewritable>,
     ) -> Result<Bytes, BucketError> {
         let (is_encrypted, packing) = (self.keys.is_some(), self.packing);
-        // Packed lengths tell of the content, also through the cipher.
-        let is_wanted = self.pack.unwrap_or(!is_encrypted);
-        if is_wanted && self.known.may_pack.load(Relaxed) && Place::parse(name).is_some() {
+        if self.wants_packed(old) && Place::parse(name).is_some() {
             let packed = compute(usize::MAX, move || {
                 let mut packed = pack(&bytes, packing)?;
                 if is_encrypted {
@@ -43,22 +58,33 @@ impl Bucket {
             };
             bytes = packed.await?.map_err(failed)?;
         }
-        self.encrypted(name, bytes, key_id).await
+        self.encrypted(name, bytes, old.and_then(|old| old.key_id)).await
     }
 
-    /// The plain bytes of a whole stored object, and its key if it has one.
+    /// The plain bytes of a whole stored object, its key if it has one, and whether it is packed.
     pub(super) async fn decoded(
         &self,
         name: &str,
         stored: Bytes,
-    ) -> Result<(Bytes, Option<KeyId>), BucketError> {
+    ) -> Result<(Bytes, Option<KeyId>, bool), BucketError> {
         let (bytes, key_id) = self.decrypted(name, stored).await?;
         if Place::parse(name).is_none() || !looks_packed(&bytes) {
-            return Ok((bytes, key_id));
+            return Ok((bytes, key_id, false));
         }
         let length = self.parse_head(name, &bytes)?.plain_length();
         let plain = compute(length as usize, move || unpack(&bytes, length)).await?;
-        Ok((plain.map_err(|error| self.badly_packed(name, &error))?.into(), key_id))
+        Ok((plain.map_err(|error| self.badly_packed(name, &error))?.into(), key_id, true))
+    }
+
+    /// What is left of a piece that does not unpack. The caller must check each frame. `None` if nothing is left.
+    pub(in crate::archive) async fn salvage(
+        &self,
+        name: &str,
+    ) -> Result<Option<Bytes>, BucketError> {
+        let Some(stored) = self.get_stored(name, None).await? else { return Ok(None) };
+        let Ok((packed, _)) = self.decrypted(name, stored).await else { return Ok(None) };
+        let Ok(head) = self.parse_head(name, &packed) else { return Ok(None) };
+        compute(usize::MAX, move || Some(head.salvage(&packed).into())).await
     }
 
     /// As [`Bucket::holds`], for an object that is shorter than `plain`.

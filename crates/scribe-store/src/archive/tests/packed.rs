@@ -67,6 +67,10 @@ async fn piece_is_packed_only_at_its_level_if_wanted_and_worth_it() {
     let chunks = put(&bucket, Some(true), &plain).await.len() - HEAD_LENGTH;
     let padded = crate::archive::cipher::plain_length(chunks as u64).unwrap();
     assert!(padded < 50_000 && padded.is_multiple_of(4_096), "{padded}");
+    // An erasure keeps it packed, also without the setting.
+    let old = bucket.read_to_rewrite(NAME).await.unwrap().unwrap();
+    bucket.rewrite(NAME, &old, text(1, 200_000)).await.unwrap();
+    assert!(stored(&bucket, NAME).await.len() < 51_000);
 }
 
 #[tokio::test]

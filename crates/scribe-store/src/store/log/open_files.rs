@@ -33,6 +33,10 @@ impl OpenFiles {
         self.read.get(&number).copied().unwrap_or_default()
     }
 
+    pub(crate) fn set_last_read(&mut self, number: u32, read: u64) {
+        self.read.insert(number, read);
+    }
+
     /// Keeps a file open, and closes the oldest others beyond the limit.
     pub(crate) fn keep(&mut self, number: u32, file: Arc<dyn DiskFile>) {
         self.files.insert(number, file);

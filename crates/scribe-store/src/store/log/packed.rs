@@ -57,6 +57,14 @@ impl Log {
         (0..count).filter(|number| !self.is_evicted(*number) && !is_tried(number)).collect()
     }
 
+    /// Runs work whose reads must not save a segment from eviction.
+    pub(crate) fn unnoticed<T>(&self, number: u32, work: impl FnOnce() -> T) -> T {
+        let before = self.inner.files.lock().last_read(number);
+        let done = work();
+        self.inner.files.lock().set_last_read(number, before);
+        done
+    }
+
     pub(crate) fn leave_plain(&self, number: u32) {
         self.inner.packed.lock().left_plain.insert(number);
     }

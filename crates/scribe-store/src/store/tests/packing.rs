@@ -122,3 +122,12 @@ fn manifest_that_has_lost_the_record_of_a_packed_file_is_rebuilt() {
     assert_eq!(store.log().sealed(), sealed);
     compare(&store, &model, &erasures);
 }
+
+#[test]
+fn packing_keeps_the_order_of_eviction() {
+    let store = open_on(&ledger().0);
+    store.log().purge(store.log().sealed().last().unwrap().last_log_id).unwrap();
+    let before = store.log().evictable();
+    pack_all(&store).unwrap();
+    assert!(before.len() > 2 && store.log().evictable() == before);
+}

@@ -27,7 +27,7 @@ pub const SECTOR_LENGTH: usize = 512;
 pub const PAGE_LENGTH: usize = 4_096;
 
 /// Fills unreadable bytes: not zero, which means "never written", and in no magic number.
-const GONE: u8 = 0xee;
+pub(crate) const GONE: u8 = 0xee;
 
 /// The device cannot read these bytes: they count as damaged. The error around it has the kind `InvalidData`.
 #[derive(Debug, thiserror::Error)]

@@ -125,6 +125,22 @@ pub(super) async fn copy(
         let done = format!("{url} holds the copy, but {} has no note of the move", from.url());
         marked.map_err(|error| Failure::from(error).after(done))?;
     }
+    // The copy is whole, also if its size cannot be listed now.
+    let is_listed = to.pieces_from(0).await.is_ok();
+    match scribe_store::internal::known_bytes(&to).filter(|_| is_listed) {
+        Some((stored, plain)) if stored < plain => say(format_args!(
+            "note: its log is packed, and takes {stored} bytes in the store{}",
+            if to.keys().is_some() {
+                "; nodes pack new objects only with --archive-pack true"
+            } else {
+                ""
+            }
+        )),
+        Some((stored, _)) => say(format_args!(
+            "note: its log is not packed, and takes {stored} bytes in the store (docs/archive.md, Packing)"
+        )),
+        None => {}
+    }
     say(format_args!(
         "note: once the nodes write to {url}, later erasures reach neither {} nor its read replicas. Start each replica \
          with `--follow {url}`{}",

@@ -164,6 +164,9 @@ impl Inventory {
                         ));
                     }
                 }
+                "PIECES" => self.notes.push(
+                    "`PIECES` is a cache of the archive's list, and was not read".to_owned(),
+                ),
                 "order" => self.notes.push(
                     "`order/` has entries sorted by key, which are sorted again when needed; it was not read"
                         .to_owned(),
