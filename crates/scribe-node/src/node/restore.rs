@@ -197,7 +197,13 @@ fn no_archive(bucket: &Bucket) -> RestoreError {
 /// Whose log an archive holds. If the store has lost the object `ledger`, the first segment's header has the id, too.
 async fn owner_of(bucket: &Bucket, origin: Option<&str>) -> Result<Owner, RestoreError> {
     let (owner, first) = (bucket.owner().await?, Place { segment: 0, offset: 0 });
-    let Some(piece) = bucket.read(&first.name()).await? else {
+    let piece = match bucket.read(&first.name()).await {
+        Err(error) if error.is_damage() => {
+            Some(scribe_store::internal::salvage(bucket, first).await?.ok_or(error)?)
+        }
+        read => read?,
+    };
+    let Some(piece) = piece else {
         return Err(match bucket.pieces_from(0).await?.is_empty() {
             true => no_archive(bucket),
             false => FetchError::missing(first).into(),

@@ -353,12 +353,24 @@ impl Remote {
     /// # Errors
     /// The store does not answer, a piece is missing, or has other bytes.
     pub async fn refill(&self, repair: Repair) -> Result<u64, FetchError> {
+        let before = repair.have();
+        let mut finished = self.fill_rest(repair.clone()).await?;
+        // No progress: the bytes from other copies may be the wrong ones.
+        if matches!(finished, Finished::Wrong(_)) && before > 0 && repair.have() <= before {
+            let part = repair.clone();
+            let _ = blocking::run(move || part.clear()).await;
+            finished = self.fill_rest(repair.clone()).await?;
+        }
+        match finished {
+            Finished::Repaired(bytes) => Ok(bytes),
+            Finished::Wrong(reason) => {
+                Err(FetchError::Incomplete { name: Place::folder(repair.segment().number), reason })
+            }
+        }
+    }
+
+    async fn fill_rest(&self, repair: Repair) -> Result<Finished, FetchError> {
         let segment = repair.segment().clone();
-        let name = Place::folder(segment.number);
-        let failed = |error: &dyn std::fmt::Display| FetchError::Incomplete {
-            name: name.clone(),
-            reason: error.to_string(),
-        };
         let (part, before) = (repair.clone(), repair.have());
         let filled = self.fetch(&segment, Damaged::Salvage, repair, |repair, offset, bytes| {
             // It goes on after the frames that other copies gave. The repair makes the footer itself.
@@ -378,10 +390,10 @@ impl Remote {
         let repair = filled?;
         let finished = blocking::io(move || repair.finish()).await;
         self.reads.lock().remove(&segment.number);
-        match finished.map_err(|error| failed(&error))? {
-            Finished::Repaired(bytes) => Ok(bytes),
-            Finished::Wrong(reason) => Err(failed(&reason)),
-        }
+        finished.map_err(|error| FetchError::Incomplete {
+            name: Place::folder(segment.number),
+            reason: error.to_string(),
+        })
     }
 }
 
