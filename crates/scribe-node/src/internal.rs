@@ -172,3 +172,8 @@ pub fn read_ahead(node: &Node, indexes: impl Iterator<Item = LeafIndex>) -> Resu
 pub fn archive_bytes(node: &Node) -> Option<(u64, u64)> {
     node.archive_bytes()
 }
+
+/// Applies the erasures that may explain what looked like damage. Returns whether that worked.
+pub async fn learn_erasures(node: &Node) -> bool {
+    Box::pin(node.learn_erasures()).await
+}

@@ -41,12 +41,21 @@ impl WatchPages {
         from: LeafIndex,
         size: TreeSize,
     ) -> Result<Vec<Entry>, ReadError> {
-        let limit = size.get().saturating_sub(from.get()).min(PAGE_ENTRIES) as usize;
+        let mut limit = size.get().saturating_sub(from.get()).min(PAGE_ENTRIES) as usize;
         let found = self
             .0
             .as_ref()
             .map(|backlog| backlog.lock().page(&node.inner.store, from, size, limit, PAGE_BYTES));
-        found.transpose()?.flatten().map_or_else(|| node.entries(from, limit, PAGE_BYTES), Ok)
+        if let Some(page) = found.transpose()?.flatten() {
+            return Ok(page);
+        }
+        loop {
+            match node.entries(from, limit, PAGE_BYTES) {
+                // The entries before the damage are still delivered.
+                Err(ReadError::Damaged(_)) if limit > 1 => limit /= 2,
+                page => return page,
+            }
+        }
     }
 }
 

@@ -83,7 +83,7 @@ impl Deref for App {
     }
 }
 
-/// Evaluates a read, and once more after a read barrier if it finds damage. A node may have fetched a segment with erased
+/// Evaluates a read, and if it finds damage, once more after a catch-up. A node may have fetched a segment with erased
 /// values, and not yet have applied the entry that erases them.
 macro_rules! caught_up {
     ($app:expr, $read:expr) => {{
@@ -92,7 +92,7 @@ macro_rules! caught_up {
             let read: Result<_, ApiError> = $read;
             let is_damaged = matches!(&read, Err(error) if error.is_damage());
             if !(is_damaged && std::mem::take(&mut is_first))
-                || Box::pin($app.node.barrier()).await.is_err()
+                || !scribe_node::internal::learn_erasures(&$app.node).await
             {
                 break read;
             }

@@ -9,6 +9,7 @@ mod append;
 mod archive;
 mod archive_bounds;
 mod archive_commands;
+mod archive_doubts;
 mod archive_encryption;
 mod archive_erasure;
 mod archive_facts;

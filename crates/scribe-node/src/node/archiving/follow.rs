@@ -16,6 +16,9 @@ use crate::node::options::FollowOptions;
 use crate::store::segment::format::SEGMENT_HEADER_LENGTH;
 use crate::store::segment::frame::Frame;
 
+/// How long a reader waits for a look at the archive.
+const LOOK_WAIT: Duration = Duration::from_secs(5);
+
 pub(crate) struct Follow(FollowOptions, Option<LastPiece>);
 
 impl Follow {
@@ -58,7 +61,7 @@ impl Duty for Follow {
 
     async fn step(&mut self, node: &Node) -> Step {
         // In one step: the last problem counts until the replica has all of the archive.
-        let mut took = Ok(true);
+        let (mut took, asked) = (Ok(true), *node.inner.archiving.looks_asked.borrow());
         while took == Ok(true) {
             took = node.take_next(self).await;
         }
@@ -73,7 +76,9 @@ impl Duty for Follow {
             tracing::debug!(reason, "the archive's checkpoint is not shown");
         }
         took?;
-        Ok(self.retry(node))
+        node.inner.archiving.looks_done.send_replace(asked);
+        let wishes = node.inner.archiving.looks_asked.subscribe();
+        Ok(self.retry(node).or(Wake::once(wishes, move |now| *now > asked)))
     }
 
     fn retry(&self, _: &Node) -> Wake {
@@ -103,6 +108,25 @@ async fn sign_of_loss(follow: &FollowOptions) -> Result<Option<String>, BucketEr
 }
 
 impl Node {
+    /// Applies what explains the marks that this node has just read: the archive has them before a node that lags has
+    /// their erase entry. Returns whether that worked.
+    pub(crate) async fn learn_erasures(&self) -> bool {
+        if !self.follows_archive() {
+            return self.barrier().await.is_ok();
+        }
+        let archiving = &self.inner.archiving;
+        let before = *archiving.looks_asked.borrow();
+        archiving.looks_asked.send_modify(|asked| *asked += 1);
+        let mut done = archiving.looks_done.subscribe();
+        let is_applied = async {
+            let has_looked = done.wait_for(|done| *done > before).await.is_ok();
+            let (last, mut applied) =
+                (self.inner.store.log().last(), self.inner.store.watch_applied());
+            has_looked && applied.wait_for(|applied| applied.last_log_id >= last).await.is_ok()
+        };
+        tokio::time::timeout(LOOK_WAIT, is_applied).await.unwrap_or(false)
+    }
+
     /// As [`Self::take_piece`], but a piece that the store has lost is an error.
     async fn take_next(&self, follow: &mut Follow) -> Result<bool, String> {
         if self.take_piece(follow).await? {

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::archive::keyring::KeyId;
@@ -38,6 +39,9 @@ pub(super) struct Archiving {
     unreadable: Mutex<upload::Unreadable>,
     /// When this node last had all of the archive that it follows.
     followed_at: Mutex<Instant>,
+    /// How often readers have asked for a look at that archive before its time, and how many of these wishes are met.
+    looks_asked: watch::Sender<u64>,
+    looks_done: watch::Sender<u64>,
 }
 
 impl Archiving {
@@ -56,6 +60,8 @@ impl Archiving {
             needed_key: Mutex::default(),
             unreadable: Mutex::default(),
             followed_at: Mutex::new(Instant::now()),
+            looks_asked: watch::Sender::new(0),
+            looks_done: watch::Sender::new(0),
         }
     }
 }

@@ -52,10 +52,21 @@ impl Node {
             url: archive.options.bucket.url().to_owned(),
             size: archive.size(),
             behind_ms: waits.as_millis() as u64,
-            problem: differs.or_else(|| archive.problem()),
+            problem: differs.or_else(|| archive.problem()).or_else(|| self.damage_in_archive()),
             taken: archive.is_taken(),
             incomplete: archive.has_gap(),
         })
+    }
+
+    /// What reads of evicted segments have found, and no member could repair yet.
+    fn damage_in_archive(&self) -> Option<String> {
+        let store = &self.inner.store;
+        let damaged = store.damaged_segments();
+        let first = damaged.iter().find(|segment| store.log().is_evicted(segment.number))?;
+        Some(format!(
+            "it does not give segment {} back, which this node has evicted; run `scribe archive check`",
+            first.number
+        ))
     }
 
     /// Stored and plain bytes of the archive's pieces. Only a leader that has listed them knows.

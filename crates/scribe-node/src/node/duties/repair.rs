@@ -51,7 +51,12 @@ impl Duty for RepairSegments {
             archive: inner.archiving.remote.clone(),
             stats: Arc::clone(&inner.repaired),
         };
+        let (mut fetched, mut is_current) = (BTreeSet::new(), true);
         while let Some(number) = repairer.store.next_suspect() {
+            if repairer.store.log().is_evicted(number) && fetched.insert(number) {
+                is_current = is_current && node.learn_erasures().await;
+                repairer.fetch_evicted(number).await;
+            }
             repairer.check(number, damaged, trees).await;
         }
         // Tries again to rebuild the tree files that a damaged segment has blocked.
@@ -118,6 +123,18 @@ struct Repairer {
 }
 
 impl Repairer {
+    /// An evicted segment is damaged only if the archive does not give it back. The check that follows reports that.
+    async fn fetch_evicted(&self, number: u32) {
+        let (Some(archive), store) = (&self.archive, self.store.clone()) else { return };
+        // An erasure removes the part file of a segment that is not in doubt.
+        store.suspect(number);
+        if let Ok(repair) = blocking::io(move || store.repair(number)).await
+            && let Err(error) = archive.refill(repair).await
+        {
+            tracing::error!(segment = number, %error, "the archive does not give an evicted segment back");
+        }
+    }
+
     /// Checks a segment. Notes in `damaged` and `trees` whether it or its tree hashes still need a repair.
     async fn check(&self, number: u32, damaged: &mut BTreeSet<u32>, trees: &mut BTreeSet<u32>) {
         let store = self.store.clone();

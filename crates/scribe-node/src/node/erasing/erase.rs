@@ -105,6 +105,8 @@ impl Node {
             if self.rest_after(finished).is_some() {
                 return Ok(());
             }
+            let rewritten = || self.inner.erasing.stats.rewritten_bytes.load(Ordering::Relaxed);
+            let before = rewritten();
             let _copying = self.inner.erasing.copying.lock().await;
             let pass = self.slowly(|node| Ok(Pass::of_files(&node.inner.store))).await?;
             let erase = |number| self.erase_on_disk(number, below);
@@ -118,7 +120,9 @@ impl Node {
                 .map_err(io::Error::other)?;
             self.erase_in_indexes(below).await?;
             self.slowly(move |node| node.inner.store.files_erased(below)).await?;
-            *finished.lock() = Finished { ended: Some(Instant::now()), ..Finished::default() };
+            // No done entry waits for a read replica, so it must not rest.
+            let ended = (rewritten() > before && !self.follows_archive()).then(Instant::now);
+            *finished.lock() = Finished { ended, ..Finished::default() };
         }
         if in_index < below {
             self.slowly(move |node| node.inner.store.erase_in_key_index(below)).await?;
@@ -251,10 +255,13 @@ impl Node {
             let may_keep_versions = kept_before || outcome == InArchive::MayKeepVersions;
             self.write_note(archive, term, ErasedNote { pass, may_keep_versions })
         };
+        let rewritten = || self.inner.erasing.stats.archive_rewritten_bytes.load(Ordering::Relaxed);
+        let before = rewritten();
         let outcome =
             self.each_segment(&self.inner.erasing.in_archive, pass, below, erase, note).await?;
         if note(Pass::behind(below), outcome).await {
-            self.inner.erasing.in_archive.lock().ended = Some(Instant::now());
+            // The first look at a new copy of the archive replaces nothing, and earns no rest.
+            self.inner.erasing.in_archive.lock().ended = (rewritten() > before).then(Instant::now);
             tracing::info!(%below, "erasures are carried out in the archive");
         }
         Ok(())

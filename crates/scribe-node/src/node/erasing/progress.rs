@@ -53,7 +53,7 @@ pub(in crate::node) struct Finished {
     pub(super) segments: BTreeMap<u32, InArchive>,
     /// How many segments the running attempt still has to read.
     pub(super) left: usize,
-    /// When the pass ended.
+    /// When the pass ended, if `erase_interval` counts from then.
     pub(super) ended: Option<Instant>,
 }
 

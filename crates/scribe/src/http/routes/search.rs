@@ -18,7 +18,7 @@ use scribe_proof::{Question, Search};
 use super::cluster::fresh;
 use super::convert::{self, View};
 use super::indexes::{check_names, no_index};
-use crate::http::app::{App, read_size, wait_applied};
+use crate::http::app::{App, caught_up, read_size, wait_applied};
 use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::{ApiError, Reply, json_reply};
 use crate::http::reply::headers;
@@ -135,21 +135,23 @@ pub(crate) async fn find(
         }
         buckets => buckets.unwrap_or(0),
     };
-    let size = read_size(&app, None, query.consistency()?, request.headers()).await?;
-    let found = match unsearched_of(&query)? {
-        Some(reason) => unsearched::page(&app.node, &search, reason, paging, size).await,
-        None => app.node.find(&search, paging, size).await,
-    };
-    match found {
-        Ok(found) => {
-            let lost = match found.erased > 0 && paging.after.is_none() {
-                true => unsearched::lost(&app.node, &search, found.at).await,
-                false => None,
-            };
-            app.read_page(move || Ok(fresh(json_reply(&page(found).with_lost(lost))))).await
+    caught_up!(app, {
+        let size = read_size(&app, None, query.consistency()?, request.headers()).await?;
+        let found = match unsearched_of(&query)? {
+            Some(reason) => unsearched::page(&app.node, &search, reason, paging, size).await,
+            None => app.node.find(&search, paging, size).await,
+        };
+        match found {
+            Ok(found) => {
+                let lost = match found.erased > 0 && paging.after.is_none() {
+                    true => unsearched::lost(&app.node, &search, found.at).await,
+                    false => None,
+                };
+                app.read_page(move || Ok(fresh(json_reply(&page(found).with_lost(lost))))).await
+            }
+            Err(error) => Err(refusal(&app, &caller, Some(&search), error).await),
         }
-        Err(error) => Err(refusal(&app, &caller, Some(&search), error).await),
-    }
+    })
 }
 
 fn page(found: Found) -> FindPage {
@@ -180,20 +182,22 @@ pub(super) async fn answer(
     let (search, page, at) = (search_of(query, caller)?, page_of(query)?, query.at()?);
     let size = read_size(app, at, query.consistency()?, fields).await?;
     let at = page.map(|(_, at)| at).or(at.map(|_| size));
-    match app.node.search_answer(&search, page.map(|(place, _)| place), at, size).await {
-        Ok((text, found)) => {
-            let mut reply = text_reply(
-                text,
-                headers::NOTE,
-                found.next.map(|place| page_cursor(place, found.at)),
-            );
-            reply
-                .headers_mut()
-                .insert(headers::SCRIBE_TREE_SIZE, HeaderValue::from(found.at.get()));
-            Ok(reply)
+    caught_up!(app, {
+        match app.node.search_answer(&search, page.map(|(place, _)| place), at, size).await {
+            Ok((text, found)) => {
+                let mut reply = text_reply(
+                    text,
+                    headers::NOTE,
+                    found.next.map(|place| page_cursor(place, found.at)),
+                );
+                reply
+                    .headers_mut()
+                    .insert(headers::SCRIBE_TREE_SIZE, HeaderValue::from(found.at.get()));
+                Ok(reply)
+            }
+            Err(error) => Err(refusal(app, caller, Some(&search), error).await),
         }
-        Err(error) => Err(refusal(app, caller, Some(&search), error).await),
-    }
+    })
 }
 
 /// `GET /v1/evidence`
@@ -216,10 +220,12 @@ pub(crate) async fn evidence(
     wanted.known = known;
     wanted.sees_names = caller.check(Needs::Names).is_ok();
     let search = if let Asked::Find { search, .. } = &wanted.asked { Some(search) } else { None };
-    match app.node.evidence(&wanted).await {
-        Ok(part) => Ok(text_reply(part.text, headers::NDJSON, part.next)),
-        Err(error) => Err(refusal(&app, &caller, search, error).await),
-    }
+    caught_up!(app, {
+        match app.node.evidence(&wanted).await {
+            Ok(part) => Ok(text_reply(part.text, headers::NDJSON, part.next)),
+            Err(error) => Err(refusal(&app, &caller, search, error).await),
+        }
+    })
 }
 
 /// The question of an evidence file, if the caller may see its results and their neighbours.
