@@ -132,3 +132,9 @@ pub fn read_versions(
     let wanted = versions.into_iter().map(|version| (version.index, Some(version)));
     store.0.many(wanted).filter_map(Result::transpose)
 }
+
+/// The store gets the segments up to this one, one by one. Until then, a mark without its erase entry is no damage.
+pub fn await_segment(store: &Store, last: &SealedSegment) {
+    let size = last.footer.end_size.get();
+    store.0.mask.awaited.store(size, std::sync::atomic::Ordering::Release);
+}

@@ -193,7 +193,6 @@ impl Node {
         tasks.adopt("sequencer", sequencer_task);
         tasks.adopt("publisher", publisher_task);
         let scrub = Arc::new(ScrubStats::default());
-        let scrubber = start_scrubber(&store, options.scrub_bytes_per_second, Arc::clone(&scrub));
         let tls = port.as_ref().and_then(|port| match &port.options.security {
             Security::Tls(identity) => Some(Arc::clone(identity)),
             Security::Plain => None,
@@ -228,7 +227,7 @@ impl Node {
                 begun: AtomicBool::new(false),
                 no_vote_yet: Mutex::default(),
                 scrub,
-                scrubber: Mutex::new(scrubber),
+                scrubber: Mutex::default(),
                 repaired: Arc::default(),
                 tasks,
                 files,
@@ -258,6 +257,9 @@ impl Node {
             node.inner.tasks.stop().await;
             return Err(error);
         }
+        // Not earlier: a restored directory has marks whose erasures were only now repeated.
+        let (rate, stats) = (node.inner.options.scrub_bytes_per_second, &node.inner.scrub);
+        *node.inner.scrubber.lock() = start_scrubber(&node.inner.store, rate, Arc::clone(stats));
         if let Some(port) = port {
             let service = Arc::new(Service::new(&node));
             let server = Server::start(port.listener, port.options, service)

@@ -9,7 +9,7 @@ use scribe_proof::{Checkpoint, SignedCheckpoint};
 use serde::Serialize;
 
 use super::args::{ClientArgs, OutputArgs, SettingArgs};
-use super::common::archive::open_existing;
+use super::common::archive::{open_existing, warn_if_moved};
 use super::common::files::{SMALL_FILE_LENGTH_MAX, read_text};
 use super::output::{Failure, Output, ProgressUnit, progress, say};
 use crate::archive::Bucket;
@@ -325,6 +325,7 @@ async fn check_whole(bucket: &Bucket, demands: Demands, output: Output) -> Resul
     };
     let keys =
         bucket.keys().map_or(String::new(), |_| format!("\n{}", change::describe_keys(bucket)));
+    warn_if_moved(bucket, checked.size).await?;
     let erased = describe_erased(&values);
     if checked.size.get() == 0 && (demands.entries || demands.locks) {
         return Err(empty());

@@ -11,7 +11,7 @@ use scribe_store::internal::places;
 use serde::Serialize;
 
 use super::args::{DirectoryArgs, OutputArgs, parse_at};
-use super::common::archive::open_existing;
+use super::common::archive::{open_existing, warn_if_moved};
 use super::common::files::{SMALL_FILE_LENGTH_MAX, read_text};
 use super::common::node::{node_options, start_failure};
 use super::logging::start_logging;
@@ -217,6 +217,10 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (restored, carried) = restored?;
     warn_of_losses(&carried);
     super::common::later::warn_of_left(&carried.not_repeated);
+    if warn_if_moved(&bucket, restored.size).await? && signs && note.is_none() {
+        return Err(Failure::user("an archive that has moved cannot say what the ledger signed last")
+            .hint("restore from the new place, or give --trust-checkpoint the file of the last checkpoint"));
+    }
 
     let needs_new_keys = restored.cut || signed > restored.size;
     if needs_new_keys && !restored.cut {

@@ -1,4 +1,4 @@
-//! A read of an evicted segment finds something odd: an erasure that the node does not know yet, or real damage.
+//! A reader of the archive finds something odd: an erasure that it does not know yet, real damage, or a move.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -12,6 +12,8 @@ use scribe_proof::LeafIndex;
 
 use crate::archive::{archive, fill, store};
 use crate::archive_erasure::{SECRET, archive_all, erase};
+use crate::cli_erase::{run, says};
+use crate::cli_node::Served;
 use crate::test_cluster::eventually;
 use crate::test_ledger::{TestLedger, options, start_again};
 
@@ -68,4 +70,20 @@ async fn watch_gets_as_far_as_the_damage_and_the_status_names_it() {
     watch.next_entry().await.unwrap_err();
     let problem = || ledger.node.archive_status().unwrap().problem.unwrap_or_default();
     eventually("the status names it", async || problem().contains("segment 1 back")).await;
+}
+
+#[test]
+fn check_and_restore_of_a_moved_archive_name_its_new_place() {
+    let [home, old, new] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let [old_url, new_url] = [&old, &new].map(|dir| format!("file://{}", dir.path().display()));
+    let node = Served::start_with(
+        home,
+        ".",
+        &["serve", "--http-addr", "127.0.0.1:0", "--archive", &old_url],
+    );
+    run(&node, 0, "put a b --wait archived");
+    run(&node, 0, &format!("archive copy {old_url} {new_url} --move"));
+    let warning = format!("has moved to {new_url}");
+    says(&node, 0, &format!("archive check {old_url}"), &warning);
+    says(&node, 0, &format!("restore {old_url} --data-dir drill --key-dir none"), &warning);
 }

@@ -151,12 +151,14 @@ impl Erased {
 
     /// Checks that a restored ledger has the neighbour, and the secret nowhere. Returns the ground of its erasure.
     async fn expect_gone(&self, new: &NodeOptions) -> Ground {
-        let node = start_again(new).await;
+        let node =
+            start_again(&NodeOptions { scrub_bytes_per_second: 1 << 30, ..new.clone() }).await;
         let entry = node.entry(self.secret).unwrap().unwrap();
         assert!(entry.private.is_none());
         let neighbour = node.latest(b"neighbour", node.applied_size()).unwrap().unwrap();
         assert_eq!(neighbour.value(), NEIGHBOUR);
         wait_done(&node).await;
+        assert_eq!(node.scrub_stats().damaged.load(std::sync::atomic::Ordering::Relaxed), 0);
         let action =
             node.with_erasures(|all| all.get(entry.erased_by.unwrap()).unwrap().erasure.action);
         node.shutdown().await;

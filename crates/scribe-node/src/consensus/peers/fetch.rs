@@ -127,6 +127,9 @@ impl ConsensusNode {
             (Some(_), Some(first)) => first.segment.number as usize + 1,
             _ => segments.len(),
         };
+        if let Some(last) = segments.last().filter(|_| first_end < segments.len()) {
+            scribe_store::internal::await_segment(&self.store, last);
+        }
         let mut answer = own;
         for end in first_end..=segments.len() {
             let list = &segments[..end];

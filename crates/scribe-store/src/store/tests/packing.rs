@@ -131,3 +131,19 @@ fn packing_keeps_the_order_of_eviction() {
     pack_all(&store).unwrap();
     assert!(before.len() > 2 && store.log().evictable() == before);
 }
+
+#[test]
+fn mark_is_no_damage_while_its_erase_entry_is_still_to_come() {
+    let disk = ledger().0;
+    let leader = open_on(&disk);
+    pass(&leader).unwrap();
+    let (sealed, joining) = (leader.log().sealed(), open_on(&SimDisk::new()));
+    let staging = joining.staging();
+    staging.missing(&sealed[..1]).unwrap();
+    staging.write(0, 0, &files(&disk, &leader)[0]).unwrap();
+    staging.finish(&sealed[0], |_, _| {}).unwrap();
+    joining.install(&sealed[..1]).unwrap();
+    assert!(joining.scrub_segment(0).is_err());
+    crate::internal::await_segment(&joining, sealed.last().unwrap());
+    joining.scrub_segment(0).unwrap();
+}

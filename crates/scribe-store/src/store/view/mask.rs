@@ -107,7 +107,10 @@ impl View {
     /// Refuses a frame of a sealed segment with a mark that no erasure covers, if the erasures are known.
     pub(crate) fn judge_marks(&self, placed: &PlacedFrame) -> Result<(), CheckError> {
         let Some(batch) = placed.entries()? else { return Ok(()) };
-        if !(0..batch.count()).any(|slot| batch.is_marked(slot)) {
+        let awaited = TreeSize::new(self.mask.awaited.load(Ordering::Acquire));
+        if !(0..batch.count()).any(|slot| batch.is_marked(slot))
+            || self.applied.borrow().tree_size < awaited
+        {
             return Ok(());
         }
         placed.for_each_leaf(|slot, index, _, leaf| {

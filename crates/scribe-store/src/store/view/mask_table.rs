@@ -22,6 +22,8 @@ pub(crate) struct Mask {
     pub(super) is_used: AtomicBool,
     /// The erasures among so many leaves are carried out in the files of this node.
     pub(crate) carried_out: AtomicU64,
+    /// The size at which a catch-up ends. Below it, the node may have marks without their erase entries.
+    pub(crate) awaited: AtomicU64,
     pub(super) changed: watch::Sender<()>,
 }
 
@@ -32,6 +34,7 @@ impl Default for Mask {
             is_known: AtomicBool::new(true),
             is_used: AtomicBool::new(false),
             carried_out: AtomicU64::new(0),
+            awaited: AtomicU64::new(0),
             changed: watch::Sender::new(()),
         }
     }

@@ -1,15 +1,29 @@
 //! Opens the object store that the settings name.
 
+use scribe_proof::TreeSize;
 use tokio::signal::unix::Signal;
 
 use crate::archive::fetch::FetchError;
 use crate::archive::keyring::{Keyring, show_ids};
 use crate::archive::progress::ArchiveOptions;
 use crate::archive::{Bucket, BucketError};
-use crate::cli::output::{Exit, Failure};
+use crate::cli::output::{Exit, Failure, say};
 use crate::cli::settings::Config;
 use crate::keys;
 use crate::world::{World, blocking};
+
+/// Warns if an archive of `size` entries has the note of `archive copy --move`. Returns whether it has.
+pub(crate) async fn warn_if_moved(bucket: &Bucket, size: TreeSize) -> Result<bool, Failure> {
+    let moved = scribe_store::internal::moved_to(bucket, size).await?;
+    if let Some(url) = &moved {
+        say(format_args!(
+            "warning: a note says that the archive has moved to {}. Then {} lacks all later entries, and has the values of later erasures",
+            scribe_proof::readable::line(url),
+            bucket.url()
+        ));
+    }
+    Ok(moved.is_some())
+}
 
 /// The archive that the settings name, if any. Asks the store nothing.
 pub(crate) fn archive_options(config: &Config) -> Result<Option<ArchiveOptions>, Failure> {
