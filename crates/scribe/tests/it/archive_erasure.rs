@@ -338,6 +338,8 @@ async fn values_that_are_still_there_are_named_left_out_of_a_copy_and_erased() {
 
     // An earlier run has copied the pieces before the erasure.
     let (owner, to) = (bucket.owner().await.unwrap().unwrap(), Bucket::in_store(store()));
+    to.claim(&owner).await.unwrap();
+    to.raise(erased.ledger.node.format_level()).await.unwrap();
     for (place, piece) in &erased.before {
         to.create(&place.name(), piece.clone()).await.unwrap();
     }

@@ -140,7 +140,8 @@ async fn entry_among_small_pieces_takes_few_requests() {
             .for_each(|entry| assert_eq!(node.entry(entry.index).unwrap().as_ref(), Some(entry)))
     };
     let [_, requests] = cost(node, read).await;
-    assert!(requests <= 6 * all.len() as u64, "{requests} requests for {} entries", all.len());
+    // Timing cuts the frames, so there are 100 to 183 pieces. A binary search among them takes up to 8 requests.
+    assert!(requests <= 8 * all.len() as u64, "{requests} requests for {} entries", all.len());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
