@@ -149,6 +149,8 @@ impl Node {
         let data = self.dir.join("data");
         let folders = fs::read_dir(&data).into_iter().flatten().flatten().map(|entry| entry.path());
         let derived = |path: &Path| {
+            // While the key index is replaced, a second one has its name and an ending.
+            let path = path.with_extension("");
             ["index", "tree", "system", "order", "fields"].iter().any(|name| path.ends_with(name))
         };
         let files = folders.filter(|path| !derived(path)).flat_map(|path| files_below(&path));
