@@ -20,7 +20,6 @@ const EXCUSED: &[(&str, &str)] = &[
         "POST /v1/entries Scribe-In-Order",
         "the judge has no rule for it; only tests without faults send it",
     ),
-    ("GET /checkpoint Scribe-Witnessed", WITNESSED),
     ("GET /v1/keys/{key}/receipt Scribe-Witnessed", WITNESSED),
     ("POST /v1/receipts Scribe-Witnessed", WITNESSED),
     ("GET /v1/erasures/{index}/receipt Scribe-Witnessed", WITNESSED),
