@@ -40,9 +40,8 @@ pub const SWEEPS: Feature<'static> = Feature::new("a sweep", FormatLevel::SWEEPS
 pub const PACKING: Feature<'static> = Feature::new("packing", FormatLevel::PACKING);
 
 /// The size at which this log seals a segment. A test ledger has its own.
-pub fn segment_bytes_max(log: &Log, configured: u64) -> u64 {
-    let cluster_id = log.identity().cluster_id;
-    crate::store::log::test_segments::TestSegments::bytes_of(cluster_id).unwrap_or(configured)
+pub fn segment_bytes_max(log: &Log) -> u64 {
+    log.segment_bytes_max()
 }
 
 /// Bytes on the disk of a sealed segment that is not evicted.

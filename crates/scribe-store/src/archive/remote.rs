@@ -457,7 +457,7 @@ impl Elsewhere for Remote {
 struct RemoteFile {
     remote: Weak<Remote>,
     segment: SealedSegment,
-    /// Where the last read has ended. A long one that begins there is a scan.
+    /// Where the last read has ended. A long read that begins there is a scan.
     read_end: AtomicU64,
 }
 

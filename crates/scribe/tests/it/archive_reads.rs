@@ -73,7 +73,7 @@ async fn search_history_and_scan_read_each_byte_once() {
         let all = evict(node).await;
         assert!(
             node.indexes().await.unwrap()[0].indexed_size.get() >= all.len() as u64,
-            "nobody has searched"
+            "the index must keep up without a search"
         );
         let is_right = |entry: &Entry| *entry == all[entry.index.get() as usize];
         let search = async {

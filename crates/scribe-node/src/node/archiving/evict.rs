@@ -72,8 +72,7 @@ impl Evict {
     /// With `archive_keep`, the eviction also bounds each catch-up.
     pub(crate) fn new(node: &Node, archive: Arc<Archive>, remote: Arc<Remote>) -> Evict {
         let is_bounded = archive.options.keep_bytes.is_some();
-        let segment_bytes =
-            segment_bytes_max(node.inner.store.log(), node.inner.options.segment_bytes_max);
+        let segment_bytes = segment_bytes_max(node.inner.store.log());
         let eviction = Arc::new(Eviction(Mutex::new(Evictor {
             archive,
             remote,

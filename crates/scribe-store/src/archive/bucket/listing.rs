@@ -11,7 +11,7 @@ use crate::limits;
 
 impl Bucket {
     /// All pieces whose names begin with `folder`, in order, with their plain lengths in bytes. Other objects are left out.
-    /// Reads the head of each packed piece that it does not know yet. One that is cut counts as shorter.
+    /// Reads the head of each packed piece that it does not know yet. A truncated piece counts as shorter.
     ///
     /// # Errors
     /// As [`Bucket::read`].

@@ -40,7 +40,7 @@ impl Owner {
 }
 
 impl Bucket {
-    /// Whose archive this is; `None` if there is none.
+    /// The ledger that owns this archive; `None` if the place has no archive.
     ///
     /// # Errors
     /// The store does not answer, the place is used for something else, or the archive needs a newer version.

@@ -35,7 +35,7 @@ impl Bucket {
                 != old.stored_length)
     }
 
-    /// The bytes to store for an object. One that replaces `old` keeps its key.
+    /// The bytes to store for an object. If it replaces `old`, it keeps that encryption key.
     pub(super) async fn encoded(
         &self,
         name: &str,

@@ -39,7 +39,7 @@ fn part(bytes: &Bytes, start: u64, range: Range<u64>) -> Bytes {
 }
 
 impl Bucket {
-    /// A range of an object's bytes, as far as it has them; `None` if there is none of this name.
+    /// Reads a range of an object, up to the object's end. `None` if the object does not exist.
     ///
     /// # Errors
     /// As [`Bucket::read`].

@@ -393,6 +393,10 @@ impl Log {
         self.inner.state.lock().flushed
     }
 
+    pub(crate) fn segment_bytes_max(&self) -> u64 {
+        self.inner.options.segment_bytes_max
+    }
+
     /// Whose data this is.
     pub fn identity(&self) -> LogIdentity {
         self.inner.identity
