@@ -20,5 +20,6 @@ pub(super) mod rules;
 pub(super) mod search;
 pub(super) mod signals;
 pub(super) mod summary;
+pub(super) mod table;
 pub(super) mod trust;
 pub(super) mod writes;

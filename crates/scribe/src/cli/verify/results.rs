@@ -5,10 +5,9 @@ use std::borrow::Cow;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use scribe_client::wire::bytes::to_base64;
 use scribe_proof::erasure::Action;
 use scribe_proof::evidence::{Asked, Erased, Hit, Verifier};
-use scribe_proof::field::{self, FieldPath};
+use scribe_proof::field::FieldPath;
 use scribe_proof::policy::Trust;
 use tempfile::TempDir;
 
@@ -16,6 +15,7 @@ use super::Arguments;
 use crate::cli::common::draft::Draft;
 use crate::cli::common::in_order::{Happened, InOrder};
 use crate::cli::common::summary::Gone;
+use crate::cli::common::table::{cell_of, row, value_cell};
 use crate::cli::output::{Failure, say, show_key, show_kind, show_time};
 
 pub(super) struct Results<'a> {
@@ -153,9 +153,7 @@ impl<'a> Table<'a> {
         for (is_filled, cell) in self.is_filled.iter_mut().zip(&chosen) {
             *is_filled |= cell.is_some();
         }
-        let text = str::from_utf8(value)
-            .map_or_else(|_| format!("base64:{}", to_base64(value)).into(), Cow::Borrowed);
-        chosen.insert(self.columns.len(), Some(text));
+        chosen.insert(self.columns.len(), Some(value_cell(value)));
         self.gone.count(erased);
         if self.has_ground {
             chosen.push(erased.and_then(|erased| match erased.erasure.action {
@@ -193,46 +191,5 @@ impl<'a> Table<'a> {
             );
         }
         self.file.finish()
-    }
-}
-
-/// `None` if the value lacks the field. A name that is there twice shows both, so that neither hides.
-fn cell_of<'a>(path: &FieldPath, value: &'a [u8]) -> Option<Cow<'a, str>> {
-    field::read(value, path, None).map(|found| found.text).or_else(|| {
-        match &path.texts_in(value)[..] {
-            [] => None,
-            [one] if one == "null" => Some(Cow::default()),
-            texts => Some(texts.join(" | ").into()),
-        }
-    })
-}
-
-/// A row of RFC 4180.
-fn row(cells: impl Iterator<Item = impl AsRef<str>>) -> String {
-    let cell = |text: &str| {
-        // A spreadsheet would run such a cell as a formula.
-        let is_formula = text.starts_with(['\t', '\r'])
-            || text.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
-        let guard = if is_formula { "'" } else { "" };
-        // Some spreadsheets also split at a semicolon or a tab.
-        match text.contains([',', '"', '\n', '\r', ';', '\t']) {
-            true => format!("\"{guard}{}\"", text.replace('"', "\"\"")),
-            false => format!("{guard}{text}"),
-        }
-    };
-    cells.map(|text| cell(text.as_ref())).collect::<Vec<_>>().join(",") + "\r\n"
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_cell_is_a_formula() {
-        let cells = ["=1+1", " @SUM(A1)", "-2", "+\"x\"", "\tx", "a;=1", "a=b", ""];
-        assert_eq!(
-            row(cells.into_iter()),
-            "'=1+1,' @SUM(A1),'-2,\"'+\"\"x\"\"\",\"'\tx\",\"a;=1\",a=b,\r\n"
-        );
     }
 }
