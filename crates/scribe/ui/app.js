@@ -1,5 +1,5 @@
 // The console: reads the address, shows its page, and keeps what all pages need.
-import { count, date, getHashes, html, json, learnRights, link, mayRead, me, note, nothing, problem, remember, render, sleep, trust } from
+import { count, date, getHashes, html, json, learnRights, link, me, note, nothing, problem, remember, render, sleep, trust } from
   "./lib/common.js";
 import { Access } from "./pages/access.js";
 import { Append } from "./pages/append.js";
@@ -7,6 +7,7 @@ import { Cluster } from "./pages/cluster.js";
 import { Entries } from "./pages/entries.js";
 import { Entry } from "./pages/entry.js";
 import { Erasures } from "./pages/erasures.js";
+import { Find } from "./pages/find.js";
 import { Key } from "./pages/key.js";
 import { Keys } from "./pages/keys.js";
 import { Ledger } from "./pages/ledger.js";
@@ -62,9 +63,11 @@ const app = {
       route.name = await firstPage();
       if (location.hash !== asked) return;
     }
-    if (!(app.page instanceof PAGES[route.name])) {
+    const { query } = route, isOfIndex = route.name === "search" && query.get("prefix") && query.get("field") && query.has("value");
+    const Kind = isOfIndex ? Find : PAGES[route.name];
+    if (!(app.page instanceof Kind)) {
       app.page?.close();
-      app.page = new PAGES[route.name](app);
+      app.page = new Kind(app);
       scrollTo(0, 0);
       // People who hear the page go on where the new one begins.
       document.querySelector("main")?.focus();
@@ -77,12 +80,12 @@ const app = {
 };
 const gate = new Access(app);
 
-/** The search if there is an index. The tutorial is for an empty ledger. */
+/** The newest events. The tutorial is for an empty ledger, and the keys are for those who see names but no values. */
 async function firstPage() {
-  const [searchable, found] = await Promise.all([json("v1/indexes"), me.rights.read_all && json("v1/keys", { query: { limit: 1 } })]
-    .map((answer) => answer && answer.catch(() => null)));
-  if (searchable?.indexes.some(({ prefix }) => mayRead(prefix))) return "search";
-  return found && !found.keys.length && !found.next && me.rights.write_all ? "start" : "keys";
+  const { read_all: readsAll, write_all: writesAll, read, audit } = me.rights;
+  if (!readsAll) return !read?.length && (audit || me.id < 0) ? "keys" : "search";
+  const found = writesAll && await json("v1/keys", { query: { limit: 1 } }).catch(() => null);
+  return found && !found.keys.length && !found.next ? "start" : "search";
 }
 
 function decode(text) {

@@ -1,41 +1,40 @@
 // The table of a search: which columns it has, and its rows.
-import { author, authorOf, entryLink, given, html, keyLink, nothing, shown, visible, when } from "./common.js";
-import { textOfField } from "./json.js";
+import { author, authorOf, count, given, html, keyLink, nothing, shown, size, visible, when } from "./common.js";
+import { namesOf } from "./events.js";
+import { termOf } from "./terms.js";
 
 /**
- * @typedef {import("./log.js").Entry & {fields: Map<string, string[]> | null}} Row
- * @typedef {{prefix: string, field: string, time_field?: string}} Index
- * @typedef {{show: string[], column: string[]}} Choice facts of the entry, and paths in its value
+ * @typedef {import("./events.js").Row} Row
+ * @typedef {{show: string[], column: string[]}} Choice facts of the entry, and fields
+ * @typedef {{add(term: string, event: MouseEvent): void, count(name: string): void, counted: string, unfolded: Set<number>,
+ *   refresh(): void}} Actions what a click does
  */
 
-/** @type {Record<string, [string, (row: Row) => unknown]>} */
+/** The label of each fact, its name in a filter, and its text there. @type {Record<string, [string, string, (row: Row) => unknown]>} */
 const FACTS = {
-  key: ["Key", (row) => html`<span class="code">${shown(given(row))}</span>`],
-  author: ["Author", (row) => author(authorOf(row))],
-  appended: ["Appended", (row) => when(row.timestamp_ms)],
+  key: ["Key", "@key", (row) => row.key],
+  author: ["Author", "@author", (row) => row.author],
+  appended: ["Appended", "", () => null],
 };
-const FIRST = 5;
-const OFFERED = 200;
+/** @type {Record<string, string>} */
+const REASONS = { lost: "lost", erased: "erased", unreadable: "unreadable", untimed: "no readable time" };
 const CELL = 200;
+const TEXTS = 8;
 
-/** @param {Row[]} rows */
-const pathsOf = (rows) => [...new Set(rows.flatMap((row) => [...row.fields?.keys() ?? []].slice(0, OFFERED)))].slice(0, OFFERED);
+export const cut = (/** @type {string} */ text) => (text.length > CELL ? `${visible(text.slice(0, CELL))}…` : visible(text));
 
 /**
- * The columns until the user chooses: short fields that most rows have, first those that tell rows apart and are near the top.
- * @param {Row[]} rows
- * @param {Index} index
- * @returns {Choice}
+ * A text that a click adds to the filter.
+ * @param {Pick<Actions, "add"> | null} actions
+ * @param {string} name
+ * @param {unknown} text
  */
-export function firstChoice(rows, { prefix, field, time_field: time }) {
-  const paths = pathsOf(rows).filter((path) => path !== field && path !== time);
-  const rank = (/** @type {string} */ path) => {
-    const texts = rows.map((row) => textOfField(row.fields?.get(path))).filter(Boolean);
-    const isDull = texts.length < rows.length / 2 || texts.some((text) => text.length > 24 || /^\d{4}-\d\d-\d\d.\d\d:/.test(text));
-    return (isDull ? 1000 : new Set(texts).size > 1 ? 0 : 500) + path.split(/[./]/).length;
-  };
-  const column = paths.map((path) => ({ path, rank: rank(path) })).sort((a, b) => a.rank - b.rank).slice(0, FIRST).map(({ path }) => path);
-  return { show: prefix.endsWith("/") ? ["key", "author"] : ["author"], column };
+export function termButton(actions, name, text, label = /** @type {unknown} */ (cut(String(text)) || '""'), tab = 0) {
+  const term = actions && name && typeof text === "string" && termOf(name, text);
+  // A click that ends a selection of text adds nothing.
+  return !term ? html`<bdi>${label}</bdi>` : html`<button type="button" class="term" tabindex=${tab} title=${`Add ${cut(term)}. With Shift: leave it out`}
+    @click=${(/** @type {MouseEvent} */ event) => (event.shiftKey || !event.detail || getSelection()?.isCollapsed)
+      && actions.add(event.shiftKey ? `-${term}` : term, event)}>${label}</button>`;
 }
 
 /**
@@ -50,27 +49,62 @@ export function chooser(rows, choice, choose) {
       ...choice, [list]: choice[list].includes(name) ? choice[list].filter((other) => other !== name) : [...choice[list], name],
     })}> ${visible(label)}</label>`;
   return html`<details class="chooser"><summary>Columns</summary><div>${Object.entries(FACTS).map(([name, [label]]) => box("show", name, label))}
-    ${[...new Set([...pathsOf(rows), ...choice.column])].map((path) => box("column", path, path))}</div></details>`;
+    ${[...new Set([...namesOf(rows), ...choice.column])].map((path) => box("column", path, path))}</div></details>`;
+}
+
+/** What stands for a row that has none of the columns. */
+const glance = (/** @type {Row} */ row) => (row.kind === "delete" ? "deleted" : row.lost || row.undecided === "lost" ? "lost"
+  : row.erased_by ? "erased" : row.value ? cut(row.value.slice(0, 2 * CELL).replace(/\s+/g, " ")) : size(row.value_length));
+
+/** Tab stops once or twice in a row. The arrow keys reach the rest. */
+function arrows(/** @type {KeyboardEvent} */ event) {
+  const [right, down] = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] }[event.key] ?? [];
+  const target = /** @type {HTMLElement} */ (event.target), row = target.closest("tr");
+  if (right === undefined || !row || event.altKey || event.metaKey) return;
+  const stops = (/** @type {Element | null | undefined} */ of) => /** @type {HTMLElement[]} */ (Array.from(of?.querySelectorAll("a, button") ?? []));
+  const others = stops(row.closest("table")?.rows[row.rowIndex + Number(down)]);
+  event.preventDefault();
+  others[Math.min(others.length - 1, stops(row).indexOf(target) + right)]?.focus();
 }
 
 /**
  * @param {Row[]} rows
  * @param {Choice} choice
  * @param {string | undefined} timeField
+ * @param {Actions | null} actions
  */
-export function resultTable(rows, { show, column }, timeField) {
-  const facts = Object.entries(FACTS).filter(([name]) => show.includes(name)).map(([, fact]) => fact);
-  const cell = (/** @type {string} */ text) => (text.length > CELL ? `${visible(text.slice(0, CELL))}…` : visible(text));
-  // The link in the row is for the keyboard and for new tabs. A click that ends a selection of text opens nothing.
-  const open = (/** @type {Row} */ row) => (/** @type {Event} */ { target }) => {
-    if (!(/** @type {Element} */ (target)).closest("a") && getSelection()?.isCollapsed) location.hash = keyLink(given(row), { index: row.index });
+export function resultTable(rows, { show, column }, timeField, actions = null) {
+  const facts = Object.keys(FACTS).filter((name) => show.includes(name)), hasReasons = rows.some((row) => row.undecided);
+  /** @type {(label: string, name: string) => unknown} */
+  const head = (label, name) => html`<th scope="col">${!actions || !name ? label : html`<button type="button" class="head"
+    title="Count each value of ${label}" aria-pressed=${actions.counted === name} @click=${() => actions.count(name)}>${label}</button>`}</th>`;
+  /** @type {(name: string, texts?: string[], tab?: number) => unknown} */
+  const terms = (name, texts = [], tab = -1) => html`${texts.slice(0, TEXTS).map((text, at) =>
+    html`${at ? ", " : ""}${termButton(actions, name, text, undefined, tab)}`)}${texts.length > TEXTS ? ", …" : ""}`;
+  /** @type {(row: Row, fact: string) => unknown} */
+  const factOf = (row, fact) => termButton(actions, FACTS[fact][1], FACTS[fact][2](row),
+    fact === "key" ? shown(given(row)) : fact === "author" ? author(authorOf(row)) : when(row.timestamp_ms), -1);
+  const line = (/** @type {Row} */ row) => {
+    const address = keyLink(given(row), { index: row.index }), isUnfolded = Boolean(actions?.unfolded.has(row.index));
+    const unfold = () => {
+      if (!actions?.unfolded.delete(row.index)) actions?.unfolded.add(row.index);
+      actions?.refresh();
+    };
+    const time = row.event_ms === undefined ? html`<span class="soft">no time</span>` : when(row.event_ms);
+    return html`<tr><td>${actions ? html`<button type="button" class="unfold" title="All fields" aria-expanded=${isUnfolded} @click=${unfold}>${time}</button>` : time}</td>
+      ${hasReasons ? html`<td class="unsearched">${REASONS[row.undecided ?? ""]}</td>` : nothing}
+      ${column.some((name) => row.fields.has(name)) ? column.map((name) => html`<td>${terms(name, row.fields.get(name))}</td>`)
+        : html`<td class="peek" colspan=${column.length || 1}><bdi>${glance(row)}</bdi></td>`}
+      ${facts.map((fact) => html`<td>${factOf(row, fact)}</td>`)}
+      <td class="right"><a href=${address} title="Open and verify">${count(row.index)}</a></td></tr>
+      ${!isUnfolded ? nothing : html`<tr class="unfolded"><td colspan=${(column.length || 1) + facts.length + 2 + Number(hasReasons)}><dl>
+        ${["key", "author"].map((fact) => html`<div><dt>${FACTS[fact][1]}</dt><dd>${factOf(row, fact)}</dd></div>`)}
+        ${namesOf([row]).map((name) => html`<div><dt><bdi>${visible(name)}</bdi></dt><dd>${terms(name, row.fields.get(name), 0)}</dd></div>`)}</dl>
+        <a href=${address}>Open entry ${count(row.index)}, and verify it</a></td></tr>`}`;
   };
-  return html`<div class="scrolls results" tabindex="0" role="region" aria-label="Results"><table><thead><tr>
-      <th scope="col" title=${timeField ? `The field ${timeField}` : "When the entry was appended"}>Time</th>
-      ${column.map((path) => html`<th scope="col">${visible(path)}</th>`)}${facts.map(([label]) => html`<th scope="col">${label}</th>`)}
-      <th scope="col" class="right">Entry</th></tr></thead>
-    <tbody>${rows.map((row) => html`<tr @click=${open(row)}><td>${when(row.event_ms)}</td>
-      ${column.map((path) => html`<td class="field">${row.fields?.has(path) ? cell(textOfField(row.fields.get(path))) : nothing}</td>`)}
-      ${facts.map(([, of]) => html`<td>${of(row)}</td>`)}
-      <td class="right">${entryLink(row.index, keyLink(given(row), { index: row.index }))}</td></tr>`)}</tbody></table></div>`;
+  return html`<div class="scrolls results" tabindex="0" role="region" aria-label="Results" @keydown=${arrows}><table><thead><tr>
+      <th scope="col" title=${timeField ? `The field ${visible(timeField)}` : nothing}>${timeField || !actions ? "Time" : "Appended"}</th>
+      ${hasReasons ? head("Undecided", "") : nothing}${column.length ? column.map((name) => head(visible(name), name)) : head("Value", "")}
+      ${facts.map((fact) => head(FACTS[fact][0], FACTS[fact][1]))}<th scope="col" class="right">Entry</th></tr></thead>
+    <tbody>${rows.map(line)}</tbody></table></div>`;
 }

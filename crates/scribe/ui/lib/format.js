@@ -17,6 +17,9 @@ export const moment = (ms) => `${date(ms)} ${iso(ms).slice(11, 19)} UTC`;
 /** As `readTime` takes it, without zeros at the end. */
 export const typed = (ms) => iso(ms).replace(/T00:00:00\.000Z|:00\.000Z|\.000Z|Z/, "").replace("T", " ");
 
+/** As the API and the address take it. Empty for null. */
+export const written = (ms) => (ms === null ? "" : iso(ms).replace(/T00:00:00\.000Z|\.000(?=Z)/, ""));
+
 /** A day, perhaps with a time and a zone. Null if the text is empty. */
 export function readTime(name, text) {
   if (!text.trim()) return null;

@@ -49,15 +49,14 @@ const pathOf = (parts) => (parts[0]?.startsWith("/") || parts.some((part) => !pa
   ? parts.map((part) => `/${part.replaceAll("~", "~0").replaceAll("/", "~1")}`).join("") : parts.join("."));
 
 /**
- * The tokens at each path that has nothing below it, in the order of the text. A name that comes twice has two.
- * Null if the text is no JSON, or too large.
+ * Calls `take` with each token that has nothing below it, and with the names and positions that lead to it.
+ * False if the text is no JSON, or too large.
  * @param {string | null | undefined} text
+ * @param {(parts: (string | number)[], token: string) => void} take
  */
-export function fieldsOf(text) {
+export function eachField(text, take) {
   const tokens = tokensOf(text);
-  if (!tokens) return null;
-  /** @type {Map<string, string[]>} */
-  const fields = new Map();
+  if (!tokens) return false;
   /** @type {(string | number)[]} */
   const parts = [];
   let length = 0;
@@ -68,14 +67,26 @@ export function fieldsOf(text) {
     else if (token === ",") parts[parts.length - 1] = typeof last === "number" ? last + 1 : "";
     else if (tokens[at + 1] === ":") parts[parts.length - 1] = JSON.parse(token);
     else if (token !== ":" && parts.length) {
-      const path = pathOf(parts.map(String));
-      length += path.length;
-      if (!fields.get(path)?.push(token)) fields.set(path, [token]);
+      length += parts.join(".").length;
+      take(parts, token);
     }
     // Each path repeats the names above it.
-    if (parts.length > DEEPEST || length > 4 * LONGEST) return null;
+    if (parts.length > DEEPEST || length > 4 * LONGEST) return false;
   }
-  return fields;
+  return true;
+}
+
+/**
+ * The tokens at each path, in the order of the text. A name that comes twice has two. Null if the text is no JSON, or too large.
+ * @param {string | null | undefined} text
+ */
+export function fieldsOf(text) {
+  /** @type {Map<string, string[]>} */
+  const fields = new Map();
+  return eachField(text, (parts, token) => {
+    const path = pathOf(parts.map(String));
+    if (!fields.get(path)?.push(token)) fields.set(path, [token]);
+  }) ? fields : null;
 }
 
 /**

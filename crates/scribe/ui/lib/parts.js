@@ -75,12 +75,13 @@ export const note = (kind, title, text = "", more = nothing) => html`
     <strong>${title}</strong> ${text}${more}</div></div>`;
 /** Messages have names and commands in backticks. */
 const prose = (text) => sentence(text).split(/`([^`]*)`/).map((piece, at) => (at % 2 ? html`<code>${piece}</code>` : piece));
-export function problem(error) {
+/** @type {(error: any, more?: unknown) => unknown} */
+export function problem(error, more = nothing) {
   // That the node does not answer stands above every page.
   if (!error || error.code === "away") return nothing;
   // A right that is missing is no fault. The node's hint is for programs.
   if (error.status === 403) return note("wait", "This is not allowed here.", prose(error.message), html` <a href="#/access">See what you may do</a>`);
-  return note("bad", prose(error.message), error.hint ? prose(error.hint) : "");
+  return note("bad", prose(error.message), error.hint ? prose(error.hint) : "", more);
 }
 /** `kind`: good only if inclusion, signature and consistency hold; wait if one of them was not checked; or bad. */
 export const verdict = (kind, title, more) => html`

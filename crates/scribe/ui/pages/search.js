@@ -1,224 +1,270 @@
-// Finds the versions whose field has a value, in a period. The address keeps the search.
-import { button, command, count, get, html, json, link, many, mayRead, me, note, nothing, Page, pageLink, pager, periodInputs, problem, quoted,
-  readPeriod, sentence, submitted, Task, typed, visible } from "../lib/common.js";
-import { Chart } from "../lib/chart.js";
-import { chooser, firstChoice, resultTable } from "../lib/columns.js";
-import { Handover, leftOut } from "../lib/handover.js";
-import { fieldsOf } from "../lib/json.js";
-import { summaryOf } from "../evidence.js";
-import { finerNs, TIME_END } from "../field.js";
+// The newest events, and those that match a filter in a period. The address holds the whole question.
+import { appendLink, button, command, count, html, json, many, mayRead, me, note, nothing, Page, pageLink, periodInputs, problem, quoted,
+  readTime, submitted, Task, token, visible, written } from "../lib/common.js";
+import { barsOf, Chart } from "../lib/chart.js";
+import { chooser, resultTable } from "../lib/columns.js";
+import { firstColumns, looksLikeTime, namesOf } from "../lib/events.js";
+import { Handover } from "../lib/handover.js";
+import { includes, offerFor, offerView } from "../lib/offer.js";
+import { Scan } from "../lib/scan.js";
+import { headline, leftOpen, mistake, valueCounts, where } from "../lib/summary.js";
+import { escaped, nameOfIndexed, withTerm } from "../lib/terms.js";
 
 /**
- * @typedef {import("../lib/columns.js").Index} Index
- * @typedef {{prefix: string, field: string, value: string | null, all: boolean, from: string, until: string}} Asked
- * @typedef {{cursor?: string, before: number, after?: number[]}} Place a cursor before the page, how many rows are before it, and the
- *   `order` of the last of these
+ * @typedef {import("../lib/summary.js").Asked} Asked
+ * @typedef {import("../lib/columns.js").Choice} Choice
  */
 
-const ROWS = 50;
-const BARS = 96;
-const AGAIN = 1000;
+const PERIODS = [["", "Any time"], ["1h", "Last hour"], ["24h", "24 hours"], ["7d", "7 days"]];
+/** Without a filter or a period nobody has asked for counts, so they end after this many events, or this time. */
+const GLANCE = { events: 100000, ms: 3000 };
+const EXAMPLES = [["user:ann", "equal, in any letter case"], ["user=Ann", "exactly equal"], ["action:team.*", "* is any text"],
+  ["error:*", "has this field"], ["rows>10000", "numbers: > >= < <="], ["verb:(get OR list)", "one of them"], ["-country:DE", "not"],
+  ['"access denied"', "anywhere in the event"], ["@author:p3", "also @key, @kind, @meta.NAME"]];
 
-/**
- * Times stand in the address as the API takes them.
- * @param {number | null} ms
- */
-const written = (ms) => (ms === null ? "" : new Date(ms).toISOString().replace(/T00:00:00\.000Z|\.000(?=Z)/, ""));
+/** The search that the user left, to open an entry. @type {{id: number, bearer: string | null, scan: Scan} | null} */
+let kept = null;
 
-/** Compares two rows' millisecond, finer time and leaf index. */
-const compare = (/** @type {number[]} */ a, /** @type {number[]} */ b) => a[0] - b[0] || a[1] - b[1] || a[2] - b[2];
+const mayQuery = (/** @type {string} */ prefix) => (prefix ? mayRead(prefix, prefix.endsWith("/")) : me.rights.read_all);
+/** A time as the API takes it. The node reads ages, and says what is wrong with other text. */
+function forNode(/** @type {string} */ text) {
+  try {
+    return written(readTime("", text));
+  } catch {
+    return text.trim();
+  }
+}
+/** A box for one line would drop line breaks, and hide other characters. */
+const inOneLine = (/** @type {string} */ filter) => escaped(filter.replace(/[\t\n\r]/g, " "));
 
 export class Search extends Page {
   title = "Search";
   indexes = new Task(this.app);
-  found = new Task(this.app);
   handover = new Handover(this.app);
   /** @type {Asked} */
-  asked = { prefix: "", field: "", value: null, all: true, from: "", until: "" };
-  /** @type {import("../lib/columns.js").Choice | null} */
+  asked = { prefix: "", filter: "", time: "", from: "", until: "", undecided: "" };
+  /** @type {Scan | null} */
+  scan = null;
+  /** The field whose values are counted, and the scan that does it. */
+  counted = "";
+  /** @type {Scan | null} */
+  tally = null;
+  /** The user's columns. @type {Choice | null} */
   choice = null;
-  /** @type {Chart | null} */
-  chart = null;
+  /** What the newest rows suggest. It outlasts a search without results. */
+  seen = { rows: /** @type {unknown} */ (null), times: /** @type {string[]} */ ([]), others: /** @type {string[]} */ ([]),
+    choice: /** @type {Choice} */ ({ show: [], column: [] }) };
+  /** Prefixes to offer. @type {Set<string>} */
+  places = new Set();
+  /** @type {Set<number>} */
+  unfolded = new Set();
+  isOwnPeriod = false;
+  chart = new Chart(this.app, (from, until) => this.app.go(this.address({ from, until })));
 
   /** @param {{query: URLSearchParams}} route */
-  open({ query }) {
-    const [prefix, field, from, until] = ["prefix", "field", "from", "until"].map((name) => query.get(name) ?? "");
-    const value = prefix && field ? query.get("value") : null;
-    const asked = { prefix, field, value, all: query.has("all") ? query.get("all") === "true" : value === null, from, until };
-    const [show, column] = [query.getAll("show"), query.getAll("column")];
-    const isSame = JSON.stringify(asked) === JSON.stringify(this.asked);
-    if (show.length || column.length) this.choice = { show, column };
-    else if (prefix !== this.asked.prefix || field !== this.asked.field) this.choice = null;
-    this.asked = asked;
-    this.indexes.run(async (signal) => (await json("v1/indexes", { signal })).indexes);
-    // A download continues when the connection comes back.
-    if (!isSame || this.found.error) this.begin(history.state);
+  async open({ query }) {
+    const asked = /** @type {Asked} */ (Object.fromEntries(Object.keys(this.asked).map((name) => [name, query.get(name) ?? ""])));
+    if (!me.rights.read_all) asked.prefix ||= me.rights.read?.[0] ?? "";
+    if (asked.undecided !== "true") asked.undecided = "";
+    const [show, column] = [query.getAll("show"), query.getAll("column")], counted = query.get("count_by") ?? "";
+    const isSame = this.scan && !this.scan.error && JSON.stringify(asked) === JSON.stringify(this.asked);
+    if (counted !== this.counted) {
+      this.tally?.halt();
+      this.tally = null;
+    }
+    Object.assign(this, { asked, counted, choice: show.length || column.length ? { show, column } : null });
+    if (isSame) return this.count();
+    this.end();
+    this.isOwnPeriod = Boolean(asked.until) || !PERIODS.some(([age]) => age === asked.from);
+    // What was typed and never sent is no part of this question.
+    /** @type {HTMLFormElement | null} */ (document.querySelector("form.ask"))?.reset();
+    if (!mayQuery(asked.prefix)) return;
+    const listed = this.indexes.run(async (signal) => (await json("v1/indexes", { signal })).indexes);
+    if (kept && kept.id === history.state?.search && kept.bearer === token.get() && !kept.scan.error) {
+      this.scan = kept.scan;
+      return this.count();
+    }
+    const scan = this.begin();
+    if (query.size) return;
+    await Promise.all([listed, this.firstPage]);
+    if (scan !== this.scan || !scan.rows.length) return;
+    // An operator has said which field has the time of these events.
+    const declared = this.indexes.value?.find((/** @type {import("../lib/offer.js").Index} */ { prefix, time_field: time }) =>
+      time && scan.rows.every((row) => includes(prefix, row.key ?? "")));
+    const time = declared && nameOfIndexed(declared.time_field);
+    if (time) location.replace(this.address({ time }));
+    else history.replaceState(history.state, "", this.address());
   }
-  /** @param {{places: Place[], first: object} | null} kept the page of results that the user left, to open an entry */
-  begin(kept = null) {
-    this.close();
-    this.found.clear();
-    this.handover = new Handover(this.app);
-    if (this.asked.value !== null) this.load(kept?.places ?? [{ before: 0 }], kept?.first);
+  begin() {
+    this.end();
+    const { asked } = this, scan = this.scan = new Scan(this.app, { ...asked, from: forNode(asked.from), until: forNode(asked.until), chart: true });
+    const isGlance = !asked.filter.trim() && !asked.from && !asked.until && !asked.undecided;
+    kept = { id: Math.random(), bearer: token.get(), scan };
+    history.replaceState({ search: kept.id }, "");
+    this.firstPage = new Promise((arrived) => {
+      scan.read(() => {
+        arrived(null);
+        this.count();
+        return isGlance && scan.rows.length && (scan.counts.events >= GLANCE.events || Date.now() - scan.began > GLANCE.ms);
+      }).then(arrived);
+    });
+    return scan;
+  }
+  /** Counts among the same entries, and in the same period, as the table. */
+  count() {
+    if (!this.counted || this.tally || !this.scan?.first || this.asked.undecided) return;
+    const { tree_size: at, from_ms: from = null, until_ms: until = null } = this.scan.first;
+    this.tally = new Scan(this.app, { ...this.asked, at, from: written(from), until: written(until), count_by: this.counted }, 0);
+    this.tally.read();
+  }
+  stop = () => {
+    this.scan?.halt();
+    this.tally?.halt();
+  };
+  end() {
+    this.stop();
+    this.handover.clear();
+    Object.assign(this, { scan: null, tally: null, unfolded: new Set() });
   }
   close() {
-    clearTimeout(this.timer);
-    this.found.stop();
-    this.handover.stop();
+    this.end();
+    super.close();
   }
-  /** @param {Partial<Asked>} changes */
+  /** @param {Partial<Asked & {count_by: string}>} changes */
   address(changes = {}) {
-    const { prefix, field, value, all, from, until } = { ...this.asked, ...changes };
-    const choice = prefix === this.asked.prefix && field === this.asked.field ? this.choice : null;
-    return pageLink("search", { prefix, field, value: [value ?? ""], all: String(all), from, until, ...choice });
+    const { prefix, ...rest } = { ...this.asked, count_by: this.counted, ...changes };
+    return pageLink("search", { prefix: [prefix], ...rest, ...prefix === this.asked.prefix && this.choice });
   }
-
-  /** The search in the words of the API. Throws if its period is none. */
-  get question() {
-    const [fromMs, untilMs] = readPeriod(this.asked);
-    return { ...this.asked, value: this.asked.value ?? "", from: written(fromMs), until: written(untilMs), fromMs, untilMs };
-  }
-  /**
-   * @param {Place[]} places of this page, after those of the pages before it
-   * @param {any} known the counts and the chart, which came with the first page
-   */
-  async load(places, known) {
-    const isThere = await this.found.run(async (signal) => {
-      const { prefix, field, value, all, from, until } = this.question;
-      const path = `v1/find?${new URLSearchParams({ prefix, field, value, all: String(all) })}`;
-      const { before, after } = places[places.length - 1];
-      /** @type {any[]} */
-      const read = [];
-      let [first, cursor] = [places.length > 1 ? known : null, places[places.length - 1].cursor];
-      // Among versions that are no longer current, a page is short or empty. The node has the rows of one millisecond in
-      // random order, so the last millisecond is read whole.
-      do {
-        const query = { from, until, cursor, limit: read.length > ROWS ? 1000 : 2 * ROWS + 1, buckets: !first && BARS };
-        // Not `json` at first: it takes a slow search, or an index that is being built, for a lost majority.
-        const page = await (link.stale ? json : get)(path, { signal, query })
-          .catch((error) => (error.status === 503 && !progressOf(error) ? json(path, { signal, query }) : Promise.reject(error)));
-        first ??= { ...page, entries: null };
-        for (const entry of page.entries) {
-          const finer = finerNs(new TextEncoder().encode(entry.value), page.time_field), order = [entry.event_ms, finer ?? 0, entry.index];
-          if (!after || compare(order, after) > 0) read.push({ entry, order, cursor, isUntimed: finer === null });
-        }
-        cursor = page.next;
-      } while (cursor && (read.length <= ROWS || read[ROWS - 1].order[0] === read.at(-1).order[0]));
-      const shown = read.toSorted((a, b) => compare(a.order, b.order)).slice(0, ROWS), rest = read.find((row) => !shown.includes(row));
-      const rows = shown.map(({ entry }) => ({ ...entry, fields: fieldsOf(entry.value) }));
-      const next = rest && { cursor: rest.cursor, before: before + ROWS, after: shown.at(-1).order };
-      return { first, rows, places, next, untimed: shown.filter((row) => row.isUntimed).length };
-    });
-    if (!this.found.busy && progressOf(this.found.error)) this.later(AGAIN, () => this.load(places, known));
-    if (!isThere) return;
-    const { first, rows } = this.found.value;
-    history.replaceState({ places, first }, "");
-    if (rows.length) this.choice ??= firstChoice(rows, { ...this.asked, time_field: first.time_field });
-    this.chart = first.chart ? new Chart(this.app, first.chart, this.narrow) : null;
-  }
-  narrow = (/** @type {number} */ from, /** @type {number} */ until) => {
-    const { fromMs, untilMs } = this.question;
-    this.app.go(this.address({ from: written(Math.max(from, fromMs ?? 0)), until: written(Math.min(until, untilMs ?? Infinity)) }));
-  };
-
-  /** @param {Index[]} indexes */
-  form(indexes) {
+  /** @param {Record<string, string>} fields of the form */
+  ask({ prefix, filter, time, from = this.asked.from, until = this.asked.until }) {
     const { asked } = this;
-    const isAsked = (/** @type {Index} */ index) => index.prefix === asked.prefix && index.field === asked.field;
-    const offered = asked.prefix && asked.field && !indexes.some(isAsked) ? [asked, ...indexes] : indexes;
-    const search = (/** @type {Record<string, string>} */ { index, value, all, from, until }) => {
-      const [prefix, field] = JSON.parse(index);
-      const changes = { prefix, field, value, all: all === "true", from, until };
-      try {
-        [changes.from, changes.until] = readPeriod(changes).map(written);
-      } catch { /* the search says what is wrong with the period */ }
-      if (JSON.stringify(changes) === JSON.stringify(asked)) this.begin();
-      else this.app.go(this.address(changes));
+    // A prefix can have characters that its box cannot hold.
+    const changes = { prefix: prefix === visible(asked.prefix) ? asked.prefix : prefix, filter: filter.trim(), time, from: forNode(from),
+      until: forNode(until), undecided: "" };
+    if (JSON.stringify(changes) === JSON.stringify(asked) && mayQuery(asked.prefix)) this.begin();
+    else this.app.go(this.address({ ...changes, count_by: changes.prefix === asked.prefix ? this.counted : "" }));
+  }
+  /** @returns {import("../lib/columns.js").Actions} */
+  get actions() {
+    return {
+      counted: this.counted, unfolded: this.unfolded, refresh: this.app.refresh,
+      add: (term, { detail }) => {
+        this.app.go(this.address({ filter: withTerm(this.asked.filter, term) }));
+        // The button will be gone. A phone would open its keyboard, so only the keyboard moves the focus.
+        if (!detail) /** @type {HTMLElement} */ (document.querySelector("[name=filter]")).focus();
+        scrollTo(0, 0);
+      },
+      count: (name) => {
+        this.app.go(this.address({ count_by: name === this.counted ? "" : name, undecided: "" }));
+        setTimeout(() => document.querySelector(".values")?.scrollIntoView({ block: "nearest" }), 100);
+      },
     };
-    return html`<form class="filters" role="search" @submit=${submitted(search)}>
-      <label class="long">Index <select name="index">${offered.map((index) => html`<option value=${JSON.stringify([index.prefix, index.field])}
-        .selected=${isAsked(index)}>${visible(index.field)} in ${visible(index.prefix)}</option>`)}</select></label>
-      <label>Value <input name="value" autocomplete="off" placeholder="exactly this text" .value=${asked.value ?? ""}></label>
-      ${periodInputs(asked)}
-      <label>Among <select name="all"><option value="true" .selected=${asked.all}>every version</option>
-        <option value="false" .selected=${!asked.all}>current versions</option></select></label>
-      <button class="main">Search</button></form>`;
+  }
+  /** Columns and times follow the first rows of a search, and then stay. */
+  learn() {
+    const { rows = [], fields = [], wanted } = this.scan ?? {}, { prefix } = this.asked;
+    if (!rows.length || rows === this.seen.rows || (!wanted && this.seen.rows)) return;
+    const names = namesOf(rows), times = names.filter((name) => looksLikeTime(rows, name));
+    const varies = (/** @type {"key" | "author"} */ fact) => rows.some((row) => row[fact] !== rows[0][fact]);
+    const column = firstColumns(rows, fields.map(({ name }) => name));
+    const show = [(varies("key") || (!column.length && prefix !== rows[0].key)) && "key", varies("author") && "author"].filter((fact) => fact !== false);
+    this.seen = { rows, times, others: names.filter((name) => !times.includes(name)), choice: { show, column } };
+    for (const { key = "" } of rows) for (const place of [key.slice(0, key.indexOf("/") + 1), key.slice(0, key.lastIndexOf("/") + 1), key]) this.places.add(place);
   }
 
-  /** @param {string} title */
-  noIndex(title, prefix = "audit/k8s", field = "user.username") {
-    if (!me.rights.read_all) return html`<div class="empty"><h2>${title}</h2><p>Ask the ledger’s operator for an index of the field that you want to search.</p></div>`;
-    const dashes = prefix.startsWith("-") || field.startsWith("-") ? "-- " : "";
-    return html`<div class="empty"><h2>${title}</h2>
-      <p>A search needs an index of one field of the JSON values. It also covers the entries that exist already.<br>
-        An operator declares it on a node’s machine. With <code>--time FIELD</code>, periods go by that field.</p>
-      ${command(`scribe index add --key-dir scribe-keys ${dashes}${quoted(prefix)} ${quoted(field)}`)}</div>`;
+  form() {
+    const { asked, seen: { times, others }, scan, isOwnPeriod } = this;
+    const fieldsOf = (/** @type {Event} */ { target }) => /** @type {any} */ (Object.fromEntries(new FormData(/** @type {any} */ (target).form)));
+    const send = (/** @type {Event} */ event) => this.ask(fieldsOf(event));
+    const choice = (/** @type {string} */ name, label = visible(name)) => html`<option value=${name} ?selected=${name === asked.time}>${label}</option>`;
+    /** @type {(label: string, names: string[]) => unknown} */
+    const group = (label, names) => (names.length ? html`<optgroup label=${label}>${names.map((name) => choice(name))}</optgroup>` : nothing);
+    const places = new Set([...me.rights.read ?? [], ...(this.indexes.value ?? []).map((/** @type {any} */ { prefix }) => prefix), ...this.places]);
+    const isWrong = Boolean(scan?.error?.filterAt), isBusy = scan?.busy || scan?.older.busy || this.tally?.busy;
+    return html`<form class="ask" role="search" @submit=${submitted((fields) => this.ask(fields))}>
+      <div class="box"><input name="filter" aria-label="Filter" autocomplete="off" enterkeyhint="search" value=${inOneLine(asked.filter)}
+          placeholder="A word, or field:value" aria-invalid=${isWrong || nothing} aria-describedby=${isWrong ? "mistake" : nothing}>
+        <button class="main">Search</button></div>
+      <div class="scope"><label>Keys <input name="prefix" list="places" autocomplete="off" value=${visible(asked.prefix)}
+          placeholder=${me.rights.read_all ? "all keys" : ""} @change=${send}></label>
+        <datalist id="places">${[...places].filter((place) => place && place === visible(place) && mayQuery(place)).slice(0, 50)
+          .map((place) => html`<option value=${place}></option>`)}</datalist>
+        <label>Time <select name="time" @change=${send}>${choice("", "when appended")}
+          ${group("Fields that look like times", times)}${group("Other fields", [...new Set([...others, asked.time])].filter((name) => name && !times.includes(name)))}</select></label>
+        <div class="tabs" role="group" aria-label="Period">${PERIODS.map(([from, label]) => html`<button type="button"
+            aria-pressed=${!isOwnPeriod && from === asked.from} @click=${(/** @type {Event} */ event) => {
+              this.set({ isOwnPeriod: false });
+              this.ask({ ...fieldsOf(event), from, until: "" });
+            }}>${label}</button>`)}
+          <button type="button" aria-pressed=${isOwnPeriod} @click=${() => this.set({ isOwnPeriod: true })}>Custom</button></div>
+        ${isOwnPeriod ? html`<div class="own">${periodInputs(asked)}</div>` : nothing}
+        <details class="chooser help"><summary>Syntax</summary><div><dl>${EXAMPLES.map(([example, meaning]) => html`<dt class="code">${example}</dt><dd>${meaning}</dd>`)}</dl>
+          <p class="soft">All terms must be true. Put other text than letters and digits in "quotes".</p></div></details></div>
+      ${isBusy ? html`<progress aria-label="Search" max=${scan?.progress.total || 1}
+        value=${(scan?.busy ? scan : this.tally)?.progress.done || nothing}></progress>` : nothing}</form>`;
+  }
+
+  /** @param {Scan} scan */
+  results(scan) {
+    const { asked, tally, seen } = this, { rows, first, error, isWhole, busy, older, progress } = scan;
+    if (error?.filterAt) return mistake(asked.filter, error);
+    const isBusy = busy || older.busy || tally?.busy;
+    const control = isBusy ? button("Stop", this.stop, "") : isWhole ? nothing : button("Continue", () => scan.read(() => this.count()), "");
+    if (!first) return error ? problem(error) : html`<div class="title found"><h2 role="status">${busy ? "Searching…" : "Stopped before the first result"}</h2>${control}</div>`;
+    if (first.empty) return this.nothingWritten();
+    const choice = this.choice ?? seen.choice, offer = !asked.undecided && offerFor(this.indexes.value ?? [], asked);
+    const total = asked.undecided ? scan.undecided : scan.counts.results;
+    const bars = !asked.undecided && barsOf(scan.bars, scan.step, first.from_ms, first.until_ms ?? (first.from_ms && scan.began));
+    const suggested = !asked.time && seen.times[0];
+    return html`<div class="title found"><div role="status" aria-live=${busy ? "off" : "polite"}>${headline(scan, asked)}</div>
+        <div class="row">${isWhole ? nothing : html`<span class="soft">${busy ? "Searched" : "The counts cover the newest"}
+          ${Math.floor(100 * progress.done / (progress.total || 1))} % of the ledger</span>`}${control}</div></div>
+      ${problem(error)}${leftOpen(scan, asked, (changes) => this.address(changes))}
+      ${suggested ? html`<p class="soft facts">Times are those of appending.
+        <a href=${this.address({ time: suggested })}>Use the field <bdi class="code">${visible(suggested)}</bdi></a></p>` : nothing}
+      <div class="panels">${bars ? this.chart.view(bars, "event", first.from_ms, first.until_ms, !isWhole) : nothing}${tally ? valueCounts(tally, this.actions) : nothing}</div>
+      ${offer ? offerView(offer, asked, scan, this.handover) : nothing}
+      ${!rows.length ? this.noRows(scan) : html`<div class="above"><span class="soft">Unverified: this is the node’s word.
+          <span class="wide">Click a value to search for it, or a column’s head to count.</span></span>
+        ${chooser(rows, choice, (chosen) => {
+          this.set({ choice: chosen });
+          history.replaceState(history.state, "", this.address());
+        })}</div>${resultTable(rows, choice, asked.time, this.actions)}${problem(older.error)}
+        ${scan.nextRows === null || (isWhole && rows.length >= total) ? nothing : html`<div class="row pager">
+          <span class="soft">The ${count(rows.length)} that were appended last</span>
+          ${button("Show more", () => older.busy || scan.readRows(), "", busy && rows.length < scan.wanted)}</div>`}`}`;
+  }
+  /** @param {Scan} scan */
+  noRows({ isWhole, counts }) {
+    const { from, until, undecided } = this.asked;
+    if (!isWhole || undecided) return nothing;
+    return html`<p class="empty">${counts.events ? `The node has searched ${many(counts.events, "event")}.` : "There is no event to search."}
+      ${from || until ? html`<a href=${this.address({ from: "", until: "" })}>Search at any time</a>` : nothing}</p>`;
+  }
+  nothingWritten() {
+    const { prefix } = this.asked, isKey = prefix && !prefix.endsWith("/");
+    return html`<div class="empty"><h2>Nothing was written ${prefix ? where(prefix) : "yet"}</h2>
+      ${isKey && mayQuery(`${prefix}/`) ? html`<p>A name without a / at its end is one key.
+        <a href=${this.address({ prefix: `${prefix}/` })}>Search ${where(`${prefix}/`)}</a></p>` : nothing}
+      ${!prefix && me.rights.write_all ? html`<p><a href="#/start">Take the first steps</a>, or send a file of events, one on each line:</p>
+        ${command(`scribe append audit/app --server ${quoted(location.origin)} < events.jsonl`)}` : nothing}</div>`;
   }
   noRight() {
-    const { prefix } = this.asked;
-    return note("wait", `This token may not read ${visible(prefix)}.`, "A search shows values, so it needs the right to read all that its index covers.",
-      html` <a href="#/access">See what you may read</a>`);
-  }
-
-  results() {
-    const { asked, found: { value, error, busy } } = this;
-    const progress = progressOf(error);
-    if (progress) {
-      return note("wait", "The index is being built.", `${count(progress.done)} of ${count(progress.all)} entries. The search continues by itself.
-        ${progress.trouble && sentence(progress.trouble)}`,
-        html`<progress aria-label="Indexed entries" max=${progress.all} value=${progress.done}></progress>`);
+    const { read = [], write = [], write_all: writesAll, audit } = me.rights;
+    if (read.length) {
+      return note("wait", html`This token may not read <bdi>${visible(this.asked.prefix)}</bdi>.`, "It may search",
+        read.slice(0, 20).map((prefix, at) => html`${at ? "," : ""} <a href=${this.address({ prefix })}>${where(prefix)}</a>`));
     }
-    if (error?.code === "no_index") return this.noIndex(`There is no index of ${visible(asked.field)} in ${visible(asked.prefix)}`, asked.prefix, asked.field);
-    if (error) return error.status === 403 ? this.noRight() : problem(error);
-    if (!value) return html`<p class="empty" role="status">${busy ? "Searching…" : "Choose an index and type a value. A period is optional."}</p>`;
-    const { first: { matches, unreadable, erased, lost = null, time_field: timeField }, rows, places, next, untimed } = value;
-    const { before } = places.at(-1), { fromMs, untilMs } = this.question;
-    const total = asked.all ? matches : next ? null : before + rows.length;
-    const what = `${asked.all ? "" : "current "}version`;
-    const turn = (/** @type {Place[]} */ to) => () => this.load(to, value.first);
-    // Only the rows of this page are read, so their untimed ones get a sentence of their own.
-    const counts = { results: total ?? 0, replaced: matches - (total ?? matches), unreadable, erased, lost, timeField, untimed: 0 };
-    const left = leftOut(summaryOf({ fromMs: fromMs ?? 0, untilMs: untilMs ?? TIME_END }, counts));
-    return html`<div class="title found"><div role="status">
-        <h2>${total === null ? `At least ${many(before + rows.length, what)}` : total ? many(total, what) : `No ${what}`}
-          with <span class="code">${visible(asked.field)} = ${visible(asked.value) || '""'}</span></h2>
-        <p class="soft">${fromMs === null && untilMs === null ? "At any time" : `${fromMs === null ? "Before" : `From ${typed(fromMs)}`}
-          ${untilMs === null ? "" : `${fromMs === null ? "" : "until "}${typed(untilMs)}`} UTC`},
-          by ${timeField ? html`<code>${visible(timeField)}</code>` : "the time of appending"}.
-          <span class="unsearched">${left}
-            ${untimed ? `The time of appending counts for ${many(untimed, "row")} of this page, without a readable ${visible(timeField)}.` : nothing}</span>
-          ${fromMs === null && untilMs === null ? nothing : html`<a href=${this.address({ from: "", until: "" })}>Search at any time</a>`}</p></div>
-        ${button("Download evidence", () => this.handover.fetch(this.question, value), "main", this.handover.busy)}</div>
-      ${this.handover.view()}${this.chart?.view()}
-      ${asked.all || total === matches ? nothing : html`<p class="soft">The chart has all ${many(matches, "version")} that ever matched, also replaced ones.
-        <a href=${this.address({ all: true })}>List them</a></p>`}
-      ${!rows.length || !this.choice ? html`<p class="empty">${before ? "There are no further results." : html`The node has found nothing.<br>
-        A value must be equal letter for letter, also in case. There is no *, AND or OR.`}</p>`
-        : html`<div class="above"><span class="soft">Chart and table are the node’s word. The evidence file proves the result.</span>
-          ${chooser(rows, this.choice, (choice) => {
-            this.set({ choice });
-            history.replaceState(history.state, "", this.address());
-          })}</div><div aria-busy=${busy}>${resultTable(rows, this.choice, timeField)}</div>`}
-      ${pager(rows.length ? `${count(before + 1)} to ${count(before + rows.length)}` : "", places.length > 1 && turn(places.slice(0, -1)),
-        next && turn([...places, next]))}`;
+    return html`<div class="empty"><h2>${me.id < 0 ? "A search needs a token" : "This token may read no events"}</h2>
+      <p>A search shows values, so it needs the right to read. An operator can give it.</p><p class="row">
+        ${audit ? html`<a class="button" href="#/entries">See who wrote what</a>` : nothing}
+        ${writesAll || write.length ? html`<a class="button" href=${appendLink(write[0] ?? "")}>Append an entry</a>` : nothing}
+        <a class="button" href="#/ledger">Verify a receipt</a> <a class="button" href="#/access">Use ${me.id < 0 ? "a" : "another"} token</a></p></div>`;
   }
 
   view() {
-    const { asked, indexes: { value: indexes, error } } = this;
-    const heading = html`<h1 class=${indexes?.length ? "unseen" : ""}>Search</h1>`;
-    if (!indexes) return html`${heading}${problem(error)}`;
-    if (indexes.length || asked.value !== null) return html`${heading}${this.form(indexes)}${this.results()}`;
-    if (asked.prefix && !mayRead(asked.prefix)) return html`${heading}${this.noRight()}`;
-    return html`${heading}${this.noIndex(me.rights.read_all ? "This ledger has no index yet" : "There is no index that this token may search",
-      asked.prefix || me.rights.read?.[0], asked.field || undefined)}`;
+    this.learn();
+    return html`<h1 class="unseen">Search</h1>${me.rights.read_all || me.rights.read?.length ? this.form() : nothing}
+      ${this.scan ? this.results(this.scan) : this.noRight()}`;
   }
-}
-
-/**
- * How far an index is, if it is being built.
- * @param {any} error
- */
-function progressOf(error) {
-  const { cause, done, total, failure } = error?.notReady ?? {};
-  return cause === "building_index" ? { done, all: total, trouble: failure ? `the last attempt failed: ${failure}` : "" } : null;
 }

@@ -1,0 +1,65 @@
+// The fields of an event as a filter sees them, and which of them look like times or deserve a column.
+import { textOf } from "../field.js";
+import { eachField } from "./json.js";
+import { nameOfPath } from "./terms.js";
+
+/**
+ * `fields` has the texts of each field, by the name that a filter gives it.
+ * @typedef {import("./log.js").Entry & {key?: string, fields: Map<string, string[]>, metadata?: Record<string, string>, undecided?: string}} Row
+ */
+
+const OFFERED = 200;
+const COLUMNS = 6;
+const TIME = /^\d{4}-\d\d-\d\d([Tt ]\d\d:\d\d:\d\d|$)/;
+/** Seconds to nanoseconds, from 2001 to 2033. */
+const EPOCH = /^1\d{9}(\d{3}){0,3}(\.\d+)?$/;
+/** What audit logs call the actor, the action, its object, its outcome and the address. */
+const ROLES = [/actor|user|principal|subject|author|email/i, /action|verb|operation|method|event_?(name|type)|activity/i,
+  /target|resource|object|repo|path|url/i, /error|outcome|result|status|decision/i, /(^|[._])ip|I[Pp]|[Aa]ddr/];
+
+/**
+ * @param {Omit<Row, "fields">} entry
+ * @returns {Row}
+ */
+export function withFields(entry) {
+  /** @type {Map<string, string[]>} */
+  const fields = new Map();
+  const { value, metadata = {} } = entry;
+  const isRead = !("piece" in metadata) && eachField(value, (parts, token) => {
+    // Without positions, a name stands for every element of an array.
+    const name = !/^([[{]|null)/.test(token) && nameOfPath(parts.filter((part) => typeof part === "string").join(".").toWellFormed());
+    if (name && !fields.get(name)?.push(textOf(token))) fields.set(name, [textOf(token)]);
+  });
+  if (!isRead) fields.clear();
+  for (const [name, text] of Object.entries(metadata)) fields.set(`@meta.${name}`, [text]);
+  return { ...entry, fields };
+}
+
+/** @param {Row[]} rows */
+export const namesOf = (rows) => [...new Set(rows.flatMap((row) => [...row.fields.keys()].slice(0, OFFERED)))].slice(0, OFFERED);
+/** @type {(rows: Row[], name: string) => string[]} */
+const textsOf = (rows, name) => rows.flatMap((row) => row.fields.get(name)?.join(", ") ?? []);
+/** @type {(rows: Row[], name: string) => boolean} */
+export const looksLikeTime = (rows, name) => textsOf(rows, name).every((text) => TIME.test(text) || EPOCH.test(text));
+
+/**
+ * The columns until the user chooses: short fields that many rows have. First come who, what, on what, outcome and address.
+ * @param {Row[]} rows
+ * @param {string[]} asked the fields that the question names
+ */
+export function firstColumns(rows, asked) {
+  const fit = namesOf(rows).flatMap((name) => {
+    const texts = textsOf(rows, name).filter(Boolean), kinds = new Set(texts).size;
+    const isLong = texts.filter((text) => text.length > 48 || /^[\da-f-]{32,}$/i.test(text)).length > texts.length / 2;
+    if (texts.length < rows.length / 3 || isLong || looksLikeTime(rows, name)) return [];
+    const isTelling = kinds > 1 || asked.includes(name);
+    return { name, isTelling, rank: (isTelling ? 0 : 100) + name.split(".").length - (/name|email|login/i.test(name) ? 0.5 : 0) };
+  }).sort((a, b) => a.rank - b.rank);
+  const roleOf = (/** @type {string} */ name) => ROLES.findIndex((role) => role.test(name));
+  const cast = ROLES.flatMap((_, role) => fit.find(({ name }) => roleOf(name) === role) ?? []);
+  const chosen = new Set([...fit.filter(({ name }) => asked.includes(name)), ...cast.slice(0, 4), ...fit.filter(({ name, isTelling }) =>
+    isTelling && roleOf(name) === 2).slice(0, 3), ...cast, ...fit]);
+  const order = (/** @type {string} */ name) => (roleOf(name) + 1 || 3.5);
+  // The order must not change when a term is added.
+  return [...chosen].slice(0, COLUMNS).map(({ name }) => name).sort((a, b) => order(a) - order(b) || (a < b ? -1 : 1));
+}

@@ -1,0 +1,149 @@
+// Reads the pages of one query, and adds up their counts.
+import { get, json, link, sleep } from "./api.js";
+import { withFields } from "./events.js";
+import { toBytes } from "./keys.js";
+import { Task } from "./parts.js";
+import { pace } from "./who.js";
+
+/**
+ * @typedef {{name: string, events: number, objects: number}} FieldCount
+ * @typedef {{results: number, events: number, erased: number, lost: number, unreadable: number, untimed: number, zoneless: number}} Counts
+ */
+
+const ROWS = 50;
+const ATTEMPTS = 4;
+const VALUES = 10000;
+const VALUE_BYTES = 4 * 1024 * 1024;
+/** The steps of the node's charts. Each divides the next. */
+const STEPS = [1000, 10000, 60000, 600000, 3600000, 86400000];
+const BARS = 5000;
+
+/**
+ * @param {object} query
+ * @param {AbortSignal} signal
+ */
+async function pageOf(query, signal) {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      // Not `json` at first: it takes a slow page for a lost majority.
+      const page = await (link.stale || attempt > 1 ? json : get)("v1/query", { signal, query });
+      signal.throwIfAborted();
+      return page;
+    } catch (/** @type {any} */ error) {
+      if (error.status === 404) throw new Error("this node is too old for this search: it has no `/v1/query`", { cause: error });
+      if (attempt === ATTEMPTS || ![429, 503].includes(error.status)) throw error;
+      await sleep(500 * attempt);
+    }
+  }
+}
+
+export class Scan extends Task {
+  /** The first page, without its entries. @type {{tree_size: number, from_ms?: number, until_ms?: number, empty: boolean} | null} */
+  first = null;
+  /** @type {import("./events.js").Row[]} */
+  rows = [];
+  /** @type {Counts} */
+  counts = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0 };
+  /** @type {FieldCount[]} */
+  fields = [];
+  /** The results with each text of `count_by`, and those without one. @type {Map<string, number>} */
+  groups = new Map();
+  without = 0;
+  groupBytes = 0;
+  /** The results in each step of time. @type {Map<number, number>} */
+  bars = new Map();
+  step = STEPS[0];
+  progress = { done: 0, total: 0 };
+  /** Where the counts continue, and where the rows do. Null after the last page. @type {string | null} */
+  next = "";
+  /** @type {string | null} */
+  nextRows = "";
+  older = new Task(this.app);
+  began = Date.now();
+
+  /**
+   * @param {{refresh(): void}} app
+   * @param {Record<string, unknown>} query
+   */
+  constructor(app, query, wanted = ROWS) {
+    super(app);
+    this.query = query;
+    this.wanted = wanted;
+  }
+  get isWhole() {
+    return this.next === null;
+  }
+  get undecided() {
+    const { erased, lost, unreadable, untimed } = this.counts;
+    return erased + lost + unreadable + untimed;
+  }
+
+  /**
+   * Reads to the end, or until `isEnough` says so after a page. It continues where it stopped.
+   * @param {() => unknown} isEnough
+   */
+  read(isEnough = () => false) {
+    return this.run(async (signal) => {
+      while (this.next !== null) {
+        const limit = this.next === this.nextRows ? Math.max(0, this.wanted - this.rows.length) : 0;
+        const page = await pageOf({ ...this.query, limit, cursor: this.next }, signal);
+        this.add(page);
+        if (limit) this.addRows(page);
+        this.app.refresh();
+        if (isEnough()) return;
+        await pace();
+      }
+    });
+  }
+  /** The counts have these rows already, or will read them again. */
+  readRows() {
+    const wanted = this.rows.length + ROWS;
+    this.wanted = 0;
+    return this.older.run(async (signal) => {
+      while (this.nextRows !== null && this.rows.length < wanted) {
+        this.addRows(await pageOf({ ...this.query, limit: wanted - this.rows.length, cursor: this.nextRows }, signal));
+        this.app.refresh();
+      }
+    });
+  }
+  halt() {
+    for (const task of [this, this.older]) {
+      task.stop();
+      task.busy = false;
+    }
+    this.app.refresh();
+  }
+
+  /** @param {any} page */
+  addRows({ entries, next }) {
+    this.rows = [...this.rows, ...entries.map(withFields)];
+    this.nextRows = next;
+  }
+  /** @param {any} page */
+  add({ entries: _, counts, groups, chart, ...page }) {
+    if (groups) this.addGroups(groups);
+    Object.assign(this, { first: this.first ?? page, next: page.next, progress: page.progress });
+    for (const name of /** @type {(keyof Counts)[]} */ (Object.keys(this.counts))) this.counts[name] += counts[name] ?? 0;
+    this.fields = (counts.fields ?? []).map((/** @type {FieldCount} */ { name, events, objects }, /** @type {number} */ at) =>
+      ({ name, events: events + (this.fields[at]?.events ?? 0), objects: objects + (this.fields[at]?.objects ?? 0) }));
+    if (!chart?.bars.length) return;
+    const bars = [...this.bars, ...chart.bars], step = Math.max(this.step, chart.step_ms);
+    this.step = bars.length > BARS ? STEPS.find((larger) => larger > step) ?? step : step;
+    this.bars = new Map();
+    for (const [ms, number] of bars) {
+      const start = ms - ms % this.step;
+      this.bars.set(start, (this.bars.get(start) ?? 0) + number);
+    }
+  }
+  /** @param {{values: {value: string, count: number}[], without: number}} groups */
+  addGroups({ values, without }) {
+    const added = values.filter(({ value }) => !this.groups.has(value));
+    const bytes = added.reduce((sum, { value }) => sum + toBytes(value).length, this.groupBytes);
+    if (this.groups.size + added.length > VALUES || bytes > VALUE_BYTES) {
+      throw Object.assign(new Error("this field has too many values to count: allowed are 10,000, with 4 MiB together"),
+        { hint: "narrow the filter or the period" });
+    }
+    for (const { value, count } of values) this.groups.set(value, (this.groups.get(value) ?? 0) + count);
+    Object.assign(this, { groupBytes: bytes, without: this.without + without });
+  }
+}

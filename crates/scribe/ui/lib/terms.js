@@ -1,0 +1,88 @@
+// The text of a filter: terms to add to it, and the values that it requires. Only the node decides what a filter means.
+import { parsePath } from "../field.js";
+import { toBytes } from "./keys.js";
+
+const QUOTED = String.raw`"(?:[^"\\]|\\.)*"`;
+const TOKENS = new RegExp(String.raw`(?:${QUOTED}|[^ \t\n\r()"])+|[()]`, "g");
+const TERM = new RegExp(String.raw`^(${QUOTED}|[\w.@/+][\w.@/+-]*)([:=])(${QUOTED}|[\w.@/+:-]+)$`);
+const RESERVED = /^(and|or|not|null)$/i;
+const OF_ENTRY = /^@(key|author|kind|meta)(\.|$)/;
+/** Half of what a filter may have. */
+const TERM_BYTES = 2048;
+
+/** Characters that cannot be seen become JSON's escapes, which mean the same between quotes. */
+export const escaped = (/** @type {string} */ text) => text.replace(/[\p{Cc}\p{Cf}\u2028\u2029]/gu,
+  (found) => found.split("").map((unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`).join(""));
+const inQuotes = (/** @type {string} */ text) => escaped(JSON.stringify(text));
+const unquoted = (/** @type {string} */ text) => (text[0] === '"' ? String(JSON.parse(text)) : text);
+
+/**
+ * A path in a value, as a filter names it. Null if no filter can.
+ * @param {string} path
+ */
+export function nameOfPath(path) {
+  if (!path || toBytes(path).length > 255 || /\p{Cc}/u.test(path)) return null;
+  return /^[\w.@/+][\w.@/+-]*$/.test(path) && !RESERVED.test(path) && !OF_ENTRY.test(path) ? path : inQuotes(path);
+}
+
+/** The same for a path as an index has it. */
+export const nameOfIndexed = (path = "") => nameOfPath(parsePath(path)?.join(".") ?? "");
+
+/**
+ * The term for exactly this text. Null if it is too long.
+ * @param {string} name as a filter has it
+ * @param {string} text
+ */
+export function termOf(name, text) {
+  if (text.length > TERM_BYTES) return null;
+  const term = `${name}=${/^[\w.@/+:-]+$/.test(text) && !RESERVED.test(text) ? text : inQuotes(text)}`;
+  return toBytes(term).length > TERM_BYTES ? null : term;
+}
+
+/**
+ * The terms, words and whole parentheses of a filter's outermost level.
+ * @param {string} filter
+ */
+function partsOf(filter) {
+  /** @type {string[]} */
+  const parts = [];
+  let [depth, start, end] = [0, 0, -1];
+  for (const { 0: token, index } of filter.matchAll(TOKENS)) {
+    // `-(` and `name:(` continue the part before them.
+    if (!depth && token === "(" && index === end && /[-:=]/.test(filter[end - 1])) parts.pop();
+    else if (!depth) start = index;
+    depth += token === "(" ? 1 : token === ")" ? -1 : 0;
+    end = index + token.length;
+    if (!depth) parts.push(filter.slice(start, end));
+  }
+  return parts;
+}
+const isOr = (/** @type {string} */ part) => /^or$/i.test(part);
+const isNot = (part = "") => /^-*not$/i.test(part);
+
+/**
+ * The filter, and this term too.
+ * @param {string} filter
+ * @param {string} term
+ */
+export function withTerm(filter, term) {
+  const parts = partsOf(filter);
+  if (parts.some(isOr)) return `(${filter.trim()}) ${term}`;
+  return parts.some((part, at) => part === term && !isNot(parts[at - 1])) ? filter : `${filter.trim()} ${term}`.trim();
+}
+
+/**
+ * The fields of the value that must have one text. After `:`, other spellings fit too.
+ * @param {string} filter one that the node has accepted
+ * @returns {{path: string, text: string, isExact: boolean}[]}
+ */
+export function required(filter) {
+  const parts = partsOf(filter);
+  if (parts.some(isOr)) return [];
+  return parts.flatMap((part, at) => {
+    if (isNot(parts[at - 1])) return [];
+    if (part[0] === "(") return required(part.slice(1, -1));
+    const [, name, operator, text] = TERM.exec(part) ?? [];
+    return !name || OF_ENTRY.test(name) ? [] : [{ path: unquoted(name), text: unquoted(text), isExact: operator === "=" }];
+  });
+}
