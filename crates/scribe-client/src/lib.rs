@@ -49,7 +49,7 @@ pub use address::{is_local, trusting_pem};
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub use client::fuzzing;
-pub use client::{Client, ClientBuilder, Wait};
+pub use client::{Client, ClientBuilder, QueryRequest, Wait};
 pub use code::ErrorCode;
 pub use erased::{ErasedVersion, IncludedErasure};
 pub use error::VerificationError;

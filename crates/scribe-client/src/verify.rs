@@ -10,7 +10,7 @@
 //!
 //! | Proves that | Calls |
 //! |---|---|
-//! | a version is in the ledger ([`Included`]) | `get_verified`, `get_version_verified`, `get_at_verified`, `history_verified`, `watch_verified`, `find` |
+//! | a version is in the ledger ([`Included`]) | `get_verified`, `get_version_verified`, `get_at_verified`, `history_verified`, `watch_verified`, `query`, `find` |
 //! | nothing is newer or missing, as of a number of entries ([`AsOf`](scribe_proof::AsOf)) | `latest`, `latest_at`, `keys`, `keys_with_value`, `keys_between`, `complete_history`, `find` with `complete` |
 //! | the ledger has what was sent | `put_verified`, `delete_verified`, `transaction_verified`, `bulk_verified` |
 //! | an entry erased a value ([`Error::Erased`]) | each call that would return the value, `erasure_of`, `erasure_verified` |
@@ -26,6 +26,7 @@ mod events;
 mod leaves;
 mod many;
 mod pin;
+mod query;
 mod reads;
 mod search;
 mod signers;
@@ -48,6 +49,7 @@ pub use complete::{Complete, CompleteRequest};
 pub use entry::{EntryError, check_entry, check_erased_entry};
 pub use many::LineOutcome;
 pub use pin::{FilePin, MemoryPin, PinStore};
+pub use query::{QueryResult, QueryVersion, VerifiedQuery};
 pub use search::{FindRequest, Match, Matches};
 pub use watch::{VerifiedWatch, Watched};
 pub use writes::Written;

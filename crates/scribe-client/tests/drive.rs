@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use scribe_client::verify::Watched;
+use scribe_client::verify::{QueryVersion, Watched};
 use scribe_client::wire::{At, BulkLine, Operation};
 use scribe_client::{
-    Client, Error, FilePin, Included, IncludedValue, MemoryPin, RetryPolicy, Search, VerifierKey,
-    VerifyingClient, Written,
+    Client, Error, FilePin, Included, IncludedValue, MemoryPin, QueryRequest, RetryPolicy, Search,
+    VerifierKey, VerifyingClient, Written,
 };
 use scribe_proof::{Entry, LeafKind};
 use serde::Deserialize;
@@ -39,6 +39,9 @@ struct Call {
     from_ms: Option<u64>,
     until_ms: Option<u64>,
     events: Vec<String>,
+    filter: String,
+    oldest_first: bool,
+    since: Option<u64>,
 }
 
 impl Call {
@@ -178,6 +181,24 @@ async fn run(
                 let counts = proved.searched.as_ref().map(|one| (one.unreadable, one.erased));
                 let (as_of, (unreadable, erased)) = (proved.at.get(), counts.unzip());
                 return Ok(json!({"as_of": as_of, "unreadable": unreadable, "erased": erased}));
+            }
+        }
+        "query" => {
+            let request = QueryRequest::new(&call.prefix, &call.filter)?;
+            let mut request = request.between(call.from_ms, call.until_ms);
+            (request.oldest_first, request.since, request.at) =
+                (call.oldest_first, call.since, call.at());
+            let mut query = ledger.query(&request);
+            while let Some(results) = query.next(1_000).await? {
+                for result in results {
+                    let mut shown = match &result.version {
+                        QueryVersion::Whole(version) => with_value(version),
+                        QueryVersion::Erased(version) => erased(version),
+                        _ => continue,
+                    };
+                    shown["event_ms"] = result.event_ms.into();
+                    entries.push(shown);
+                }
             }
         }
         "events" => {

@@ -1,0 +1,272 @@
+//! Queries by a filter, a page at a time. Nothing here is verified.
+
+use scribe_proof::field::show_time;
+use scribe_proof::filter::{Field, Filter, FilterError};
+use scribe_proof::query::{Groups, Query, Report, TooManyValues};
+
+use super::{Call, Client, not_understood};
+use crate::code::ErrorCode;
+use crate::error::Error;
+use crate::retry::Safety;
+use crate::wire::{At, Problem, QueryPage, QueryProgress};
+
+/// Most entries of one page.
+const LIMIT_MAX: u64 = 1_000;
+
+/// A question for [`Client::query`] and [`VerifyingClient::query`](crate::VerifyingClient::query).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct QueryRequest {
+    /// One key, all keys below a name that ends in `/`, or all keys if it is empty.
+    pub prefix: String,
+    /// The filter and the period.
+    pub query: Query,
+    /// Only entries from this leaf index on.
+    pub since: Option<u64>,
+    /// Only entries that the ledger took from this millisecond on.
+    pub appended_since_ms: Option<u64>,
+    /// Only what the ledger had at this size or time. Without it, all that it has at the first page.
+    pub at: Option<At>,
+    /// The order is the ledger's, and without this, newest first.
+    pub oldest_first: bool,
+    /// Lists the versions that could match, in place of the results.
+    pub undecided: bool,
+}
+
+impl QueryRequest {
+    /// All versions below `prefix` that match a filter, such as `action:team.* -country:(DE OR US)`.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] for a wrong filter. [`Filter::parse`] says more about the mistake.
+    pub fn new(prefix: impl Into<String>, filter: &str) -> Result<QueryRequest, Error> {
+        let filter = Filter::parse(filter).map_err(|error| wrong("filter", &error))?;
+        Ok(QueryRequest::of(prefix, Query::new(filter)))
+    }
+
+    /// As [`QueryRequest::new`], for a filter that is parsed.
+    pub fn of(prefix: impl Into<String>, query: Query) -> QueryRequest {
+        QueryRequest { prefix: prefix.into(), query, ..QueryRequest::default() }
+    }
+
+    /// Only events of a period, in milliseconds since 1970 and without its end.
+    #[must_use]
+    pub fn between(mut self, from_ms: Option<u64>, until_ms: Option<u64>) -> QueryRequest {
+        (self.query.from_ms, self.query.until_ms) = (from_ms, until_ms);
+        self
+    }
+
+    /// The field with the event's time. Without it, the ledger's time counts.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] for a wrong name.
+    pub fn time(mut self, field: &str) -> Result<QueryRequest, Error> {
+        self.query.time = Some(Field::parse(field).map_err(|error| wrong("time field", &error))?);
+        Ok(self)
+    }
+
+    /// Counts the results for each value of a field: see [`QueryPages::groups`].
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] for a wrong name.
+    pub fn count_by(mut self, field: &str) -> Result<QueryRequest, Error> {
+        self.query.count_by = Some(Field::parse(field).map_err(|error| wrong("field", &error))?);
+        Ok(self)
+    }
+
+    fn call(&self) -> Result<Call, Error> {
+        let Query { filter, time, from_ms, until_ms, count_by, .. } = &self.query;
+        if let Some(until_ms) = until_ms.filter(|until_ms| *until_ms <= from_ms.unwrap_or(0)) {
+            let (from, until) = (show_time(from_ms.unwrap_or(0)), show_time(until_ms));
+            let text = format!("a period ends after it begins, found {from} until {until}");
+            return Err(Error::InvalidArgument(text));
+        }
+        let set = |is_set: bool| is_set.then(|| "true".to_owned());
+        let mut call = Call::get("/v1/query");
+        for (name, value) in [
+            ("prefix", Some(self.prefix.clone())),
+            ("filter", Some(filter.to_string())),
+            ("time", time.as_ref().map(Field::to_string)),
+            ("from", from_ms.map(show_time)),
+            ("until", until_ms.map(show_time)),
+            ("since", self.since.map(|index| index.to_string())),
+            ("appended_since", self.appended_since_ms.map(show_time)),
+            ("at", self.at.as_ref().map(At::to_string)),
+            ("oldest_first", set(self.oldest_first)),
+            ("undecided", set(self.undecided)),
+            ("count_by", count_by.as_ref().map(Field::to_string)),
+        ] {
+            if let Some(value) = value.filter(|value| !value.is_empty()) {
+                call.query(name, value);
+            }
+        }
+        Ok(call)
+    }
+}
+
+fn wrong(what: &str, error: &FilterError) -> Error {
+    let FilterError { at, hint, .. } = error;
+    Error::InvalidArgument(format!("wrong {what} at byte {}: {error}; hint: {hint}", at.start))
+}
+
+impl Client {
+    /// The versions below a prefix that match a filter, by one node's word. It needs no index, and only the right to
+    /// read the prefix.
+    ///
+    /// ```no_run
+    /// # async fn run(client: scribe_client::Client) -> Result<(), scribe_client::Error> {
+    /// let request = scribe_client::QueryRequest::new("audit/", "action:team.* -country:DE")?;
+    /// let mut pages = client.query(&request);
+    /// while let Some(page) = pages.next(1_000).await? {
+    ///     page.entries.iter().for_each(|found| println!("{}", found.entry.index));
+    /// }
+    /// // It names a mistyped field, and counts what could not be decided.
+    /// println!("{}", pages.report().sentences("`undecided`").join("\n"));
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn query(&self, request: &QueryRequest) -> QueryPages {
+        let mut report = Report::new(Some(request.prefix.clone()), request.query.clone());
+        report.is_partial = true;
+        QueryPages {
+            client: self.clone(),
+            request: request.clone(),
+            cursor: None,
+            tree_size: None,
+            progress: QueryProgress::default(),
+            report,
+            groups: Groups::default(),
+        }
+    }
+}
+
+/// A query, and how far it has come; see [`Client::query`].
+#[derive(Clone, Debug)]
+#[must_use = "nothing happens before `next`"]
+#[non_exhaustive]
+pub struct QueryPages {
+    client: Client,
+    pub(crate) request: QueryRequest,
+    cursor: Option<String>,
+    tree_size: Option<u64>,
+    progress: QueryProgress,
+    report: Report,
+    groups: Groups,
+}
+
+impl QueryPages {
+    /// The next page, with at most `limit` entries, and never more than 1,000; `None` after the last. A page may be
+    /// empty. With 0 it only counts. After an error, or if you drop the future, call it again to go on.
+    ///
+    /// # Errors
+    /// See [`Error`]. The code is `no_such_path` if the node is too old, and `invalid_argument` if the field of
+    /// `count_by` has too many values.
+    pub async fn next(&mut self, limit: u64) -> Result<Option<QueryPage>, Error> {
+        let Some(page) = self.fetch(limit).await? else { return Ok(None) };
+        self.add(&page)?;
+        Ok(Some(page))
+    }
+
+    /// The counts of the pages so far, and [what they leave open](Report::open). All of it is the node's word.
+    pub fn report(&self) -> &Report {
+        &self.report
+    }
+
+    /// With `count_by`: the results so far, by their values.
+    pub fn groups(&self) -> &Groups {
+        &self.groups
+    }
+
+    /// The number of entries that the query looks at; `None` before the first page.
+    pub fn tree_size(&self) -> Option<u64> {
+        self.tree_size
+    }
+
+    /// How far the query has come.
+    pub fn progress(&self) -> QueryProgress {
+        self.progress
+    }
+
+    /// The next page. It comes again, until it is [added](Self::add).
+    pub(crate) async fn fetch(&self, limit: u64) -> Result<Option<QueryPage>, Error> {
+        if !self.report.is_partial {
+            return Ok(None);
+        }
+        let (mut call, limit) = (self.request.call()?, limit.min(LIMIT_MAX));
+        call.query("limit", limit.to_string());
+        if let Some(cursor) = &self.cursor {
+            call.query("cursor", cursor);
+        }
+        let page = self.client.call_json(&call, Safety::Read).await.map_err(too_old)?;
+        match self.broken_rule(&page, limit) {
+            Some(rule) => Err(not_understood(&call, &rule)),
+            None => Ok(Some(page)),
+        }
+    }
+
+    fn broken_rule(&self, page: &QueryPage, limit: u64) -> Option<&'static str> {
+        let QueryRequest { query, at, undecided, .. } = &self.request;
+        let (counts, listed) = (page.counts.tally(), page.entries.len() as u64);
+        let counted = if *undecided { counts.undecided() } else { counts.results };
+        let asked_size = match at {
+            Some(At::Size(size)) => Some(*size),
+            _ => self.tree_size,
+        };
+        let names = self.report.tally.fields.iter().map(|field| &field.name);
+        let rules = [
+            (listed <= limit, "it has more entries than were asked for"),
+            (limit == 0 || listed == counted, "its entries are not those that it counts"),
+            (asked_size.is_none_or(|size| size == page.tree_size), "it has another tree size"),
+            (
+                (page.from_ms.unwrap_or(0), page.until_ms)
+                    == (query.from_ms.unwrap_or(0), query.until_ms),
+                "it has another period",
+            ),
+            (
+                self.tree_size.is_none() || names.eq(counts.fields.iter().map(|field| &field.name)),
+                "it counts other fields than the first page",
+            ),
+            (query.count_by.is_none() || page.groups.is_some(), "it has no groups"),
+            // So a query has no more pages than the ledger has entries.
+            (
+                page.next.is_none()
+                    || (self.progress.done < page.progress.done
+                        && page.progress.done <= page.tree_size),
+                "it has a next page, and makes no progress",
+            ),
+        ];
+        rules.into_iter().find_map(|(holds, rule)| (!holds).then_some(rule))
+    }
+
+    /// Counts a page, and moves on to the next.
+    pub(crate) fn add(&mut self, page: &QueryPage) -> Result<(), Error> {
+        if let Some(groups) = &page.groups {
+            // A node refuses in the same way if one page has so many.
+            groups.add_to(&mut self.groups).map_err(|error| {
+                refusal(ErrorCode::InvalidArgument, error.to_string(), TooManyValues::HINT)
+            })?;
+        }
+        let Report { tally, is_empty, is_partial, .. } = &mut self.report;
+        tally.add(&page.counts.tally());
+        *is_empty = page.empty && tally.results == 0 && tally.undecided() == 0;
+        *is_partial = page.next.is_some();
+        self.cursor.clone_from(&page.next);
+        (self.tree_size, self.progress) = (Some(page.tree_size), page.progress);
+        Ok(())
+    }
+}
+
+/// A node without the route must not pass for one without results.
+fn too_old(error: Error) -> Error {
+    match error.problem() {
+        Some(problem) if problem.status == 404 && problem.is_from_node() => refusal(
+            ErrorCode::NoSuchPath,
+            "the node is too old for queries".to_owned(),
+            "upgrade it, or use find with an index",
+        ),
+        _ => error,
+    }
+}
+
+fn refusal(code: ErrorCode, detail: String, hint: &str) -> Error {
+    Error::Server(Box::new(Problem { hint: Some(hint.to_owned()), ..Problem::new(code, detail) }))
+}
