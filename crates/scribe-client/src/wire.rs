@@ -17,6 +17,7 @@ mod history;
 pub mod json;
 mod not_ready;
 mod proof;
+mod query;
 pub mod receipts;
 mod search;
 mod stream;
@@ -51,6 +52,10 @@ pub use history::{AuthoredHistory, AuthoredVersion};
 pub use not_ready::{NotReady, NotReadyCause};
 pub(crate) use proof::WithProof;
 pub use proof::{HEADER_PROOF_LENGTH, HEADER_PROVE, Proof, ProofConsistency, ProofWanted};
+pub use query::{
+    QueryChart, QueryCounts, QueryEntry, QueryField, QueryGroup, QueryGroups, QueryPage,
+    QueryProgress,
+};
 pub use receipts::{EntryReceipt, ReceiptWanted, ReceiptsRequest, ReceiptsResponse};
 pub use search::{
     FindChart, FindPage, FoundEntry, HEADER_NEXT, IndexList, IndexRequest, IndexView, Unsearched,

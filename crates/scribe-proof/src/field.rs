@@ -179,6 +179,15 @@ fn collect<'a>(
 
 /// Milliseconds since 1970 of a time with a zone: RFC 3339, or as PostgreSQL prints it.
 pub fn parse_time(text: &str) -> Option<u64> {
+    time_in_zone(text, b"")
+}
+
+/// As [`parse_time`], but a time without a zone is UTC.
+pub(crate) fn parse_time_without_zone(text: &str) -> Option<u64> {
+    time_in_zone(text, b"Z")
+}
+
+fn time_in_zone(text: &str, default_zone: &[u8]) -> Option<u64> {
     let (head, mut rest) = text.as_bytes().split_first_chunk::<19>()?;
     let [_, _, _, _, b'-', _, _, b'-', _, _, b'T' | b't' | b' ', _, _, b':', _, _, b':', _, _] =
         head
@@ -194,6 +203,7 @@ pub fn parse_time(text: &str) -> Option<u64> {
         ms += number(&fraction[..kept]).filter(|_| count > 0)? * 10_u64.pow(3 - kept as u32);
         rest = &fraction[count..];
     }
+    let rest = if rest.is_empty() { default_zone } else { rest };
     let offset_ms = 60_000
         * match *rest {
             [b'Z' | b'z'] => 0,

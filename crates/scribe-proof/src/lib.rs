@@ -6,7 +6,8 @@
 //!
 //! No I/O, clock, randomness, `unsafe` or `std`; it compiles to WebAssembly. An [`Included`] entry is in the ledger.
 //! An [`Answer`] proves that a version is the latest of its key, or that a key is absent, [as of](AsOf) a size.
-//! An [evidence file](evidence) proves all results of a [`Search`], and that none is missing.
+//! An [evidence file](evidence) proves all results of a [`Search`], and that none is missing. A [`query`] narrows
+//! such a file with a [`filter`].
 //!
 //! # Verifying a receipt
 //!
@@ -59,6 +60,7 @@ pub mod error;
 pub mod evidence;
 pub mod field;
 pub mod field_index;
+pub mod filter;
 pub mod hash;
 pub mod inclusion;
 pub mod index;
@@ -69,6 +71,7 @@ pub mod note;
 pub mod order;
 pub mod policy;
 pub mod policy_update;
+pub mod query;
 pub mod readable;
 pub mod receipt;
 pub mod rotation;

@@ -146,7 +146,8 @@ impl ReceiptError {
         }
     }
 
-    /// The unmet quorum, if the ledger has signed and only cosignatures are missing. That is no sign of a change.
+    /// The unmet quorum, if the ledger has signed and only cosignatures are missing. That alone shows no change: a
+    /// cosigner may have been away. But a witness also refuses to cosign a fork.
     #[must_use]
     pub const fn missing_cosignature(&self) -> Option<&PolicyError> {
         match self {

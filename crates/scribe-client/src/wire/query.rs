@@ -1,0 +1,188 @@
+//! The pages of `GET /v1/query`.
+
+use scribe_proof::query::{FieldCount, Groups, Tally, TooManyValues};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::EntryView;
+
+/// Response to `GET /v1/query`. Counts, groups and chart are of this page alone: the client adds them up.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QueryPage {
+    /// The results, or with `undecided` the undecided versions; newest first, unless `oldest_first` is set.
+    pub entries: Vec<QueryEntry>,
+    /// The next page's `cursor`; `null` at the end. A page may be empty and still have one.
+    pub next: Option<String>,
+    /// All pages speak of so many entries.
+    pub tree_size: u64,
+    /// The first millisecond of the period, if it has a beginning.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from_ms: Option<u64>,
+    /// The first millisecond after the period, if it has an end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until_ms: Option<u64>,
+    /// How far the query has come with this page.
+    pub progress: QueryProgress,
+    /// Whether nothing was written below the prefix.
+    pub empty: bool,
+    /// What this page has found, and what it could not decide.
+    pub counts: QueryCounts,
+    /// With `count_by`: the results of this page by their values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub groups: Option<QueryGroups>,
+    /// With `chart`: the results of this page by their times.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chart: Option<QueryChart>,
+}
+
+/// One result of a query, or one undecided version.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QueryEntry {
+    /// All other fields. A delete and an erased version have no value.
+    #[serde(flatten)]
+    pub entry: EntryView,
+    /// The time in the field `time`, if it is readable. Without that parameter, the entry's time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub event_ms: Option<u64>,
+    /// Why it is undecided: `lost`, `erased`, `unreadable` or `untimed`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undecided: Option<String>,
+    /// Leaf index of the first entry that erases it, or that records its loss.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erased_by: Option<u64>,
+}
+
+impl QueryEntry {
+    /// A result that is not erased.
+    pub fn new(entry: EntryView, event_ms: Option<u64>) -> Self {
+        Self { entry, event_ms, undecided: None, erased_by: None }
+    }
+}
+
+/// The progress of a query, in entries of the whole ledger.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QueryProgress {
+    /// Entries that the pages so far have passed. It grows with each page that has a `next`.
+    pub done: u64,
+    /// Entries that the query has to pass.
+    pub total: u64,
+}
+
+/// The counts of one page.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QueryCounts {
+    /// Versions that match, inside the period.
+    pub results: u64,
+    /// Puts with a value that are not known to lie outside the period.
+    pub events: u64,
+    /// Undecided, because the value was erased on purpose.
+    pub erased: u64,
+    /// Undecided, because the value is recorded as lost.
+    pub lost: u64,
+    /// Undecided, because the filter needs something of the value that cannot be read.
+    pub unreadable: u64,
+    /// Undecided: they match, but have no readable time.
+    pub untimed: u64,
+    /// Those of `events` whose time has no zone, and counts as UTC.
+    pub zoneless: u64,
+    /// Each field that the query names, except `@key` and `@kind`; in the same order on each page.
+    pub fields: Vec<QueryField>,
+}
+
+/// How many of a page's events have a field.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QueryField {
+    /// The field, as a filter has it.
+    pub name: String,
+    /// Events with a text there. If all pages have 0, the name may be mistyped.
+    pub events: u64,
+    /// Events with texts only below it.
+    pub objects: u64,
+}
+
+impl From<&Tally> for QueryCounts {
+    fn from(tally: &Tally) -> Self {
+        let Tally { results, events, erased, lost, unreadable, untimed, zoneless, .. } = *tally;
+        let fields = tally.fields.iter().map(|field| QueryField {
+            name: field.name.clone(),
+            events: field.events,
+            objects: field.objects,
+        });
+        let fields = fields.collect();
+        Self { results, events, erased, lost, unreadable, untimed, zoneless, fields }
+    }
+}
+
+impl QueryCounts {
+    /// The same counts, to add them up.
+    pub fn tally(&self) -> Tally {
+        let mut tally = Tally::default();
+        (tally.results, tally.events, tally.zoneless) = (self.results, self.events, self.zoneless);
+        (tally.erased, tally.lost) = (self.erased, self.lost);
+        (tally.unreadable, tally.untimed) = (self.unreadable, self.untimed);
+        let count = |it: &QueryField| FieldCount::new(it.name.clone(), it.events, it.objects);
+        tally.fields = self.fields.iter().map(count).collect();
+        tally
+    }
+}
+
+/// The results of one page by the values of a field.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QueryGroups {
+    /// The largest count first. A result counts once for each of its texts.
+    pub values: Vec<QueryGroup>,
+    /// Results without a text in the field.
+    pub without: u64,
+}
+
+/// One value of a field.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QueryGroup {
+    /// Its text.
+    pub value: String,
+    /// The results that have it.
+    pub count: u64,
+}
+
+impl From<&Groups> for QueryGroups {
+    fn from(groups: &Groups) -> Self {
+        let group = |(value, count): (&str, u64)| QueryGroup { value: value.to_owned(), count };
+        Self { values: groups.sorted().into_iter().map(group).collect(), without: groups.without }
+    }
+}
+
+impl QueryGroups {
+    /// Adds these counts to those of the pages before.
+    ///
+    /// # Errors
+    /// There are too many values now.
+    pub fn add_to(&self, sum: &mut Groups) -> Result<(), TooManyValues> {
+        sum.without = sum.without.saturating_add(self.without);
+        self.values.iter().try_for_each(|group| sum.add(group.value.clone(), group.count))
+    }
+}
+
+/// The results of one page over time. A result without a readable time is in no bar.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QueryChart {
+    /// The length of each bar: 1 or 10 seconds, 1 or 10 minutes, an hour or a day. It may differ between pages.
+    pub step_ms: u64,
+    /// The beginning and the count of each bar that has results, ascending.
+    #[schema(value_type = Vec<Vec<u64>>)]
+    pub bars: Vec<(u64, u64)>,
+}
+
+impl QueryChart {
+    /// A chart.
+    pub fn new(step_ms: u64, bars: Vec<(u64, u64)>) -> Self {
+        Self { step_ms, bars }
+    }
+}

@@ -1,0 +1,190 @@
+//! Finds the texts of some paths in a JSON value, in the same pass that validates it.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::index::parse_decimal;
+use crate::json::{Name, Scanner, Token, decode};
+
+/// A set of paths, by their numbers.
+pub(crate) type PathSet = u128;
+
+/// A string, a number, `true` or `false`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Text<'a> {
+    pub(crate) text: &'a str,
+    pub(crate) is_string: bool,
+}
+
+/// What a value has of the paths.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Found {
+    /// Paths with a text.
+    pub(crate) at: PathSet,
+    /// Paths with a text below them.
+    pub(crate) below: PathSet,
+    /// Paths that go on inside a string with JSON.
+    pub(crate) in_string: PathSet,
+}
+
+/// How many bytes of a path the names so far have matched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Progress {
+    path: usize,
+    matched: usize,
+}
+
+/// The paths to look for.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Paths {
+    /// Each with a dot at its end. `None` keeps a number free.
+    dotted: Vec<Option<String>>,
+    /// A stack with one part for each open array or object. Kept, so that a pass allocates nothing.
+    open: Vec<Progress>,
+}
+
+impl Paths {
+    pub(crate) fn new<'a>(paths: impl Iterator<Item = Option<&'a str>>) -> Paths {
+        let dotted = paths.map(|path| path.map(|path| alloc::format!("{path}."))).collect();
+        Paths { dotted, open: Vec::new() }
+    }
+
+    /// Calls `visit` with each text of a path and the set of its paths. With `wants_all`, also with all other texts.
+    /// `None` if the value is no JSON: then the calls so far mean nothing.
+    pub(crate) fn read(
+        &mut self,
+        value: &[u8],
+        wants_all: bool,
+        visit: &mut impl FnMut(PathSet, Text<'_>),
+    ) -> Option<Found> {
+        let mut scanner = Scanner::new(value)?;
+        self.open.clear();
+        let used = self.dotted.iter().enumerate().filter(|(_, path)| path.is_some());
+        self.open.extend(used.map(|(path, _)| Progress { path, matched: 0 }));
+        let mut pass = Pass { paths: self, wants_all, visit, found: Found::default() };
+        pass.value(&mut scanner, 0, 0)?;
+        scanner.is_at_end().then_some(pass.found)
+    }
+
+    fn rest(&self, progress: Progress) -> &[u8] {
+        self.dotted[progress.path].as_ref().map_or(&[], |path| &path.as_bytes()[progress.matched..])
+    }
+
+    /// Pushes what is left of the paths `open[from..]` after a name. Returns those that end before it.
+    fn enter(&mut self, from: usize, name: Name<'_>) -> PathSet {
+        let (to, mut below) = (self.open.len(), 0);
+        match name {
+            _ if from == to => {}
+            Name::Member(raw) => {
+                let name = decode(raw);
+                let name = name.as_bytes();
+                for at in from..to {
+                    let progress = self.open[at];
+                    let rest = self.rest(progress);
+                    if rest.get(name.len()) == Some(&b'.') && rest.starts_with(name) {
+                        let matched = progress.matched + name.len() + 1;
+                        self.open.push(Progress { matched, ..progress });
+                    } else if rest.is_empty()
+                        || (rest[0] == *name.first().unwrap_or(&0) && name.starts_with(rest))
+                    {
+                        below |= 1 << progress.path;
+                    }
+                }
+            }
+            Name::Element(position) => {
+                // A position may be left out, or written.
+                self.open.extend_from_within(from..to);
+                for at in from..to {
+                    let progress = self.open[at];
+                    let rest = self.rest(progress);
+                    let length = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
+                    let written = str::from_utf8(&rest[..length]).ok().and_then(parse_decimal);
+                    let next = Progress { matched: progress.matched + length + 1, ..progress };
+                    if written == Some(position as u64)
+                        && rest.get(length) == Some(&b'.')
+                        && !self.open[to..].contains(&next)
+                    {
+                        self.open.push(next);
+                    }
+                }
+            }
+        }
+        below
+    }
+}
+
+struct Pass<'a, V> {
+    paths: &'a mut Paths,
+    wants_all: bool,
+    visit: &'a mut V,
+    found: Found,
+}
+
+impl<V: FnMut(PathSet, Text<'_>)> Pass<'_, V> {
+    /// Reads a value to which the paths `open[from..]` lead, and which lies `below` others.
+    fn value(&mut self, scanner: &mut Scanner<'_>, from: usize, below: PathSet) -> Option<()> {
+        let to = self.paths.open.len();
+        let token = scanner.value(&mut |scanner, name| {
+            let below = (below | self.paths.enter(from, name)) & !self.found.below;
+            if self.paths.open.len() == to && below == 0 && !self.wants_all {
+                return scanner.skip().map(drop);
+            }
+            self.value(scanner, to, below)?;
+            self.paths.open.truncate(to);
+            Some(())
+        })?;
+        let (text, is_string) = match token {
+            Token::Text(raw) => (decode(raw), true),
+            Token::Word(word) => (word.into(), false),
+            Token::Null | Token::Nested => return Some(()),
+        };
+        let has_json = || text.trim_start_matches([' ', '\t', '\n', '\r']).starts_with(['{', '[']);
+        let mut at = 0;
+        for progress in &self.paths.open[from..] {
+            if self.paths.rest(*progress).is_empty() {
+                at |= 1 << progress.path;
+            } else if has_json() {
+                self.found.in_string |= 1 << progress.path;
+            }
+        }
+        self.found.at |= at;
+        self.found.below |= below;
+        if at != 0 || self.wants_all {
+            (self.visit)(at, Text { text: &text, is_string });
+        }
+        Some(())
+    }
+}
+
+/// Calls `visit` with each text of a value, and its path without positions. `None` if the value is no JSON.
+pub(crate) fn each_text(
+    value: &[u8],
+    path: &mut String,
+    visit: &mut dyn FnMut(&str, &str),
+) -> Option<()> {
+    fn walk(
+        scanner: &mut Scanner<'_>,
+        path: &mut String,
+        visit: &mut dyn FnMut(&str, &str),
+    ) -> Option<()> {
+        let length = path.len();
+        let token = scanner.value(&mut |scanner, name| {
+            if let Name::Member(raw) = name {
+                path.push('.');
+                path.push_str(&decode(raw));
+            }
+            walk(scanner, path, visit)?;
+            path.truncate(length);
+            Some(())
+        })?;
+        match (token, path.get(1..)) {
+            (Token::Text(raw), Some(path)) => visit(path, &decode(raw)),
+            (Token::Word(word), Some(path)) => visit(path, word),
+            _ => {}
+        }
+        Some(())
+    }
+    let mut scanner = Scanner::new(value)?;
+    path.clear();
+    walk(&mut scanner, path, visit).filter(|()| scanner.is_at_end())
+}

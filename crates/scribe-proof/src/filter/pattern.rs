@@ -1,0 +1,93 @@
+//! Texts with stars. The time of a match grows only with the length of the text, whatever the pattern is.
+
+use alloc::vec;
+use alloc::vec::Vec;
+
+/// Parts in a fixed order, with any bytes between them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Pattern {
+    /// At least one. The first begins the text, and the last ends it.
+    parts: Vec<Vec<u8>>,
+    /// For each part, the table of Knuth, Morris and Pratt.
+    fallbacks: Vec<Vec<u16>>,
+    ignores_case: bool,
+    /// The parts as they were written.
+    written: Vec<Vec<u8>>,
+}
+
+impl Pattern {
+    pub(crate) fn new(written: Vec<Vec<u8>>, ignores_case: bool) -> Pattern {
+        let fold = |part: &Vec<u8>| match ignores_case {
+            true => part.to_ascii_lowercase(),
+            false => part.clone(),
+        };
+        let parts: Vec<_> = written.iter().map(fold).collect();
+        let fallbacks = parts.iter().map(|part| fallbacks(part)).collect();
+        Pattern { parts, fallbacks, ignores_case, written }
+    }
+
+    pub(crate) fn respecting_case(&self) -> Pattern {
+        Pattern::new(self.written.clone(), false)
+    }
+
+    /// Its text, if it has no star.
+    pub(crate) fn literal(&self) -> Option<&[u8]> {
+        match &self.parts[..] {
+            [only] => Some(only),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn fits(&self, text: &[u8]) -> bool {
+        let equal = |part: &[u8], found: &[u8]| match self.ignores_case {
+            true => part.eq_ignore_ascii_case(found),
+            false => part == found,
+        };
+        let [first, middle @ .., last] = &self.parts[..] else {
+            return self.literal().is_some_and(|only| equal(only, text));
+        };
+        let Some(end) = text.len().checked_sub(last.len()).filter(|end| *end >= first.len()) else {
+            return false;
+        };
+        let mut rest = &text[first.len()..end];
+        equal(first, &text[..first.len()])
+            && equal(last, &text[end..])
+            && middle.iter().zip(&self.fallbacks[1..]).all(|(part, fallbacks)| {
+                self.after(part, fallbacks, rest).inspect(|after| rest = after).is_some()
+            })
+    }
+
+    /// What follows the first occurrence of a part.
+    fn after<'a>(&self, part: &[u8], fallbacks: &[u16], text: &'a [u8]) -> Option<&'a [u8]> {
+        let Some(first) = part.first().filter(|_| part.len() <= text.len()) else {
+            return part.is_empty().then_some(text);
+        };
+        let fold = |byte: u8| if self.ignores_case { byte.to_ascii_lowercase() } else { byte };
+        let (mut at, mut matched) = (0, 0);
+        while matched < part.len() {
+            if matched == 0 {
+                at += text[at..].iter().position(|byte| fold(*byte) == *first)?;
+            }
+            matched = step(part, fallbacks, matched, fold(*text.get(at)?));
+            at += 1;
+        }
+        Some(&text[at..])
+    }
+}
+
+/// How much of the part is matched after one more byte.
+fn step(part: &[u8], fallbacks: &[u16], mut matched: usize, byte: u8) -> usize {
+    while matched > 0 && part[matched] != byte {
+        matched = fallbacks[matched - 1].into();
+    }
+    matched + usize::from(part[matched] == byte)
+}
+
+fn fallbacks(part: &[u8]) -> Vec<u16> {
+    let mut table = vec![0; part.len()];
+    for at in 1..part.len() {
+        // A part is no longer than a filter.
+        table[at] = step(part, &table, table[at - 1].into(), part[at]) as u16;
+    }
+    table
+}

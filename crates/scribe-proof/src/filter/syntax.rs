@@ -1,0 +1,326 @@
+//! Reads the text of a filter. Whatever could mean two things is an error.
+
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::vec::Vec;
+use alloc::{format, vec};
+use core::cmp::Ordering;
+use core::ops::Range;
+
+use super::error::FilterError;
+use super::number::Number;
+use super::pattern::Pattern;
+use super::term::{Logic, Term, Test};
+use super::version::{Field, is_plain};
+use crate::json::{Scanner, decode};
+use crate::readable;
+
+/// Longest filter, in bytes.
+pub const FILTER_LENGTH_MAX: usize = 4_096;
+/// Most terms of a filter. A list such as `a:(x OR y)` is one term.
+pub const TERMS_MAX: usize = 64;
+/// Most parentheses inside each other.
+pub const LEVELS_MAX: usize = 16;
+
+const QUOTE_IT: &str = "put a text with other characters in double quotes, as in a:\"x y\"";
+const OPERATORS: [&str; 6] = [">=", "<=", ":", "=", ">", "<"];
+
+type Parsed<T> = Result<T, FilterError>;
+
+/// A name or a text.
+struct Atom<'a> {
+    text: Cow<'a, str>,
+    is_quoted: bool,
+    at: Range<usize>,
+}
+
+impl Atom<'_> {
+    fn is(&self, word: &str) -> bool {
+        !self.is_quoted && self.text.eq_ignore_ascii_case(word)
+    }
+
+    fn shown(&self) -> String {
+        readable::line(&self.text.chars().take(64).collect::<String>())
+    }
+}
+
+pub(crate) struct Parser<'a> {
+    text: &'a str,
+    at: usize,
+    pub(crate) terms: Vec<Term>,
+    pub(crate) fields: Vec<Field>,
+}
+
+impl<'a> Parser<'a> {
+    pub(crate) fn parse(text: &'a str) -> Parsed<(Logic, Parser<'a>)> {
+        if text.len() > FILTER_LENGTH_MAX {
+            let start = (0..=FILTER_LENGTH_MAX).rfind(|at| text.is_char_boundary(*at));
+            let rule =
+                format!("a filter has at most {FILTER_LENGTH_MAX} bytes, found {}", text.len());
+            let hint = "ask several shorter questions";
+            return Err(FilterError::new(start.unwrap_or(0)..text.len(), rule, hint));
+        }
+        let mut parser = Parser { text, at: 0, terms: Vec::new(), fields: Vec::new() };
+        parser.spaces();
+        let logic =
+            if parser.rest().is_empty() { Logic::All(Vec::new()) } else { parser.group(0)? };
+        match parser.rest() {
+            "" => Ok((logic, parser)),
+            _ => Err(parser.here("each `)` needs a `(` before it, found none", "remove it")),
+        }
+    }
+
+    fn rest(&self) -> &'a str {
+        &self.text[self.at..]
+    }
+
+    fn eat(&mut self, token: &str) -> bool {
+        let is_next = self.rest().starts_with(token);
+        self.at += if is_next { token.len() } else { 0 };
+        is_next
+    }
+
+    fn spaces(&mut self) -> bool {
+        let length = self.rest().bytes().take_while(|byte| b" \t\n\r".contains(byte)).count();
+        self.at += length;
+        length > 0
+    }
+
+    /// An error at the next character.
+    fn here(&self, rule: impl Into<String>, hint: impl Into<String>) -> FilterError {
+        let length = self.rest().chars().next().map_or(0, char::len_utf8);
+        FilterError::new(self.at..self.at + length, rule, hint)
+    }
+
+    /// Takes `AND`, `OR` or `NOT`, unless it is the name of a field.
+    fn keyword(&mut self, word: &str) -> Option<Range<usize>> {
+        let (found, after) = self.rest().split_at_checked(word.len())?;
+        let ends = after.bytes().next().is_none_or(|byte| b" \t\n\r()".contains(&byte));
+        (ends && found.eq_ignore_ascii_case(word)).then(|| {
+            let at = self.at..self.at + word.len();
+            self.at = at.end;
+            self.spaces();
+            at
+        })
+    }
+
+    /// Parts with AND between them, or parts with OR, up to a `)` or the end.
+    fn group(&mut self, level: usize) -> Parsed<Logic> {
+        let (mut parts, mut is_or) = (vec![self.part(level)?], None);
+        loop {
+            let is_apart = self.spaces();
+            if self.rest().is_empty() || self.rest().starts_with(')') {
+                return Ok(if is_or == Some(true) { Logic::Any(parts) } else { Logic::All(parts) });
+            }
+            if !is_apart {
+                return Err(self.unexpected("a space must follow a term"));
+            }
+            let (start, or) = (self.at, self.keyword("OR"));
+            let is_now_or = or.is_some();
+            let at = or.or_else(|| self.keyword("AND")).unwrap_or(start - 1..start);
+            // First, because `a: b` and `a > 1` have better errors.
+            parts.push(self.part(level)?);
+            if *is_or.get_or_insert(is_now_or) != is_now_or {
+                let rule = "AND beside OR needs parentheses, found none; a space means AND";
+                return Err(FilterError::new(at, rule, "write a (b OR c), or (a b) OR c"));
+            }
+        }
+    }
+
+    fn part(&mut self, level: usize) -> Parsed<Logic> {
+        let mut is_negated = false;
+        while self.eat("-") || self.keyword("NOT").is_some() {
+            is_negated = !is_negated;
+        }
+        let open = self.at..self.at + 1;
+        let part = if self.eat("(") {
+            if level == LEVELS_MAX {
+                let rule = format!("a filter has at most {LEVELS_MAX} levels, found more");
+                return Err(FilterError::new(open, rule, "remove parentheses"));
+            }
+            self.spaces();
+            let group = self.group(level + 1)?;
+            self.close(open).map(|()| group)?
+        } else {
+            self.term()?
+        };
+        Ok(if is_negated { Logic::Not(Box::new(part)) } else { part })
+    }
+
+    fn close(&mut self, open: Range<usize>) -> Parsed<()> {
+        match self.eat(")") {
+            true => Ok(()),
+            false => Err(FilterError::new(open, "each `(` needs a `)`, found none", "add it")),
+        }
+    }
+
+    fn term(&mut self) -> Parsed<Logic> {
+        let first = self.atom(b"", "a term must stand here")?;
+        let term = match OPERATORS.into_iter().find(|operator| self.eat(operator)) {
+            Some(operator) => {
+                let field = Field::named(&first.text, first.is_quoted, first.at.clone())?;
+                let known = self.fields.iter().position(|known| *known == field);
+                self.fields.extend(known.is_none().then_some(field));
+                let field = Some(known.unwrap_or(self.fields.len() - 1));
+                Term { field, tests: self.tests(operator)? }
+            }
+            None => Term { field: None, tests: vec![word(&first)?] },
+        };
+        if self.terms.len() == TERMS_MAX {
+            let rule = format!("a filter has at most {TERMS_MAX} terms, found more");
+            let hint = "a list such as a:(x OR y OR z) is one term";
+            return Err(FilterError::new(first.at.start..self.at, rule, hint));
+        }
+        self.terms.push(term);
+        Ok(Logic::Term(self.terms.len() - 1))
+    }
+
+    /// What follows an operator.
+    fn tests(&mut self, operator: &str) -> Parsed<Vec<Test>> {
+        let open = self.at..self.at + 1;
+        if !matches!(operator, ":" | "=") || !self.eat("(") {
+            return Ok(vec![self.test(operator)?]);
+        }
+        let mut tests = Vec::new();
+        self.spaces();
+        loop {
+            tests.push(self.test(operator)?);
+            let is_apart = self.spaces();
+            if self.rest().is_empty() || self.rest().starts_with(')') {
+                return self.close(open).map(|()| tests);
+            }
+            if !is_apart || self.keyword("OR").is_none() {
+                let rule =
+                    format!("OR must stand between the texts of a list, found {}", self.next());
+                return Err(
+                    self.here(rule, "write a:(x OR y), or a:\"x y\" for one text with a space")
+                );
+            }
+        }
+    }
+
+    fn test(&mut self, operator: &str) -> Parsed<Test> {
+        let is_listed = self.text[..self.at].ends_with([' ', '\t', '\n', '\r', '(']);
+        let more: &[u8] = if operator == ":" { b":*" } else { b":" };
+        let atom = self.atom(more, &format!("a text must follow `{operator}`"))?;
+        check_null(&atom)?;
+        if is_listed && ["AND", "OR", "NOT"].iter().any(|word| atom.is(word)) {
+            let rule = format!("a text of the list must stand here, found {}", atom.shown());
+            return Err(FilterError::new(
+                atom.at,
+                rule,
+                "to search for this word, put it in double quotes",
+            ));
+        }
+        let bytes = atom.text.as_bytes();
+        Ok(match operator {
+            ":" if atom.is("*") => Test::Exists,
+            ":" if atom.is_quoted => Test::Like(Pattern::new(vec![bytes.into()], true)),
+            ":" => Test::Like(Pattern::new(atom.text.split('*').map(Vec::from).collect(), true)),
+            "=" => Test::Equal(bytes.into()),
+            _ if Number::parse(bytes).is_none() => {
+                let rule = format!("`{operator}` compares numbers, found {}", atom.shown());
+                let hint = "write a number like 10.5 or 1e6; for a time, name the time field and give a period";
+                return Err(FilterError::new(atom.at, rule, hint));
+            }
+            _ => Test::Compare {
+                side: if operator.starts_with('>') { Ordering::Greater } else { Ordering::Less },
+                or_equal: operator.ends_with('='),
+                number: bytes.into(),
+            },
+        })
+    }
+
+    /// A JSON string, or plain bytes and those of `more`.
+    fn atom(&mut self, more: &[u8], rule: &str) -> Parsed<Atom<'a>> {
+        let (start, rest) = (self.at, self.rest());
+        let is_quoted = rest.starts_with('"');
+        let (text, length) = if is_quoted {
+            let Some(raw) = Scanner::new(rest.as_bytes()).and_then(|mut scanner| scanner.raw())
+            else {
+                let rule =
+                    "a quoted text is a JSON string, found a wrong escape or no closing quote";
+                let hint = "write \\\" for a quote, and \\\\ for a backslash";
+                return Err(FilterError::new(start..self.text.len(), rule, hint));
+            };
+            (decode(&raw[1..raw.len() - 1]), raw.len())
+        } else {
+            let length =
+                rest.bytes().take_while(|byte| is_plain(*byte) || more.contains(byte)).count();
+            (rest[..length].into(), length)
+        };
+        if length == 0 {
+            return Err(self.unexpected(rule));
+        }
+        self.at += length;
+        Ok(Atom { text, is_quoted, at: start..self.at })
+    }
+
+    /// The next character, for a message.
+    fn next(&self) -> String {
+        match self.rest().chars().next() {
+            None => "the end".into(),
+            Some(' ' | '\t' | '\n' | '\r') => "a space".into(),
+            Some(next) => format!("`{}`", readable::line(next.encode_utf8(&mut [0; 4]))),
+        }
+    }
+
+    /// The next character breaks a rule. The hint guesses which other language the user had in mind.
+    fn unexpected(&self, rule: &str) -> FilterError {
+        let (before, rest) = self.text.split_at(self.at);
+        let hint = match rest.chars().next() {
+            Some('!') => "for \"is not\", write -a:x",
+            Some('>') if before.ends_with('<') => "for \"is not\", write -a:x",
+            Some('=') if before.ends_with(['=', ':']) => {
+                "write a=x for the exact text, or a:x to ignore case"
+            }
+            Some('<' | '>') if before.ends_with(':') => "write a>10, without the colon",
+            Some(':' | '=' | '<' | '>') if before.is_empty() => "a name comes first, as in a:x",
+            Some(':' | '=' | '<' | '>') if before.ends_with(' ') => {
+                "no space touches an operator: write a:x"
+            }
+            Some(' ' | '\t' | '\n' | '\r') => "no space touches an operator: write a:x or -a:x",
+            Some('“' | '”' | '„' | '‘' | '’' | '«' | '»' | '\'' | '`') => {
+                "use straight double quotes, as in a:\"x y\""
+            }
+            Some('*') => {
+                "a star works only after a colon, as in a:*x*; a word alone finds each text that contains it"
+            }
+            Some('&' | '|') => {
+                "write AND and OR as words; to search for this character, put the text in double quotes"
+            }
+            Some('[') if !before.ends_with([':', '=', ' ']) => {
+                "a.b looks at each element of the list a, and a.0.b at the first"
+            }
+            None | Some(')') if before.ends_with([':', '=']) => {
+                "a:* finds any text, and a=\"\" an empty one"
+            }
+            None | Some(')') => "a term is like user:ann, rows>10 or a word",
+            _ => QUOTE_IT,
+        };
+        self.here(format!("{rule}, found {}", self.next()), hint)
+    }
+}
+
+fn word(atom: &Atom<'_>) -> Parsed<Test> {
+    check_null(atom)?;
+    let at = atom.at.clone();
+    if atom.text.is_empty() {
+        let rule = "a word has at least one character, found none";
+        return Err(FilterError::new(at, rule, "a=\"\" finds an empty text in the field a"));
+    }
+    if atom.is("AND") || atom.is("OR") {
+        let rule = format!("a term must stand before {}, found none", atom.shown());
+        return Err(FilterError::new(at, rule, "to search for this word, put it in double quotes"));
+    }
+    Ok(Test::Like(Pattern::new(vec![Vec::new(), atom.text.as_bytes().into(), Vec::new()], true)))
+}
+
+fn check_null(atom: &Atom<'_>) -> Parsed<()> {
+    if atom.is_quoted || atom.text != "null" {
+        return Ok(());
+    }
+    let hint = "-a:* finds events where a is null or missing, and a:\"null\" finds the word";
+    Err(FilterError::new(atom.at.clone(), "JSON's null has no text, so no term can find it", hint))
+}

@@ -1,0 +1,73 @@
+//! The forms of time that logs use.
+
+use crate::field::{parse_time, parse_time_or_day, parse_time_without_zone};
+
+use super::number::Number;
+
+/// Milliseconds in a day.
+pub const DAY_MS: u64 = 86_400_000;
+
+/// The time of an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EventTime {
+    /// Its first millisecond since 1970.
+    pub first_ms: u64,
+    /// Its last one. They differ only for a whole day.
+    pub last_ms: u64,
+    /// Whether it names no zone, and counts as UTC.
+    pub is_zoneless: bool,
+}
+
+impl EventTime {
+    /// Reads a text as a time: RFC 3339 with or without a zone, a day, or a number of seconds, milliseconds,
+    /// microseconds or nanoseconds.
+    pub fn parse(text: &str) -> Option<EventTime> {
+        let moment = |ms, is_zoneless| EventTime { first_ms: ms, last_ms: ms, is_zoneless };
+        if text.as_bytes().get(4) != Some(&b'-') || text.as_bytes().get(7) != Some(&b'-') {
+            return epoch_ms(&Number::parse(text.as_bytes())?).map(|ms| moment(ms, false));
+        }
+        if text.len() == "2026-03-01".len() {
+            let first_ms = parse_time_or_day(text)?;
+            return Some(EventTime { last_ms: first_ms + DAY_MS - 1, ..moment(first_ms, true) });
+        }
+        let zoned = parse_time(text).map(|ms| moment(ms, false));
+        let time = zoned.or_else(|| parse_time_without_zone(text).map(|ms| moment(ms, true)));
+        // Programs write the beginning of 1970 when they have no time.
+        time.filter(|time| time.first_ms > 0)
+    }
+}
+
+/// In each unit, the first 13 digits are the milliseconds.
+fn epoch_ms(number: &Number<'_>) -> Option<u64> {
+    let is_time = !number.is_negative
+        && !number.is_zero()
+        && matches!(number.whole_digits, 10 | 13 | 16 | 19);
+    is_time.then(|| number.digits().take(13).fold(0, |sum, digit| sum * 10 + u64::from(digit)))
+}
+
+/// A text that names no end of a period.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "a time is a day like 2026-03-01, a time like 2026-03-01T09:00:00+01:00 (UTC without a zone), or an age like 90s, 15m, 24h, 7d or 2w; from 1970 on"
+)]
+#[non_exhaustive]
+pub struct MomentError;
+
+/// Reads an end of a period, in milliseconds since 1970: a day, a time, or an age such as `24h`, which counts back from
+/// `now_ms`.
+///
+/// # Errors
+/// Any other text.
+pub fn parse_moment(text: &str, now_ms: u64) -> Result<u64, MomentError> {
+    let units = [('s', 1_000), ('m', 60_000), ('h', 3_600_000), ('d', DAY_MS), ('w', 7 * DAY_MS)];
+    let age_ms = units.into_iter().find_map(|(unit, unit_ms)| {
+        let digits = text.strip_suffix(unit).filter(|digits| !digits.starts_with('+'))?;
+        Some(digits.parse::<u64>().ok()?.saturating_mul(unit_ms))
+    });
+    age_ms
+        .map(|age_ms| now_ms.saturating_sub(age_ms))
+        .or_else(|| parse_time_or_day(text))
+        .or_else(|| parse_time_without_zone(text))
+        .ok_or(MomentError)
+}

@@ -1,0 +1,194 @@
+//! What a filter looks at: a version, and its fields.
+
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+use core::fmt;
+
+use super::error::FilterError;
+use super::paths::{Paths, each_text};
+use crate::commitment::Metadata;
+use crate::field::PATH_LENGTH_MAX;
+use crate::json::{Scanner, Token, decode, push_string};
+use crate::leaf::Leaf;
+
+/// One version of a key.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Version<'a> {
+    /// Its key.
+    pub key: &'a [u8],
+    /// Who wrote it; empty if unknown.
+    pub author: &'a [u8],
+    /// When it was appended.
+    pub timestamp_ms: u64,
+    /// What it holds.
+    pub content: Content<'a>,
+}
+
+/// What a version holds.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Content<'a> {
+    /// A put with its value and metadata.
+    Value(&'a [u8], &'a Metadata),
+    /// A delete.
+    Delete,
+    /// A put whose value was erased on purpose.
+    Erased,
+    /// A put whose value is recorded as lost.
+    Lost,
+}
+
+impl<'a> Version<'a> {
+    /// A version from its parts.
+    pub fn new(key: &'a [u8], author: &'a [u8], timestamp_ms: u64, content: Content<'a>) -> Self {
+        Version { key, author, timestamp_ms, content }
+    }
+
+    /// The version of a leaf.
+    pub fn of(leaf: &Leaf<'a>, content: Content<'a>) -> Self {
+        Version::new(leaf.key, leaf.author, leaf.timestamp_ms, content)
+    }
+
+    /// The value, unless it is one piece of a long event. Pieces are never joined.
+    pub(crate) fn whole_value(&self) -> Option<&'a [u8]> {
+        match self.content {
+            Content::Value(value, metadata) if metadata.get("piece").is_none() => Some(value),
+            _ => None,
+        }
+    }
+
+    /// Calls `visit` with each text of the metadata and of the value, and says whether it is of the metadata. A path has
+    /// no positions. If this returns `false`, the value is not readable, and the calls for it mean nothing.
+    pub fn each_text(&self, scratch: &mut String, visit: &mut dyn FnMut(bool, &str, &str)) -> bool {
+        if let Content::Value(_, metadata) = self.content {
+            metadata.pairs.iter().for_each(|(name, text)| visit(true, name, text));
+        }
+        let read = |value| each_text(value, scratch, &mut |path, text| visit(false, path, text));
+        self.whole_value().and_then(read).is_some()
+    }
+}
+
+/// A field of the value, or a part of the entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Field {
+    /// Names with dots between them.
+    Path(String),
+    /// `@meta.NAME`
+    Metadata(String),
+    /// `@key`
+    Key,
+    /// `@author`
+    Author,
+    /// `@kind`: `put` or `delete`.
+    Kind,
+}
+
+impl Field {
+    /// Reads a name that stands alone, as in `--time`. Only a path that looks like a part of the entry needs quotes.
+    ///
+    /// # Errors
+    /// The name is empty or too long, or has a control character.
+    pub fn parse(text: &str) -> Result<Field, FilterError> {
+        let quoted =
+            Scanner::new(text.as_bytes()).and_then(|mut scanner| match scanner.skip()? {
+                Token::Text(raw) if scanner.is_at_end() => Some(decode(raw)),
+                _ => None,
+            });
+        Field::named(quoted.as_deref().unwrap_or(text), quoted.is_some(), 0..text.len())
+    }
+
+    pub(crate) fn named(
+        name: &str,
+        is_quoted: bool,
+        at: core::ops::Range<usize>,
+    ) -> Result<Field, FilterError> {
+        let hint = "a name is like user.name, or @meta.source for the entry's metadata";
+        if !(1..=PATH_LENGTH_MAX).contains(&name.len()) {
+            let rule =
+                alloc::format!("a name has 1 to {PATH_LENGTH_MAX} bytes, found {}", name.len());
+            return Err(FilterError::new(at, rule, hint));
+        }
+        if name.chars().any(char::is_control) {
+            return Err(FilterError::new(at, "a name has no control character, found one", hint));
+        }
+        Ok(match (name, name.strip_prefix("@meta.")) {
+            _ if is_quoted => Field::Path(name.into()),
+            ("@key", _) => Field::Key,
+            ("@author", _) => Field::Author,
+            ("@kind", _) => Field::Kind,
+            (_, Some("")) => {
+                return Err(FilterError::new(at, "a name must follow `@meta.`, found none", hint));
+            }
+            (_, Some(name)) => Field::Metadata(name.into()),
+            _ => Field::Path(name.into()),
+        })
+    }
+
+    /// Its texts in a version, in their order. An unreadable value has none.
+    pub fn texts(&self, version: &Version<'_>) -> Vec<String> {
+        let Field::Path(path) = self else {
+            let text = self.of_entry(version);
+            return text.map(|text| String::from_utf8_lossy(text).into()).into_iter().collect();
+        };
+        let (mut paths, mut texts) = (Paths::new([Some(&path[..])].into_iter()), Vec::new());
+        let read =
+            |value| paths.read(value, false, &mut |_, text| texts.push(text.text.to_string()));
+        if version.whole_value().and_then(read).is_some() { texts } else { Vec::new() }
+    }
+
+    pub(crate) fn path(&self) -> Option<&str> {
+        match self {
+            Field::Path(path) => Some(path),
+            _ => None,
+        }
+    }
+
+    /// Its one text, if it is no field of the value.
+    pub(crate) fn of_entry<'a>(&self, version: &Version<'a>) -> Option<&'a [u8]> {
+        match (self, version.content) {
+            (Field::Key, _) => Some(version.key),
+            (Field::Author, _) => Some(version.author).filter(|author| !author.is_empty()),
+            (Field::Kind, Content::Delete) => Some(b"delete"),
+            (Field::Kind, _) => Some(b"put"),
+            (Field::Metadata(name), Content::Value(_, all)) => all.get(name).map(str::as_bytes),
+            _ => None,
+        }
+    }
+}
+
+/// Whether a name or a text may have this byte without quotes.
+pub(crate) fn is_plain(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"_.-@/+".contains(&byte)
+}
+
+/// A text as a filter must have it: in quotes, unless it is plain.
+pub fn quoted(text: &str) -> String {
+    let is_special =
+        ["null", "and", "or", "not"].iter().any(|word| text.eq_ignore_ascii_case(word));
+    if !text.is_empty() && text.bytes().all(is_plain) && !text.starts_with('-') && !is_special {
+        return text.into();
+    }
+    let mut out = String::new();
+    push_string(&mut out, text);
+    out
+}
+
+/// As a filter has it.
+impl fmt::Display for Field {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Field::Path(path) if Field::named(path, false, 0..0).as_ref() != Ok(self) => {
+                let mut out = String::new();
+                push_string(&mut out, path);
+                f.write_str(&out)
+            }
+            Field::Path(path) => f.write_str(&quoted(path)),
+            Field::Metadata(name) => write!(f, "@meta.{name}"),
+            Field::Key => f.write_str("@key"),
+            Field::Author => f.write_str("@author"),
+            Field::Kind => f.write_str("@kind"),
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! Applies a [filter](crate::filter) and a period to versions, and says what it could not decide. A node does that for
+//! `GET /v1/query`, and an auditor does the same with an [evidence file](crate::evidence). Nothing here is a proof.
+//!
+//! ```
+//! use scribe_proof::Metadata;
+//! use scribe_proof::filter::{Content, Filter, Version};
+//! use scribe_proof::query::{Judge, Outcome, Query, Undecided};
+//!
+//! let mut judge = Judge::new(&Query::new(Filter::parse("action:team.* rows>10")?));
+//! let metadata = Metadata::default();
+//! let event = Content::Value(br#"{"action":"team.add","rows":11}"#, &metadata);
+//! assert_eq!(judge.judge(&Version::new(b"audit", b"", 1, event)).outcome, Outcome::Result);
+//! let erased = judge.judge(&Version::new(b"audit", b"", 2, Content::Erased));
+//! assert_eq!(erased.outcome, Outcome::Undecided(Undecided::Erased));
+//! assert_eq!((judge.tally().results, judge.tally().undecided()), (1, 1));
+//! # Ok::<(), scribe_proof::filter::FilterError>(())
+//! ```
+
+mod evidence;
+mod judge;
+mod report;
+mod table;
+mod tally;
+
+pub use evidence::{Gap, Narrowed, Narrowing, NoValues, field_of_index};
+pub use judge::{Judge, Judged, Outcome, Query};
+pub use report::{Open, Report, moment, period};
+pub use table::{csv_row, value_cell};
+pub use tally::{FieldCount, GROUP_BYTES_MAX, GROUPS_MAX, Groups, Tally, TooManyValues, Undecided};

@@ -1,0 +1,287 @@
+//! Applies a query to the results of an [evidence file](crate::evidence), and decides whether there are no others.
+//! `scribe verify` and the web page both use this.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::judge::{Judge, Judged, Outcome, Query};
+use super::report::{Open, Report, counted, grouped, moment, period};
+use crate::evidence::{Asked, Erased, Hit, Proved};
+use crate::field_index::TIME_END;
+use crate::filter::{Content, Field, Version};
+use crate::leaf::LeafKind;
+use crate::readable::{line, show_key};
+use crate::search::Search;
+use crate::summary::{self, Summary};
+
+/// An evidence file that only names its versions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a filter needs an evidence file with values, and this one has none")]
+#[non_exhaustive]
+pub struct NoValues;
+
+/// Judges the results of one file as they are verified. Nothing is proved before [`Narrowing::finish`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Narrowing {
+    query: Query,
+    judge: Judge,
+    erased_results: u64,
+    newest_ms: Option<u64>,
+}
+
+impl Narrowing {
+    /// Has judged nothing yet.
+    pub fn new(query: &Query) -> Narrowing {
+        Narrowing {
+            query: query.clone(),
+            judge: Judge::new(query),
+            erased_results: 0,
+            newest_ms: None,
+        }
+    }
+
+    /// The question.
+    pub const fn query(&self) -> &Query {
+        &self.query
+    }
+
+    /// Judges and counts one result of the file. `erased` is what the verifier [says of its line](crate::evidence::Verifier::erased).
+    ///
+    /// # Errors
+    /// The file has no values.
+    pub fn judge<'a>(
+        &mut self,
+        hit: &'a Hit,
+        erased: Option<&'a Erased>,
+    ) -> Result<(Version<'a>, Judged), NoValues> {
+        let (entry, content) = match (&hit.opened, erased) {
+            (Some(opened), _) if hit.version.kind == LeafKind::Delete => {
+                (opened.entry.get(), Content::Delete)
+            }
+            (Some(opened), _) => {
+                let entry = opened.entry.get();
+                // The verifier has checked the value, so this spares a second hash of it.
+                let metadata = entry.check_commitment(entry.commitment).map_err(|_| NoValues)?;
+                (entry, Content::Value(&opened.value, metadata))
+            }
+            (None, Some(erased)) if erased.is_lost() => (erased.entry.get(), Content::Lost),
+            (None, Some(erased)) => (erased.entry.get(), Content::Erased),
+            (None, None) => return Err(NoValues),
+        };
+        let version = Version::new(&entry.key, &entry.author, entry.timestamp_ms, content);
+        let judged = self.judge.judge(&version);
+        self.erased_results += u64::from(hit.opened.is_none() && judged.outcome == Outcome::Result);
+        self.newest_ms = self.newest_ms.max(Some(entry.timestamp_ms));
+        Ok((version, judged))
+    }
+
+    /// What the query has found in a file that is valid, and whose every result was judged.
+    ///
+    /// # Errors
+    /// The file has no values.
+    pub fn finish(self, proved: &Proved) -> Result<Narrowed, NoValues> {
+        if let Asked::List { values: false, .. } | Asked::History { values: false, .. } =
+            proved.asked
+        {
+            return Err(NoValues);
+        }
+        // A later state entry says nothing about the time of an earlier size. A version does: ledger time never decreases.
+        let state_ms =
+            proved.reach.contains(proved.state.index()).then_some(proved.state.timestamp_ms);
+        let searched_ms = proved.searched.as_ref().map(|searched| searched.until_ms);
+        let mut report = Report::new(None, self.query);
+        report.tally = self.judge.tally().clone();
+        Ok(Narrowed {
+            report,
+            erased_results: self.erased_results,
+            covered_until_ms: searched_ms.or(state_ms).or(self.newest_ms),
+            asked: proved.asked.clone(),
+            summary: proved.summary(),
+            at: proved.at.get(),
+        })
+    }
+}
+
+/// A reason why the answer of a file and a query is not conclusive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Gap {
+    /// The file's own search leaves this open.
+    File(summary::Open),
+    /// The query leaves this open.
+    Query(Open),
+    /// The file has a period, and the query's period is not known to lie inside it.
+    Outside,
+    /// The query's period ends after the time up to which the file covers the ledger.
+    Later,
+    /// A result is erased or lost.
+    ErasedResult,
+}
+
+impl Gap {
+    /// Its name in JSON.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Gap::File(open) => open.name(),
+            Gap::Query(open) => open.name(),
+            Gap::Outside => "outside",
+            Gap::Later => "later",
+            Gap::ErasedResult => "erased_result",
+        }
+    }
+}
+
+/// What a query has found in a valid evidence file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Narrowed {
+    /// The query and its counts.
+    pub report: Report,
+    /// Results that are erased or lost. A filter can match their key or author.
+    pub erased_results: u64,
+    /// Up to this time the file covers the ledger, if it shows one.
+    pub covered_until_ms: Option<u64>,
+    asked: Asked,
+    summary: Option<Summary>,
+    at: u64,
+}
+
+impl Narrowed {
+    /// What the file and the query leave open. Only if this is empty are there no others, and only within the file's
+    /// question.
+    pub fn gaps(&self) -> Vec<Gap> {
+        let of_file = self.summary.iter().flat_map(Summary::open).map(Gap::File);
+        let is_later = self.report.query.until_ms > Some(self.covered_until_ms.unwrap_or(0));
+        let of_both = [
+            (Gap::Outside, self.reaches_outside()),
+            (Gap::Later, is_later),
+            (Gap::ErasedResult, self.erased_results > 0),
+        ];
+        of_file
+            .chain(self.report.open().into_iter().map(Gap::Query))
+            .chain(of_both.into_iter().filter_map(|(gap, applies)| applies.then_some(gap)))
+            .collect()
+    }
+
+    /// The time field of the file's index, if the query's period goes by the ledger's time in its place. The reader may
+    /// have forgotten to name it.
+    pub fn unused_time_field(&self) -> Option<Field> {
+        let query = &self.report.query;
+        let field = self.summary.as_ref()?.time_field.as_ref()?;
+        (query.has_period() && query.time.is_none()).then(|| field_of_index(field))
+    }
+
+    /// The query's sentences, and then the verdict. `lister` is what lists the undecided versions.
+    pub fn sentences(&self, lister: &str) -> Vec<String> {
+        let mut all = self.report.sentences(lister);
+        if let Some(field) = self.unused_time_field() {
+            let field = line(&format!("{field}"));
+            all.push(format!("The period goes by the ledger's time, and not by «{field}»."));
+        }
+        let gaps = self.gaps();
+        if gaps.is_empty() {
+            let (scope, at) = (self.scope(), grouped(self.at));
+            all.push(format!("No others among {scope}, as of the first {at} entries."));
+        }
+        all.extend(gaps.into_iter().map(|gap| format!("Not conclusive: {}.", self.reason(gap))));
+        if let Asked::List { .. } | Asked::Find { all: false, .. } = self.asked {
+            all.push("Versions that were replaced or deleted are not in this file.".into());
+        }
+        all
+    }
+
+    fn search(&self) -> Option<&Search> {
+        self.summary.as_ref().map(|summary| &summary.search)
+    }
+
+    /// The file's own period in words.
+    fn file_period(&self) -> Option<String> {
+        let Search { from_ms, until_ms, .. } = *self.search()?;
+        period((from_ms > 0).then_some(from_ms), (until_ms < TIME_END).then_some(until_ms))
+    }
+
+    fn reaches_outside(&self) -> bool {
+        let query = &self.report.query;
+        let Some(Summary { search, time_field, .. }) = &self.summary else { return false };
+        // Periods that go by different times say nothing about each other.
+        let is_inside = query.time == time_field.as_deref().map(field_of_index)
+            && search.from_ms <= query.from_ms.unwrap_or(0)
+            && query.until_ms.unwrap_or(TIME_END).min(TIME_END) <= search.until_ms;
+        query.has_period() && self.file_period().is_some() && !is_inside
+    }
+
+    /// The versions that the file has. With it, "No others" stays true if it is quoted alone.
+    fn scope(&self) -> String {
+        match &self.asked {
+            Asked::History { key, .. } => format!("the versions of {}", word(key)),
+            Asked::List { prefix, .. } if prefix.is_empty() => {
+                "the current versions of all keys".into()
+            }
+            Asked::List { prefix, .. } => {
+                format!("the current versions of the keys that begin with {}", word(prefix))
+            }
+            Asked::Find { search, all } => {
+                let [prefix, field, value] = [&search.prefix, &search.field, &search.value]
+                    .map(|text| word(text.as_bytes()));
+                let current = if *all { "" } else { "current " };
+                let of = if search.prefix.ends_with('/') { "below" } else { "of" };
+                // A period by a time field is never conclusive.
+                let when = self.file_period().map(|period| format!(" and a ledger time {period}"));
+                let when = when.unwrap_or_default();
+                format!("the {current}versions {of} {prefix} that have {field} = {value}{when}")
+            }
+        }
+    }
+
+    fn reason(&self, gap: Gap) -> String {
+        let covered = match self.covered_until_ms {
+            Some(ms) => format!("the file covers the ledger only up to {}", moment(ms)),
+            None => "the file does not show up to which time it covers the ledger".into(),
+        };
+        match gap {
+            Gap::File(summary::Open::Empty) => "the file's index has no version at all".into(),
+            Gap::File(summary::Open::Unreadable) => {
+                "the file's search could not read some versions".into()
+            }
+            Gap::File(summary::Open::Erased) => {
+                "the file's search could not look at erased or lost versions".into()
+            }
+            Gap::File(summary::Open::Time) => "the file's own period may have left out events \
+                whose time the index cannot read. Evidence without a period has them"
+                .into(),
+            Gap::File(summary::Open::Period) => format!("{covered}, and its own period ends later"),
+            Gap::Query(Open::MissingField) => "a field is in no event, and may be mistyped".into(),
+            Gap::Query(Open::Undecided) => "undecided versions could match, too".into(),
+            Gap::Outside => format!(
+                "the file has only its own period, {}, and the filter's period may reach outside it",
+                self.file_period().unwrap_or_default()
+            ),
+            Gap::Later => format!("{covered}, and the filter's period may end later"),
+            Gap::ErasedResult => {
+                format!("the value of {} is erased or lost", counted(self.erased_results, "result"))
+            }
+            Gap::File(summary::Open::Unproved)
+            | Gap::Query(Open::Unproved | Open::Partial | Open::Empty) => {
+                "not all versions were verified".into()
+            }
+        }
+    }
+}
+
+/// The field of an index, as a filter names it. A filter knows no JSON Pointers.
+pub fn field_of_index(path: &str) -> Field {
+    Field::Path(match path.strip_prefix('/') {
+        Some(pointer) => pointer.replace('/', ".").replace("~1", "/").replace("~0", "~"),
+        None => path.into(),
+    })
+}
+
+/// Users' text inside a sentence. In quotes, it cannot pass for the sentence's own words.
+fn word(bytes: &[u8]) -> String {
+    let shown = show_key(bytes);
+    let is_plain =
+        !shown.is_empty() && (shown.starts_with('"') || !shown.contains(char::is_whitespace));
+    if is_plain { shown } else { format!("{shown:?}") }
+}

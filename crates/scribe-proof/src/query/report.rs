@@ -1,0 +1,233 @@
+//! The summary of a query in words. The commands and the web page all print these sentences.
+
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+
+use super::judge::Query;
+use super::tally::Tally;
+use crate::field::show_time;
+use crate::readable::{line, show_key};
+
+const MONTHS: [&str; 12] = [
+    "January",
+    "February",
+    "March",
+    "April",
+    "May",
+    "June",
+    "July",
+    "August",
+    "September",
+    "October",
+    "November",
+    "December",
+];
+
+/// A reason why a query may lack an event that its reader wants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Open {
+    /// That no result is missing is only the node's word.
+    Unproved,
+    /// The query has stopped before its last page.
+    Partial,
+    /// Nothing was written below the prefix. It may be mistyped.
+    Empty,
+    /// No event of the period has one of the fields. It may be mistyped.
+    MissingField,
+    /// Some versions could be results, too.
+    Undecided,
+}
+
+impl Open {
+    /// Its name in JSON, and in all clients.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Open::Unproved => "unproved",
+            Open::Partial => "partial",
+            Open::Empty => "empty",
+            Open::MissingField => "missing_field",
+            Open::Undecided => "undecided",
+        }
+    }
+}
+
+/// What a query found, and what it leaves open.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Report {
+    /// One key, all keys below a name that ends in `/`, or all keys if it is empty. `None` for an evidence file, whose own
+    /// verdict says which versions it has.
+    pub prefix: Option<String>,
+    /// The question.
+    pub query: Query,
+    /// The counts.
+    pub tally: Tally,
+    /// Whether nothing was written below the prefix.
+    pub is_empty: bool,
+    /// Whether the query has stopped before its last page.
+    pub is_partial: bool,
+}
+
+impl Report {
+    /// Of a query that has counted nothing yet.
+    pub fn new(prefix: Option<String>, query: Query) -> Report {
+        Report { prefix, query, tally: Tally::default(), is_empty: false, is_partial: false }
+    }
+
+    /// What the query leaves open. An evidence file may leave more open.
+    pub fn open(&self) -> Vec<Open> {
+        [
+            (Open::Unproved, self.prefix.is_some()),
+            (Open::Partial, self.is_partial),
+            (Open::Empty, self.is_empty),
+            (Open::MissingField, self.tally.missing_fields().next().is_some()),
+            (Open::Undecided, self.tally.undecided() > 0),
+        ]
+        .into_iter()
+        .filter_map(|(open, applies)| applies.then_some(open))
+        .collect()
+    }
+
+    /// The summary: first the results, then the undecided versions, then the fields. `lister` is what lists the
+    /// undecided versions, such as a flag.
+    pub fn sentences(&self, lister: &str) -> Vec<String> {
+        if self.is_empty {
+            let (prefix, place) = (self.prefix.as_deref().unwrap_or_default(), self.place());
+            let slash = match prefix.is_empty() || prefix.ends_with('/') {
+                true => "",
+                false => " A name needs a / at its end to cover the keys below it.",
+            };
+            return alloc::vec![format!("Nothing was written {place}.{slash}")];
+        }
+        let mut all = alloc::vec![self.results()];
+        all.extend(self.undecided(lister));
+        all.extend(self.fields());
+        if self.tally.zoneless > 0 {
+            all.push("Times without a zone count as UTC.".into());
+        }
+        all
+    }
+
+    fn place(&self) -> String {
+        match self.prefix.as_deref() {
+            None => "in this file".into(),
+            Some("") => "in the ledger".into(),
+            Some(name) if name.ends_with('/') => format!("below {}", show_key(name.as_bytes())),
+            Some(key) => format!("to {}", show_key(key.as_bytes())),
+        }
+    }
+
+    fn results(&self) -> String {
+        let Report { query, tally, .. } = self;
+        let (place, one) = (self.place(), tally.results == 1);
+        let place = place.strip_prefix("to ").map_or(place.clone(), |key| format!("of {key}"));
+        let mut text = format!("{} {place}", counted(tally.results, "event"));
+        if !query.filter.is_empty() {
+            let verb = if one { "matches" } else { "match" };
+            text += &format!(" {verb} «{}»", line(query.filter.as_str()));
+        }
+        if let Some(period) = period(query.from_ms, query.until_ms) {
+            text += &match &query.time {
+                Some(time) => format!(", with «{}» {period}", line(&time.to_string())),
+                None => format!(", appended {period}"),
+            };
+        }
+        text + if self.is_partial {
+            " so far. The query has stopped early, so there may be more."
+        } else {
+            "."
+        }
+    }
+
+    fn undecided(&self, lister: &str) -> Option<String> {
+        let tally = &self.tally;
+        let reasons = [
+            (tally.lost, "lost"),
+            (tally.erased, "erased"),
+            (tally.unreadable, "that the filter cannot read"),
+            (tally.untimed, "without a readable time"),
+        ];
+        let reasons = reasons.iter().filter(|(count, _)| *count > 0);
+        let reasons: Vec<_> =
+            reasons.map(|(count, why)| format!("{} {why}", grouped(*count))).collect();
+        let (count, them) = (tally.undecided(), if tally.undecided() == 1 { "it" } else { "them" });
+        (count > 0).then(|| {
+            format!(
+                "{} more could match: {}. {lister} lists {them}.",
+                grouped(count),
+                reasons.join(", ")
+            )
+        })
+    }
+
+    fn fields(&self) -> Vec<String> {
+        let events = self.tally.events;
+        let (among, of_all) = match (self.is_partial, self.query.has_period()) {
+            (true, _) => (" read so far", format!("the {} read so far", counted(events, "event"))),
+            (_, true) => (" of this period", format!("the period's {}", counted(events, "event"))),
+            _ => ("", format!("the {}", counted(events, "event"))),
+        };
+        if events == 0 && !self.tally.fields.is_empty() {
+            return alloc::vec![format!("There is no event{among} with a value to look at.")];
+        }
+        let sentence = |field: &super::tally::FieldCount| {
+            let name = line(&field.name);
+            let object = match field.objects {
+                0 => String::new(),
+                count => format!(
+                    " In {} it is an object: name a field below it.",
+                    counted(count, "event")
+                ),
+            };
+            match field.events {
+                0 if field.objects > 0 => {
+                    format!("No event{among} has a text at «{name}».{object}")
+                }
+                0 => format!("No event{among} has «{name}». Names respect letter case."),
+                count => format!("«{name}» is in {} of {of_all}.{object}", grouped(count)),
+            }
+        };
+        self.tally.fields.iter().filter(|field| field.events < events).map(sentence).collect()
+    }
+}
+
+/// A number with commas.
+pub(super) fn grouped(number: u64) -> String {
+    match number {
+        ..1_000 => number.to_string(),
+        _ => format!("{},{:03}", grouped(number / 1_000), number % 1_000),
+    }
+}
+
+pub(super) fn counted(number: u64, noun: &str) -> String {
+    format!("{} {noun}{}", grouped(number), if number == 1 { "" } else { "s" })
+}
+
+/// A time in UTC; a day if it is midnight.
+pub fn moment(ms: u64) -> String {
+    let time = show_time(ms);
+    format!("{} UTC", time.trim_end_matches("T00:00:00Z").trim_end_matches('Z').replace('T', " "))
+}
+
+/// A period in words, such as "in March 2026 UTC". `None` if it has no beginning and no end.
+pub fn period(from_ms: Option<u64>, until_ms: Option<u64>) -> Option<String> {
+    // The months since the year 0, if one begins at this time.
+    let months = |ms: u64| {
+        let time = show_time(ms);
+        let (year, month) = time.strip_suffix("-01T00:00:00Z")?.split_once('-')?;
+        Some(12 * year.parse::<usize>().ok()? + month.parse::<usize>().ok()? - 1)
+    };
+    Some(match (from_ms, until_ms) {
+        (None, None) => return None,
+        (Some(from), None) => format!("from {} on", moment(from)),
+        (None, Some(until)) => format!("before {}", moment(until)),
+        (Some(from), Some(until)) => {
+            match months(from).filter(|first| Some(first + 1) == months(until)) {
+                Some(month) => format!("in {} {} UTC", MONTHS[month % 12], month / 12),
+                None => format!("from {} and before {}", moment(from), moment(until)),
+            }
+        }
+    })
+}

@@ -1,0 +1,184 @@
+//! What a query counts.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+/// Most different values that a query counts.
+pub const GROUPS_MAX: usize = 10_000;
+/// Most bytes of these values together.
+pub const GROUP_BYTES_MAX: usize = 4 << 20;
+
+/// Why a version may or may not be a result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Undecided {
+    /// Its value is recorded as lost.
+    Lost,
+    /// Its value was erased on purpose.
+    Erased,
+    /// The filter needs something of its value that cannot be read.
+    Unreadable,
+    /// It matches the filter, but its time is not known to lie inside or outside the period.
+    Untimed,
+}
+
+impl Undecided {
+    /// Its name in JSON, and in all clients.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Undecided::Lost => "lost",
+            Undecided::Erased => "erased",
+            Undecided::Unreadable => "unreadable",
+            Undecided::Untimed => "untimed",
+        }
+    }
+}
+
+/// The counts of a query, or of one of its pages.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Tally {
+    /// Versions that match, inside the period.
+    pub results: u64,
+    /// Puts with a value that are not known to lie outside the period.
+    pub events: u64,
+    /// See [`Undecided::Lost`].
+    pub lost: u64,
+    /// See [`Undecided::Erased`].
+    pub erased: u64,
+    /// See [`Undecided::Unreadable`].
+    pub unreadable: u64,
+    /// See [`Undecided::Untimed`].
+    pub untimed: u64,
+    /// Those of `events` whose time has no zone, and counts as UTC.
+    pub zoneless: u64,
+    /// Each field that the query names, except `@key` and `@kind`.
+    pub fields: Vec<FieldCount>,
+}
+
+/// How many of the period's events have a field.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FieldCount {
+    /// The field, as a filter has it.
+    pub name: String,
+    /// Events with a text there.
+    pub events: u64,
+    /// Events with an object there: they have texts only below it.
+    pub objects: u64,
+}
+
+impl FieldCount {
+    /// The counts of a field.
+    pub fn new(name: String, events: u64, objects: u64) -> FieldCount {
+        FieldCount { name, events, objects }
+    }
+}
+
+impl Tally {
+    /// Adds the counts of another page of the same query.
+    pub fn add(&mut self, page: &Tally) {
+        let add = |sum: &mut u64, more: u64| *sum = sum.saturating_add(more);
+        add(&mut self.results, page.results);
+        add(&mut self.events, page.events);
+        add(&mut self.lost, page.lost);
+        add(&mut self.erased, page.erased);
+        add(&mut self.unreadable, page.unreadable);
+        add(&mut self.untimed, page.untimed);
+        add(&mut self.zoneless, page.zoneless);
+        for (at, field) in page.fields.iter().enumerate() {
+            match self.fields.get_mut(at) {
+                Some(sum) => {
+                    add(&mut sum.events, field.events);
+                    add(&mut sum.objects, field.objects);
+                }
+                None => self.fields.push(field.clone()),
+            }
+        }
+    }
+
+    /// The versions that could be results, too.
+    pub fn undecided(&self) -> u64 {
+        [self.lost, self.erased, self.unreadable, self.untimed]
+            .into_iter()
+            .fold(0, u64::saturating_add)
+    }
+
+    /// The fields that no event of the period has. They may be mistyped.
+    pub fn missing_fields(&self) -> impl Iterator<Item = &FieldCount> {
+        self.fields.iter().filter(|field| field.events == 0)
+    }
+
+    pub(crate) fn count_of(&mut self, reason: Undecided) -> &mut u64 {
+        match reason {
+            Undecided::Lost => &mut self.lost,
+            Undecided::Erased => &mut self.erased,
+            Undecided::Unreadable => &mut self.unreadable,
+            Undecided::Untimed => &mut self.untimed,
+        }
+    }
+}
+
+/// A field has too many values to count them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "a query counts at most {GROUPS_MAX} different values with {} MiB together, found more",
+    GROUP_BYTES_MAX >> 20
+)]
+#[non_exhaustive]
+pub struct TooManyValues;
+
+impl TooManyValues {
+    /// What to do.
+    pub const HINT: &'static str =
+        "narrow the filter or the period, or count by a field with fewer values";
+}
+
+/// How many results have each text of a field.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Groups {
+    counts: BTreeMap<String, u64>,
+    bytes: usize,
+    /// Results without a text there.
+    pub without: u64,
+}
+
+impl Groups {
+    /// Counts one result by [its texts](crate::filter::Field::texts). A text that it has twice counts once.
+    ///
+    /// # Errors
+    /// There are too many values now.
+    pub fn count(&mut self, mut texts: Vec<String>) -> Result<(), TooManyValues> {
+        self.without += u64::from(texts.is_empty());
+        texts.sort_unstable();
+        texts.dedup();
+        texts.into_iter().try_for_each(|text| self.add(text, 1))
+    }
+
+    /// Adds the count of one value.
+    ///
+    /// # Errors
+    /// There are too many values now.
+    pub fn add(&mut self, value: String, count: u64) -> Result<(), TooManyValues> {
+        if let Some(sum) = self.counts.get_mut(&value) {
+            *sum = sum.saturating_add(count);
+            return Ok(());
+        }
+        if self.counts.len() == GROUPS_MAX || self.bytes + value.len() > GROUP_BYTES_MAX {
+            return Err(TooManyValues);
+        }
+        self.bytes += value.len();
+        self.counts.insert(value, count);
+        Ok(())
+    }
+
+    /// The values with their counts: the largest count first, then in byte order.
+    pub fn sorted(&self) -> Vec<(&str, u64)> {
+        let mut all: Vec<_> =
+            self.counts.iter().map(|(value, count)| (&value[..], *count)).collect();
+        all.sort_by_key(|(_, count)| core::cmp::Reverse(*count));
+        all
+    }
+}
