@@ -3,9 +3,9 @@
 use scribe_client::client::Find;
 use scribe_client::wire::{FoundEntry, Unsearched};
 use scribe_client::{Client, VerifyingClient};
+use scribe_proof::Search;
 use scribe_proof::field::FieldPath;
 use scribe_proof::summary::Summary;
-use scribe_proof::{Search, readable};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
@@ -15,6 +15,7 @@ use super::common::in_order::{Happened, InOrder};
 use super::common::proved::{ProofArgs, ProvedEntry};
 use super::common::search::{
     Condition, Waiting, as_of, counted, key_and_value, parse_condition, parse_moment, search_of,
+    value_on_one_line,
 };
 use super::common::summary::{details, open_period, statement};
 use super::output::{Failure, Output, say, show_key, show_time};
@@ -25,6 +26,8 @@ use crate::limits::PAGE_LIMIT_MAX;
 /// The field needs an index: see `scribe index add`. Each line has the event's time, the entry's index, its key and its
 /// value, with tabs between them, oldest first. Equal times are in the ledger's order. With --output json, each line is a
 /// JSON object, with the author. A summary on stderr says what was not searched, and which time counted.
+///
+/// For several conditions, a pattern, or a field without an index, use `scribe query`.
 ///
 /// Without --all, only the current version of each key counts. Each event of a stream is a version of one key, so a
 /// search in a stream needs --all.
@@ -98,22 +101,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 fn line(event_ms: u64, index: u64, key: &[u8], value: &[u8]) -> String {
-    let mut line = format!("{}\t{index}\t{}\t", show_time(event_ms), show_key(key));
-    for letter in String::from_utf8_lossy(value).trim_ascii().chars() {
-        match letter {
-            // JSON has these only between its parts.
-            '\n' | '\r' | '\t' => line.push(' '),
-            ' '..='~' => line.push(letter),
-            _ if readable::line(letter.encode_utf8(&mut [0; 4])).starts_with(letter) => {
-                line.push(letter)
-            }
-            // An invisible one gets the escape of JSON, so that the column stays JSON.
-            _ => line.extend(
-                letter.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")),
-            ),
-        }
-    }
-    line
+    format!("{}\t{index}\t{}\t{}", show_time(event_ms), show_key(key), value_on_one_line(value))
 }
 
 /// Prints entries in the order in which they happened, up to `--limit`.

@@ -40,6 +40,7 @@ mod policy;
 mod postgres;
 mod prove;
 mod put;
+mod query;
 mod repair;
 mod restore;
 mod retention;
@@ -105,6 +106,7 @@ enum Verb {
     Append(append::Arguments),
     History(history::Arguments),
     List(list::Arguments),
+    Query(Box<query::Arguments>),
     Find(find::Arguments),
     Watch(watch::Arguments),
     Prove(prove::Arguments),
@@ -192,6 +194,7 @@ async fn run(verb: Verb) -> Result<(), Failure> {
         Verb::Append(arguments) => append::run(arguments).await,
         Verb::History(arguments) => history::run(arguments).await,
         Verb::List(arguments) => list::run(arguments).await,
+        Verb::Query(arguments) => query::run(*arguments).await,
         Verb::Find(arguments) => find::run(arguments).await,
         Verb::Index(arguments) => index::run(arguments).await,
         Verb::Erase(arguments) => erase::run(*arguments).await,
@@ -278,7 +281,7 @@ mod tests {
         fn check(command: &mut Command, path: &str) {
             let usage = command.render_usage().to_string();
             let mut at = 0;
-            for argument in command.get_positionals() {
+            for argument in command.get_positionals().filter(|argument| !argument.is_hide_set()) {
                 let name = argument.get_value_names().unwrap_or_default()[0].as_str();
                 let found = usage[at..].find(name);
                 at +=

@@ -10,6 +10,7 @@ pub(super) mod erasing;
 pub(super) mod erasures;
 pub(super) mod evidence;
 pub(super) mod files;
+pub(super) mod filter;
 pub(super) mod in_order;
 pub(super) mod later;
 pub(super) mod members;

@@ -5,12 +5,14 @@ use std::time::{Duration, Instant};
 use scribe_client::client::Find;
 use scribe_client::wire::{FindPage, FoundEntry, IndexView};
 use scribe_client::{Client, Error, ErrorCode};
-use scribe_proof::Search;
 use scribe_proof::evidence::Proved;
 use scribe_proof::field::{parse_time_or_day, show_time};
 use scribe_proof::field_index::TIME_END;
+use scribe_proof::filter::quoted;
+use scribe_proof::query::field_of_index;
+use scribe_proof::{Search, readable};
 
-use crate::cli::output::{Failure, ProgressUnit, progress, say, show_key};
+use crate::cli::output::{Failure, ProgressUnit, progress, say, shell_word, show_key};
 
 const BUILD_LOOK: Duration = Duration::from_millis(100);
 /// A command ends when so many builds of its node have failed.
@@ -18,7 +20,7 @@ const BUILD_FAILURES_MAX: u32 = 3;
 /// How long it waits for other voters. They began their builds together with its node.
 const VOTERS_WAIT: Duration = Duration::from_secs(10 * 60);
 
-pub(super) const ONE_EQUALITY: &str = "a search is one FIELD=VALUE, equal letter for letter and in case; it knows no `*`, `!=`, AND or OR";
+pub(super) const ONE_EQUALITY: &str = "a search is one FIELD=VALUE, equal letter for letter and in case; it knows no `*`, `!=`, AND or OR. `scribe query` has patterns, NOT, AND and OR, as in 'action:team.* -user:ada'";
 
 /// `FIELD=VALUE`
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,8 +30,9 @@ pub(crate) struct Condition {
 }
 
 pub(crate) fn parse_condition(text: &str) -> Result<Condition, String> {
-    let (field, value) =
-        text.split_once('=').ok_or("a condition is FIELD=VALUE, such as user.name=ada")?;
+    let (field, value) = text.split_once('=').ok_or(
+        "a condition is FIELD=VALUE, such as user.name=ada; a filter goes with `scribe query` or `scribe verify --filter`",
+    )?;
     scribe_proof::field::FieldPath::parse(field).map_err(|error| error.to_string())?;
     Ok(Condition { field: field.to_owned(), value: value.to_owned() })
 }
@@ -55,6 +58,12 @@ pub(crate) fn search_of(
         .hint("--until is not included: 1 March is --from 2026-03-01 --until 2026-03-02"));
     }
     Ok(search)
+}
+
+/// The query that asks for the field and text of a search, without its period.
+pub(super) fn query_command(search: &Search) -> String {
+    let filter = format!("{}={}", field_of_index(&search.field), quoted(&search.value));
+    format!("scribe query {} {}", shell_word(&search.prefix), shell_word(filter))
 }
 
 /// The node's word on an index, and the ledger's size.
@@ -127,6 +136,17 @@ impl Waiting {
         if error.code() == Some(ErrorCode::NoIndex) && field.ends_with(['!', '<', '>', '~', ' ']) {
             return Err(Failure { hints: vec![ONE_EQUALITY.to_owned()], ..error.into() });
         }
+        if error.code() == Some(ErrorCode::NoIndex) {
+            let is_filter = search.value.contains('*')
+                || search.value.split(' ').any(|word| matches!(word, "AND" | "OR"));
+            return Err(Failure::from(error).hint(match is_filter {
+                true => ONE_EQUALITY.to_owned(),
+                false => format!(
+                    "`{}` needs no index. It looks at every version, and does not prove that none is missing",
+                    query_command(search)
+                ),
+            }));
+        }
         let unavailable = error.problem().filter(|_| error.code() == Some(ErrorCode::Unavailable));
         let Some(problem) = unavailable else { return Err(error.into()) };
         let is_building =
@@ -170,6 +190,26 @@ pub(crate) fn key_and_value(found: &FoundEntry) -> Result<(Vec<u8>, Vec<u8>), Fa
     let value = if entry.value_length == 0 { Ok(Vec::new()) } else { entry.value_bytes() };
     let both = entry.key_bytes().and_then(|key| Ok((key, value?)));
     both.map_err(|error| Failure::unexpected(format!("unexpected answer: {error}")))
+}
+
+/// A value as one column of a line.
+pub(crate) fn value_on_one_line(value: &[u8]) -> String {
+    let mut line = String::new();
+    for letter in String::from_utf8_lossy(value).trim_ascii().chars() {
+        match letter {
+            // JSON has these only between its parts.
+            '\n' | '\r' | '\t' => line.push(' '),
+            ' '..='~' => line.push(letter),
+            _ if readable::line(letter.encode_utf8(&mut [0; 4])).starts_with(letter) => {
+                line.push(letter)
+            }
+            // An invisible one gets the escape of JSON, so that the column stays JSON.
+            _ => line.extend(
+                letter.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")),
+            ),
+        }
+    }
+    line
 }
 
 /// A number with commas.

@@ -1,0 +1,205 @@
+//! What the commands with a filter share: its errors, the flags of a period, and the entries of a query.
+
+use std::time::{Duration, Instant};
+
+use indicatif::{ProgressBar, ProgressFinish};
+use scribe_client::QueryRequest;
+use scribe_client::wire::{At, Kind, QueryEntry, QueryProgress};
+use scribe_proof::Metadata;
+use scribe_proof::field::show_time;
+use scribe_proof::filter::{self, Content, Field, Filter, FilterError, MomentError, Version};
+use scribe_proof::query::{Query, Undecided};
+
+use crate::cli::args::parse_at;
+use crate::cli::output::{Failure, ProgressUnit, progress};
+
+/// A query that takes longer shows its progress.
+const BAR_DELAY: Duration = Duration::from_millis(500);
+
+/// Reads a filter. The error points at the mistake.
+pub(crate) fn parse_filter(text: &str) -> Result<Filter, Failure> {
+    // A filter may begin with `-`, so a mistyped flag comes here too. It would be a word, negated twice.
+    if text.starts_with("--") {
+        let found = scribe_proof::readable::line(text);
+        return Err(Failure::user(format!("a filter does not begin with `--`, found `{found}`"))
+            .hint("is it a mistyped flag, or is the filter missing? --help lists the flags"));
+    }
+    Filter::parse(text).map_err(|error| {
+        let pointer = error.pointer(text).replace('\n', "\n  ");
+        Failure::user(format!("wrong filter: {error}\n  {pointer}")).hint(error.hint)
+    })
+}
+
+/// For clap: the name of a field.
+pub(crate) fn parse_field(text: &str) -> Result<Field, FilterError> {
+    Field::parse(text)
+}
+
+/// For clap: a day, a time, or an age by this machine's clock.
+pub(crate) fn parse_moment_or_age(text: &str) -> Result<u64, MomentError> {
+    let now_ms = jiff::Timestamp::now().as_millisecond();
+    filter::parse_moment(text, now_ms.try_into().unwrap_or(0))
+}
+
+/// Refuses an empty period. `flags` are those of its beginning and its end.
+pub(crate) fn expect_period(query: &Query, flags: [&str; 2]) -> Result<(), Failure> {
+    let ([from, until], from_ms) = (flags, query.from_ms.unwrap_or(0));
+    let Some(until_ms) = query.until_ms.filter(|until_ms| *until_ms <= from_ms) else {
+        return Ok(());
+    };
+    let (begins, ends) = (show_time(from_ms), show_time(until_ms));
+    Err(Failure::user(format!(
+        "the period is empty: {until} must be after {from}, found {begins} to {ends}"
+    ))
+    .hint(format!("{until} is not included: 1 March is {from} 2026-03-01 {until} 2026-03-02"))
+    .hint(format!("an age counts back: last week without its last day is {from} 7d {until} 24h")))
+}
+
+/// The flags that narrow a query.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ScopeArgs {
+    /// The field with the event's time, such as @timestamp [default: the time when the ledger took the event]
+    #[arg(long, value_name = "FIELD", value_parser = parse_field)]
+    time: Option<Field>,
+    /// Only events from then on: a day like 2026-03-01, a time like 2026-03-01T09:00:00+01:00 (UTC without a zone), or
+    /// an age like 90s, 15m, 24h, 7d or 2w
+    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
+    from: Option<Moment>,
+    /// Only events before this day, time or age
+    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
+    until: Option<Moment>,
+    /// Only entries from this index on; for a time, use --from
+    #[arg(long, value_name = "INDEX", value_parser = parse_since)]
+    since: Option<u64>,
+    /// Only entries that the ledger took from this day, time or age on, whatever --time says
+    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
+    appended_since: Option<Moment>,
+    /// Only what the ledger had at this tree size, or time like 2026-03-01T12:00:00Z [default: now]
+    #[arg(long, value_name = "SIZE|TIME", value_parser = parse_at)]
+    at: Option<At>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Moment {
+    ms: u64,
+    is_age: bool,
+}
+
+impl Moment {
+    fn parse(text: &str) -> Result<Moment, MomentError> {
+        let is_age = filter::parse_moment(text, 0) != filter::parse_moment(text, u64::MAX);
+        Ok(Moment { ms: parse_moment_or_age(text)?, is_age })
+    }
+}
+
+/// Other programs take an age there.
+#[derive(Debug, thiserror::Error)]
+#[error("--since takes the index of an entry; for a time or an age, use --from")]
+struct NoIndex;
+
+fn parse_since(text: &str) -> Result<u64, NoIndex> {
+    text.parse().map_err(|_| NoIndex)
+}
+
+impl ScopeArgs {
+    fn moments(&self) -> impl Iterator<Item = Moment> {
+        [self.from, self.until, self.appended_since].into_iter().flatten()
+    }
+
+    /// Whether the command line has one of these flags.
+    pub(crate) fn is_given(&self) -> bool {
+        self.time.is_some()
+            || self.since.is_some()
+            || self.at.is_some()
+            || self.moments().count() > 0
+    }
+
+    /// Whether the same flags will mean another period later.
+    pub(crate) fn has_age(&self) -> bool {
+        self.moments().any(|moment| moment.is_age)
+    }
+
+    /// The question. Refuses an empty period.
+    pub(crate) fn request(&self, prefix: &str, filter: Filter) -> Result<QueryRequest, Failure> {
+        let ms = |moment: Option<Moment>| moment.map(|moment| moment.ms);
+        let mut request =
+            QueryRequest::of(prefix, Query::new(filter)).between(ms(self.from), ms(self.until));
+        request.query.time.clone_from(&self.time);
+        (request.since, request.appended_since_ms) = (self.since, ms(self.appended_since));
+        request.at.clone_from(&self.at);
+        expect_period(&request.query, ["--from", "--until"])?;
+        Ok(request)
+    }
+}
+
+/// The progress of a query. A quick one shows none.
+pub(crate) struct ScanBar {
+    began: Instant,
+    bar: Option<ProgressBar>,
+}
+
+impl ScanBar {
+    pub(crate) fn new() -> ScanBar {
+        ScanBar { began: Instant::now(), bar: None }
+    }
+
+    pub(crate) fn show(&mut self, QueryProgress { done, total, .. }: QueryProgress) {
+        if done < total && self.began.elapsed() >= BAR_DELAY {
+            let new = || {
+                progress(Some(total), ProgressUnit::Entries).with_finish(ProgressFinish::AndClear)
+            };
+            self.bar.get_or_insert_with(new).set_position(done);
+        }
+    }
+
+    /// Hides the bar while `print` runs.
+    pub(crate) fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
+        match &self.bar {
+            Some(bar) => bar.suspend(print),
+            None => print(),
+        }
+    }
+}
+
+/// An entry of a page, decoded. It is the node's word.
+pub(crate) struct Decoded<'a> {
+    told: &'a QueryEntry,
+    key: Vec<u8>,
+    author: Vec<u8>,
+    /// `None` for a delete, and for an erased version.
+    opening: Option<(Vec<u8>, Metadata)>,
+}
+
+impl<'a> Decoded<'a> {
+    pub(crate) fn new(told: &'a QueryEntry) -> Result<Decoded<'a>, Failure> {
+        let entry = &told.entry;
+        let unexpected = |error: &dyn std::fmt::Display| {
+            Failure::unexpected(format!("unexpected answer: entry {}: {error}", entry.index))
+        };
+        let author = match &entry.author_base64 {
+            Some(text) => scribe_client::wire::bytes::from_base64("author", text),
+            None => Ok(entry.author.clone().unwrap_or_default().into_bytes()),
+        };
+        let mut opening = None;
+        if entry.kind == Kind::Put && told.erased_by.is_none() {
+            let pairs = entry.metadata.clone().into_iter().collect();
+            let metadata = Metadata::new(entry.content_type.clone().unwrap_or_default(), pairs);
+            let value = entry.value_bytes().map_err(|error| unexpected(&error))?;
+            opening = Some((value, metadata.map_err(|error| unexpected(&error))?));
+        }
+        let key = entry.key_bytes().map_err(|error| unexpected(&error))?;
+        Ok(Decoded { told, key, author: author.map_err(|error| unexpected(&error))?, opening })
+    }
+
+    /// What a filter looks at.
+    pub(crate) fn version(&self) -> Version<'_> {
+        let QueryEntry { entry, undecided, .. } = self.told;
+        let content = match &self.opening {
+            Some((value, metadata)) => Content::Value(value, metadata),
+            None if entry.kind != Kind::Put => Content::Delete,
+            None if undecided.as_deref() == Some(Undecided::Lost.name()) => Content::Lost,
+            None => Content::Erased,
+        };
+        Version::new(&self.key, &self.author, entry.timestamp_ms, content)
+    }
+}

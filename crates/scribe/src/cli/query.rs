@@ -1,0 +1,260 @@
+//! `scribe query`: the versions that match a filter.
+
+mod rows;
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use scribe_client::client::QueryPages;
+use scribe_client::verify::VerifiedQuery;
+use scribe_client::{Client, QueryRequest};
+use scribe_proof::field::FieldPath;
+use scribe_proof::filter::Field;
+use scribe_proof::query::Report;
+use scribe_proof::readable;
+
+use self::rows::Rows;
+use super::args::{ClientArgs, read_key};
+use super::common::filter::{ScanBar, ScopeArgs, parse_field, parse_filter};
+use super::common::proved::ProofArgs;
+use super::common::search::{counted, grouped};
+use super::common::signals::stop_signal;
+use super::output::{Exit, Failure, say, shell_word};
+
+/// After Ctrl-C, the command waits so long for a reader that takes no more lines.
+const STOP_WAIT: Duration = Duration::from_secs(1);
+const STOPPED: &str = "the query was stopped, so its output is not complete";
+
+/// Search events with a filter; it needs no index
+///
+/// Looks at every version of one key, or of all keys below a name that ends in /. Each line has the event's time, the
+/// entry's index, its key and its value, with tabs between them, newest entry first. A fifth column says why a version has
+/// no value, or is undecided. With --output json, each line is a JSON object.
+///
+/// A summary on stderr counts the results, and the versions that could match too: erased ones, and those that the filter or
+/// --time cannot read. It names a field that no event has. That no result is missing is the node's word:
+/// `scribe verify --filter` gives an auditor the complete answer from an evidence file.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "The filter, in single quotes for the shell:
+  user.name:ann        the field has this text, in any letter case; a list has it in any element
+  user.name=ann        exactly this text
+  action:team.*        * stands for any characters
+  error:*              the field is there
+  title:\"Q1 plan\"      a text with spaces or other signs
+  rows>10000           a number; also >=, < and <=
+  country:(DE OR US)   one of these
+  deactivated          any text of the event contains this word
+  a:1 (b:2 OR c:3)     a space means AND
+  -country:DE          NOT; it also finds events without the field
+  @key:audit/eu-*      parts of the entry: @key, @author, @kind and @meta.NAME
+
+Example: the newest 20 events
+  $ scribe query audit/app --limit 20
+
+Example: changes of teams in March, from other countries
+  $ scribe query audit/app 'action:team.* -country:(DE OR US)' --time at --from 2026-03-01 --until 2026-04-01
+
+Example: the errors of the last day, counted
+  $ scribe query audit/app 'error:*' --from 24h --count-by error
+
+Example: large exports as a table, each verified
+  $ scribe query audit/ 'rows>10000' --csv exports.csv --column actor.id --proved --vkey \"$VKEY\"")]
+pub struct Arguments {
+    /// One key such as a stream, a name that ends in / for all keys below it, or '' for all keys
+    #[arg(value_name = "PREFIX")]
+    prefix: OsString,
+    /// What an event must match, as one argument [default: all events]
+    #[arg(value_name = "FILTER", allow_hyphen_values = true)]
+    filter: Option<String>,
+    /// The further words of a filter without quotes, for a better error than that of clap.
+    #[arg(value_name = "WORDS", hide = true, allow_hyphen_values = true)]
+    more: Vec<String>,
+    #[command(flatten)]
+    scope: ScopeArgs,
+    /// Print at most this many results; with --count-by, values [default: all]
+    #[arg(long, value_name = "N")]
+    limit: Option<u64>,
+    /// Begin with the oldest entry
+    #[arg(long)]
+    oldest_first: bool,
+    /// List the versions that could match, in place of the results: lost, erased, unreadable or untimed
+    #[arg(long)]
+    undecided: bool,
+    /// Print how many results have each value of this field, the largest count first; at most 10,000 values
+    #[arg(long, value_name = "FIELD", value_parser = parse_field)]
+    #[arg(conflicts_with_all = ["undecided", "oldest_first", "column", "proved"])]
+    count_by: Option<Field>,
+    /// Write a table to this file, or with - to stdout. It appears only when it is whole
+    #[arg(long, value_name = "FILE")]
+    csv: Option<PathBuf>,
+    /// Print this field in place of the value; with --csv, add it as a column. Repeat it for more
+    #[arg(long, value_name = "FIELD", value_parser = FieldPath::parse)]
+    column: Vec<FieldPath>,
+    #[command(flatten)]
+    proof: ProofArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+impl Arguments {
+    fn request(&self) -> Result<QueryRequest, Failure> {
+        let text = self.filter.as_deref().unwrap_or_default();
+        let words = || std::iter::once(text).chain(self.more.iter().map(String::as_str));
+        if let Some(flag) = words().take(2).find(|word| word.starts_with("--")) {
+            return Err(Failure::user(format!("there is no flag `{}`", readable::line(flag)))
+                .hint("`scribe query --help` lists the flags"));
+        }
+        if !self.more.is_empty() {
+            let words: Vec<_> = words().take_while(|word| !word.starts_with("--")).collect();
+            let (count, filter) = (words.len(), shell_word(words.join(" ")));
+            return Err(Failure::user(format!("a filter is one argument, found {count}"))
+                .hint(format!("put it in single quotes: {filter}")));
+        }
+        let prefix = String::from_utf8(read_key(&self.prefix)?)
+            .map_err(|_| Failure::user("the prefix of a query is UTF-8, found other bytes"))?;
+        let mut request = self.scope.request(&prefix, parse_filter(text)?)?;
+        (request.oldest_first, request.undecided) = (self.oldest_first, self.undecided);
+        request.query.count_by.clone_from(&self.count_by);
+        Ok(request)
+    }
+}
+
+/// The pages of a query.
+enum Source {
+    Unverified(QueryPages),
+    Verified(VerifiedQuery),
+}
+
+impl Source {
+    fn new(
+        client: &Client,
+        arguments: &Arguments,
+        request: &QueryRequest,
+    ) -> Result<Source, Failure> {
+        Ok(match arguments.proof.verifying(client)? {
+            Some(verifying) => Source::Verified(verifying.query(request)),
+            None => Source::Unverified(client.query(request)),
+        })
+    }
+
+    fn pages(&self) -> &QueryPages {
+        match self {
+            Source::Unverified(pages) => pages,
+            Source::Verified(query) => query.pages(),
+        }
+    }
+
+    /// Writes up to `most` entries, a page at a time. With 0 it only counts, to the end.
+    async fn read(&mut self, most: u64, rows: &mut Rows<'_>) -> Result<(), Failure> {
+        let mut bar = ScanBar::new();
+        while self.pages().report().is_partial && (most == 0 || rows.written() < most) {
+            let limit = most.saturating_sub(rows.written());
+            match self {
+                Source::Unverified(pages) => {
+                    let page = pages.next(limit).await?.unwrap_or_default();
+                    bar.suspend(|| page.entries.iter().try_for_each(|told| rows.told(told)))?;
+                }
+                Source::Verified(query) => {
+                    let results = query.next(limit).await?.unwrap_or_default();
+                    bar.suspend(|| results.iter().try_for_each(|found| rows.verified(found)))?;
+                }
+            }
+            bar.show(self.pages().progress());
+        }
+        Ok(())
+    }
+}
+
+/// # Errors
+/// A wrong filter or no right (exit 1), a query that is stopped or a node that cannot be reached (exit 2), or a proof
+/// that fails (exit 3).
+pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+    let request = arguments.request()?;
+    let mut rows = Rows::new(&arguments)?;
+    let mut source = Source::new(&arguments.client.connect()?, &arguments, &request)?;
+    let most = if arguments.count_by.is_some() { 0 } else { arguments.limit.unwrap_or(u64::MAX) };
+    let stop = stop_or_exit()?;
+    let read = tokio::select! {
+        biased;
+        () = stop => None,
+        read = source.read(most, &mut rows) => Some(read),
+    };
+    let (pages, is_verified) = (source.pages(), matches!(source, Source::Verified(_)));
+    if read.is_none() && pages.tree_size().is_some() {
+        pages.report().sentences("--undecided").into_iter().for_each(say);
+    }
+    if let Err(failure) = read.unwrap_or_else(|| Err(Failure::unexpected(STOPPED))) {
+        return Err(rows.cut_short(failure));
+    }
+    let mut notes = Vec::new();
+    if let Some(field) = &arguments.count_by {
+        let (groups, most) = (pages.groups(), arguments.limit.unwrap_or(u64::MAX));
+        let values = groups.sorted();
+        for ((value, count), _) in values.iter().zip(0..most) {
+            rows.group(value, *count)?;
+        }
+        notes.push(groups_in_words(field, values.len() as u64, rows.written(), groups.without));
+    } else if pages.report().is_partial {
+        notes.push("Leave --limit out to get all.".to_owned());
+    }
+    let written = rows.written();
+    rows.finish()?;
+    if is_verified {
+        let (count, each) = match arguments.undecided {
+            true => (counted(written, "version"), "is undecided"),
+            false => (counted(written, "result"), "matches"),
+        };
+        notes.push(format!(
+            "Verified: {count}; each is in the ledger, and {each}. That none is missing is the node's word, and so are the other counts."
+        ));
+    }
+    summarize(&arguments, pages.report(), notes);
+    Ok(())
+}
+
+/// Resolves at Ctrl-C. A write to a full pipe blocks the command, so the process ends soon afterwards in any case.
+fn stop_or_exit() -> Result<impl Future<Output = ()>, Failure> {
+    let (stop, late) = (stop_signal()?, stop_signal()?);
+    tokio::spawn(async {
+        late.await;
+        tokio::time::sleep(STOP_WAIT).await;
+        Failure::unexpected(STOPPED).report();
+        std::process::exit(Exit::Unexpected as i32)
+    });
+    Ok(stop)
+}
+
+fn groups_in_words(field: &Field, values: u64, printed: u64, without: u64) -> String {
+    let mut text =
+        format!("«{}» has {}", readable::line(&field.to_string()), counted(values, "value"));
+    text += " among the results";
+    if printed < values {
+        text += &format!("; --limit leaves out {}", grouped(values - printed));
+    }
+    match without {
+        0 => text + ".",
+        _ => format!("{text}. It is missing in {}.", counted(without, "result")),
+    }
+}
+
+fn summarize(arguments: &Arguments, report: &Report, notes: Vec<String>) {
+    let lister = if arguments.undecided { "The output" } else { "--undecided" };
+    report.sentences(lister).into_iter().for_each(say);
+    if !report.is_empty {
+        if arguments.undecided && !report.is_partial && report.tally.undecided() == 0 {
+            say("No version is undecided.");
+        }
+        notes.into_iter().for_each(say);
+    }
+    let prefix = report.prefix.as_deref().unwrap_or_default();
+    if report.is_empty && arguments.filter.is_none() && prefix.contains([':', '=', '<', '>']) {
+        say("hint: the prefix comes before the filter: scribe query PREFIX FILTER");
+    }
+    let is_lacking = report.tally.results == 0 && !report.is_empty && report.tally.events == 0;
+    if is_lacking && report.query.has_period() && report.query.time.is_none() {
+        say(
+            "hint: the period is of the time when the ledger took each event; --time FIELD goes by the event's own time",
+        );
+    }
+}

@@ -1,0 +1,219 @@
+//! The output of `scribe query`: lines of text, lines of JSON, or a table.
+
+use std::borrow::Cow;
+
+use scribe_client::verify::{QueryResult, QueryVersion};
+use scribe_client::wire::QueryEntry;
+use scribe_proof::field::FieldPath;
+use scribe_proof::filter::{Content, Version};
+use scribe_proof::query::Undecided;
+use scribe_proof::readable;
+use serde::Serialize;
+
+use super::Arguments;
+use crate::cli::common::draft::Draft;
+use crate::cli::common::filter::Decoded;
+use crate::cli::common::proved::ProvedEntry;
+use crate::cli::common::search::{counted, value_on_one_line};
+use crate::cli::common::table::{cell_in, row, value_cell};
+use crate::cli::output::{Exit, Failure, Output, say, show_key, show_time};
+
+/// One result, or one undecided version.
+struct Row<'a> {
+    index: u64,
+    version: Version<'a>,
+    event_ms: Option<u64>,
+    undecided: Option<&'a str>,
+    erased_by: Option<u64>,
+}
+
+#[derive(Serialize)]
+struct ProvedRow {
+    #[serde(flatten)]
+    entry: ProvedEntry,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    event_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    undecided: Option<&'static str>,
+}
+
+#[derive(Serialize)]
+struct Group<'a> {
+    value: &'a str,
+    count: u64,
+}
+
+/// Writes each row at once, and keeps none.
+pub(super) struct Rows<'a> {
+    output: Output,
+    csv: Option<Draft>,
+    /// Each `--column`, and whether a row has it.
+    columns: Vec<(&'a FieldPath, bool)>,
+    lists_undecided: bool,
+    written: u64,
+}
+
+impl<'a> Rows<'a> {
+    pub(super) fn new(arguments: &'a Arguments) -> Result<Rows<'a>, Failure> {
+        let Arguments { column, count_by, undecided, .. } = arguments;
+        let output = arguments.client.output();
+        if output.is_json() && arguments.csv.is_none() && !column.is_empty() {
+            return Err(Failure::user("--column is for text and --csv, found --output json")
+                .hint("each line of JSON has the whole value"));
+        }
+        let mut csv = arguments.csv.as_deref().map(Draft::create).transpose()?;
+        if let Some(csv) = &mut csv {
+            let names = ["index", "key", "kind", "event_time", "ledger_time", "author"]
+                .into_iter()
+                .chain(column.iter().map(FieldPath::as_str))
+                .chain(["value"])
+                .chain(undecided.then_some("undecided"));
+            let head = match count_by {
+                Some(field) => row([&field.to_string(), "count"].into_iter()),
+                None => row(names),
+            };
+            csv.write(head.as_bytes())?;
+        }
+        let columns = column.iter().map(|path| (path, false)).collect();
+        Ok(Rows { output, csv, columns, lists_undecided: *undecided, written: 0 })
+    }
+
+    pub(super) fn written(&self) -> u64 {
+        self.written
+    }
+
+    pub(super) fn told(&mut self, told: &QueryEntry) -> Result<(), Failure> {
+        let (decoded, event_ms, erased_by) = (Decoded::new(told)?, told.event_ms, told.erased_by);
+        let (index, undecided) = (told.entry.index, told.undecided.as_deref());
+        self.write(
+            &Row { index, version: decoded.version(), event_ms, undecided, erased_by },
+            || told,
+        )
+    }
+
+    pub(super) fn verified(&mut self, found: &QueryResult) -> Result<(), Failure> {
+        let (event_ms, undecided) = (found.event_ms, found.undecided.map(Undecided::name));
+        let (index, version) = (found.version.entry().index().get(), found.version.as_version());
+        let erased_by = match &found.version {
+            QueryVersion::Erased(erased) => Some(erased.erased_by()),
+            _ => None,
+        };
+        self.write(&Row { index, version, event_ms, undecided, erased_by }, || {
+            let entry = match &found.version {
+                QueryVersion::Whole(whole) => ProvedEntry::with_value(whole),
+                QueryVersion::Erased(erased) => ProvedEntry::erased(erased),
+                other => ProvedEntry::new(other.entry()),
+            };
+            ProvedRow { entry, event_ms, undecided }
+        })
+    }
+
+    /// One value of `--count-by`.
+    pub(super) fn group(&mut self, value: &str, count: u64) -> Result<(), Failure> {
+        self.written += 1;
+        if let Some(csv) = &mut self.csv {
+            return csv.write(row([value, &count.to_string()].into_iter()).as_bytes());
+        }
+        // As a key, it stays on its line, and two values never look alike.
+        let shown = if value.is_empty() { "\"\"".to_owned() } else { show_key(value.as_bytes()) };
+        self.output.print(format_args!("{count}\t{shown}"), &Group { value, count })
+    }
+
+    fn write<J: Serialize>(
+        &mut self,
+        found: &Row<'_>,
+        json: impl FnOnce() -> J,
+    ) -> Result<(), Failure> {
+        self.written += 1;
+        let mut cells = Vec::new();
+        for (path, is_filled) in &mut self.columns {
+            let cell = cell_in(path, &found.version);
+            *is_filled |= cell.is_some();
+            cells.push(cell.unwrap_or_default());
+        }
+        match &mut self.csv {
+            Some(csv) => csv.write(found.table_row(cells, self.lists_undecided).as_bytes()),
+            None if self.output.is_json() => self.output.print("", &json()),
+            None => self.output.print(found.line(&cells), &()),
+        }
+    }
+
+    /// Says what a failure means for the output.
+    pub(super) fn cut_short(self, failure: Failure) -> Failure {
+        match self.written {
+            _ if failure.exit == Exit::Pipe => failure,
+            0 => failure,
+            _ if self.csv.is_some() => failure.hint("no table was written"),
+            written => {
+                failure.hint(format!("the output ends early, after {}", counted(written, "line")))
+            }
+        }
+    }
+
+    pub(super) fn finish(self) -> Result<(), Failure> {
+        self.csv.map(Draft::finish).transpose()?;
+        for (path, _) in self.columns.iter().filter(|(_, is_filled)| self.written > 0 && !is_filled)
+        {
+            let name = readable::line(path.as_str());
+            say(format_args!("warning: no row has the field «{name}», so its column is empty"));
+            say(
+                "hint: names respect letter case, and are like user.name; a query without --column shows them",
+            );
+        }
+        Ok(())
+    }
+}
+
+impl Row<'_> {
+    fn value(&self) -> &[u8] {
+        match self.version.content {
+            Content::Value(value, _) => value,
+            _ => &[],
+        }
+    }
+
+    fn kind(&self) -> &'static str {
+        match self.version.content {
+            Content::Value(..) => "put",
+            Content::Delete => "delete",
+            Content::Lost => "lost",
+            _ => "erased",
+        }
+    }
+
+    /// In the last column, no value can pass for a delete or an erasure.
+    fn line(&self, cells: &[Cow<'_, str>]) -> String {
+        let time = self.event_ms.map_or_else(|| "-".to_owned(), show_time);
+        let mut parts = vec![time, self.index.to_string(), show_key(self.version.key)];
+        match cells {
+            [] => parts.push(value_on_one_line(self.value())),
+            _ => parts.extend(cells.iter().map(|cell| readable::line(cell))),
+        }
+        let is_delete = matches!(self.version.content, Content::Delete);
+        parts.extend(match (self.undecided, self.erased_by) {
+            (Some(reason), _) => Some(readable::line(reason)),
+            (None, Some(by)) => Some(format!("{} by {by}", self.kind())),
+            (None, None) => is_delete.then(|| "deleted".to_owned()),
+        });
+        parts.join("\t")
+    }
+
+    /// The columns are those of `scribe verify --csv`.
+    fn table_row(&self, cells: Vec<Cow<'_, str>>, has_reason: bool) -> String {
+        let facts = [
+            self.index.to_string(),
+            show_key(self.version.key),
+            self.kind().to_owned(),
+            self.event_ms.map(show_time).unwrap_or_default(),
+            show_time(self.version.timestamp_ms),
+            String::from_utf8_lossy(self.version.author).into_owned(),
+        ];
+        let reason = has_reason.then(|| self.undecided.unwrap_or_default().into());
+        row(facts
+            .into_iter()
+            .map(Cow::Owned)
+            .chain(cells)
+            .chain([value_cell(self.value())])
+            .chain(reason))
+    }
+}
