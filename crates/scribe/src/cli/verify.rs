@@ -3,6 +3,9 @@
 mod answers;
 mod erasure;
 mod evidence;
+mod filter;
+mod lines;
+mod narrowing;
 mod results;
 
 use std::fs::File;
@@ -18,6 +21,7 @@ use scribe_proof::{
 };
 use serde::Serialize;
 
+use self::filter::FilterArgs;
 use super::args::OutputArgs;
 use super::common::files::{
     SMALL_FILE_LENGTH_MAX, Unreadable, changed_on_its_way, parse_signed, proof_text,
@@ -46,6 +50,10 @@ const HEAD_LENGTH: u64 = 64 * 1_024;
 /// question is printed, and what the search leaves open. Compare it, or pass --prefix, --where, --all or --current, --from,
 /// --until, and --time or --ledger-time. --csv writes the results.
 ///
+/// --filter, --filter-from and --filter-until narrow an evidence file with values. Each result is a line with time, index,
+/// key and value, or with --output json an object; the verdict then goes to stderr. With --csv or --out-dir, the results go
+/// there. The verdict says "No others" only if nothing is open, and only of the versions that the file's question covers.
+///
 /// With --erasure, the command verifies that an erasure covers the receipt's entry; with --done, that the ledger reported
 /// it as carried out. `scribe erase --out-dir` writes both files. The receipt of an erasure can be verified by itself, too.
 ///
@@ -63,6 +71,10 @@ const HEAD_LENGTH: u64 = 64 * 1_024;
 
 Example: an auditor's file, with a table of its results
   $ scribe verify march.evidence --policy policy.txt --csv march.csv --column verb
+
+Example: in a file of all events of one user, what she deleted in March
+  $ scribe verify u-1042.evidence --policy policy.txt --filter 'verb:delete' \\
+      --filter-time at --filter-from 2026-03-01 --filter-until 2026-04-01
 
 Example: the value of an old receipt was erased, and is not lost
   $ scribe verify old.proof --erasure T-17/erasure.proof --done T-17/done.proof --vkey \"$VKEY\"
@@ -118,7 +130,7 @@ pub struct Arguments {
     #[arg(long, conflicts_with = "old")]
     values: bool,
     /// Fail if the evidence leaves anything open: unreadable, erased or lost versions, an empty index, or a period that
-    /// goes by a time field or has not ended
+    /// goes by a time field or has not ended. With a filter: unless the verdict says "No others"
     #[arg(long, conflicts_with = "old")]
     conclusive: bool,
     /// Write the results of a valid evidence file as a table; `-` is stdout. A cell that a spreadsheet would take for a
@@ -154,6 +166,14 @@ pub struct Arguments {
     proof: Option<PathBuf>,
     #[command(flatten)]
     output: OutputArgs,
+    #[command(flatten)]
+    narrowing: FilterArgs,
+}
+
+impl Arguments {
+    fn prints_csv(&self) -> bool {
+        self.csv.as_ref().is_some_and(|csv| csv.as_os_str() == "-")
+    }
 }
 
 /// # Errors
@@ -179,6 +199,7 @@ fn verify_receipt(
     let Some(trust) = trust else {
         return Err(nothing_trusted("a receipt"));
     };
+    let query = arguments.narrowing.query()?;
     // The file may be a pipe, which can be read only once.
     let (unread, mut head) = (|error| Failure::file("read", path, &error), Vec::new());
     let file = File::open(path).map_err(unread)?;
@@ -189,7 +210,7 @@ fn verify_receipt(
     }
     if evidence::begins(&head) {
         expect_no_erasure(arguments, path)?;
-        return evidence::verify(arguments, path, input, trust.as_ref(), output);
+        return evidence::verify(arguments, query.as_ref(), path, input, trust.as_ref(), output);
     }
     let text = proof_text(path, input, ANSWER_LENGTH_MAX as u64)?;
     expect_no_search(arguments, path, &text)?;
@@ -256,6 +277,9 @@ fn expect_no_erasure(arguments: &Arguments, path: &Path) -> Result<(), Failure> 
 
 /// Refuses the flags of an evidence file for another proof, and a part of a search.
 fn expect_no_search(arguments: &Arguments, path: &Path, text: &str) -> Result<(), Failure> {
+    if arguments.narrowing.is_given() {
+        return Err(filter::no_evidence(path, text));
+    }
     let Arguments { condition, all, from, until, csv, out_dir, .. } = arguments;
     let (path, hint) =
         (path.display(), "`scribe prove` with --where or --values writes an evidence file");

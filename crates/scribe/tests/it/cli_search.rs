@@ -53,7 +53,6 @@ fn unreadable_times_are_never_denied() {
     says(&served, "verify e --vkey vkey", 0, "or else a ledger time, in March 2024 UTC. No others");
     says(&served, "verify e --vkey vkey --output json", 0, r#""open":["time"]"#);
     says(&served, "verify e --vkey vkey --conclusive", 3, "does not match --conclusive");
-    // What the hint advises.
     says(&served, prove, 0, "the ledger's for 3 results without a readable at");
     says(&served, "verify e --vkey vkey --conclusive --csv - --column at", 0, ",1709900000000,");
 }
@@ -179,6 +178,7 @@ fn missing_cosignature_is_told_at_once_and_is_no_tampering() {
     for prove in ["prove a --latest", "prove a --history --values"] {
         says(&served, &format!("{prove} --out e"), 0, "witness.example/w has not cosigned");
         says(&served, "verify e --policy policy", 3, "not verified: a cosignature is missing");
+        says(&served, "verify e --policy policy", 3, "a witness also refuses to cosign a fork");
         says(&served, &format!("{prove} --out none --policy policy"), 2, "nothing was written");
         assert!(!served.path("none").exists());
     }

@@ -7,7 +7,8 @@ use scribe_proof::field::{FieldPath, show_time};
 use scribe_proof::field_index::TIME_END;
 use scribe_proof::summary::{Open, Summary};
 
-use super::search::{ONE_EQUALITY, counted, grouped, key_and_value, word};
+use super::search::{ONE_EQUALITY, counted, grouped, key_and_value, query_command, word};
+use super::summary::time_flag;
 use crate::cli::output::{Failure, say, shell_word};
 use crate::limits::PAGE_LIMIT_MAX;
 
@@ -68,17 +69,21 @@ pub(crate) fn unsearched_command(search: &Search, all: bool) -> String {
     if all {
         command += " --all";
     }
-    for (flag, ms, open) in [("from", search.from_ms, 0), ("until", search.until_ms, TIME_END)] {
-        if ms != open {
-            command += &format!(" --{flag} {}", show_time(ms).trim_end_matches("T00:00:00Z"));
-        }
-    }
-    command + " --unsearched"
+    command + &period_flags(search, "") + " --unsearched"
+}
+
+/// The period of a search as flags, each after a space. Their names begin with `family`.
+fn period_flags(search: &Search, family: &str) -> String {
+    let ends = [("from", search.from_ms, 0), ("until", search.until_ms, TIME_END)];
+    let flag = |(flag, ms, _): &(&str, u64, u64)| {
+        format!(" --{family}{flag} {}", show_time(*ms).trim_end_matches("T00:00:00Z"))
+    };
+    ends.iter().filter(|(_, ms, open)| ms != open).map(flag).collect()
 }
 
 pub(crate) async fn advise(client: &Client, summary: &Summary, all: bool, effort: Effort) {
     let has_untimed = match Untimed::of(client, summary, all) {
-        Some(untimed) => warn_of_times(untimed, effort).await,
+        Some(untimed) => warn_of_times(untimed, &summary.search, effort).await,
         None => false,
     };
     if has_untimed || summary.unreadable > 0 || summary.erased > 0 {
@@ -92,7 +97,7 @@ pub(crate) async fn advise(client: &Client, summary: &Summary, all: bool, effort
 }
 
 /// Returns whether it has warned.
-async fn warn_of_times(mut untimed: Untimed<'_>, effort: Effort) -> bool {
+async fn warn_of_times(mut untimed: Untimed<'_>, search: &Search, effort: Effort) -> bool {
     let (pages, limit) =
         if effort == Effort::Sample { (2, 10) } else { (20, PAGE_LIMIT_MAX as u64) };
     let (time, mut count, mut example) = (word(untimed.time.as_str().as_bytes()), 0, None);
@@ -129,11 +134,17 @@ async fn warn_of_times(mut untimed: Untimed<'_>, effort: Effort) -> bool {
     };
     let (least, versions) =
         (if is_all { "" } else { "at least " }, counted(count, "matching version"));
+    let flags = |family: &str| {
+        time_flag(&format!("{family}time"), untimed.time.as_str()) + &period_flags(search, family)
+    };
     say(format_args!(
         "warning: left out, and perhaps of this period: {least}{versions} without a readable {time}, such as entry {index}\n\
-         hint: leave out --from and --until to get them all; `scribe verify --csv FILE --column {}` shows each time as it is written\n\
+         hint: a filter reads more forms of time. For a complete answer, make evidence without --from and --until, then run `scribe verify FILE {}`\n\
+         hint: for a quick answer: `{} {}`\n\
          hint: for new events, let the sender write a time with a zone, like 2026-03-01T09:00:00Z",
-        shell_word(untimed.time.as_str())
+        flags("filter-"),
+        query_command(search),
+        flags("")
     ));
     true
 }

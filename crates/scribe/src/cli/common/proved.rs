@@ -144,11 +144,7 @@ impl ProvedEntry {
         if version.kind == LeafKind::Put {
             proved.add(["value", "value_base64"], &version.value);
         }
-        if !version.metadata.content_type.is_empty() {
-            proved.texts.insert("content_type", version.metadata.content_type.clone());
-        }
-        proved.metadata = version.metadata.pairs.iter().cloned().collect();
-        proved.value_length = Some(version.value.len());
+        proved.describe(&version.metadata, version.value.len());
         proved
     }
 
@@ -159,6 +155,36 @@ impl ProvedEntry {
             lost: version.is_lost(),
             ..ProvedEntry::new(version)
         }
+    }
+
+    /// A result of an evidence file; `None` if the file has no values.
+    pub(crate) fn in_evidence(
+        hit: &scribe_proof::evidence::Hit,
+        erased: Option<&scribe_proof::evidence::Erased>,
+        version: &scribe_proof::filter::Version<'_>,
+    ) -> Option<ProvedEntry> {
+        if let Some(erased) = erased {
+            return Some(ProvedEntry {
+                erased_by: Some(erased.erasure_receipt.index.get()),
+                ground: super::summary::ground_of(erased),
+                lost: erased.is_lost(),
+                ..ProvedEntry::new(&erased.entry)
+            });
+        }
+        let mut proved = ProvedEntry::new(&hit.opened.as_ref()?.entry);
+        if let scribe_proof::filter::Content::Value(value, metadata) = version.content {
+            proved.add(["value", "value_base64"], value);
+            proved.describe(metadata, value.len());
+        }
+        Some(proved)
+    }
+
+    fn describe(&mut self, metadata: &scribe_proof::Metadata, value_length: usize) {
+        if !metadata.content_type.is_empty() {
+            self.texts.insert("content_type", metadata.content_type.clone());
+        }
+        self.metadata = metadata.pairs.iter().cloned().collect();
+        self.value_length = Some(value_length);
     }
 
     pub(crate) fn written(written: &Written) -> ProvedEntry {

@@ -1,12 +1,14 @@
 //! The words for what a search or an evidence file says, and for what it leaves open. Every command uses these.
 
+use scribe_proof::erasure::Action;
 use scribe_proof::evidence::{Asked, Erased, Proved};
 use scribe_proof::field_index::TIME_END;
+use scribe_proof::query::field_of_index;
 use scribe_proof::summary::{Open, Summary};
 use serde_json::Value;
 
 use super::search::{counted, grouped, moment, period, word};
-use crate::cli::output::say;
+use crate::cli::output::{say, shell_word};
 
 /// The results of a list or a history that have no value any more.
 #[derive(Debug, Default, Clone, Copy)]
@@ -47,6 +49,14 @@ pub(crate) fn show_gone(by: u64, is_lost: bool) -> String {
     if is_lost { format!("lost, recorded by {by}") } else { format!("erased by {by}") }
 }
 
+/// Why a value is gone, such as `request` or `lost`.
+pub(crate) fn ground_of(erased: &Erased) -> Option<&'static str> {
+    match erased.erasure.action {
+        Action::Erase { ground, .. } => Some(ground.name()),
+        _ => None,
+    }
+}
+
 /// Says how many entries of an export have no value. `erased` counts the lost ones, too.
 pub(crate) fn say_gone(erased: u64, lost: u64) {
     if erased > lost {
@@ -78,16 +88,29 @@ pub(crate) fn json_counts(summary: Option<&Summary>, gone: Gone) -> Vec<(&'stati
 
 /// What evidence says, in sentences.
 pub(crate) fn statement(proved: &Proved) -> String {
+    let Some(summary) = proved.summary() else { return found(proved) + ". No others" };
+    let among =
+        if summary.unreadable > 0 || summary.erased > 0 { " among those searched" } else { "" };
+    format!("{}. No others{among}{}", found(proved), details(&summary))
+}
+
+/// What a file has, beside a filter. Then only the filter's verdict may say that there are no others.
+pub(crate) fn file_statement(proved: &Proved) -> String {
+    found(proved) + &proved.summary().as_ref().map(not_searched).unwrap_or_default()
+}
+
+/// The question of a file, with its number of results.
+fn found(proved: &Proved) -> String {
     let count = proved.results;
     match (&proved.asked, proved.summary()) {
-        (Asked::Find { all, .. }, Some(summary)) => claim(&summary, *all) + &details(&summary),
+        (Asked::Find { all, .. }, Some(summary)) => claim(&summary, *all),
         (Asked::History { key, .. }, _) => {
-            format!("{} has {}. No others", word(key), counted(count, "version"))
+            format!("{} has {}", word(key), counted(count, "version"))
         }
         (Asked::List { prefix, .. }, _) => {
             let (begins, has) = if count == 1 { ("begins", "has") } else { ("begin", "have") };
             let (keys, prefix) = (counted(count, "key"), word(prefix));
-            format!("{keys} {begins} with {prefix} and {has} a value. No others")
+            format!("{keys} {begins} with {prefix} and {has} a value")
         }
         _ => counted(count, "result"),
     }
@@ -109,13 +132,11 @@ fn claim(summary: &Summary, all: bool) -> String {
     let versions = counted(summary.results, if all { "version" } else { "current version" });
     let of = if search.prefix.ends_with('/') { "below" } else { "of" };
     let has = if summary.results == 1 { "has" } else { "have" };
-    let among =
-        if summary.unreadable > 0 || summary.erased > 0 { " among those searched" } else { "" };
-    format!("{versions} {of} {prefix} {has} {field} = {value}{when}. No others{among}")
+    format!("{versions} {of} {prefix} {has} {field} = {value}{when}")
 }
 
-/// The lines that follow the number of results, each after a line end.
-pub(crate) fn details(summary: &Summary) -> String {
+/// The lines about versions that a search has passed over, each after a line end.
+fn not_searched(summary: &Summary) -> String {
     let search = &summary.search;
     let since = match search.from_ms {
         0 => String::new(),
@@ -135,6 +156,17 @@ pub(crate) fn details(summary: &Summary) -> String {
         let earlier = counted(summary.replaced, "earlier version");
         text += &format!("\nreplaced: a search with --all also finds {earlier}");
     }
+    text
+}
+
+/// The flag by which a filter reads the time field of an index.
+pub(crate) fn time_flag(flag: &str, time_field: &str) -> String {
+    format!("--{flag} {}", shell_word(field_of_index(time_field)))
+}
+
+/// The lines that follow the number of results, each after a line end.
+pub(crate) fn details(summary: &Summary) -> String {
+    let mut text = not_searched(summary);
     let time = summary.time_field.as_ref().map(|time| word(time.as_bytes()));
     text += &match (&time, summary.untimed) {
         (None, _) => "\ntime: the ledger's, which is when a version was appended".to_owned(),
@@ -150,10 +182,11 @@ pub(crate) fn details(summary: &Summary) -> String {
     if open.contains(&Open::Empty) {
         text += "\nopen: the index has no version at all; a prefix is one key, or with a / at its end the keys below it";
     }
-    if let Some(time) = time.filter(|_| open.contains(&Open::Time)) {
+    if let Some(field) = summary.time_field.as_ref().filter(|_| open.contains(&Open::Time)) {
+        let (time, flag) = (word(field.as_bytes()), time_flag("filter-time", field));
         text += &format!(
             "\nopen: an event without a readable {time} is left out, uncounted, if it was appended outside the period; \
-             a search without a period has it"
+             evidence without a period has it, and `scribe verify {flag}` can choose the period there"
         );
     }
     text

@@ -7,15 +7,18 @@ use scribe_convert::input::Text;
 use scribe_proof::evidence::{Asked, Proved, is_evidence};
 use scribe_proof::field_index::TIME_END;
 use scribe_proof::policy::Trust;
+use scribe_proof::query::{Narrowed, Query};
 use serde::Serialize;
 
 use super::Arguments;
+use super::filter::{self, NARROWING_HINT};
+use super::narrowing::Choosing;
 use super::results::Results;
 use crate::cli::args::key_bytes;
 use crate::cli::common::evidence::read_evidence;
 use crate::cli::common::search::as_of;
 use crate::cli::common::summary::{Gone, json_counts, open_period, statement};
-use crate::cli::output::{Failure, Output, say, show_key};
+use crate::cli::output::{Failure, Output, say, shell_word, show_key};
 
 /// Whether a file that begins so is an evidence file, however it was saved.
 pub(super) fn begins(head: &[u8]) -> bool {
@@ -43,6 +46,7 @@ struct Report<'a> {
 /// Exit 3: the file is not valid, or not to the question that the arguments ask.
 pub(super) fn verify(
     arguments: &Arguments,
+    query: Option<&Query>,
     path: &Path,
     input: impl Read,
     trust: &dyn Trust,
@@ -53,43 +57,56 @@ pub(super) fn verify(
             .hint("--csv or --out-dir writes them"));
     }
     let mut results = Results::create(arguments, path)?;
+    let mut choosing = query.map(|query| Choosing::new(query, arguments, output)).transpose()?;
     let mut gone = Gone::default();
     let proved = read_evidence(path, input, trust, |hit, verifier| {
         gone.count(verifier.erased());
-        results.add(hit, verifier)
+        match &mut choosing {
+            Some(choosing) => choosing.add(hit, verifier, &mut results),
+            None => results.add(hit, None, verifier),
+        }
     })?;
-    if let Some(flag) = other_question(arguments, &proved, gone)? {
-        open_period(&proved).into_iter().for_each(say);
+    let (narrowed, listing) =
+        choosing.map(|choosing| choosing.finish(&proved)).transpose()?.unzip();
+    let statement = match &narrowed {
+        Some(narrowed) => filter::statement(&proved, gone, narrowed),
+        None => statement(&proved) + &gone.lines(),
+    };
+    let advise = || match &narrowed {
+        Some(narrowed) => narrowed.unused_time_field().into_iter().for_each(|field| {
+            say(format_args!("hint: --filter-time {} goes by the event's time", shell_word(field)));
+        }),
+        None => open_period(&proved).into_iter().for_each(say),
+    };
+    if let Some(flag) = other_question(arguments, &proved, gone, narrowed.as_ref())? {
+        advise();
+        let may_be_mixed_up = matches!(flag, "--where" | "--from" | "--until" | "--time");
         return Err(Failure::verification(format!(
             "verification failed: the evidence is valid, but does not match {flag}"
         ))
-        .hint(format!(
-            "it says, {}: {}{}",
-            as_of(&proved),
-            statement(&proved),
-            gone.lines()
-        )));
+        .hint(format!("it says, {}: {statement}", as_of(&proved)))
+        .maybe_hint(may_be_mixed_up.then(|| NARROWING_HINT.to_owned())));
     }
     results.finish()?;
+    let has_listed = listing.map_or(Ok(false), |listing| listing.print(output))?;
     let mut report = report(&proved);
     report.question.extend(json_counts(proved.summary().as_ref(), gone));
+    report.question.extend(narrowed.iter().map(|narrowed| ("filter", filter::to_json(narrowed))));
     let cosigned = if report.cosigners.is_empty() {
         String::new()
     } else {
         format!(", cosigned by {}", report.cosigners.join(", "))
     };
     let text = format!(
-        "valid {}{cosigned}\n{}{}\nledger {}",
+        "valid {}{cosigned}\n{statement}\nledger {}",
         as_of(&proved),
-        statement(&proved),
-        gone.lines(),
         show_key(report.origin.as_bytes())
     );
-    match arguments.csv.as_ref().is_some_and(|csv| csv.as_os_str() == "-") {
+    match has_listed || arguments.prints_csv() {
         true => say(text),
         false => output.print(text, &report)?,
     }
-    open_period(&proved).into_iter().for_each(say);
+    advise();
     Ok(())
 }
 
@@ -98,6 +115,7 @@ fn other_question(
     arguments: &Arguments,
     proved: &Proved,
     gone: Gone,
+    narrowed: Option<&Narrowed>,
 ) -> Result<Option<&'static str>, Failure> {
     let given = |part: &Option<std::ffi::OsString>| {
         part.as_deref().map(|part| key_bytes(part, false)).transpose()
@@ -122,8 +140,10 @@ fn other_question(
         proved.asked,
         Asked::List { values: false, .. } | Asked::History { values: false, .. }
     );
-    let is_conclusive =
-        gone.is_empty() && proved.summary().is_none_or(|summary| summary.open().is_empty());
+    let is_conclusive = match narrowed {
+        Some(narrowed) => narrowed.gaps().is_empty(),
+        None => gone.is_empty() && proved.summary().is_none_or(|summary| summary.open().is_empty()),
+    };
     let checks = [
         ("--prefix", given(&arguments.prefix)?.is_none_or(|wanted| Some(&wanted[..]) == prefix)),
         // A script that asks for all keys of a prefix must not take a search for that.

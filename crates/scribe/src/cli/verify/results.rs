@@ -5,17 +5,15 @@ use std::borrow::Cow;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use scribe_proof::erasure::Action;
-use scribe_proof::evidence::{Asked, Erased, Hit, Verifier};
+use scribe_proof::evidence::{Erased, Hit, Verifier};
 use scribe_proof::field::FieldPath;
 use scribe_proof::policy::Trust;
 use tempfile::TempDir;
 
 use super::Arguments;
-use crate::cli::common::draft::Draft;
-use crate::cli::common::in_order::{Happened, InOrder};
-use crate::cli::common::summary::Gone;
-use crate::cli::common::table::{cell_of, row, value_cell};
+use super::lines::{Chosen, Lines};
+use crate::cli::common::summary::{Gone, ground_of};
+use crate::cli::common::table::{cell_in, cell_of, row, value_cell};
 use crate::cli::output::{Failure, say, show_key, show_kind, show_time};
 
 pub(super) struct Results<'a> {
@@ -36,8 +34,9 @@ impl<'a> Results<'a> {
             ))
             .hint("name another file"));
         }
-        let csv =
-            arguments.csv.as_deref().map(|path| Table::create(path, arguments)).transpose()?;
+        // With --count-by, the table has the counts.
+        let csv = arguments.csv.as_deref().filter(|_| arguments.narrowing.count_by.is_none());
+        let csv = csv.map(|path| Table::create(path, arguments)).transpose()?;
         let files = arguments.out_dir.as_deref().map(|directory| {
             let draft = fs::create_dir_all(directory)
                 .and_then(|()| TempDir::with_prefix_in(".scribe-", directory));
@@ -48,14 +47,16 @@ impl<'a> Results<'a> {
         Ok(Results { csv, files: files.transpose()? })
     }
 
+    /// `chosen` is what a filter says of the result.
     pub(super) fn add(
         &mut self,
         hit: &Hit,
+        chosen: Option<&Chosen<'_>>,
         verifier: &Verifier<&dyn Trust>,
     ) -> Result<(), Failure> {
         let (index, opened, erased) = (hit.version.index, hit.opened.as_ref(), verifier.erased());
         if let Some(csv) = &mut self.csv {
-            csv.add(hit, verifier)?;
+            csv.add(hit, chosen, verifier)?;
         }
         let Some((directory, draft)) = &self.files else { return Ok(()) };
         let write = |name: String, bytes: &[u8]| {
@@ -91,47 +92,58 @@ impl<'a> Results<'a> {
 }
 
 struct Table<'a> {
-    file: Draft,
-    waiting: InOrder,
+    lines: Lines,
     columns: &'a [FieldPath],
     metadata: &'a [String],
     /// For each of `columns`, then of `metadata`: whether a row has it. Empty before the first row.
     is_filled: Vec<bool>,
     has_ground: bool,
+    /// Then a column reads its name as the filter does.
+    has_filter: bool,
     gone: Gone,
 }
 
 impl<'a> Table<'a> {
     fn create(path: &Path, arguments: &'a Arguments) -> Result<Self, Failure> {
-        let (mut file, columns, metadata) =
-            (Draft::create(path)?, &arguments.column, &arguments.metadata);
+        let (columns, metadata) = (&arguments.column, &arguments.metadata);
         let names = ["index", "key", "kind", "event_time", "ledger_time", "author"]
             .into_iter()
             .chain(columns.iter().map(FieldPath::as_str))
             .chain(["value"])
             .chain(metadata.iter().map(String::as_str))
-            .chain(arguments.ground.then_some("ground"));
-        file.write(row(names).as_bytes())?;
+            .chain(arguments.ground.then_some("ground"))
+            .chain(arguments.narrowing.undecided.then_some("undecided"));
         Ok(Table {
-            file,
-            waiting: InOrder::new(),
+            lines: Lines::create(path, &row(names))?,
             columns,
             metadata,
             is_filled: Vec::new(),
             has_ground: arguments.ground,
+            has_filter: arguments.narrowing.is_given(),
             gone: Gone::default(),
         })
     }
 
-    fn add(&mut self, hit: &Hit, verifier: &Verifier<&dyn Trust>) -> Result<(), Failure> {
+    fn add(
+        &mut self,
+        hit: &Hit,
+        chosen: Option<&Chosen<'_>>,
+        verifier: &Verifier<&dyn Trust>,
+    ) -> Result<(), Failure> {
         let (index, opened, erased) =
             (hit.version.index.get(), hit.opened.as_ref(), verifier.erased());
         let value = opened.map_or(&[][..], |opened| &opened.value);
         let entry = opened.map(|opened| &opened.entry).or(erased.map(|erased| &erased.entry));
-        let event_ms =
-            opened.map(|opened| opened.event_ms).or(entry.map(|entry| entry.timestamp_ms));
+        let event_ms = match chosen.filter(|chosen| chosen.has_time_field) {
+            Some(chosen) => chosen.event_ms,
+            None => opened.map(|opened| opened.event_ms).or(entry.map(|entry| entry.timestamp_ms)),
+        };
         // In this column, no value can pass for an erased one.
-        let kind = if erased.is_some() { "erased" } else { show_kind(hit.version.kind.into()) };
+        let kind = match erased {
+            Some(erased) if erased.is_lost() && chosen.is_some() => "lost",
+            Some(_) => "erased",
+            None => show_kind(hit.version.kind.into()),
+        };
         let facts = [
             index.to_string(),
             show_key(&hit.version.key),
@@ -145,43 +157,37 @@ impl<'a> Table<'a> {
         let pairs = entry
             .filter(|_| !self.metadata.is_empty())
             .and_then(|entry| entry.check_value(value).ok());
-        let fields = self.columns.iter().map(|path| cell_of(path, value));
-        let mut chosen: Vec<_> = fields
+        let fields = self.columns.iter().map(|path| match chosen {
+            Some(chosen) => cell_in(path, &chosen.version),
+            None => cell_of(path, value),
+        });
+        let mut cells: Vec<_> = fields
             .chain(self.metadata.iter().map(|name| pairs?.get(name).map(Cow::Borrowed)))
             .collect();
-        self.is_filled.resize(chosen.len(), false);
-        for (is_filled, cell) in self.is_filled.iter_mut().zip(&chosen) {
+        self.is_filled.resize(cells.len(), false);
+        for (is_filled, cell) in self.is_filled.iter_mut().zip(&cells) {
             *is_filled |= cell.is_some();
         }
-        chosen.insert(self.columns.len(), Some(value_cell(value)));
-        self.gone.count(erased);
+        cells.insert(self.columns.len(), Some(value_cell(value)));
+        let undecided = chosen.and_then(|chosen| chosen.undecided);
+        self.gone.count(erased.filter(|_| kind == "erased"));
         if self.has_ground {
-            chosen.push(erased.and_then(|erased| match erased.erasure.action {
-                Action::Erase { ground, .. } => Some(ground.name().into()),
-                _ => None,
-            }));
+            cells.push(erased.and_then(ground_of).map(Cow::Borrowed));
         }
+        cells.extend(undecided.map(|reason| Some(reason.name().into())));
         let line = row(facts
             .into_iter()
             .map(Cow::Owned)
-            .chain(chosen.into_iter().map(Option::unwrap_or_default)));
-        let (Some(Asked::Find { .. }), Some(event_ms)) = (verifier.asked(), event_ms) else {
-            return self.file.write(line.as_bytes());
-        };
-        let finer_ns =
-            verifier.time_field().and_then(|time| time.nanoseconds_in(value)).unwrap_or(0);
-        self.waiting.push(Happened { event_ms, finer_ns, index }, line.as_bytes(), |line| {
-            self.file.write(line)
-        })
+            .chain(cells.into_iter().map(Option::unwrap_or_default)));
+        self.lines.add(&line, hit, verifier)
     }
 
-    fn finish(mut self) -> Result<(), Failure> {
-        self.waiting.flush(|line| self.file.write(line))?;
+    fn finish(self) -> Result<(), Failure> {
         let fields = self.columns.iter().map(|path| ("field", path.as_str()));
         let names = fields.chain(self.metadata.iter().map(|name| ("metadata", name.as_str())));
         for ((kind, name), _) in names.zip(&self.is_filled).filter(|(_, is_filled)| !**is_filled) {
             say(format_args!("warning: no result has the {kind} {name}, so its column is empty"));
-            if kind == "field" && name.contains('.') {
+            if kind == "field" && name.contains('.') && !self.has_filter {
                 say("hint: a name that has a dot needs a JSON Pointer, like /attributes/user.id");
             }
         }
@@ -190,6 +196,6 @@ impl<'a> Table<'a> {
                 "warning: in the table, a lost value has the kind `erased`, too; --ground tells them apart",
             );
         }
-        self.file.finish()
+        self.lines.finish()
     }
 }

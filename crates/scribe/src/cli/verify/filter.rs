@@ -1,0 +1,132 @@
+//! The flags of `scribe verify` that narrow an evidence file by a filter and a period, and the words of that verdict.
+
+use std::path::Path;
+
+use scribe_proof::evidence::{Asked, Proved};
+use scribe_proof::filter::Field;
+use scribe_proof::query::{Narrowed, NoValues, Query};
+use scribe_proof::{Answer, Claim, Leaf, Receipt};
+use serde_json::{Value, json};
+
+use crate::cli::common::filter::{expect_period, parse_field, parse_filter, parse_moment_or_age};
+use crate::cli::common::summary::{Gone, file_statement};
+use crate::cli::output::{Failure, shell_word, show_key};
+
+/// For someone who tries to narrow a file with a flag that checks its question.
+pub(super) const NARROWING_HINT: &str = "--where, --from, --until and --time only check which question the file answers. \
+     To narrow its results, pass --filter, --filter-from, --filter-until and --filter-time";
+
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Narrow an evidence file")]
+#[group(conflicts_with = "old")]
+pub(super) struct FilterArgs {
+    /// Keep only the results that match, such as 'verb:delete -user:bot*'; `scribe query --help` has the rules
+    #[arg(long, value_name = "FILTER", allow_hyphen_values = true)]
+    filter: Option<String>,
+    /// The field with an event's time, for --filter-from and --filter-until [default: the ledger's time]
+    #[arg(long, value_name = "FIELD", value_parser = parse_field)]
+    filter_time: Option<Field>,
+    /// Keep only events from this day (UTC), time or age on, such as 2026-03-01 or 24h
+    #[arg(long, value_name = "TIME", value_parser = parse_moment_or_age)]
+    filter_from: Option<u64>,
+    /// Keep only events before this day, time or age
+    #[arg(long, value_name = "TIME", value_parser = parse_moment_or_age)]
+    filter_until: Option<u64>,
+    /// List the versions that could match, too, in place of the results. A last column says why: lost, erased, unreadable
+    /// or untimed
+    #[arg(long)]
+    pub(super) undecided: bool,
+    /// Print how many results have each value of this field, in place of the results; at most 10,000 values
+    #[arg(long, value_name = "FIELD", value_parser = parse_field)]
+    #[arg(conflicts_with_all = ["undecided", "column", "metadata", "ground", "out_dir"])]
+    pub(super) count_by: Option<Field>,
+}
+
+impl FilterArgs {
+    pub(super) fn is_given(&self) -> bool {
+        let has_period = self.filter_from.is_some() || self.filter_until.is_some();
+        let has_field = self.filter_time.is_some() || self.count_by.is_some();
+        self.filter.is_some() || has_period || has_field || self.undecided
+    }
+
+    /// `None` without any of the flags.
+    pub(super) fn query(&self) -> Result<Option<Query>, Failure> {
+        if !self.is_given() {
+            return Ok(None);
+        }
+        let mut query = Query::new(parse_filter(self.filter.as_deref().unwrap_or_default())?);
+        (query.time, query.count_by) = (self.filter_time.clone(), self.count_by.clone());
+        (query.from_ms, query.until_ms) = (self.filter_from, self.filter_until);
+        expect_period(&query, ["--filter-from", "--filter-until"])?;
+        Ok(Some(query))
+    }
+}
+
+/// The command that writes the versions of a key, or of a prefix, with their values.
+fn command_for(claim: Claim, key: &[u8]) -> String {
+    let word = shell_word(show_key(key));
+    let (flags, has_dash) = ("--values --out FILE", key.starts_with(b"-"));
+    match (claim, has_dash) {
+        (Claim::List, false) => format!("`scribe prove --prefix {word} {flags}` writes one"),
+        (Claim::List, true) => format!("`scribe prove --prefix={word} {flags}` writes one"),
+        (_, false) => format!("`scribe prove {word} --history {flags}` writes one"),
+        (_, true) => format!("`scribe prove --history {flags} -- {word}` writes one"),
+    }
+}
+
+const ANY_COMMAND: &str = "`scribe prove KEY --history --values --out FILE` writes one, and so does `scribe prove` with --where";
+
+pub(super) fn no_values(error: NoValues, asked: Option<&Asked>) -> Failure {
+    Failure::user(error.to_string()).hint(match asked {
+        Some(Asked::List { prefix, .. }) => command_for(Claim::List, prefix),
+        Some(Asked::History { key, .. }) => command_for(Claim::History, key),
+        _ => ANY_COMMAND.to_owned(),
+    })
+}
+
+/// The refusal of a file with this text, which is no evidence file.
+pub(super) fn no_evidence(path: &Path, text: &str) -> Failure {
+    let of_answer = Answer::parse(text)
+        .ok()
+        .map(|answer| command_for(answer.question().claim(), answer.question().key()));
+    let of_receipt = || {
+        let receipt = Receipt::parse(text).ok()?;
+        let leaf = Leaf::parse(&receipt.leaf).ok().filter(|leaf| leaf.subtype == 0)?;
+        Some(command_for(Claim::History, leaf.key))
+    };
+    Failure::user(format!(
+        "a filter needs an evidence file with values, and `{}` is none",
+        path.display()
+    ))
+    .hint(of_answer.or_else(of_receipt).unwrap_or_else(|| ANY_COMMAND.to_owned()))
+}
+
+/// Both questions, and what they leave open.
+pub(super) fn statement(proved: &Proved, gone: Gone, narrowed: &Narrowed) -> String {
+    let sentences = narrowed.sentences("--undecided").join("\n");
+    format!("file: {}{}\nfilter: {sentences}", file_statement(proved), gone.lines())
+}
+
+/// The member `filter` of the verdict in JSON.
+pub(super) fn to_json(narrowed: &Narrowed) -> Value {
+    let (query, tally) = (&narrowed.report.query, &narrowed.report.tally);
+    let fields = tally
+        .fields
+        .iter()
+        .map(|field| json!({"name": field.name, "events": field.events, "objects": field.objects}));
+    json!({
+        "filter": query.filter.as_str(),
+        "time": query.time.as_ref().map(ToString::to_string),
+        "from_ms": query.from_ms,
+        "until_ms": query.until_ms,
+        "results": tally.results,
+        "events": tally.events,
+        "erased": tally.erased,
+        "lost": tally.lost,
+        "unreadable": tally.unreadable,
+        "untimed": tally.untimed,
+        "zoneless": tally.zoneless,
+        "fields": fields.collect::<Vec<_>>(),
+        "open": narrowed.gaps().iter().map(|gap| gap.name()).collect::<Vec<_>>(),
+    })
+}
