@@ -6,7 +6,7 @@ import { count, duration, many, typed, written } from "./format.js";
 
 const DAY = 86400;
 /** Lengths of a bar, in seconds. */
-const STEPS = [1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 10800, 21600, 43200, DAY, 2 * DAY, 7 * DAY, 30 * DAY, 365 * DAY, 36500 * DAY];
+const STEPS = [1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 10800, 21600, DAY, 2 * DAY, 7 * DAY, 30 * DAY, 365 * DAY, 36500 * DAY];
 const MOST = 100;
 
 /**
@@ -102,7 +102,7 @@ export class Chart {
         }}>${counts.map((number, at) => html`<div class=${at >= first && at <= last ? "chosen" : ""}>
           <i .style=${`height: ${number && Math.max(2, 100 * number / highest)}%`}></i></div>`)}</div>
       <figcaption class="soft"><time>${typed(this.timeOf(0))} UTC</time>
-        <span aria-live="polite">${first < 0 ? `A bar is ${duration(step)}. Click or drag to narrow the period.`
+        <span aria-live="polite">${first < 0 ? `A bar is ${duration(step)}. Click or drag to narrow.`
           : html`<b>${many(sum, what)}</b> from ${typed(this.timeOf(first))} until ${typed(this.timeOf(last + 1))} UTC`}</span>
         <time>${typed(this.timeOf(counts.length))} UTC</time></figcaption></figure>`;
   }

@@ -21,7 +21,7 @@ const REASONS = { lost: "lost", erased: "erased", unreadable: "unreadable", unti
 const CELL = 200;
 const TEXTS = 8;
 
-export const cut = (/** @type {string} */ text) => (text.length > CELL ? `${visible(text.slice(0, CELL))}…` : visible(text));
+const cut = (/** @type {string} */ text) => (text.length > CELL ? `${visible(text.slice(0, CELL))}…` : visible(text));
 
 /**
  * A text that a click adds to the filter.
@@ -32,7 +32,7 @@ export const cut = (/** @type {string} */ text) => (text.length > CELL ? `${visi
 export function termButton(actions, name, text, label = /** @type {unknown} */ (cut(String(text)) || '""'), tab = 0) {
   const term = actions && name && typeof text === "string" && termOf(name, text);
   // A click that ends a selection of text adds nothing.
-  return !term ? html`<bdi>${label}</bdi>` : html`<button type="button" class="term" tabindex=${tab} title=${`Add ${cut(term)}. With Shift: leave it out`}
+  return !term ? html`<bdi>${label}</bdi>` : html`<button class="bare term" tabindex=${tab} title=${`Add ${cut(term)}. With Shift: leave it out`}
     @click=${(/** @type {MouseEvent} */ event) => (event.shiftKey || !event.detail || getSelection()?.isCollapsed)
       && actions.add(event.shiftKey ? `-${term}` : term, event)}>${label}</button>`;
 }
@@ -76,7 +76,7 @@ function arrows(/** @type {KeyboardEvent} */ event) {
 export function resultTable(rows, { show, column }, timeField, actions = null) {
   const facts = Object.keys(FACTS).filter((name) => show.includes(name)), hasReasons = rows.some((row) => row.undecided);
   /** @type {(label: string, name: string) => unknown} */
-  const head = (label, name) => html`<th scope="col">${!actions || !name ? label : html`<button type="button" class="head"
+  const head = (label, name) => html`<th scope="col">${!actions || !name ? label : html`<button class="bare head"
     title="Count each value of ${label}" aria-pressed=${actions.counted === name} @click=${() => actions.count(name)}>${label}</button>`}</th>`;
   /** @type {(name: string, texts?: string[], tab?: number) => unknown} */
   const terms = (name, texts = [], tab = -1) => html`${texts.slice(0, TEXTS).map((text, at) =>
@@ -91,7 +91,7 @@ export function resultTable(rows, { show, column }, timeField, actions = null) {
       actions?.refresh();
     };
     const time = row.event_ms === undefined ? html`<span class="soft">no time</span>` : when(row.event_ms);
-    return html`<tr><td>${actions ? html`<button type="button" class="unfold" title="All fields" aria-expanded=${isUnfolded} @click=${unfold}>${time}</button>` : time}</td>
+    return html`<tr><td>${actions ? html`<button class="bare unfold" title="All fields" aria-expanded=${isUnfolded} @click=${unfold}>${time}</button>` : time}</td>
       ${hasReasons ? html`<td class="unsearched">${REASONS[row.undecided ?? ""]}</td>` : nothing}
       ${column.some((name) => row.fields.has(name)) ? column.map((name) => html`<td>${terms(name, row.fields.get(name))}</td>`)
         : html`<td class="peek" colspan=${column.length || 1}><bdi>${glance(row)}</bdi></td>`}

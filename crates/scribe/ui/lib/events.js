@@ -10,9 +10,9 @@ import { nameOfPath } from "./terms.js";
 
 const OFFERED = 200;
 const COLUMNS = 6;
-const TIME = /^\d{4}-\d\d-\d\d([Tt ]\d\d:\d\d:\d\d|$)/;
-/** Seconds to nanoseconds, from 2001 to 2033. */
-const EPOCH = /^1\d{9}(\d{3}){0,3}(\.\d+)?$/;
+/** A day, a time, or seconds to nanoseconds from 2001 to 2033. */
+const TIME = /^(\d{4}-\d\d-\d\d([Tt ]\d\d:\d\d:\d\d|$)|1\d{9}(\d{3}){0,3}(\.\d+)?$)/;
+const LONG = /^([^]{49}|[\da-f-]{32,}$)/i;
 /** What audit logs call the actor, the action, its object, its outcome and the address. */
 const ROLES = [/actor|user|principal|subject|author|email/i, /action|verb|operation|method|event_?(name|type)|activity/i,
   /target|resource|object|repo|path|url/i, /error|outcome|result|status|decision/i, /(^|[._])ip|I[Pp]|[Aa]ddr/];
@@ -35,12 +35,14 @@ export function withFields(entry) {
   return { ...entry, fields };
 }
 
+/** @type {(texts: string[], form: RegExp) => boolean} */
+const areMost = (texts, form) => texts.filter((text) => form.test(text)).length > texts.length / 2;
 /** @param {Row[]} rows */
 export const namesOf = (rows) => [...new Set(rows.flatMap((row) => [...row.fields.keys()].slice(0, OFFERED)))].slice(0, OFFERED);
 /** @type {(rows: Row[], name: string) => string[]} */
 const textsOf = (rows, name) => rows.flatMap((row) => row.fields.get(name)?.join(", ") ?? []);
 /** @type {(rows: Row[], name: string) => boolean} */
-export const looksLikeTime = (rows, name) => textsOf(rows, name).every((text) => TIME.test(text) || EPOCH.test(text));
+export const looksLikeTime = (rows, name) => areMost(textsOf(rows, name), TIME);
 
 /**
  * The columns until the user chooses: short fields that many rows have. First come who, what, on what, outcome and address.
@@ -50,8 +52,7 @@ export const looksLikeTime = (rows, name) => textsOf(rows, name).every((text) =>
 export function firstColumns(rows, asked) {
   const fit = namesOf(rows).flatMap((name) => {
     const texts = textsOf(rows, name).filter(Boolean), kinds = new Set(texts).size;
-    const isLong = texts.filter((text) => text.length > 48 || /^[\da-f-]{32,}$/i.test(text)).length > texts.length / 2;
-    if (texts.length < rows.length / 3 || isLong || looksLikeTime(rows, name)) return [];
+    if (texts.length < rows.length / 3 || areMost(texts, LONG) || areMost(texts, TIME)) return [];
     const isTelling = kinds > 1 || asked.includes(name);
     return { name, isTelling, rank: (isTelling ? 0 : 100) + name.split(".").length - (/name|email|login/i.test(name) ? 0.5 : 0) };
   }).sort((a, b) => a.rank - b.rank);

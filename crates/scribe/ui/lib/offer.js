@@ -46,8 +46,8 @@ export function offerView({ index: { prefix, field, time_field: timeField }, val
       { first: { tree_size: size }, rows: proved, query: { flags, more } });
   };
   return html`<div class="offer"><p><b>Evidence for an auditor.</b> One signed file has
-      <a href=${pageLink("search", { prefix, field, value: [value], all: "true" })}>every event with <bdi class="code">${visible(field)} = ${visible(value) || '""'}</bdi></a>
-      ${where(prefix)}, of any time and with all its fields: also those that this search leaves out.
+      <a href=${pageLink("search", { prefix, field, value: [value], all: "true" })}>the events with <bdi class="code">${visible(field)} = ${visible(value) || '""'}</bdi></a>
+      ${where(prefix)}, of any time and with all fields: also those that this search leaves out.
       ${prefix === asked.prefix ? "" : includes(prefix, asked.prefix) ? html`<b>That includes other keys than you searched.</b>` : "It has no other keys."}
       ${isExact ? "" : "It has only this exact spelling."}</p>
     ${button("Download evidence", fetch, "", handover.busy)}</div>${handover.view()}`;

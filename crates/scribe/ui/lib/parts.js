@@ -117,7 +117,7 @@ export const submitted = (/** @type {(fields: any) => unknown} */ take) => (even
   take(Object.fromEntries(new FormData(event.target)));
 };
 export const input = (label, name, value, hint, offers = []) => html`<label>${label} <input name=${name} placeholder=${hint} autocomplete="off"
-  list=${offers.length ? `offers-${name}` : nothing} .value=${value}></label>
+  list=${offers.length ? `offers-${name}` : nothing} value=${value} .value=${value}></label>
   ${offers.length ? html`<datalist id="offers-${name}">${offers.map((offer) => html`<option value=${offer}></option>`)}</datalist>` : nothing}`;
 export function timeInput(label, name, text, hint) {
   try {

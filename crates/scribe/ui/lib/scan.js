@@ -23,15 +23,16 @@ const BARS = 5000;
  * @param {AbortSignal} signal
  */
 async function pageOf(query, signal) {
-  for (let attempt = 1; ; attempt += 1) {
+  // Not `json` at first: it takes a slow page for a lost majority.
+  for (let attempt = 1, status = 0; ; attempt += 1) {
     try {
-      // Not `json` at first: it takes a slow page for a lost majority.
-      const page = await (link.stale || attempt > 1 ? json : get)("v1/query", { signal, query });
+      const page = await (link.stale || status === 503 ? json : get)("v1/query", { signal, query });
       signal.throwIfAborted();
       return page;
     } catch (/** @type {any} */ error) {
-      if (error.status === 404) throw new Error("this node is too old for this search: it has no `/v1/query`", { cause: error });
-      if (attempt === ATTEMPTS || ![429, 503].includes(error.status)) throw error;
+      status = error.status;
+      if (status === 404) throw new Error("this node is too old for this search: it has no `/v1/query`", { cause: error });
+      if (attempt === ATTEMPTS || ![429, 503].includes(status)) throw error;
       await sleep(500 * attempt);
     }
   }

@@ -22,17 +22,17 @@ export const where = (/** @type {string} */ prefix) => (!prefix ? "in all keys"
 export function mistake(filter, error) {
   const [start, end] = error.filterAt, bytes = toBytes(filter);
   const [before, wrong, after] = [[0, start], [start, end], [end]].map((range) => visible(new TextDecoder().decode(bytes.slice(...range))));
-  return html`<div id="mistake">${problem(error, html`<p class="code">${before}<mark>${wrong || " "}</mark>${after}</p>`)}</div>`;
+  return html`<div id="mistake">${problem({ message: error.message, hint: `hint: ${error.hint}` }, html`<p class="code">${before}<mark>${wrong || " "}</mark>${after}</p>`)}</div>`;
 }
 
 /**
  * @param {Scan} scan
  * @param {Asked} asked
  */
-export function headline({ counts: { results }, undecided, isWhole, busy, first }, { prefix, filter, time, undecided: isListing }) {
+export function headline({ counts: { results }, undecided, isWhole, busy, first }, { prefix, filter, time, from: age, undecided: isListing }) {
   const number = isListing ? undecided : results, what = isListing ? "undecided version" : "event";
   const { from_ms: from, until_ms: until } = first ?? {};
-  const period = [from !== undefined && `from ${typed(from)}`, until !== undefined && `until ${typed(until)}`].filter(Boolean).join(" ");
+  const period = [from !== undefined && `from ${typed(/^\d+\w$/.test(age) ? from - from % 1000 : from)}`, until !== undefined && `until ${typed(until)}`].filter(Boolean).join(" ");
   const found = number ? `${isWhole ? "" : "At least "}${many(number, what)}` : `No ${what}`;
   return html`<h2>${found}${filter.trim() && !isListing ? (number > 1 ? " match" : " matches") : ""}${isWhole || number ? "" : " so far"}
       ${isWhole || busy ? nothing : html`<span class="tag">partial</span>`}</h2>
@@ -45,12 +45,13 @@ export function headline({ counts: { results }, undecided, isWhole, busy, first 
  * @param {Asked} asked
  * @param {(changes: Partial<Asked>) => string} address
  */
-export function leftOpen({ counts, fields, undecided, isWhole }, asked, address) {
+export function leftOpen({ counts, fields, undecided, bars, isWhole }, asked, address) {
   const reasons = /** @type {const} */ ([["lost", "lost"], ["erased", "erased"], ["unreadable", "that the filter cannot read"], ["untimed", "without a readable time"]])
     .filter(([name]) => counts[name]).map(([name, words]) => `${count(counts[name])} ${words}`).join(", ");
   const none = `No event ${isWhole ? "of this period" : "read so far"} has`;
   const missing = counts.events ? fields.filter(({ events }) => !events) : [];
   const rare = fields.filter(({ events }) => events && events < counts.events);
+  const untimed = [...bars.values()].reduce((rest, number) => rest - number, counts.results);
   return html`${missing.map(({ name, objects }) => (objects
     ? note("wait", html`${none} a text at ${named(name)}.`, `In ${many(objects, "event")} it is an object: name a field below it.`)
     : note("wait", html`${none} ${named(name)}.`, "Names respect letter case.")))}
@@ -58,9 +59,10 @@ export function leftOpen({ counts, fields, undecided, isWhole }, asked, address)
       ? html`${reasons && `The node cannot tell if they match: ${reasons}.`} <a href=${address({ undecided: "" })}>Back to the results</a>`
       : html`${isWhole ? "" : "At least "}${count(undecided)} ${counts.results ? "more " : ""}could match: ${reasons}.
         <a href=${address({ undecided: "true" })}>List them</a>`}</p>`}
-    ${!rare.length && !counts.zoneless ? nothing : html`<p class="soft facts">${rare.map(({ name, events }) =>
+    <p class="soft facts">${rare.map(({ name, events }) =>
       html`${named(name)} is in ${count(events)} of ${isWhole ? `the period’s ${many(counts.events, "event")}` : `the ${count(counts.events)} events read so far`}. `)}
-      ${counts.zoneless ? "Times without a zone count as UTC." : ""}</p>`}`;
+      ${counts.zoneless ? "Times without a zone count as UTC." : ""}
+      ${untimed && !asked.undecided ? `The chart lacks ${many(untimed, "result")} without a readable time.` : ""}</p>`;
 }
 
 /**
@@ -74,12 +76,12 @@ export function valueCounts(scan, actions) {
   const line = (/** @type {[string, number]} */ [text, number]) => {
     const term = termOf(name, text);
     return html`<li .style=${`--share: ${100 * number / sorted[0][1]}%`}>${termButton(actions, name, text)} <b>${count(number)}</b>
-      ${term ? html`<button type="button" class="minus" title="Leave it out" aria-label="Leave out ${visible(term)}"
+      ${term ? html`<button class="bare minus" title="Leave it out" aria-label="Leave out ${visible(term)}"
         @click=${(/** @type {MouseEvent} */ event) => actions.add(`-${term}`, event)}>−</button>` : nothing}</li>`;
   };
   return html`<section class="values" aria-label="Counts"><div class="title"><h3><bdi class="code">${visible(name)}</bdi>
       ${isWhole || error ? nothing : html`<span class="tag">${busy ? "counting…" : "partial"}</span>`}</h3>
-      ${button(html`✕<span class="unseen"> Close the counts</span>`, () => actions.count(name), "minus")}</div>
+      ${button(html`✕<span class="unseen"> Close the counts</span>`, () => actions.count(name), "bare minus")}</div>
     ${error ? problem(error) : html`<ol>${sorted.slice(0, VALUES).map(line)}</ol>
       <p class="soft">${groups.size > VALUES ? `The first ${VALUES} of ` : ""}${many(groups.size, "value")}${isWhole ? "" : " so far"}.
         ${without ? `${many(without, "result has", "results have")} none.` : ""} ${isWhole || busy ? nothing : button("Continue", () => scan.read())}</p>`}</section>`;

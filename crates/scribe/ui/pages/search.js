@@ -1,5 +1,5 @@
 // The newest events, and those that match a filter in a period. The address holds the whole question.
-import { appendLink, button, command, count, html, json, many, mayRead, me, note, nothing, Page, pageLink, periodInputs, problem, quoted,
+import { appendLink, button, count, html, json, many, mayRead, me, note, nothing, Page, pageLink, periodInputs, problem,
   readTime, submitted, Task, token, visible, written } from "../lib/common.js";
 import { barsOf, Chart } from "../lib/chart.js";
 import { chooser, resultTable } from "../lib/columns.js";
@@ -51,9 +51,8 @@ export class Search extends Page {
   tally = null;
   /** The user's columns. @type {Choice | null} */
   choice = null;
-  /** What the newest rows suggest. It outlasts a search without results. */
-  seen = { rows: /** @type {unknown} */ (null), times: /** @type {string[]} */ ([]), others: /** @type {string[]} */ ([]),
-    choice: /** @type {Choice} */ ({ show: [], column: [] }) };
+  /** What the newest rows suggest. It outlasts a search without results. @type {{rows?: unknown, times: string[], choice: Choice}} */
+  seen = { times: [], choice: { show: [], column: [] } };
   /** Prefixes to offer. @type {Set<string>} */
   places = new Set();
   /** @type {Set<number>} */
@@ -76,8 +75,10 @@ export class Search extends Page {
     if (isSame) return this.count();
     this.end();
     this.isOwnPeriod = Boolean(asked.until) || !PERIODS.some(([age]) => age === asked.from);
-    // What was typed and never sent is no part of this question.
-    /** @type {HTMLFormElement | null} */ (document.querySelector("form.ask"))?.reset();
+    // What was typed and never sent is no part of this question. A box that keeps its text also keeps its caret.
+    const box = /** @type {HTMLInputElement | null} */ (document.querySelector("[name=filter]"));
+    if (box) box.defaultValue = box.value = inOneLine(asked.filter);
+    box?.form?.reset();
     if (!mayQuery(asked.prefix)) return;
     const listed = this.indexes.run(async (signal) => (await json("v1/indexes", { signal })).indexes);
     if (kept && kept.id === history.state?.search && kept.bearer === token.get() && !kept.scan.error) {
@@ -116,6 +117,9 @@ export class Search extends Page {
     const { tree_size: at, from_ms: from = null, until_ms: until = null } = this.scan.first;
     this.tally = new Scan(this.app, { ...this.asked, at, from: written(from), until: written(until), count_by: this.counted }, 0);
     this.tally.read();
+  }
+  get isBusy() {
+    return this.scan?.busy || this.scan?.older.busy || this.tally?.busy;
   }
   stop = () => {
     this.scan?.halt();
@@ -164,23 +168,19 @@ export class Search extends Page {
   learn() {
     const { rows = [], fields = [], wanted } = this.scan ?? {}, { prefix } = this.asked;
     if (!rows.length || rows === this.seen.rows || (!wanted && this.seen.rows)) return;
-    const names = namesOf(rows), times = names.filter((name) => looksLikeTime(rows, name));
     const varies = (/** @type {"key" | "author"} */ fact) => rows.some((row) => row[fact] !== rows[0][fact]);
     const column = firstColumns(rows, fields.map(({ name }) => name));
     const show = [(varies("key") || (!column.length && prefix !== rows[0].key)) && "key", varies("author") && "author"].filter((fact) => fact !== false);
-    this.seen = { rows, times, others: names.filter((name) => !times.includes(name)), choice: { show, column } };
+    this.seen = { rows, times: namesOf(rows).filter((name) => looksLikeTime(rows, name)), choice: { show, column } };
     for (const { key = "" } of rows) for (const place of [key.slice(0, key.indexOf("/") + 1), key.slice(0, key.lastIndexOf("/") + 1), key]) this.places.add(place);
   }
 
   form() {
-    const { asked, seen: { times, others }, scan, isOwnPeriod } = this;
+    const { asked, seen, scan, isOwnPeriod } = this;
     const fieldsOf = (/** @type {Event} */ { target }) => /** @type {any} */ (Object.fromEntries(new FormData(/** @type {any} */ (target).form)));
     const send = (/** @type {Event} */ event) => this.ask(fieldsOf(event));
-    const choice = (/** @type {string} */ name, label = visible(name)) => html`<option value=${name} ?selected=${name === asked.time}>${label}</option>`;
-    /** @type {(label: string, names: string[]) => unknown} */
-    const group = (label, names) => (names.length ? html`<optgroup label=${label}>${names.map((name) => choice(name))}</optgroup>` : nothing);
     const places = new Set([...me.rights.read ?? [], ...(this.indexes.value ?? []).map((/** @type {any} */ { prefix }) => prefix), ...this.places]);
-    const isWrong = Boolean(scan?.error?.filterAt), isBusy = scan?.busy || scan?.older.busy || this.tally?.busy;
+    const isWrong = Boolean(scan?.error?.filterAt);
     return html`<form class="ask" role="search" @submit=${submitted((fields) => this.ask(fields))}>
       <div class="box"><input name="filter" aria-label="Filter" autocomplete="off" enterkeyhint="search" value=${inOneLine(asked.filter)}
           placeholder="A word, or field:value" aria-invalid=${isWrong || nothing} aria-describedby=${isWrong ? "mistake" : nothing}>
@@ -189,8 +189,8 @@ export class Search extends Page {
           placeholder=${me.rights.read_all ? "all keys" : ""} @change=${send}></label>
         <datalist id="places">${[...places].filter((place) => place && place === visible(place) && mayQuery(place)).slice(0, 50)
           .map((place) => html`<option value=${place}></option>`)}</datalist>
-        <label>Time <select name="time" @change=${send}>${choice("", "when appended")}
-          ${group("Fields that look like times", times)}${group("Other fields", [...new Set([...others, asked.time])].filter((name) => name && !times.includes(name)))}</select></label>
+        <label>Time <select name="time" @change=${send}>${[...new Set(["", ...seen.times, asked.time])].map((name) =>
+          html`<option value=${name} ?selected=${name === asked.time}>${visible(name) || "when appended"}</option>`)}</select></label>
         <div class="tabs" role="group" aria-label="Period">${PERIODS.map(([from, label]) => html`<button type="button"
             aria-pressed=${!isOwnPeriod && from === asked.from} @click=${(/** @type {Event} */ event) => {
               this.set({ isOwnPeriod: false });
@@ -199,8 +199,8 @@ export class Search extends Page {
           <button type="button" aria-pressed=${isOwnPeriod} @click=${() => this.set({ isOwnPeriod: true })}>Custom</button></div>
         ${isOwnPeriod ? html`<div class="own">${periodInputs(asked)}</div>` : nothing}
         <details class="chooser help"><summary>Syntax</summary><div><dl>${EXAMPLES.map(([example, meaning]) => html`<dt class="code">${example}</dt><dd>${meaning}</dd>`)}</dl>
-          <p class="soft">All terms must be true. Put other text than letters and digits in "quotes".</p></div></details></div>
-      ${isBusy ? html`<progress aria-label="Search" max=${scan?.progress.total || 1}
+          <p class="soft">All terms must be true. A text with spaces or symbols needs "quotes".</p></div></details></div>
+      ${this.isBusy ? html`<progress aria-label="Search" max=${scan?.progress.total || 1}
         value=${(scan?.busy ? scan : this.tally)?.progress.done || nothing}></progress>` : nothing}</form>`;
   }
 
@@ -208,8 +208,7 @@ export class Search extends Page {
   results(scan) {
     const { asked, tally, seen } = this, { rows, first, error, isWhole, busy, older, progress } = scan;
     if (error?.filterAt) return mistake(asked.filter, error);
-    const isBusy = busy || older.busy || tally?.busy;
-    const control = isBusy ? button("Stop", this.stop, "") : isWhole ? nothing : button("Continue", () => scan.read(() => this.count()), "");
+    const control = this.isBusy ? button("Stop", this.stop, "") : isWhole ? nothing : button("Continue", () => scan.read(() => this.count()), "");
     if (!first) return error ? problem(error) : html`<div class="title found"><h2 role="status">${busy ? "Searching…" : "Stopped before the first result"}</h2>${control}</div>`;
     if (first.empty) return this.nothingWritten();
     const choice = this.choice ?? seen.choice, offer = !asked.undecided && offerFor(this.indexes.value ?? [], asked);
@@ -246,8 +245,7 @@ export class Search extends Page {
     return html`<div class="empty"><h2>Nothing was written ${prefix ? where(prefix) : "yet"}</h2>
       ${isKey && mayQuery(`${prefix}/`) ? html`<p>A name without a / at its end is one key.
         <a href=${this.address({ prefix: `${prefix}/` })}>Search ${where(`${prefix}/`)}</a></p>` : nothing}
-      ${!prefix && me.rights.write_all ? html`<p><a href="#/start">Take the first steps</a>, or send a file of events, one on each line:</p>
-        ${command(`scribe append audit/app --server ${quoted(location.origin)} < events.jsonl`)}` : nothing}</div>`;
+      ${!prefix && me.rights.write_all ? html`<a class="button main" href="#/start">Take the first steps</a>` : nothing}</div>`;
   }
   noRight() {
     const { read = [], write = [], write_all: writesAll, audit } = me.rights;
