@@ -337,7 +337,7 @@ def every_page(page, port):
                                      ("big", b"line\n" * 1_600_000, "text/plain")):
         put(port, key, value, content_type)
     pages = {
-        "keys": ("#/keys", HOSTILE), "folder": ("#/keys?prefix=invoice%2F", "2026/"), "key": ("#/key/invoice%2F42", "Compare with"),
+        "search": ("#/search", "in all keys"), "keys": ("#/keys", HOSTILE), "folder": ("#/keys?prefix=invoice%2F", "2026/"), "key": ("#/key/invoice%2F42", "Compare with"),
         "json": ("#/key/config.json", "JSON"), "bytes": ("#/key/__4?key_encoding=base64url", "00 01 02"),
         "big": ("#/key/big", "The first 64 KiB of 7.6 MiB"), "live": ("#/live", HOSTILE), "ledger": ("#/ledger", "This browser remembers"),
         "cluster": ("#/cluster", "One node."), "access": ("#/access", "This ledger is open."),
@@ -544,6 +544,9 @@ def closed(scribe, directory, page, port):
     page.check("closed", allowed=["401 (Unauthorized)"])
     page.browser.type("input[name=token]", token)
     page.button("Use it")
+    page.shows("below invoice/, at any time")
+    page.shows("9 EUR")
+    page.go("#/keys")
     page.shows("invoice/ all keys below")
     # No request of these pages is refused.
     page.check("closed-first-page")

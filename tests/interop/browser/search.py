@@ -48,6 +48,29 @@ BUILDING = """(answer) => window.isBuilt ? answer : Response.json(
   { code: "unavailable", not_ready: { cause: "building_index", done: 1200, total: 10000 } }, { status: 503 })"""
 
 
+# A query whose pages never end. Each one waits until the test lets it through, unless `window.flows`.
+ENDLESS = """const honest = window.fetch;
+Object.assign(window, { pages: 0, signals: [], flows: true });
+window.fetch = async (url, options) => {
+  if (!url.pathname.endsWith("/v1/query")) return honest(url, options);
+  window.signals.push(options.signal);
+  const isLater = url.searchParams.has("cursor");
+  if (isLater && !window.flows) await new Promise((done) => { window.release = done; });
+  url.searchParams.delete("cursor");
+  const page = await (await honest(url, options)).json();
+  window.pages += 1;
+  return Response.json({ ...page, next: "more", progress: { done: window.pages, total: 100 },
+    counts: { ...page.counts, results: 50000, events: 50000 } });
+};"""
+MANY_VALUES = """async (answer) => Response.json({ ...window.firstPage ??= await answer.json(), next: "more",
+  groups: { values: Array.from({ length: 6000 }, () => ({ value: crypto.randomUUID(), count: 1 })), without: 0 } })"""
+TOO_OLD = """() => Response.json({ code: "no_such_path" }, { status: 404 })"""
+ARROW_RIGHT, ARROW_DOWN = "\ue014", "\ue015"
+# Each must find itself and nothing else, as a text and as a name.
+TEXTS = ["a*", "ab", "Ab", "a b", " a  b ", 'say "x" \\', "", "null", "OR", "-x", "(x)", "a:b=c", "Zoë 名前",
+         "\u202eevil\U000e0041", HOSTILE]
+
+
 @contextlib.contextmanager
 def demo(scribe: str) -> Iterator[dict[str, str]]:
     command = [scribe, "demo", "--output", "json", "--http-addr", "127.0.0.1:0"]
@@ -95,8 +118,62 @@ def find(page: Page, **query: str) -> Any:
     return json.loads(text)
 
 
+def query(page: Page, **asked: str) -> list[Any]:
+    """All results, by the API."""
+    found: list[Any] = []
+    while True:
+        answer, text = ask(page.port, "GET", f"/v1/query?{urllib.parse.urlencode(asked)}")
+        expect(f"the status of a query ({text[:300]})", answer.status, 200)
+        body = json.loads(text)
+        found += body["entries"]
+        if not body["next"]:
+            return found
+        asked["cursor"] = body["next"]
+
+
+def headline(page: Page, wanted: str) -> None:
+    page.browser.wait(f"document.querySelector('.found h2')?.innerText.trim() === {json.dumps(wanted)}")
+
+
+def search_box(page: Page) -> str:
+    return str(page.browser.run("return document.querySelector('[name=filter]').value"))
+
+
+def after(page: Page, script: str, *arguments: object) -> None:
+    """Runs a script that leads to another search, and waits for its end."""
+    before = page.browser.run("return history.state?.search")
+    page.browser.run(script, *arguments)
+    page.browser.wait(f"history.state?.search && history.state.search !== {json.dumps(before)}")
+    page.browser.run_async("setTimeout(arguments[0])")  # the page is drawn by a timer
+    page.browser.wait("!document.querySelector('.ask progress')")
+
+
+def submit(page: Page, **fields: str) -> None:
+    after(page, """const form = document.querySelector('form.ask');
+        for (const [name, text] of Object.entries(arguments[0])) form.elements[name].value = text;
+        form.requestSubmit();""", fields)
+
+
+def counted(page: Page) -> dict[str, int]:
+    page.browser.wait("document.querySelector('.values li') && !document.querySelector('.values .tag')")
+    lines = page.browser.run("""return [...document.querySelectorAll('.values li')]
+        .map((line) => [...line.children].map((part) => part.textContent))""")
+    return {text: int(number.replace(",", "")) for text, number, *_ in lines}
+
+
+def in_all_looks(page: Page, name: str) -> None:
+    for theme, width in (("light", 1280), ("dark", 1280), ("light", 390)):
+        page.browser.chromium("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": theme}])
+        page.browser.chromium("Emulation.setDeviceMetricsOverride", width=width, height=900, deviceScaleFactor=1, mobile=False)
+        if page.browser.run("return document.documentElement.scrollWidth > innerWidth"):
+            fail(f"the search page is wider than {width} pixels")
+        only = {("dark", 1280): ["color-contrast"], ("light", 390): ["target-size", "scrollable-region-focusable"]}
+        page.check(f"{name}-{theme}-{width}", rules={"runOnly": only[theme, width]} if (theme, width) in only else None)
+    page.browser.chromium("Emulation.clearDeviceMetricsOverride")
+
+
 def entries(page: Page) -> list[int]:
-    return [int(row[-1].replace(",", "")) for row in cells(page, ".results tbody tr")]
+    return [int(row[-1].replace(",", "")) for row in cells(page, ".results tbody tr:not(.unfolded)")]
 
 
 def downloads(page: Page, directory: Path) -> Path:
@@ -106,7 +183,7 @@ def downloads(page: Page, directory: Path) -> Path:
     return place
 
 
-def hand_over(page: Page, scribe: str, directory: Path, proves: str) -> Path:
+def hand_over(page: Page, scribe: str, directory: Path, proves: str, prints: str = "") -> Path:
     """Downloads the evidence, and gives the command that the page shows to a shell."""
     place = downloads(page, directory)
     page.button("Download evidence")
@@ -123,43 +200,92 @@ def hand_over(page: Page, scribe: str, directory: Path, proves: str) -> Path:
     script = f'scribe() {{ "$SCRIBE" "$@"; }}; {command}'
     variables = os.environ | {"SCRIBE": scribe}
     done = subprocess.run(["bash", "-c", script], cwd=place, env=variables, capture_output=True, text=True)
-    if done.returncode != 0 or not command.isprintable() or list(place.iterdir()) != files:
-        fail(f"{command!r}: {done.stdout}{done.stderr}")
+    said = done.stdout + done.stderr
+    if done.returncode != 0 or not command.isprintable() or list(place.iterdir()) != files or prints not in said:
+        fail(f"{command!r}: {said}")
     return files[0]
 
 
-def from_demo_to_evidence(page: Page, scribe: str, told: dict[str, str], verify_html: Path, directory: Path) -> None:
-    question = {name: told[name] for name in ("prefix", "field", "value")} | {"all": "true"}
-    downloads(page, directory)
+def from_newest_to_evidence(page: Page, scribe: str, told: dict[str, str], directory: Path) -> None:
     page.browser.open(told["console"])
-    page.shows(f"with {told['field']} = {told['value']}")
-    page.go(address(**question))
-    page.shows("At any time")
-    page.button("Download evidence")
-    page.shows("versions, and no others")
-    page.verdict("good")
-    fill(page, **MARCH)
+    page.browser.wait("document.querySelector('.results')")
+    everything = query(page, limit="1000")
+    events = [json.loads(entry["value"]) for entry in everything]
+    page.open()
+    page.browser.wait("location.hash.includes('time=stageTimestamp') && document.querySelector('.bars div:nth-child(80)')")
+    headline(page, f"{len(events):,} events")
+    expect("the first rows", entries(page), [entry["index"] for entry in everything[:50]])
+    heads = cells(page, "thead tr")[0]
+    expect("the first columns", heads[:3], ["Time", "user.username", "verb"])
+    page.button("Show more")
+    page.shows("The 100 that were appended last")
+    page.browser.run("document.querySelector('.results tr:last-child a').click()")
+    page.shows(f"Entry {everything[99]['index']:,}")
+    page.browser.run("history.back()")
+    page.shows("The 100 that were appended last")
+    expect("the rows after a look at an entry", entries(page), [entry["index"] for entry in everything[:100]])
+
+    user = events[1]["user"]["username"]
+    page.browser.type(".results tbody .unfold", ARROW_DOWN + ARROW_RIGHT + ENTER)
+    hers = [event for event in events if event["user"]["username"] == user]
+    headline(page, f"{len(hers):,} events match")
+    expect("the box", page.browser.run("return document.activeElement.value"), f"user.username={user}")
+    page.button("verb")
+    expect("the counts of a column", counted(page), collections.Counter(event["verb"] for event in hers))
+    after(page, "document.querySelector('[aria-label=\"Leave out verb=get\"]').click()")
+    page.button("Custom")
+    page.browser.wait("document.querySelector('[name=from]')")
+    submit(page, **MARCH)
+    march = [event for event in hers if event["verb"] != "get" and event["stageTimestamp"].startswith("2026-03")]
+    submit(page, time="")
+    submit(page, time="stageTimestamp")
+    page.click(".chooser [value=auditID]")
+    page.open(page.browser.run("return location.hash"))
+    headline(page, f"{len(march):,} events match")
+    expect("the reloaded box", search_box(page), f"user.username={user} -verb=get")
+    expect("the reloaded counts", counted(page), collections.Counter(event["verb"] for event in march))
+    expect("the reloaded column", cells(page, "tbody tr")[0][cells(page, "thead tr")[0].index("auditID")], march[0]["auditID"])
+    expect("what is green", page.browser.run("return document.querySelector('[data-kind=good]')"), None)
+    page.shows("also those that this search leaves out. It has no other keys.")
+    in_all_looks(page, "search")
+    hand_over(page, scribe, directory, f"{len(hers):,} versions, and no others", prints=f"{len(march):,} events")
+    page.shows("This browser verified the file, not your search.")
+
+    days = collections.Counter(event["stageTimestamp"][:10] for event in march)
+    page.browser.run("document.querySelector('.bars').scrollIntoView({block: 'center'})")
+    x, y = page.browser.run("""const height = (bar) => bar.getBoundingClientRect().height;
+        const box = [...document.querySelectorAll('.bars i')].sort((a, b) => height(b) - height(a))[0].getBoundingClientRect();
+        return [box.x + box.width / 2, box.y + box.height / 2]""")
+    highest = page.browser.run("return document.querySelector('.chart .top').textContent")
+    for kind in ("mousePressed", "mouseReleased"):
+        page.browser.chromium("Input.dispatchMouseEvent", type=kind, x=x, y=y, button="left", clickCount=1)
+    headline(page, f"{highest} events match")
+    expect("the count of the highest bar", days[in_address(page)["from"][0]], int(highest))
+    until = in_address(page)["until"][0]
+    page.browser.type(".bars", ARROW_RIGHT + ENTER)
+    page.browser.wait(f"new URLSearchParams(location.hash).get('until') !== '{until}'")
+    print(f"search: opens on the newest of {len(events):,} events; a cell, a count and a bar narrow it; the address keeps it; "
+          "the page's command finds the same events in the evidence file")
+
+
+def address_of_an_index(page: Page, scribe: str, told: dict[str, str], verify_html: Path, directory: Path) -> None:
+    """The addresses of earlier releases."""
+    question = {name: told[name] for name in ("prefix", "field", "value")} | {"all": "true"}
+    page.open(address(**question, **MARCH, column="sourceIPs.0", show="key"))
     march = find(page, **question, **MARCH, limit="100")
     matches, indexes = march["matches"], [entry["index"] for entry in march["entries"]]
-    page.shows(f"{matches:,} versions with")
+    event = json.loads(march["entries"][0]["value"])
+    page.shows(f"{matches:,} versions with {told['field']} = {told['value']}")
     page.shows("From 2026-03-01 until 2026-04-01 UTC")
-    expect("the first page", entries(page), indexes[:50])
-    page.button("Next →")
-    page.shows(f"51 to {len(indexes)}")
-    expect("the second page", entries(page), indexes[50:])
-    page.browser.run("document.querySelector('.results td').click()")
-    page.shows(f"Entry {indexes[50]:,}")
-    page.browser.run("history.back()")
-    page.shows(f"51 to {len(indexes)}")
-
+    expect("the first row", cells(page, "tbody tr")[0][:3],
+           [event["stageTimestamp"][:19].replace("T", " ") + " UTC", event["sourceIPs"][0], told["prefix"]])
+    page.button("Show more")
+    page.browser.wait("document.querySelectorAll('tbody tr').length === 100")
+    expect("the rows", entries(page), indexes)
     file = hand_over(page, scribe, directory, f"{matches:,} versions, but there may be others")
-    for theme, width in (("light", 1280), ("dark", 1280), ("light", 390)):
-        page.browser.chromium("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": theme}])
-        page.browser.chromium("Emulation.setDeviceMetricsOverride", width=width, height=900, deviceScaleFactor=1, mobile=False)
-        if page.browser.run("return document.documentElement.scrollWidth > innerWidth"):
-            fail(f"the search page is wider than {width} pixels")
-        page.check(f"search-{theme}-{width}", rules={"runOnly": ["color-contrast"]} if theme == "dark" else None)
-    page.browser.chromium("Emulation.clearDeviceMetricsOverride")
+    page.check("search-index")
+    page.browser.run("document.querySelector('.facts a').click()")
+    headline(page, f"{matches:,} events match")
     page.requests()
 
     lines = file.read_bytes().splitlines(keepends=True)
@@ -179,45 +305,9 @@ def from_demo_to_evidence(page: Page, scribe: str, told: dict[str, str], verify_
         judge.paste("trust", Path(told["policy"]).read_text())
         judge.expect(given.name, verdict, says)
     page.browser.requests()
-    print(f"search: from scribe demo to evidence of {matches:,} events; the page's command and verify.html accept it; "
+    print(f"search: from the address of an index to evidence of {matches:,} events; "
+          "the page's command and verify.html accept it; "
           "without one line, verify.html refuses it")
-
-
-def chart_and_columns(page: Page, told: dict[str, str]) -> None:
-    question = {name: told[name] for name in ("prefix", "field", "value")} | {"all": "true"}
-    page.open(address(**question, **MARCH))
-    page.browser.wait("document.querySelector('.bars')")
-    x, y = page.browser.run("""const height = (bar) => bar.getBoundingClientRect().height;
-        const box = [...document.querySelectorAll('.bars i')].sort((a, b) => height(b) - height(a))[0].getBoundingClientRect();
-        return [box.x + box.width / 2, box.y + box.height / 2]""")
-    highest = page.browser.run("return document.querySelector('.chart .top').textContent")
-    for kind in ("mousePressed", "mouseReleased"):
-        page.browser.chromium("Input.dispatchMouseEvent", type=kind, x=x, y=y, button="left", clickCount=1)
-    page.browser.wait(f"document.querySelector('.found h2')?.textContent.startsWith('{highest} version')")
-    period = {name: in_address(page)[name][0] for name in MARCH}
-    expect("the count of the highest bar", f"{find(page, **question, **period)['matches']:,}", highest)
-    page.browser.type(".bars", "\ue014" + ENTER)  # the arrow to the right
-    page.browser.wait(f"new URLSearchParams(location.hash).get('until') !== '{period['until']}'")
-
-    page.go(address(**question, **MARCH, column="verb", show="author"))
-    page.shows("From 2026-03-01 until 2026-04-01 UTC")
-    for name in ("stageTimestamp", "key"):
-        page.click(f".chooser [value='{name}']")
-        page.browser.wait(f"location.hash.includes('={name}')")
-    page.open(page.browser.run("return location.hash"))
-    page.browser.wait("document.querySelector('.results')")
-    expect("the reloaded columns", cells(page, "thead tr"), [["Time", "verb", "stageTimestamp", "Key", "Author", "Entry"]])
-    first = find(page, **question, **MARCH, limit="1")["entries"][0]
-    event = json.loads(first["value"])
-    shown = event["stageTimestamp"][:19].replace("T", " ") + " UTC"
-    expect("the first row", cells(page, "tbody tr")[0][:4], [shown, event["verb"], event["stageTimestamp"], first["key"]])
-    page.browser.run("document.querySelector('.results td').click()")
-    page.shows(f"Entry {first['index']:,}")
-    page.shows(f'"stageTimestamp": "{event["stageTimestamp"]}"')
-    page.click(".verify")
-    page.verdict("good")
-    page.check("search-entry")
-    print("search: a bar of the chart narrows the period to its events; the address keeps the columns; a row opens its entry")
 
 
 def append(page: Page, rows: list[tuple[str, str]]) -> None:
@@ -226,14 +316,110 @@ def append(page: Page, rows: list[tuple[str, str]]) -> None:
     expect("the end of an upload", json.loads(text.splitlines()[-1]), {"done": True, "lines": len(rows), "failed": 0})
 
 
+def own_words(page: Page) -> None:
+    """Any text and any name becomes a term that finds exactly it."""
+    page.open("#/search")
+    page.shows("Nothing was written yet")
+    append(page, [("odd/texts", json.dumps({"t": text})) for text in TEXTS])
+    append(page, [("odd/texts", '{"t":10.50}'), ("odd/texts", '{"t":10.5}')])
+    names = [text for text in TEXTS if text] + ["@key", "@meta.a", "@timestamp"]
+    append(page, [("odd/names", json.dumps({name: [{"x": 1}] if name == "ab" else 1})) for name in names])
+    for prefix, total, term in (("odd/texts", len(TEXTS) + 2, "td:nth-child(2) .term"),
+                                ("odd/names", len(names), "+ .unfolded div:last-child .term")):
+        page.open(address(prefix=prefix, column="t"))
+        headline(page, f"{total} events")
+        page.browser.run("for (const row of document.querySelectorAll('.unfold')) row.click()")
+        page.browser.wait("document.querySelector('.unfolded')")
+        page.check(f"search-{prefix[4:]}")
+        made = page.browser.run("return /[\\u202e]/.test(document.body.textContent) || document.querySelector('img')")
+        expect("what a text has made", made, None)
+        indexes = entries(page)
+        # The page reads its new address only after this script, so each click adds to an empty filter.
+        filters = page.browser.run("""return [...document.querySelectorAll(arguments[0])].map((term) => {
+            term.click();
+            return new URLSearchParams(location.hash).get('filter');
+        })""", f".results tbody tr:not(.unfolded) {term}")
+        for index, asked in zip(indexes, filters, strict=True):
+            found = [entry["index"] for entry in query(page, prefix=prefix, filter=asked)]
+            expect(f"the results of {asked!a}", (found, asked.isprintable()), ([index], True))
+        headline(page, "1 event matches")
+    submit(page, prefix="odd/texts", filter="t=ab or t=Ab")
+    after(page, "document.querySelector('tbody .term').dispatchEvent(new MouseEvent('click', {shiftKey: true}))")
+    expect("a term beside OR", (search_box(page), len(entries(page))), ("(t=ab or t=Ab) -t=Ab", 1))
+    print(f"search: a click on each of {len(TEXTS) + 2} odd texts and {len(names)} odd names finds its event, and no other")
+
+
+def left_open(page: Page) -> None:
+    now = int(time.time())
+    append(page, [("log/a", json.dumps({"user": "ann", "at": at})) for at in (now - 60, now - 7200, now - 172800, "soon")])
+    append(page, [("log/a", "no JSON"), ("log/gone", '{"user":"ann"}')])
+    ask(page.port, "POST", "/v1/erasures", '{"action":"erase","prefix":"log/gone"}', {"Content-Type": "application/json"})
+    page.open(address(prefix="log/", filter="user:ann"))
+    headline(page, "4 events match")
+    page.shows("2 more could match: 1 erased, 1 that the filter cannot read.")
+    submit(page, time="at")
+    for period, found in (("7 days", "3 events match"), ("24 hours", "2 events match"), ("Last hour", "1 event matches")):
+        page.button(period)
+        headline(page, found)
+    expect("the period in the address", in_address(page)["from"], ["1h"])
+    after(page, "document.querySelector('.undecided a').click()")
+    headline(page, "3 undecided versions")
+    expect("the reasons", [row[1] for row in cells(page, "tbody tr")], ["erased", "unreadable", "no readable time"])
+    page.check("search-undecided")
+    page.browser.type("[name=filter]", " usr:ann" + ENTER)
+    page.shows("No event of this period has «usr».")
+    expect("the caret", page.browser.run("return document.activeElement.selectionStart"), len("user:ann usr:ann"))
+    submit(page, filter='user:"Zoë" user!=bob')
+    marked = page.browser.run("return ['#mistake p', '#mistake mark'].map((part) => document.querySelector(part).textContent)")
+    expect("the mistake", marked, ['user:"Zoë" user!=bob', "!"])
+    page.shows("write -a:x")
+    page.check("search-mistake", allowed=["400 (Bad Request)"])
+    submit(page, prefix="log", filter="")
+    page.shows("Nothing was written in log")
+    page.go(address(prefix="log/a", count_by="user"))
+    expect("the counts of all pages", counted(page), {"ann": 4})
+    page.browser.run(LYING % MANY_VALUES, "count_by=")
+    submit(page)
+    page.shows("This field has too many values to count")
+    headline(page, "5 events")
+    page.browser.run(LYING % TOO_OLD, "/v1/query")
+    submit(page)
+    page.shows("This node is too old")
+    page.browser.messages("browser")  # the node has refused the invented cursor
+    print("search: periods by a field; undecided versions are listed; a wrong name, prefix or filter is no clean zero")
+
+
+def long_scan(page: Page) -> None:
+    page.open(address(prefix="log/", filter="user:ann"))
+    headline(page, "4 events match")
+    page.browser.run(ENDLESS)
+    submit(page, filter="")
+    page.browser.wait("/^At least (50|100),000 events partial/.test(document.querySelector('.found h2').innerText)")
+    page.check("search-partial")
+    page.browser.run("Object.assign(window, {flows: false, pages: 0})")
+    fill(page, filter="user:ann")
+    headline(page, "At least 50,000 events match")
+    page.browser.wait("window.release")
+    page.browser.run("window.release()")
+    headline(page, "At least 100,000 events match")
+    page.button("Stop")
+    headline(page, "At least 100,000 events match partial")
+    page.shows("The counts cover the newest 2 % of the ledger")
+    page.button("Continue")
+    page.browser.wait("!window.signals.at(-1).aborted")
+    running = page.browser.run("return window.signals.length - 1")
+    fill(page, filter="usr:bob")
+    page.shows("No event read so far has «usr».")
+    expect("whether a new search cancels the old one", page.browser.run(f"return window.signals[{running}].aborted"), True)
+    print("search: without a question the counts pause; a search fills page by page, stops, continues and is cancelled")
+
+
 def states(page: Page, scribe: str, directory: Path) -> None:
     """No index, an index that is being built, no result, current versions, and text that could be taken for code."""
     question = {"prefix": "app/", "field": "user", "all": "true"}
     append(page, [(f"app/{number % 3}", '{"user":"ann"}') for number in range(1100)])
     append(page, [("app/1", '{"user":"bob"}'), ("app/odd", json.dumps({"user": ODD, HOSTILE: HOSTILE})), ("app/text", "text")])
-    page.open("#/search")
-    page.shows("This ledger has no index yet")
-    page.go(address(**question, value="ann"))
+    page.open(address(**question, value="ann"))
     page.shows("There is no index of user in app/")
     page.check("search-no-index", allowed=["404 (Not Found)"])
     command = page.browser.run("return document.querySelector('.command code').textContent")
@@ -241,7 +427,7 @@ def states(page: Page, scribe: str, directory: Path) -> None:
 
     # A real index of so few entries is built before the page could show it.
     page.browser.run(LYING % BUILDING, "/v1/find")
-    page.button("Search")
+    page.browser.run("dispatchEvent(new Event('hashchange'))")
     page.shows("The index is being built. 1,200 of 10,000 entries.")
     page.check("search-building", allowed=["503 (Service Unavailable)"])
     page.browser.run("window.isBuilt = true")
@@ -249,17 +435,16 @@ def states(page: Page, scribe: str, directory: Path) -> None:
     page.shows("Not searched: 1 unreadable")
     # These were appended within a few milliseconds.
     first = entries(page)[0]
-    for start in (0, 50, 100):
-        page.shows(f"{start + 1} to {start + 50}")
-        expect("a page of equal times", entries(page), list(range(first + start, first + start + 50)))
-        page.button("Next →")
-    page.shows("151 to 200")
+    for rows in (50, 100, 150):
+        page.browser.wait(f"document.querySelectorAll('tbody tr').length === {rows}")
+        expect("rows of equal times", entries(page), list(range(first, first + rows)))
+        page.button("Show more")
     hand_over(page, scribe, directory, "1,100 versions, but there may be others")
     page.verdict("wait")
     if not any("/v1/evidence" in url and "cursor=" in url for url in page.requests()):
         fail("the evidence of 1,100 versions must come in several parts")
 
-    fill(page, all="false")
+    page.go(address(prefix="app/", field="user", value="ann"))
     page.shows("2 current versions with")
     hand_over(page, scribe, directory, "2 current versions")
     page.shows("Left out as replaced: 1,098 earlier versions")
@@ -267,6 +452,19 @@ def states(page: Page, scribe: str, directory: Path) -> None:
         page.go(address(**question, value=value))
         page.shows(found)
         hand_over(page, scribe, directory, proves)
+    page.go(address(prefix="app/odd", column="user"))
+    headline(page, "1 event")
+    after(page, "document.querySelector('tbody .term').click()")
+    page.shows("That includes other keys than you searched.")
+    hand_over(page, scribe, directory, "1 version", prints="1 event")
+    append(page, [("app/4", '{"user":"cy"}'), ("app/4", '{"user":"Cy"}')])
+    for asked in ("-user=cy", "NOT user=cy", "user=cy OR x:1", "-(user=cy x:1)", "user:c*", "user=(cy OR Cy)",
+                  "(user:cy AND -x:1)"):
+        submit(page, prefix="app/", filter=asked)
+        expect(f"the offer for {asked}", page.browser.run("return Boolean(document.querySelector('.offer'))"), "AND" in asked)
+    page.shows("It has only this exact spelling.")
+    hand_over(page, scribe, directory, "1 version")
+    page.shows("The file lacks 1 row of the table")
     page.check("search-odd", allowed=["503 (Service Unavailable)"])
     page.go("#/live")
     page.shows("a state of an index, for proved searches")
@@ -283,13 +481,11 @@ def lies(page: Page, directory: Path) -> None:
 
     def download(part: str, change: str) -> None:
         page.browser.run(LYING % change, part)
-        page.browser.run("document.querySelector('.found')?.setAttribute('id', 'before')")
-        page.button("Search")
-        page.browser.wait("document.querySelector('.found:not(#before)')")
+        submit(page)
         page.button("Download evidence")
 
-    page.open(address(prefix="app/", field="user", value="bob", all="true"))
-    page.shows("1 version with")
+    page.open(address(prefix="app/", filter="user=bob"))
+    headline(page, "1 event matches")
     download("/v1/evidence", LINE_REMOVED)
     page.shows("The evidence does not hold")
     page.verdict("bad")
@@ -299,7 +495,7 @@ def lies(page: Page, directory: Path) -> None:
     page.button("Cancel")
     page.browser.run("window.release()")
     page.browser.wait("!document.querySelector('progress, .verdict')")
-    download("/v1/find", ROW_CHANGED)
+    download("/v1/query", ROW_CHANGED)
     page.shows("The table is not what the file proves.")
     page.check("search-other-table")
     deadline = time.monotonic() + 60
@@ -322,19 +518,36 @@ def lies(page: Page, directory: Path) -> None:
 
 
 def rights(page: Page, scribe: str, directory: Path) -> None:
-    for name, right, says in (("stranger", "other", "This token may not read app/."), ("reader", "app/", "2 versions with")):
-        admit = [scribe, "access", "add", name, "--read", right]
-        token = subprocess.run(admit, cwd=directory, check=True, capture_output=True, text=True).stdout.strip()
-        page.browser.run("sessionStorage.setItem('scribe-token', arguments[0])", token)
-        page.open(address(prefix="app/", field="user", value="bob", all="true"))
-        page.shows(says)
+    def use(name: str, *rights: str) -> None:
+        admit = [scribe, "access", "add", name, *rights]
+        admitted = subprocess.run(admit, cwd=directory, check=True, capture_output=True, text=True)
+        page.browser.run("sessionStorage.setItem('scribe-token', arguments[0])", admitted.stdout.strip())
+        page.open()
+
+    use("shipper", "--write", "log/")
+    page.shows("This token may read no events")
+    page.shows("Append an entry")
+    page.check("search-no-right", allowed=["401 (Unauthorized)"])
+    use("customer", "--read", "log/")
+    page.shows("below log/, at any time")
+    expect("the customer's keys", {row[2] for row in cells(page, "tbody tr")}, {"log/a", "log/gone"})
+    page.browser.wait("location.hash === '#/search?prefix=log%2F'")
+    page.go(address(prefix="app/"))
+    page.shows("This token may not read app/. It may search below log/")
+    # No request of these pages is refused.
+    page.check("search-customer")
+    page.go(address(prefix="app/", field="user", value="bob", all="true"))
+    page.shows("This is not allowed here.")
+    use("reader", "--read", "app/")
+    page.go(address(prefix="app/", filter="user=bob"))
+    headline(page, "2 events match")
     hand_over(page, scribe, directory, "2 versions")
-    fill(page, all="false")
+    page.go(address(prefix="app/", field="user", value="bob", all="false"))
     page.shows("2 current versions with")
     page.button("Download evidence")
     page.shows("This token may not get this evidence.")
-    page.check("search-no-right", allowed=["401 (Unauthorized)", "403 (Forbidden)"])
-    print("search: a token for the prefix searches and gets evidence; another one is told what it lacks")
+    page.check("search-no-evidence", allowed=["403 (Forbidden)"])
+    print("search: a customer's token opens on its own events and gets evidence; others are told what they lack")
 
 
 PIXELS = """const [png, done] = arguments, image = new Image();
@@ -361,17 +574,17 @@ def with_palette(rgba: bytes) -> bytes:
     return b"\x89PNG\r\n\x1a\n" + b"".join(framed)
 
 
-def picture(browser: Browser, told: dict[str, str], file: Path, directory: Path) -> None:
+def picture(browser: Browser, told: dict[str, str], file: Path) -> None:
     page = Page(browser, urllib.parse.urlsplit(told["server"]).port, None, None)
-    downloads(page, directory)
     browser.chromium("Emulation.setScrollbarsHidden", hidden=True)
     browser.chromium("Emulation.setDeviceMetricsOverride", width=PICTURE_WIDTH, height=PICTURE_HEIGHT, deviceScaleFactor=1,
                      mobile=False)
-    page.open(address(prefix=told["prefix"], field=told["field"], value=told["value"], all="true", **MARCH))
+    asked = f"{told['field']}={told['value']} -verb:(get OR list)"
+    page.open(address(prefix=told["prefix"], filter=asked, time="stageTimestamp", count_by="objectRef.resource", **MARCH))
     # On a layer of its own, text has no coloured edges, so 256 colours are enough.
     browser.run("Object.assign(document.body.style, {fontFamily: 'Inter, system-ui', willChange: 'transform'})")
-    page.button("Download evidence")
-    page.verdict("wait")
+    counted(page)
+    page.browser.wait("document.querySelector('.offer') && !document.querySelector('progress')")
     shot = browser.chromium("Page.captureScreenshot", format="png")["data"]
     data = with_palette(base64.b64decode(browser.run_async(PIXELS, shot)))
     if len(data) > PICTURE_BYTES_MAX:
@@ -396,13 +609,16 @@ def main() -> None:
         directory = Path(name)
         with demo(scribe) as told:
             if arguments.picture:
-                picture(browser, told, arguments.picture, directory)
+                picture(browser, told, arguments.picture)
                 return
             page = Page(browser, urllib.parse.urlsplit(told["server"]).port, axe, arguments.screenshots)
-            from_demo_to_evidence(page, scribe, told, arguments.page, directory)
-            chart_and_columns(page, told)
+            from_newest_to_evidence(page, scribe, told, directory)
+            address_of_an_index(page, scribe, told, arguments.page, directory)
             page = Page(browser, free_port(), axe, arguments.screenshots)
         with node(scribe, directory, page.port):
+            own_words(page)
+            left_open(page)
+            long_scan(page)
             states(page, scribe, directory)
             lies(page, directory)
             rights(page, scribe, directory)
