@@ -48,6 +48,8 @@ type Refused struct {
 	Index, ErasedBy uint64
 	// Lost says that the entry ErasedBy records a loss, and no order to erase.
 	Lost bool
+	// FilterAt is where the mistake in a query's filter begins and ends, in bytes. It is nil for other refusals.
+	FilterAt *[2]int
 }
 
 func (e *Refused) Error() string {

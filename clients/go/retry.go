@@ -54,10 +54,11 @@ type problem struct {
 	Index        uint64
 	ErasedBy     uint64 `json:"erased_by"`
 	Lost         bool
+	FilterAt     *[2]int `json:"filter_at"`
 }
 
 func (p *problem) refused() *Refused {
-	return &Refused{shown(p.Code), p.Status, shown(p.Detail), shown(p.Hint), p.CurrentIndex, shown(p.RequestID), p.Operation, p.Index, p.ErasedBy, p.Lost}
+	return &Refused{shown(p.Code), p.Status, shown(p.Detail), shown(p.Hint), p.CurrentIndex, shown(p.RequestID), p.Operation, p.Index, p.ErasedBy, p.Lost, p.FilterAt}
 }
 
 // failure judges a refusal. Codes that are not named here, also a newer node's, are judged by their status.

@@ -100,7 +100,7 @@ export class Included {
   readonly receipt: string;
   /** Of a write with your idempotency key: an earlier call appended it, so newer versions may exist. */
   readonly replayed: boolean;
-  /** In a history: the entry that erased the value. This is proved, too. */
+  /** In a history and a query: the entry that erased the value. This is proved, too. */
   readonly erasure?: Erasure;
   /** Only results of `putMany` that were refused have one. */
   readonly error?: undefined;
@@ -149,6 +149,82 @@ export interface Keys {
   asOf: number;
   /** Text, or bytes if a key is no UTF-8. */
   keys: (string | Uint8Array)[];
+}
+
+/** A Date, or text: a day, a time (UTC without a zone), or an age such as `90s`, `15m`, `24h`, `7d` or `2w`. */
+export type Moment = Date | string;
+
+export interface QueryOptions extends CallOptions {
+  /** The field with the event's time. Without it, the ledger's time counts. */
+  time?: string;
+  /** The first moment of the period. */
+  from?: Moment;
+  /** The first moment after the period. */
+  until?: Moment;
+  /** Only entries from this index on. */
+  since?: number;
+  /** Only entries that the ledger took from this moment on. */
+  appendedSince?: Moment;
+  /** Only what the ledger had at this tree size or time. */
+  at?: number | Date | string;
+  /** At most so many results. With 0 the query only counts. */
+  limit?: number;
+  oldestFirst?: boolean;
+  /** Lists the versions that could match, in place of the results. */
+  undecided?: boolean;
+  /** A field. The summary's `groups` count the results for each of its values. */
+  countBy?: string;
+  /** Is called for each page, with the leaves done and their total. */
+  progress?: (done: number, total: number) => void;
+  /** Is told of a field that no event has, or of an empty prefix, in place of `console.warn`. */
+  onWarning?: (text: string) => void;
+}
+/** What a query adds to a version. A delete and an erased version have no value. */
+export interface Queried {
+  /** The ledger's time. With `time`, it is what the node read in that field, or null. */
+  readonly eventTime: Date | null;
+  /** With `undecided: true`, the node's reason. */
+  readonly undecided: 'lost' | 'erased' | 'unreadable' | 'untimed' | null;
+}
+/** In how many events a field of the query is. */
+export interface FieldCount {
+  readonly name: string;
+  readonly events: number;
+  /** Events that have texts only below it, such as `user.id` for `user`. */
+  readonly objects: number;
+}
+/** The counts of the pages that were read. All of it is the node's word, and so is that no result is missing. */
+export interface QuerySummary {
+  readonly results: number;
+  /** Puts with a value that are not known to lie outside the period. */
+  readonly events: number;
+  /** Versions that could match, but are erased. This and the next three are what `undecided: true` lists. */
+  readonly erased: number;
+  readonly lost: number;
+  readonly unreadable: number;
+  readonly untimed: number;
+  /** Events whose time has no zone, and counted as UTC. */
+  readonly zoneless: number;
+  readonly fields: readonly FieldCount[];
+  /** Fields of the query that no event has. They may be mistyped. */
+  readonly missingFields: readonly string[];
+  /** With `countBy`: the results for each value, the largest count first. */
+  readonly groups: ReadonlyMap<string, number> | null;
+  /** With `countBy`: results that have no text in that field. */
+  readonly without: number;
+  /** The number of entries that the query looks at; null before the first page. */
+  readonly treeSize: number | null;
+  /** The period as the node read it; null for an open end. */
+  readonly from: Date | null;
+  readonly until: Date | null;
+  /** Why a result may be missing: `unproved` (always), `partial`, `empty`, `missing_field`, `undecided`. */
+  readonly open: readonly string[];
+}
+/** Fetches a page when its first result is asked for. `break` and `return()` end it. */
+export interface QueryResults<T> extends AsyncGenerator<T & Queried, void, void> {
+  readonly summary: QuerySummary;
+  /** Ends the iteration, lets the node count the rest without sending it, and returns the whole summary. */
+  count(): Promise<QuerySummary>;
 }
 
 /** A whole number, true and false are searched as they are written: 17 finds `17` and `"17"`. */
@@ -328,6 +404,11 @@ export class Ledger {
   keys(prefix?: Data, options?: CallOptions & { at?: number }): Promise<Keys & { readonly answers: string[] }>;
   /** The indexes of all versions of a key, newest first, proved complete. */
   versions(key: Data, options?: CallOptions & { at?: number }): Promise<{ asOf: number; indexes: number[]; readonly answers: string[] }>;
+  /**
+   * The versions of one key, or of all keys below a name that ends in `/`, that match a filter. Newest first. Each is proved to be
+   * in the ledger, below the prefix and in order. That it matches, that none is missing, and the counts in `summary` are the node's word.
+   */
+  query(prefix: string, filter?: string, options?: QueryOptions): QueryResults<Included>;
   /** The versions whose field has this value, by a field index. Only `complete` proves that they are current, and that none is missing. */
   find(prefix: string, field: string, value: FieldValue, options: FindOptions & { complete: true }): Promise<CompleteMatches>;
   find(prefix: string, field: string, value: FieldValue, options?: FindOptions & { complete?: boolean }): Promise<Matches>;
@@ -378,6 +459,7 @@ export interface Unverified {
   get(key: Data, options?: GetOptions): Promise<Version | null>;
   keys(options?: AtOptions & { prefix?: Data; start?: Data; end?: Data }): AsyncGenerator<{ key: string | Uint8Array; index: number }, void, void>;
   history(key: Data, options?: AtOptions): AsyncGenerator<Version, void, void>;
+  query(prefix: string, filter?: string, options?: QueryOptions): QueryResults<Version>;
   find(prefix: string, field: string, value: FieldValue, options?: FindOptions): AsyncGenerator<Version & EventTime, void, void>;
   erasures(options?: CallOptions & { from?: number; action?: Erasure['action'] }): AsyncGenerator<ErasureView, void, void>;
   erasureStatus(index: number, options?: CallOptions): Promise<ErasureView>;
@@ -402,6 +484,8 @@ export class Refused extends Error {
   readonly requestId?: string;
   /** Which operation of a transaction, or which event of `append`, was refused, from 0. */
   readonly operation?: number;
+  /** Where the mistake in a query's filter begins and ends, in bytes of its UTF-8. */
+  readonly filterAt?: [number, number];
   /** With the code `erased`: the version and its erasure, by the node's word. Only `Erased` is proved. */
   readonly index?: number;
   readonly erasedBy?: number;

@@ -13,6 +13,7 @@ import { builtin } from './files.js';
 import { evidenceParts, findPages, sortResults, toQuestion } from './find.js';
 import { BUNDLE_LENGTH_MAX, bundlePath, verifyBundle, WIDTH } from './leaves.js';
 import { checkCondition, checkOptions, checkWait } from './options.js';
+import { query } from './query.js';
 import { DOUBTED, Failure, notMissing, refusal } from './requests.js';
 import { follow, lines, span, WATCH_OPTIONS } from './stream.js';
 import { Transaction } from './transaction.js';
@@ -256,6 +257,14 @@ export class Ledger {
       [asOf, at] = [asOf ?? found.at, found.since];
       if (!at) return Object.defineProperty({ asOf, indexes }, 'answers', { value: answers });
     }
+  }
+
+  /**
+   * The versions of one key, or of all keys below a name that ends in `/`, that match a filter. Newest first. Each is proved to be
+   * in the ledger, below the prefix and in order. That it matches, that none is missing, and the counts in `summary` are the node's word.
+   */
+  query(prefix, filter, options) {
+    return query(this.#requests, { prove: (requests, named) => this.#prove(requests, named) }, prefix, filter, options);
   }
 
   /**

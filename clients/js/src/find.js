@@ -9,7 +9,7 @@ import { finerNs, parsePath, parseTime, TIME_END } from './field.js';
  */
 
 /** A part ends after 8 MiB of values and one more, and escaped text is longer. */
-const PART_LENGTH_MAX = 128 * 1024 * 1024;
+export const PART_LENGTH_MAX = 128 * 1024 * 1024;
 
 /**
  * @param {unknown} text

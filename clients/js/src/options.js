@@ -6,6 +6,8 @@ const DECISIVE = {
   connect: ['vkey', 'policy', 'firstUse', 'pin', 'token', 'ca', 'deadline', 'deadlineMs'],
   read: ['index', 'at', 'asOf', 'from', 'fromIndex', 'untilNow', 'prefix', 'start', 'end', 'limit', 'key', 'value', 'signal'],
   find: ['all', 'from', 'since', 'start', 'after', 'until', 'to', 'end', 'before', 'complete', 'proved', 'at', 'asOf', 'limit', 'signal'],
+  query: ['filter', 'time', 'timeField', 'from', 'fromTime', 'fromIndex', 'since', 'appendedSince', 'start', 'after', 'until', 'to', 'end', 'before', 'at', 'asOf',
+    'limit', 'oldestFirst', 'newestFirst', 'order', 'reverse', 'undecided', 'countBy', 'groupBy', 'all', 'complete', 'proved', 'signal'],
   write: ['wait', 'contentType', 'metadata', 'idempotencyKey', 'delete', 'signal'],
 };
 /** @type {Set<string>} */

@@ -6,6 +6,7 @@ import { statusOf } from './erasing.js';
 import { exact, InvalidArgument, listOf, UnexpectedAnswer } from './errors.js';
 import { findPages, toQuestion } from './find.js';
 import { checkOptions } from './options.js';
+import { query } from './query.js';
 import { isMissing } from './requests.js';
 import { follow, span, WATCH_OPTIONS } from './stream.js';
 
@@ -99,6 +100,11 @@ export class Unverified {
       for (const version of page ? listOf(page, 'versions') : []) yield fromEntry(version, key);
       if (!(cursor = page?.next)) return;
     }
+  }
+
+  /** The versions that match a filter, newest first. */
+  query(prefix, filter, options) {
+    return query(this.#requests, { read: fromEntry }, prefix, filter, options);
   }
 
   /** The versions whose field has this value, oldest event first. */

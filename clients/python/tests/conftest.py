@@ -55,6 +55,8 @@ class Blocked:
         if inspect.isawaitable(result):
             found = self._runner.run(_awaited(result))
             return Blocked(found, self._runner) if isinstance(found, scribe.Appended) else found
+        if isinstance(result, scribe.AsyncQueryResults):
+            return Blocked(result, self._runner)
         return self._each(result) if hasattr(result, "__anext__") else result
 
     def _each(self, results: Any) -> Iterator[Any]:
@@ -67,6 +69,9 @@ class Blocked:
         finally:
             if not self._runner.get_loop().is_running():  # else the garbage collector ends this generator
                 self._runner.run(results.aclose())
+
+    def __iter__(self) -> Iterator[Any]:
+        return self._each(self._target)
 
     def __enter__(self) -> Blocked:
         self._runner.run(self._target.__aenter__())

@@ -38,6 +38,7 @@ class Liar(ThreadingHTTPServer):
 class Forwarder(BaseHTTPRequestHandler):
     server: Liar
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
 
     def handle_one_request(self) -> None:
         self.raw_requestline = self.rfile.readline()

@@ -30,7 +30,8 @@ type call struct {
 	IdempotencyKey                   string  `json:"idempotency_key"`
 	Check                            bool
 	Writes                           []call
-	Field                            string
+	Field, Filter                    string
+	OldestFirst                      bool `json:"oldest_first"`
 	All                              bool
 	FromMs                           int64 `json:"from_ms"`
 	UntilMs                          int64 `json:"until_ms"`
@@ -120,6 +121,16 @@ func (r result) addMatches(found *scribe.Matches) {
 	}
 }
 
+func (r result) addResult(found *scribe.QueryResult) {
+	if found.Erasure != nil {
+		r.addVersion(&found.Version)
+		return
+	}
+	r.add(&found.Entry, nil)
+	entries := r["entries"].([]result)
+	entries[len(entries)-1]["event_ms"] = found.EventTime.UnixMilli()
+}
+
 func read(ctx context.Context, ledger *scribe.Ledger, c call, r result) error {
 	if c.TimeMs != nil && c.Call != "get" {
 		r["unsupported"] = true
@@ -171,6 +182,14 @@ func read(ctx context.Context, ledger *scribe.Ledger, c call, r result) error {
 		}
 		r["as_of"], r["unreadable"], r["erased"] = found.AsOf, found.Unreadable, found.Erased
 		r.addMatches(&found.Matches)
+	case "query":
+		query := scribe.Query{Prefix: c.Prefix, Filter: c.Filter, OldestFirst: c.OldestFirst, OnWarning: func(string) {}}
+		for found, err := range ledger.Query(ctx, query).All() {
+			if err != nil {
+				return err
+			}
+			r.addResult(found)
+		}
 	case "history":
 		for version, err := range ledger.History(ctx, c.Key) {
 			if err != nil {

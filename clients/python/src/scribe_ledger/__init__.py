@@ -36,16 +36,21 @@ from .errors import (
     VerificationFailed,
 )
 from .find import CompleteMatches, Match, Matches, UnverifiedMatch
+from .query import QueryResult, UnverifiedQueryResult
+from .results import AsyncQueryResults, QueryResults, QueryWarning
 from .summary import SearchSummary
+from .tally import FieldCount, QuerySummary
 from .transaction import Transaction
 
 __all__ = [
     "Appended",
     "AsyncLedger",
+    "AsyncQueryResults",
     "Checkpoint",
     "CompleteMatches",
     "Erased",
     "Erasure",
+    "FieldCount",
     "Included",
     "IncludedValue",
     "InvalidArgument",
@@ -57,6 +62,10 @@ __all__ = [
     "NeedsNewerVersion",
     "Ordered",
     "OutcomeUnknown",
+    "QueryResult",
+    "QueryResults",
+    "QuerySummary",
+    "QueryWarning",
     "Refused",
     "ScribeError",
     "SearchSummary",
@@ -65,6 +74,7 @@ __all__ = [
     "Unreachable",
     "Unverified",
     "UnverifiedMatch",
+    "UnverifiedQueryResult",
     "VerificationFailed",
     "Versions",
     "Write",

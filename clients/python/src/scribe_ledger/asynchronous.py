@@ -42,6 +42,8 @@ from .find import (
     to_search,
 )
 from .pools import Pool, Pools
+from .query import QueryOptions, QueryResult, Scan, UnverifiedQueryResult
+from .results import AsyncQueryResults
 from .sent import Sent
 from .steps import END, Answer, Both, Emit, Lost, Next, Pause, Raised, Read, Run, Send, Steps
 from .transaction import Transaction
@@ -102,6 +104,10 @@ class AsyncLedger:
     async def versions(self, key: Key, *, at: int | None = None) -> Versions:
         """See `Ledger.versions`."""
         return await self._run(self._core.versions(key, at))
+
+    def query(self, prefix: str, filter: str = "", **options: Unpack[QueryOptions]) -> AsyncQueryResults[QueryResult]:
+        """See `Ledger.query`. That a result matches, and that none is missing, is the node's word."""
+        return AsyncQueryResults(Scan(self._core, prefix, filter, options), True, self._drive)
 
     @overload
     async def find(
@@ -337,6 +343,9 @@ class AsyncNodesWord:
 
     def history(self, key: Key) -> AsyncIterator[Unverified]:
         return self._ledger._drive(self._ledger._core.history(key, False))
+
+    def query(self, prefix: str, filter: str = "", **options: Unpack[QueryOptions]) -> AsyncQueryResults[UnverifiedQueryResult]:
+        return AsyncQueryResults(Scan(self._ledger._core, prefix, filter, options), False, self._ledger._drive)
 
     def find(
         self, prefix: str, field: str, value: FieldValue, **options: Unpack[FindOptions]

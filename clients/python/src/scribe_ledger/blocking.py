@@ -44,6 +44,8 @@ from .find import (
     to_search,
 )
 from .pools import Pool, Pools
+from .query import QueryOptions, QueryResult, Scan, UnverifiedQueryResult
+from .results import QueryResults
 from .sent import Sent
 from .steps import END, Answer, Both, Emit, Lost, Next, Pause, Raised, Read, Run, Send, Steps
 from .transaction import Transaction
@@ -125,6 +127,14 @@ class Ledger:
     def versions(self, key: Key, *, at: int | None = None) -> Versions:
         """The indexes of all versions of a key, proved complete as of a number of entries, as in `latest`."""
         return self._run(self._core.versions(key, at))
+
+    def query(self, prefix: str, filter: str = "", **options: Unpack[QueryOptions]) -> QueryResults[QueryResult]:
+        """The versions of one key, or of all keys below a name that ends in `/`, that match a filter. Newest first.
+
+        Each is proved to be in the ledger, below the prefix and in order. That it matches, that none is missing, and the
+        counts in `.summary` are the node's word. A field that no event has gives a `QueryWarning` at the end.
+        """
+        return QueryResults(Scan(self._core, prefix, filter, options), True, self._drive)
 
     @overload
     def find(
@@ -409,6 +419,10 @@ class NodesWord:
     def history(self, key: Key) -> Iterator[Unverified]:
         """The versions of a key, newest first, without their values."""
         return self._ledger._drive(self._ledger._core.history(key, False))
+
+    def query(self, prefix: str, filter: str = "", **options: Unpack[QueryOptions]) -> QueryResults[UnverifiedQueryResult]:
+        """As `Ledger.query`, without receipts."""
+        return QueryResults(Scan(self._ledger._core, prefix, filter, options), False, self._ledger._drive)
 
     def find(self, prefix: str, field: str, value: FieldValue, **options: Unpack[FindOptions]) -> Iterator[UnverifiedMatch]:
         """The versions whose field has this value, oldest event first."""

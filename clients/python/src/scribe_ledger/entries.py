@@ -125,10 +125,14 @@ class IncludedValue(Included):
 
     def save(self, path: str | os.PathLike[str]) -> None:
         """Writes the value to `path`, and its receipt to `path.tlog-proof`: what `scribe verify` reads."""
-        with open(path, "wb") as file:
-            file.write(self.value)
-        with open(os.fspath(path) + ".tlog-proof", "w", encoding="utf-8", newline="\n") as file:
-            file.write(self.receipt)
+        save_with_receipt(path, self.value, self.receipt)
+
+
+def save_with_receipt(path: str | os.PathLike[str], value: bytes, receipt: str) -> None:
+    with open(path, "wb") as file:
+        file.write(value)
+    with open(os.fspath(path) + ".tlog-proof", "w", encoding="utf-8", newline="\n") as file:
+        file.write(receipt)
 
 
 def _fields(proof: Proof) -> dict[str, object]:

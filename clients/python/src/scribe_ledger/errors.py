@@ -58,7 +58,10 @@ class Refused(ScribeError):
         index: int | None = None,
         erased_by: int | None = None,
         lost: bool = False,
+        filter_at: tuple[int, int] | None = None,
     ) -> None:
+        self.filter_at = filter_at
+        """Where the mistake in a query's filter begins and ends, in bytes of its UTF-8."""
         self.lost = lost
         """With the code `erased`: the node says that the value is lost, and that no one ordered its erasure."""
         self.index, self.erased_by = index, erased_by

@@ -1,0 +1,207 @@
+package scribe
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	groupsMax     = 10_000
+	groupBytesMax = 4 << 20
+)
+
+// A FieldCount says in how many events a field of the query is.
+type FieldCount struct {
+	Name string
+	// Objects counts the events that have texts only below it, such as user.id for user.
+	Events, Objects uint64
+}
+
+// A Group counts the results that have one value in the field [Query.CountBy].
+type Group struct {
+	Value string
+	Count uint64
+}
+
+// QueryCounts are the counts of a [QuerySummary].
+type QueryCounts struct {
+	// Events counts the puts with a value that are not known to lie outside the period.
+	Results, Events uint64
+	// These count the versions that could match. [Query.Undecided] lists them.
+	Erased, Lost, Unreadable, Untimed uint64
+	// Zoneless counts the events whose time has no zone, and counted as UTC.
+	Zoneless uint64
+	Fields   []FieldCount
+}
+
+// A QuerySummary has the counts of the pages that were read. All of it is the node's word, and so is that no result is missing.
+type QuerySummary struct {
+	QueryCounts
+	// MissingFields are the fields of the query that no event has. They may be mistyped.
+	MissingFields []string
+	// Groups have the largest count first. Without counts the results that have no text in the field [Query.CountBy].
+	Groups  []Group
+	Without uint64
+	// TreeSize is the number of entries that the query looks at.
+	TreeSize uint64
+	// From and Until are the period as the node read it. An open end is the zero time.
+	From, Until time.Time
+	// Open says why a result may be missing: unproved (always), partial, empty, missing_field, undecided.
+	Open []string
+}
+
+type queryPage struct {
+	Entries  []ListedResult
+	Next     *string
+	TreeSize uint64 `json:"tree_size"`
+	FromMs   *int64 `json:"from_ms"`
+	UntilMs  *int64 `json:"until_ms"`
+	Progress struct{ Done, Total uint64 }
+	Empty    bool
+	Counts   *QueryCounts
+	Groups   *struct {
+		Values  []Group
+		Without uint64
+	}
+}
+
+// A tally adds up pages, and refuses one that does not continue the last.
+type tally struct {
+	prefix                    string
+	hasPage, isWhole, isEmpty bool
+	done                      uint64
+	// Without MissingFields, Groups and Open.
+	sum QuerySummary
+	// Nil without CountBy.
+	groups map[string]uint64
+}
+
+func newTally(query Query) tally {
+	if query.CountBy == "" {
+		return tally{prefix: query.Prefix}
+	}
+	return tally{prefix: query.Prefix, groups: map[string]uint64{}}
+}
+
+// add takes all of the page, or nothing.
+func (t *tally) add(page *queryPage) error {
+	sum, counts, from, until, done := &t.sum, page.Counts, timeOf(page.FromMs), timeOf(page.UntilMs), page.Progress.Done
+	hasSameFields := slices.EqualFunc(counts.Fields, sum.Fields, func(a, b FieldCount) bool { return a.Name == b.Name })
+	if t.hasPage && !(page.TreeSize == sum.TreeSize && from.Equal(sum.From) && until.Equal(sum.Until) && hasSameFields) {
+		return unexpected("a page has another tree size, period or fields than the first")
+	}
+	// So a query has no more pages than the ledger has entries.
+	if page.Next != nil && (done <= t.done || done > page.TreeSize) {
+		return unexpected("a page does not lead to a next one: %d leaves are done, after %d", done, t.done)
+	}
+	if t.groups != nil {
+		if page.Groups == nil {
+			return unexpected("a page has no groups")
+		}
+		groups, err := joinGroups(t.groups, page.Groups.Values)
+		if err != nil {
+			return err
+		}
+		t.groups, sum.Without = groups, sum.Without+page.Groups.Without
+	}
+	for at, before := range sum.Fields {
+		counts.Fields[at].Events += before.Events
+		counts.Fields[at].Objects += before.Objects
+	}
+	sum.QueryCounts = QueryCounts{
+		Results: sum.Results + counts.Results, Events: sum.Events + counts.Events,
+		Erased: sum.Erased + counts.Erased, Lost: sum.Lost + counts.Lost,
+		Unreadable: sum.Unreadable + counts.Unreadable, Untimed: sum.Untimed + counts.Untimed,
+		Zoneless: sum.Zoneless + counts.Zoneless, Fields: counts.Fields,
+	}
+	sum.TreeSize, sum.From, sum.Until = page.TreeSize, from, until
+	t.hasPage, t.isWhole, t.isEmpty, t.done = true, page.Next == nil, page.Empty, done
+	return nil
+}
+
+func joinGroups(before map[string]uint64, values []Group) (map[string]uint64, error) {
+	groups, length := maps.Clone(before), 0
+	for _, one := range values {
+		groups[one.Value] += one.Count
+	}
+	for value := range groups {
+		length += len(value)
+	}
+	if len(groups) <= groupsMax && length <= groupBytesMax {
+		return groups, nil
+	}
+	// A node refuses in the same way if one page has so many.
+	return nil, &Refused{
+		Code: "invalid_argument", Status: http.StatusBadRequest,
+		Detail: fmt.Sprintf("CountBy takes a field with up to 10,000 values of 4 MiB in all, found %d of %d bytes", len(groups), length),
+		Hint:   "narrow the filter or the period, or count by another field",
+	}
+}
+
+// erasedMeanwhile says that a result of the last page is none any more.
+func (t *tally) erasedMeanwhile(isLost bool) {
+	t.sum.Results -= min(t.sum.Results, 1)
+	if isLost {
+		t.sum.Lost++
+	} else {
+		t.sum.Erased++
+	}
+}
+
+func (t *tally) summary() QuerySummary {
+	summary := t.sum
+	summary.Fields = slices.Clone(summary.Fields)
+	for _, field := range summary.Fields {
+		if field.Events == 0 {
+			summary.MissingFields = append(summary.MissingFields, field.Name)
+		}
+	}
+	for value, count := range t.groups {
+		summary.Groups = append(summary.Groups, Group{value, count})
+	}
+	slices.SortFunc(summary.Groups, func(a, b Group) int { return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Value, b.Value)) })
+	open := func(name string, applies bool) {
+		if applies {
+			summary.Open = append(summary.Open, name)
+		}
+	}
+	open("unproved", true)
+	open("partial", !t.isWhole)
+	open("empty", t.isEmpty)
+	open("missing_field", len(summary.MissingFields) > 0)
+	open("undecided", max(summary.Erased, summary.Lost, summary.Unreadable, summary.Untimed) > 0)
+	return summary
+}
+
+// warnings say what may be a slip of the finger.
+func (t *tally) warnings() (texts []string) {
+	if t.isEmpty {
+		text := fmt.Sprintf("nothing was written below «%s»", shown(t.prefix))
+		if t.prefix != "" && !strings.HasSuffix(t.prefix, "/") {
+			text += "; a name needs a / at its end to cover the keys below it"
+		}
+		return []string{text}
+	}
+	among := "read so far"
+	if t.isWhole {
+		among = "of this period"
+	}
+	if len(t.sum.Fields) > 0 && t.sum.Events == 0 {
+		return []string{fmt.Sprintf("there is no event %s with a value to look at", among)}
+	}
+	for _, field := range t.sum.Fields {
+		text := fmt.Sprintf("no event %s has «%s»", among, shown(field.Name))
+		if field.Objects > 0 {
+			text += "; it is an object: name a field below it"
+		}
+		if field.Events == 0 {
+			texts = append(texts, text)
+		}
+	}
+	return texts
+}

@@ -1,0 +1,228 @@
+// Queries by a filter: the question, the requests, and the check of each result. Only the node reads the filter.
+import { fromMember, target } from './bytes.js';
+import { stoppable } from './ending.js';
+import { Erased, exact, InvalidArgument, listOf, parse, Refused, show, UnexpectedAnswer, VerificationFailed } from './errors.js';
+import { covers } from './evidence.js';
+import { parseTime } from './field.js';
+import { PART_LENGTH_MAX } from './find.js';
+import { checkOptions } from './options.js';
+import { Tally } from './tally.js';
+
+/**
+ * @typedef {import('./requests.js').Requests} Requests
+ * @typedef {import('../index.js').QueryOptions} QueryOptions
+ * @typedef {{ key: Uint8Array, index: number, kind: string, value?: Uint8Array, erasedBy?: number }} Named
+ * @typedef {{ prove: (requests: Requests, named: Named[]) => Promise<any[]> } | { read: (entry: any) => object }} Reader
+ * A client proves the entries of a page, or only reads them.
+ */
+
+const PAGE = 1000;
+const OPTIONS = ['time', 'from', 'until', 'since', 'appendedSince', 'at', 'limit', 'oldestFirst', 'undecided', 'countBy', 'progress', 'onWarning', 'signal'];
+
+/**
+ * @param {unknown} text
+ * @param {string} name
+ */
+function toText(text, name) {
+  if (typeof text === 'string' && !/\p{Surrogate}/u.test(text)) return text;
+  throw new InvalidArgument(`the ${name} of a query is text, found ${show(text)}`);
+}
+
+/**
+ * @param {unknown} number
+ * @param {string} name
+ */
+function toWhole(number, name, hint = '') {
+  if (number === undefined || number === null) return undefined;
+  if (typeof number === 'number' && Number.isSafeInteger(number) && number >= 0) return number;
+  throw new InvalidArgument(`${name} is a whole number from 0 to 2^53 - 1, found ${show(number)}${hint}`);
+}
+
+/**
+ * A Date, or an age as text: only the node's clock says what that means.
+ * @param {unknown} moment
+ * @param {string} name
+ */
+function toMoment(moment, name, takesAge = true) {
+  if (moment === undefined || moment === null) return undefined;
+  const text = moment instanceof Date ? moment.toJSON() : moment;
+  if (typeof text === 'string') {
+    if (takesAge && /^\d+[smhdw]$/.test(text)) return text;
+    const ms = parseTime(text) ?? parseTime(`${text}Z`) ?? parseTime(`${text}T00:00:00Z`);
+    if (ms !== null) return new Date(ms);
+  }
+  const other = takesAge ? 'an age such as 24h' : 'a tree size';
+  throw new InvalidArgument(`${name} is a Date from 1970 on, text such as 2026-03-01 or 2026-03-01T08:00:00Z, or ${other}; found ${show(moment)}`);
+}
+
+/**
+ * @param {unknown} moment
+ * @param {number} otherwise
+ */
+const msOf = (moment, otherwise) => moment instanceof Date ? moment.getTime() : otherwise;
+
+/**
+ * The parameters of each request.
+ * @param {unknown} prefix
+ * @param {unknown} filter
+ * @param {QueryOptions} options
+ */
+function toParameters(prefix, filter, { time, countBy, oldestFirst = false, undecided = false, since, at, ...moments }) {
+  for (const [name, flag] of Object.entries({ oldestFirst, undecided })) {
+    if (typeof flag !== 'boolean') throw new InvalidArgument(`${name} is true or false, found ${show(flag)}`);
+  }
+  const from = toMoment(moments.from, 'from'), until = toMoment(moments.until, 'until');
+  if (msOf(from, 0) >= msOf(until, Infinity)) {
+    throw new InvalidArgument(`a period ends after it begins, found from ${show(moments.from ?? 1970)} until ${show(moments.until)}`);
+  }
+  return {
+    prefix: toText(prefix, 'prefix') || undefined,
+    filter: toText(filter ?? '', 'filter') || undefined,
+    time: time == null ? undefined : toText(time, 'time'),
+    count_by: countBy == null ? undefined : toText(countBy, 'countBy'),
+    from,
+    until,
+    since: toWhole(since, 'since', '; hint: it is an index, and a period begins with from'),
+    appended_since: toMoment(moments.appendedSince, 'appendedSince'),
+    at: typeof at === 'number' ? toWhole(at, 'at') : toMoment(at, 'at', false),
+    oldest_first: oldestFirst ? 'true' : undefined,
+    undecided: undecided ? 'true' : undefined,
+  };
+}
+
+/**
+ * @param {any} entry
+ * @returns {Named}
+ */
+function toNamed(entry) {
+  const key = fromMember(entry, 'key'), { kind } = entry, erasedBy = entry.erased_by == null ? undefined : exact(entry.erased_by);
+  if (!key || !['put', 'delete'].includes(kind)) throw new UnexpectedAnswer('a result of a query is no put or delete of a key');
+  // Without a value, the receipt would not be opened.
+  return { key, index: entry.index, kind, erasedBy, value: kind === 'put' ? fromMember(entry, 'value') ?? new Uint8Array() : undefined };
+}
+
+/** One query, and how far it has come. */
+class Scan {
+  #asked; #limit; #progress; #warn; #hasWarned = false;
+  /** @type {string | undefined} */
+  #cursor;
+  /** @type {number | undefined} */
+  #last;
+
+  /**
+   * @param {unknown} prefix
+   * @param {unknown} filter
+   * @param {QueryOptions} options
+   */
+  constructor(prefix, filter, options) {
+    this.#asked = toParameters(prefix, filter, options);
+    this.#limit = toWhole(options.limit, 'limit') ?? Infinity;
+    this.#progress = options.progress;
+    this.#warn = options.onWarning ?? ((/** @type {string} */ text) => console.warn(`scribe-ledger: ${text}`));
+    this.tally = new Tally(this.#asked.prefix ?? '', this.#asked.count_by !== undefined);
+  }
+
+  /**
+   * @param {Requests} requests
+   * @param {Reader} reader
+   */
+  async *results(requests, reader) {
+    if (!this.#limit) return await this.count(requests);
+    for (let left = this.#limit; left && !this.tally.isWhole;) {
+      const entries = await this.#page(requests, Math.min(left, PAGE));
+      const named = 'prove' in reader ? entries.map(toNamed) : [], proved = 'prove' in reader ? await reader.prove(requests, named) : [];
+      for (const [at, entry] of entries.entries()) {
+        const told = { eventTime: entry.event_ms == null ? null : new Date(entry.event_ms), undecided: entry.undecided ?? null };
+        const result = 'prove' in reader ? this.#checked(proved[at], named[at], told)
+          : Object.assign(reader.read(entry), told, told.undecided === 'lost' && { lost: true });
+        if (requests.ended) throw requests.ended;
+        if (!result) continue;
+        left--;
+        yield result;
+      }
+    }
+    this.#warnOnce();
+  }
+
+  /**
+   * Reads the remaining pages without their entries.
+   * @param {Requests} requests
+   */
+  async count(requests) {
+    while (!this.tally.isWhole) await this.#page(requests, 0);
+    this.#warnOnce();
+  }
+
+  #warnOnce() {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    for (const text of this.tally.warnings()) this.#warn(text);
+  }
+
+  /**
+   * @param {Requests} requests
+   * @param {number} limit
+   * @returns {Promise<any[]>}
+   */
+  async #page(requests, limit) {
+    const read = async (/** @type {any} */ answer) => parse(await answer.text(PART_LENGTH_MAX));
+    const page = await requests.call(target('/v1/query', { ...this.#asked, limit, cursor: this.#cursor }), { read }).catch((error) => {
+      if (error.code !== 'no_such_path') throw error;
+      const detail = 'the node is too old for queries', hint = 'upgrade it, or use find with an index';
+      throw new Refused(`${error.code}: ${detail}; hint: ${hint}`, { ...error, detail, hint });
+    });
+    const entries = listOf(page, 'entries');
+    if (entries.length > limit) throw new UnexpectedAnswer(`a page may have ${limit} entries, found ${entries.length}`);
+    for (const entry of entries) exact(entry?.index);
+    this.tally.add(page);
+    this.#cursor = page.next;
+    this.#progress?.(this.tally.progress.done, this.tally.progress.total);
+    return entries;
+  }
+
+  /**
+   * Null if the value was erased after the node had read it.
+   * @param {any} proved an `Included`, or an `Erased`
+   * @param {Named} named
+   * @param {{ eventTime: Date | null, undecided: string | null }} told
+   */
+  #checked(proved, named, told) {
+    const { prefix, time, from, until, since = 0, appended_since: appended, at, oldest_first: oldestFirst, undecided } = this.#asked;
+    const isErased = proved instanceof Erased, { entry = proved, lost } = /** @type {any} */ (proved);
+    const { index } = entry, ms = entry.time.getTime(), last = this.#last;
+    const asked = (/** @type {boolean} */ holds, /** @type {string} */ why) => {
+      if (!holds) throw new VerificationFailed('question', `the node sent entry ${index}, ${why}`, entry.receipt);
+    };
+    const isInPeriod = time !== undefined || (ms >= msOf(from, 0) && ms < msOf(until, Infinity));
+    asked(!prefix || covers(prefix, named.key), 'whose key has another prefix');
+    asked(last === undefined || (oldestFirst ? index > last : index < last), 'which is out of order, or repeats an earlier result');
+    asked(index >= since && (typeof at !== 'number' || index < at), 'whose index was not asked for');
+    asked(isInPeriod && ms >= msOf(appended, 0) && ms <= msOf(at, Infinity), 'whose time was not asked for');
+    this.#last = index;
+    if (isErased && named.erasedBy === undefined && !undecided) {
+      this.tally.erasedMeanwhile(lost);
+      return null;
+    }
+    const reason = !undecided ? null : !isErased ? told.undecided : lost ? 'lost' : 'erased';
+    return Object.assign(entry, { eventTime: time === undefined ? new Date(ms) : told.eventTime, undecided: reason });
+  }
+}
+
+/**
+ * The results of a query: a generator with `summary` and `count`.
+ * @param {Requests} requests
+ * @param {Reader} reader
+ * @param {unknown} prefix
+ * @param {unknown} filter
+ * @param {QueryOptions | undefined} given
+ */
+export function query(requests, reader, prefix, filter, given) {
+  const options = checkOptions(given, 'query', 'query', OPTIONS), scan = new Scan(prefix, filter, options);
+  const results = stoppable((stop) => scan.results(requests.until(options.signal, stop), reader));
+  const count = async () => {
+    await results.return();
+    await scan.count(requests.until(options.signal));
+    return scan.tally.summary();
+  };
+  return Object.defineProperties(results, { summary: { get: () => scan.tally.summary() }, count: { value: count } });
+}

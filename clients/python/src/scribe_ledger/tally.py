@@ -1,0 +1,154 @@
+"""The counts of a query, added up over its pages."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import NamedTuple
+
+from .answers import Json, member, number
+from .entries import to_time
+from .errors import Refused, UnexpectedAnswer, visible
+
+GROUPS_MAX = 10_000
+GROUP_BYTES_MAX = 4 * 1024 * 1024
+_COUNTS = ("results", "events", "erased", "lost", "unreadable", "untimed", "zoneless")
+
+
+class FieldCount(NamedTuple):
+    """In how many events a field of the query is."""
+
+    name: str
+    events: int
+    objects: int
+    """Events that have texts only below it, such as `user.id` for `user`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class QuerySummary:
+    """The counts of the pages that were read. All of it is the node's word, and so is that no result is missing."""
+
+    results: int
+    events: int
+    """Puts with a value that are not known to lie outside the period."""
+    erased: int
+    """Versions that could match, but are erased. This and the next three are what `undecided=True` lists."""
+    lost: int
+    unreadable: int
+    untimed: int
+    zoneless: int
+    """Events whose time has no zone, and counted as UTC."""
+    fields: tuple[FieldCount, ...]
+    missing_fields: tuple[str, ...]
+    """Fields of the query that no event has. They may be mistyped."""
+    groups: Mapping[str, int] | None = field(hash=False)
+    """With `count_by`: the results for each value, the largest count first."""
+    without: int
+    """With `count_by`: results that have no text in that field."""
+    tree_size: int | None
+    """The number of entries that the query looks at; `None` before the first page."""
+    from_time: datetime | None
+    """The period as the node read it; `None` for an open end."""
+    until: datetime | None
+    open: tuple[str, ...]
+    """Why a result may be missing: `unproved` (always), `partial`, `empty`, `missing_field`, `undecided`."""
+
+
+def _count(source: object, name: str) -> int:
+    found = member(source, name, int)
+    if found < 0:
+        raise UnexpectedAnswer(f"{name} is a count, found {found}")
+    return found
+
+
+class Tally:
+    """Adds up pages, and refuses one that does not continue the last."""
+
+    def __init__(self, prefix: str, has_groups: bool) -> None:
+        self.is_whole = False
+        self.progress = (0, 0)
+        self._prefix, self._is_empty = prefix, False
+        self._scope: tuple[int, int | None, int | None] | None = None
+        self._counts: Counter[str] = Counter()
+        self._fields: list[FieldCount] = []
+        self._groups: Counter[str] | None = Counter() if has_groups else None
+
+    def add(self, page: Json) -> None:
+        """Takes all of the page, or nothing."""
+        counts, progress, following = member(page, "counts", dict), member(page, "progress", dict), page.get("next")
+        scope = _count(page, "tree_size"), number(page, "from_ms"), number(page, "until_ms")
+        done, total = _count(progress, "done"), _count(progress, "total")
+        added = {name: _count(counts, name) for name in _COUNTS}
+        fields = [
+            FieldCount(member(one, "name", str), _count(one, "events"), _count(one, "objects"))
+            for one in member(counts, "fields", list)
+        ]
+        if self._scope:
+            if scope != self._scope or [one.name for one in fields] != [one.name for one in self._fields]:
+                raise UnexpectedAnswer("a page has another tree size, period or fields than the first")
+            pairs = zip(fields, self._fields, strict=True)
+            fields = [FieldCount(new.name, new.events + old.events, new.objects + old.objects) for new, old in pairs]
+        # So a query has no more pages than the ledger has entries.
+        if following is not None and not (isinstance(following, str) and self.progress[0] < done <= scope[0]):
+            raise UnexpectedAnswer(f"a page does not lead to a next one: {done} leaves are done, after {self.progress[0]}")
+        if self._groups is not None:
+            groups = member(page, "groups", dict)
+            added["without"] = _count(groups, "without")
+            self._groups = _joined(self._groups, member(groups, "values", list))
+        self._counts.update(added)
+        self._scope, self._fields, self._is_empty = scope, fields, page.get("empty") is True
+        self.progress, self.is_whole = (done, total), following is None
+
+    def erased_meanwhile(self, is_lost: bool) -> None:
+        """A result of the last page is none any more."""
+        self._counts["results"] = max(0, self._counts["results"] - 1)
+        self._counts["lost" if is_lost else "erased"] += 1
+
+    def summary(self) -> QuerySummary:
+        counts, (tree_size, from_ms, until_ms) = self._counts, self._scope or (None, None, None)
+        missing = tuple(one.name for one in self._fields if not one.events)
+        reasons = {
+            "unproved": True,
+            "partial": not self.is_whole,
+            "empty": self._is_empty,
+            "missing_field": bool(missing),
+            "undecided": any(counts[name] for name in ("erased", "lost", "unreadable", "untimed")),
+        }
+        return QuerySummary(
+            **{name: counts[name] for name in (*_COUNTS, "without")},
+            fields=tuple(self._fields),
+            missing_fields=missing,
+            groups=None if self._groups is None else dict(sorted(self._groups.items(), key=lambda pair: (-pair[1], pair[0]))),
+            tree_size=tree_size,
+            from_time=None if from_ms is None else to_time(from_ms),
+            until=None if until_ms is None else to_time(until_ms),
+            open=tuple(name for name, applies in reasons.items() if applies),
+        )
+
+    def warnings(self) -> list[str]:
+        """What may be a slip of the finger."""
+        if self._is_empty:
+            slash = "" if self._prefix[-1:] in ("", "/") else "; a name needs a / at its end to cover the keys below it"
+            return [f"nothing was written below «{visible(self._prefix)}»{slash}"]
+        among = "of this period" if self.is_whole else "read so far"
+        if self._fields and not self._counts["events"]:
+            return [f"there is no event {among} with a value to look at"]
+        return [
+            f"no event {among} has «{visible(one.name)}»" + ("; it is an object: name a field below it" if one.objects else "")
+            for one in self._fields
+            if not one.events
+        ]
+
+
+def _joined(before: Counter[str], values: list[Json]) -> Counter[str]:
+    groups = before.copy()
+    for one in values:
+        groups[member(one, "value", str)] += _count(one, "count")
+    length = sum(len(value.encode(errors="replace")) for value in groups)
+    if len(groups) > GROUPS_MAX or length > GROUP_BYTES_MAX:
+        # A node refuses in the same way if one page has so many.
+        detail = f"count_by takes a field with up to 10,000 values of 4 MiB in all, found {len(groups)} of {length} bytes"
+        raise Refused("invalid_argument", 400, detail, "narrow the filter or the period, or count by another field")
+    return groups
