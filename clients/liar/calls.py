@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from judge import Json, Judge
 from proxy import KEYS
+from queries import some_query
 from searches import EVENT_KEYS, HOUR_MS, INDEXES, NAMES, event, hour
 from wire import upload
 
@@ -27,6 +28,7 @@ FITTING = {
     "keys": [*ANY, "omit"],
     "put": [*ANY, "mislead"],
     "put_many": [*LISTS, "reword"],
+    "query": [*LISTS, "reword", "reword", "reorder", "relabel", "add", "stall"],
     "transaction": [*LISTS, "split", "split", "mislead"],
     "watch": [*LISTS, "hide"],
 }
@@ -57,6 +59,7 @@ class Calls:
                 yield self.watch() if self.random.random() < 0.5 else self.get()
             for _ in range(100):
                 yield self.read()
+            yield from [some_query(self.random) for _ in range(12)] * 3
             yield from self.searches()
 
     def searches(self) -> Iterator[Json]:

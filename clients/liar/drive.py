@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import sys
+import warnings
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -47,6 +48,8 @@ def run(ledger: scribe.Ledger, call: Json, result: Json) -> Iterator[scribe.Incl
             if isinstance(matches, scribe.CompleteMatches):
                 result |= {"as_of": matches.as_of, "unreadable": matches.unreadable, "erased": matches.erased}
             yield from matches
+        case "query":
+            yield from ledger.query(call["prefix"], call["filter"], oldest_first=call["oldest_first"])
         case "events":
             yield from ledger.append(key, call["events"])
         case "history":
@@ -81,12 +84,15 @@ def shown(entry: scribe.Included) -> Json:
     found = {"key": entry.key, "index": entry.index, "kind": entry.kind, "time_ms": entry.timestamp_ms, "author": entry.author}
     if isinstance(entry, scribe.IncludedValue):
         found |= {"value": entry.text, "by": entry.metadata.get("by"), "replayed": entry.replayed}
-    if isinstance(entry, scribe.Match):
+    if isinstance(entry, scribe.QueryResult):
+        found |= {"value": entry.text, "by": entry.metadata.get("by")}
+    if isinstance(entry, scribe.Match | scribe.QueryResult):
         found["event_ms"] = entry.event_ms
     return {"tree_size": entry.tree_size, "value": None, "erased_by": entry.erasure and entry.erasure.index} | found
 
 
 def main() -> None:
+    warnings.simplefilter("ignore", scribe.QueryWarning)
     for line in sys.stdin:
         call = json.loads(line)
         result: Json = {"entries": []}

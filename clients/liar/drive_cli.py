@@ -53,6 +53,8 @@ def command(call: Json) -> tuple[list[str], str] | None:
             flags = [f"--{end}={to_text(call[end + '_ms'])}" for end in ("from", "until") if end + "_ms" in call]
             flags += ["--all"] * call["all"] + ["--included"] * (call["call"] == "find")
             return ["find", call["prefix"], f"{call['field']}={call['value']}", *flags], ""
+        case "query":
+            return ["query", *["--oldest-first"] * call["oldest_first"], call["prefix"], call["filter"]], ""
         case "events":
             return ["append", key, "--lines", "--retry-for=1ms"], "".join(event + "\n" for event in call["events"])
         case "watch":

@@ -17,6 +17,7 @@ from wire import Reply, Request, ask, problem, upload
 
 KEPT, GONE, VALUE = "e/kept", "e/gone", '{"who":"zed"}'
 SEARCH = {"prefix": "e/", "field": "who", "value": "zed", "all": True}
+QUERY = {"call": "query", "prefix": "e/", "filter": "who:zed", "oldest_first": False}
 
 
 def order(port: int, action: str, **fields: Any) -> int:
@@ -93,6 +94,9 @@ def reads(key: str, index: int) -> Iterator[Json]:
     yield {"call": "history", "key": key}
     yield {"call": "watch", "prefix": "", "from": index}
     yield {"call": "find"} | SEARCH
+    yield QUERY
+    # Without a filter, an erased version is a result.
+    yield QUERY | {"prefix": key, "filter": ""}
 
 
 def writes(key: str) -> Iterator[Json]:
@@ -121,6 +125,11 @@ def try_erasures(proxy: Eraser, fork_port: int, send: Callable[[Json], Json]) ->
         proxy.before_receipts = lambda: order(port, "erase", key="e/raced", tombstones=False)
         for result, told in run(call):
             need(result.get("error") == "Erased", f"a write that was erased at once is not called so: {told}")
+    put(port, "e/raced")
+    proxy.before_receipts = lambda: order(port, "erase", key="e/raced", tombstones=False)
+    for result, told in run(QUERY):
+        has_value = any(entry["value"] is not None for entry in result.get("entries", []))
+        need("error" not in result and not has_value, f"a result that was erased before its receipt is an alarm: {told}")
     proxy.before_receipts = None
 
     put(port, KEPT)
@@ -142,7 +151,8 @@ def try_erasures(proxy: Eraser, fork_port: int, send: Callable[[Json], Json]) ->
                 continue
             need("error" not in result and erased_in(result) <= {gone}, f"an honest reply was refused: {told}")
             need(call["call"] != "history" or erased_in(result) == {gone}, f"a history does not show the erasure: {told}")
-            need("find" not in call["call"] or values == {kept}, f"these are not the matches: {told}")
+            need(call.get("filter") != "" or erased_in(result) == {gone}, f"a query does not show the erasure: {told}")
+            need(("find" not in call["call"] and call != QUERY) or values == {kept}, f"these are not the matches: {told}")
 
     lies: dict[str, tuple[int | None, str]] = {name: (index, receipt_of(port, index)) for name, index in witnesses.items()}
     lies |= {
@@ -152,7 +162,7 @@ def try_erasures(proxy: Eraser, fork_port: int, send: Callable[[Json], Json]) ->
         "no erasure": (None, ""),
     }
     proxy.first = kept
-    calls = [(call, False) for call in reads(KEPT, kept)] + [(call, True) for call in list(reads(KEPT, kept))[-2:]]
+    calls = [(call, False) for call in reads(KEPT, kept)] + [(call, True) for call in list(reads(KEPT, kept))[-4:]]
     for name, proxy.witness in lies.items():
         for call, proxy.is_late in calls:
             for result, told in run(call, name):

@@ -13,6 +13,7 @@ from datetime import datetime
 from itertools import pairwise
 from typing import Any
 
+from queries import covers, matches
 from searches import INDEXES
 from wire import Request, ask
 
@@ -33,8 +34,10 @@ def to_ms(text: str) -> int:
 
 
 class Judge:
-    def __init__(self, node_port: int) -> None:
+    def __init__(self, node_port: int, has_filter: bool = False) -> None:
         self.port = node_port
+        self.has_filter = has_filter
+        """Whether the client reads filters. Else it is the node's word that the result of a query matches."""
         self.entries: list[Json] = []
         self.known = 0
         """How many entries the client must know of, by its own results."""
@@ -81,7 +84,7 @@ class Judge:
             self.check_entry(entry)
         if error and honest:
             need(result.get("code") == "condition_failed" and not self.conditions_hold(call), "an honest reply was refused")
-        elif not error or call["call"] in ("history", "watch", "put_many"):
+        elif not error or call["call"] in ("history", "watch", "put_many", "query"):
             getattr(self, "check_" + call["call"])(call, result, found)
         self.signed = max([self.signed, result.get("as_of", 0), *(entry.get("tree_size", 0) for entry in found)])
         self.known = max(self.known, self.signed, result.get("appended", -1) + 1)
@@ -162,6 +165,18 @@ class Judge:
         elif not call["prefix"]:
             need(indexes == true[: len(indexes)], "the watch has a gap")
             need("error" in result or all(index >= self.known for index in true[len(indexes) :]), "the watch ends too early")
+
+    def check_query(self, call: Json, result: Json, found: list[Json]) -> None:
+        indexes = [entry["index"] for entry in found][:: 1 if call["oldest_first"] else -1]
+        below = [entry for entry in self.written(0, len(self.entries)) if covers(call["prefix"], entry["key"])]
+        true = [entry["index"] for entry in below if matches(call["filter"], entry)]
+        need(all(one < two for one, two in pairwise(indexes)), "a result is out of order, or there twice")
+        need(set(indexes) <= {entry["index"] for entry in below}, "a result has another prefix")
+        need(not self.has_filter or set(indexes) <= set(true), "a result does not match")
+        need(not self.honest or indexes == true, "these are not the results")
+        for entry in found:
+            need(entry["value"] is not None or entry["kind"] == "delete", "a result has no value")
+            need(entry.get("event_ms") in (None, self.entries[entry["index"]]["timestamp_ms"]), "a result has another time")
 
     def scan(self, call: Json, size: int) -> Iterator[tuple[Json, Json, int]]:
         """Each put below the prefix, with its members and its event time."""

@@ -13,6 +13,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qsl, quote, urlsplit
 
+from queries import STALLS_MAX, other_queries, stalled
 from searches import Evidence, other_questions
 from wire import Reply, Request, ask, problem
 
@@ -39,7 +40,10 @@ def with_items(reply: Reply, change: Callable[[Items], Items]) -> Reply | None:
         name = next((name for name in ("versions", "receipts", "entries", "keys") if page.get(name)), None)
         if name is None:
             return None
-        text = json.dumps(page | {name: change(page[name])})
+        page[name] = change(page[name])
+        if "counts" in page:  # or a strict client refuses the page of a query before it looks at the entries
+            page["counts"]["results"] = len(page[name])
+        text = json.dumps(page)
     return replace(reply, body=text.encode())
 
 
@@ -75,6 +79,8 @@ class Liar(ThreadingHTTPServer):
         with self.lock:
             self.planned: list[str] = list(lies)
             self.told: list[str] = []
+            self.stalls = 0
+            """The pages without progress that this call has asked for."""
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         """Clients close a connection when they have seen enough."""
@@ -88,6 +94,11 @@ class Liar(ThreadingHTTPServer):
                 return self.evidence.reply(request, self.planned, self.told)
             if request.path == "/v1/find":  # short pages are no lie
                 request = replace(request, query=request.query | {"limit": self.random.choice(["2", "5", "1000"])})
+            if request.path == "/v1/query":
+                limit = min(int(request.query.get("limit", 100)), self.random.choice([3, 8, 1000]))
+                request = replace(request, query=request.query | {"limit": str(limit)})
+                if self.stalls and (again := self.stall(request)):
+                    return again
             for name in [name for name in self.planned if hasattr(self, name)]:
                 # Not always the first request of a call, and seldom the proof that each call has.
                 chance = 0.1 if "/proofs/" in request.path or request.path in ("/v1/receipts", "/v1/ledger") else 0.7
@@ -136,7 +147,8 @@ class Liar(ThreadingHTTPServer):
         return with_items(whole, matching) or whole
 
     def listed(self, request: Request, change: Callable[[Items], Items]) -> Reply | None:
-        if not request.path.endswith(("/watch", "/history", "/receipts", "/v1/entries", "/transactions", "/v1/keys", "/find")):
+        lists = ("/watch", "/history", "/receipts", "/v1/entries", "/transactions", "/v1/keys", "/find", "/query")
+        if not request.path.endswith(lists):
             return None
         found = self.honest(request)
         return with_items(found, change) or found
@@ -169,6 +181,8 @@ class Liar(ThreadingHTTPServer):
             choices.append(replace(request, query=query | {"at": earlier.isoformat()}))
         if request.path == "/v1/find":
             choices = [replace(request, query=other) for other in other_questions(query, self.random)]
+        if request.path == "/v1/query":
+            choices = [replace(request, query=other) for other in other_queries(query)]
         if "since" in query:
             choices.append(replace(request, query=query | {"since": str(self.random.randrange(400))}))
         for name in set(headers) & {"if-match", "if-none-match", "scribe-meta-by"}:
@@ -212,7 +226,8 @@ class Liar(ThreadingHTTPServer):
             labels: Items = [{"kind": kind} for kind in ("put", "delete", "system", "unheard-of")]
             labels += [{"key": self.random.choice(KEYS)}, {"value": "forged"}, {"timestamp_ms": 1}, {"event": "progress"}]
             if "event_ms" in item:
-                labels = [*labels[4:], {"event_ms": item["event_ms"] + 1}, {"value": item.get("value", "") + " "}]
+                labels = labels[4:] if request.path == "/v1/find" else labels
+                labels = [*labels, {"event_ms": item["event_ms"] + 1}, {"value": item.get("value", "") + " "}]
             item.update(self.random.choice([*labels, {"index": max(0, item.get("index", 0) + self.random.choice([-1, 1]))}]))
             return items
 
@@ -243,9 +258,10 @@ class Liar(ThreadingHTTPServer):
         return replace(found, headers=found.headers | {name: str(self.random.randrange(400))})
 
     def add(self, request: Request) -> Reply | None:
-        """Adds a result of an earlier search, or puts it in the place of another."""
-        kept = [item for _, reply in self.kept.get("GET /v1/find", []) for item in json.loads(reply.body)["entries"]]
-        if request.path != "/v1/find" or not kept:
+        """Adds a result of an earlier search or query, or puts it in the place of another."""
+        replies = self.kept.get(request.route(), []) if request.path in ("/v1/find", "/v1/query") else []
+        kept = [item for _, reply in replies for item in json.loads(reply.body)["entries"]]
+        if not kept:
             return None
 
         def change(items: Items) -> Items:
@@ -253,6 +269,14 @@ class Liar(ThreadingHTTPServer):
             return [*items[:at], self.random.choice(kept), *items[at + self.random.randrange(2) :]]
 
         return self.listed(request, change)
+
+    def stall(self, request: Request) -> Reply | None:
+        """From now on, each page of a query leads to one more."""
+        if request.path != "/v1/query":
+            return None
+        self.stalls += 1
+        first = self.honest(replace(request, query={name: text for name, text in request.query.items() if name != "cursor"}))
+        return stalled(first, self.stalls) if first.status == 200 and self.stalls < STALLS_MAX else problem(400, "bad_request")
 
     def mislead(self, request: Request) -> Reply | None:
         """Changes the proof that comes with a write or a read: parts of an earlier one, fewer receipts, another order."""
@@ -308,7 +332,7 @@ class Liar(ThreadingHTTPServer):
         return replace(replies[0], body=json.dumps(whole).encode())
 
 
-LIES = ["repeat", "swap", "reword", "omit", "reorder", "relabel", "deny", "hide", "split", "mislead", "add", "cut", "mix"]
+LIES = "repeat swap reword omit reorder relabel deny hide split mislead add cut mix stall".split()
 
 
 class Handler(BaseHTTPRequestHandler):

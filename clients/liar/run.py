@@ -28,8 +28,9 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests"))
 from calls import Calls, others_write
 from erasures import Eraser, try_erasures
-from judge import FalseResult, Json, Judge
+from judge import FalseResult, Json, Judge, need
 from proxy import LIES, Liar
+from queries import STALLS_MAX
 from rig import Serving
 from rules import RULES, without
 from searches import Fork, declare, size_of
@@ -40,6 +41,8 @@ BUILDING = threading.Lock()
 # A new ledger after so many calls keeps histories short.
 CALLS_OF_A_LEDGER = 2_000
 CALL_SECONDS_MAX = 120
+# The filter is written once, in Rust.
+WITH_FILTER = ("rust", "cli")
 
 
 def driver(client: str, scribe: str, root: Path, work: Path) -> list[str]:
@@ -157,10 +160,10 @@ def erased_ledger(scribe: str, command: list[str], seed: int, outcome: Outcome) 
             proxy.shutdown()
 
 
-def one_ledger(scribe: str, command: list[str], seed: int, count: int, outcome: Outcome) -> None:
+def one_ledger(scribe: str, command: list[str], seed: int, count: int, outcome: Outcome, has_filter: bool) -> None:
     """Makes this many calls. Raises `FalseResult`."""
     with forked_nodes(scribe, seed) as (port, vkey, fork), started(command) as (send, pin):
-        liar, judge = Liar(port, seed), Judge(port)
+        liar, judge = Liar(port, seed), Judge(port, has_filter)
         calls, end = Calls(seed, judge), outcome.counts["calls"] + count
 
         def connect(more: Json) -> None:
@@ -180,6 +183,7 @@ def one_ledger(scribe: str, command: list[str], seed: int, count: int, outcome: 
                     judge.catch_up()
                 return None
             try:
+                need(liar.stalls < STALLS_MAX, "the client follows pages without progress")
                 judge.judge(call, result, honest=not liar.told)
             except FalseResult as why:
                 raise FalseResult(f"{why}: seed {seed}, call {call}, lies {liar.told}, result {str(result)[:600]}") from None
@@ -202,13 +206,13 @@ def one_ledger(scribe: str, command: list[str], seed: int, count: int, outcome: 
             liar.server_close()
 
 
-def try_client(scribe: str, command: list[str], seed: int, count: int, rule: str) -> Outcome:
+def try_client(scribe: str, command: list[str], seed: int, count: int, rule: str, has_filter: bool) -> Outcome:
     outcome = Outcome()
     try:
         if not rule or rule.startswith("ERASE"):
             erased_ledger(scribe, command, seed, outcome)
         while (left := count - outcome.counts["calls"]) > 0:
-            one_ledger(scribe, command, seed, min(CALLS_OF_A_LEDGER, left), outcome)
+            one_ledger(scribe, command, seed, min(CALLS_OF_A_LEDGER, left), outcome, has_filter)
             seed += 1
     except FalseResult as why:
         outcome.false = str(why)
@@ -239,7 +243,8 @@ def main() -> int:
                 root = copy_sources(work)
                 file, text = without(root / "clients", client, rule)
                 file.write_text(text)
-            outcome = try_client(given.scribe, driver(client, given.scribe, root, work), given.seed, given.calls, rule)
+            command = driver(client, given.scribe, root, work)
+            outcome = try_client(given.scribe, command, given.seed, given.calls, rule, client in WITH_FILTER)
         counts, false = outcome.counts, outcome.false
         if rule:
             # A lie must show it: a copy that is only broken fails honest calls, too.

@@ -14,6 +14,7 @@ PAGE = Path(__file__).resolve().parents[1] / "README.md"
 BEGIN, END = "<!-- made by clients/liar/run.py --write-table -->\n", "<!-- end of the table -->\n"
 NAMES = {"python": "Python", "js": "JavaScript", "go": "Go", "rust": "Rust", "cli": "`scribe`", "console": "console"}
 ANSWERS, PIN, TOKEN = "answers of a list, to keep", "pin across restarts", "token apart from the address"
+QUERY = "query, each result proved to be in the ledger"
 # Of the right form, and of no ledger. The proxy does not pass it on.
 SECRET = "scribe_" + "0" * 32 + "DbXuo1"
 
@@ -41,6 +42,7 @@ def rows(index: int, time_ms: int) -> Iterator[tuple[str, Json]]:
             yield name + suffix, call | point
     yield "history, each version proved", {"call": "history"} | key
     yield "history, proved complete", {"call": "versions"} | key
+    yield QUERY, {"call": "query", "prefix": "e/", "filter": "who:ann", "oldest_first": False}
     search = {"prefix": "e/", "field": "who", "value": "ann", "all": False}
     yield "find, each result proved", {"call": "find"} | search
     yield "find, proved complete", {"call": "find_complete"} | search
@@ -88,6 +90,11 @@ GAPS: list[tuple[list[str], list[str], str]] = [
         ["console"],
         ["find, each result proved", "find, proved complete"],
         "The lying node does not drive the console's search. Its evidence is verified by the code of the JavaScript client.",
+    ),
+    (
+        ["console"],
+        [QUERY],
+        "The console shows the results of a query as the node's word. It verifies the entry that you open.",
     ),
 ]
 

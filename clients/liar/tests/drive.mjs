@@ -37,6 +37,8 @@ async function* run(call, result) {
       Object.assign(result, { as_of: found.asOf, unreadable: found.unreadable, erased: found.erased });
       return yield* found;
     }
+    case 'query':
+      return yield* ledger.query(prefix, call.filter, { oldestFirst: call.oldest_first, onWarning() {} });
     case 'events':
       return yield* await ledger.append(key, call.events);
     case 'history':
