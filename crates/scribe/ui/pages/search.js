@@ -237,7 +237,7 @@ export class Search extends Page {
   noRows({ isWhole, counts }) {
     const { from, until, undecided } = this.asked;
     if (!isWhole || undecided) return nothing;
-    return html`<p class="empty">${counts.events ? `The node has searched ${many(counts.events, "event")}.` : "There is no event to search."}
+    return html`<p class="empty">${counts.events ? `Unverified: the node has searched ${many(counts.events, "event")}.` : "The node has no event to search."}
       ${from || until ? html`<a href=${this.address({ from: "", until: "" })}>Search at any time</a>` : nothing}</p>`;
   }
   nothingWritten() {
