@@ -258,9 +258,9 @@ async fn evicted_entries_are_read_from_the_archive_and_come_back_when_used() {
     .await;
     assert!(evicted(&ledger) > 4);
     let files = || std::fs::read_dir(ledger.options.data_dir.join("log")).unwrap().flatten();
-    let bytes: u64 = files().flat_map(|file| file.metadata()).map(|about| about.len()).sum();
-    // Beside them: the open segment, and the next one.
-    assert!(bytes <= 7 * 64 * 1_024, "{bytes} bytes are left");
+    let bytes = || files().flat_map(|file| file.metadata()).map(|about| about.len()).sum::<u64>();
+    // Beside them: the open segment, and the next one. A segment counts as evicted before its file is gone.
+    eventually("their files are gone", async || bytes() <= 7 * 64 * 1_024).await;
 
     // The files say what is evicted, also without a MANIFEST. With this bound, no segment goes and none comes back.
     let bounded = ledger.options.archive.clone();
