@@ -29,6 +29,15 @@ pub mod later {
     pub use crate::node::restore::owed::{LaterEntries, Numbered, Owed, is_guard, is_stop};
 }
 
+/// The pages of a query.
+pub mod query {
+    pub use scribe_store::internal::Stretch;
+
+    pub use crate::node::querying::{
+        Bars, Counted, PageWanted, QueryError, giving_way, is_empty, leaves_of, page,
+    };
+}
+
 /// What a search could not look at.
 pub mod unsearched {
     use scribe_client::wire::Unsearched;

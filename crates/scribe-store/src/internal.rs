@@ -14,6 +14,10 @@ pub use crate::store::order::packing::{has_run_to_pack, pack_run};
 pub use crate::store::packing::{is_tight, next_to_pack, pack_ahead, pack_segment};
 pub use crate::store::pass::Pass;
 pub use crate::store::view::backlog::Backlog;
+pub use crate::store::view::picker::Stretch;
+pub use crate::store::view::select::{Selected, Selection};
+#[cfg(feature = "fuzzing")]
+pub use crate::store::view::summary::fuzz as summary_bytes;
 
 use std::io;
 use std::ops::Range;
@@ -130,6 +134,31 @@ pub fn read_versions(
 ) -> impl Iterator<Item = io::Result<Entry>> {
     let wanted = versions.into_iter().map(|version| (version.index, Some(version)));
     store.0.many(wanted).filter_map(Result::transpose)
+}
+
+/// Visits the next versions of some keys, from the front of `left`, and takes their leaves off. Ends when `visit` returns
+/// `false`, or after one page's work; that takes at least one leaf off. Blocks.
+///
+/// # Errors
+/// What the key index, the disk or the archive cannot read; the first error of `visit`.
+pub fn select(
+    store: &Store,
+    selection: &Selection<'_>,
+    left: &mut Stretch,
+    visit: &mut dyn FnMut(Selected) -> io::Result<bool>,
+) -> io::Result<()> {
+    store.select(selection, left, visit)
+}
+
+/// The folder of [`ensure_summary`].
+pub const SUMMARIES_DIR: &str = crate::store::paths::SUMMARIES_DIR;
+
+/// Notes which days the events of a sealed segment name, unless that is done. Blocks.
+///
+/// # Errors
+/// The segment cannot be read, or the disk refuses.
+pub fn ensure_summary(store: &Store, segment: &SealedSegment) -> io::Result<()> {
+    store.ensure_summary(segment)
 }
 
 /// The store gets the segments up to this one, one by one. Until then, a mark without its erase entry is no damage.

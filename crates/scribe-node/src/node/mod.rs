@@ -20,6 +20,7 @@ mod opening;
 pub mod options;
 mod past_time;
 mod proving;
+pub(crate) mod querying;
 mod reading;
 mod receipts;
 pub mod repair;

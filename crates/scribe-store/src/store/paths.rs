@@ -40,6 +40,9 @@ pub const SYSTEM_DIR: &str = "system";
 /// Directory, within the data directory, with the sorted runs of field indexes.
 pub const FIELDS_DIR: &str = "fields";
 
+/// Directory, within the data directory, with the summaries of sealed segments.
+pub(crate) const SUMMARIES_DIR: &str = "summaries";
+
 /// How far erasures are carried out: in the data directory for its files, and in `index/` for the key index.
 pub const ERASED_NAME: &str = "erased";
 

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::budget::Budget;
 use super::options::HttpOptions;
-use super::rates::{Places, Rates};
+use super::rates::{Places, Rates, Turns};
 use super::reply::error::ApiError;
 use super::request::query::{At, Consistency, min_index};
 use super::server::counters::HttpMetrics;
@@ -42,6 +42,8 @@ pub(crate) struct AppInner {
     pub(crate) watchers: Arc<Places>,
     pub(crate) tile_readers: Semaphore,
     pub(crate) page_readers: Semaphore,
+    /// Pages of queries.
+    pub(crate) scans: Turns,
     /// Requests of each principal that has a limit.
     pub(crate) requests: Rates<u64>,
     /// Wrong tokens from each address.
@@ -55,6 +57,17 @@ pub(crate) struct AppInner {
 }
 
 impl App {
+    /// A read replica that could not look at its archive in time cannot tell damage from an erasure.
+    pub(crate) fn unless_replica(&self, damage: ApiError) -> ApiError {
+        if !self.node.follows_archive() {
+            return damage;
+        }
+        ApiError::unavailable(format!(
+            "this read replica cannot read the newest part of its archive now, which may have an erasure that explains this: {}",
+            damage.into_problem().detail
+        ))
+    }
+
     /// Reads tiles, perhaps from disk. Few requests do this at once.
     pub(crate) async fn read_tiles<T: Send + 'static>(
         &self,
@@ -91,10 +104,11 @@ macro_rules! caught_up {
         loop {
             let read: Result<_, ApiError> = $read;
             let is_damaged = matches!(&read, Err(error) if error.is_damage());
-            if !(is_damaged && std::mem::take(&mut is_first))
-                || !scribe_node::internal::learn_erasures(&$app.node).await
-            {
+            if !(is_damaged && std::mem::take(&mut is_first)) {
                 break read;
+            }
+            if !scribe_node::internal::learn_erasures(&$app.node).await {
+                break read.map_err(|damage| $app.unless_replica(damage));
             }
         }
     }};

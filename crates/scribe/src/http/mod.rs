@@ -232,6 +232,7 @@ impl Server {
             watchers: Places::new(limits::WATCHERS_MAX),
             tile_readers: Semaphore::new(limits::TILE_READERS_MAX),
             page_readers: Semaphore::new(limits::PAGE_READERS_MAX),
+            scans: rates::Turns::new(rates::SCANS_MAX, rates::SCAN_WAIT_MS),
             requests: Rates::new(),
             wrong_tokens: Rates::new(),
             failures: Rates::new(),
@@ -349,7 +350,8 @@ async fn ask(router: &Router, request: Request<Body>) -> Reply {
 /// Refuses heads over the limits, which are below hyper's own.
 fn check_head(request: &Request<Incoming>) -> Result<(), ApiError> {
     let target = request.uri().path_and_query().map_or(0, |target| target.as_str().len());
-    if target > limits::HTTP_URI_LENGTH_MAX {
+    // The longest filter needs 12 KiB in a URL. The limit of the whole head still applies.
+    if target > limits::HTTP_URI_LENGTH_MAX && request.uri().path() != "/v1/query" {
         return Err(ApiError::new(
             ErrorCode::UriTooLong,
             format!(

@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 use std::hash::Hash;
-use std::sync::Arc;
-use std::time::Instant;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -12,6 +12,11 @@ use crate::access::rate::Bucket;
 
 /// Clients remembered at once. One more, and all are forgotten: a flood must not fill the memory.
 const CLIENTS_MAX: usize = 10_000;
+
+/// Pages of queries that a node reads at once. Each takes a core, and up to 64 MiB.
+pub(crate) const SCANS_MAX: usize = 2;
+/// How long such a page waits for its turn.
+pub(crate) const SCAN_WAIT_MS: u64 = 5_000;
 
 /// How many requests each client sent lately.
 #[derive(Debug)]
@@ -87,9 +92,62 @@ impl Drop for Place {
     }
 }
 
+/// A queue for work that takes a whole core. One principal has one turn at a time, so its many requests delay only itself.
+#[derive(Debug)]
+pub(crate) struct Turns {
+    all: Arc<Semaphore>,
+    wait: Duration,
+    /// Of the principals that work or wait.
+    own: Mutex<HashMap<u64, Weak<Semaphore>>>,
+}
+
+/// A turn, which ends when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Turn {
+    _permits: (Option<OwnedSemaphorePermit>, OwnedSemaphorePermit),
+}
+
+impl Turns {
+    pub(crate) fn new(most: usize, wait_ms: u64) -> Self {
+        let (all, wait) = (Arc::new(Semaphore::new(most)), Duration::from_millis(wait_ms));
+        Self { all, wait, own: Mutex::default() }
+    }
+
+    /// Waits for a turn. `None` if that takes too long.
+    pub(crate) async fn take(&self, principal: Option<u64>) -> Option<Turn> {
+        let own = principal.map(|principal| {
+            let mut known = self.own.lock();
+            known.retain(|_, queue| queue.strong_count() > 0);
+            let queue = known.get(&principal).and_then(Weak::upgrade);
+            let queue = queue.unwrap_or_else(|| Arc::new(Semaphore::new(1)));
+            known.insert(principal, Arc::downgrade(&queue));
+            queue
+        });
+        let turn = async {
+            let own = match own {
+                Some(queue) => Some(queue.acquire_owned().await.ok()?),
+                None => None,
+            };
+            Some(Turn { _permits: (own, Arc::clone(&self.all).acquire_owned().await.ok()?) })
+        };
+        tokio::time::timeout(self.wait, turn).await.ok()?
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn principal_waits_for_its_own_turn_and_holds_up_no_other() {
+        let turns = Turns::new(2, 10);
+        let first = turns.take(Some(7)).await.unwrap();
+        assert!(turns.take(Some(7)).await.is_none());
+        let _other = turns.take(Some(8)).await.unwrap();
+        assert!(turns.take(None).await.is_none());
+        drop(first);
+        assert!(turns.take(Some(7)).await.is_some());
+    }
 
     #[test]
     fn one_principal_takes_at_most_half_of_the_places() {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use scribe_proof::index::TreeSize;
-use scribe_store::internal::{segment_bytes_max, stored_length};
+use scribe_store::internal::{ensure_summary, segment_bytes_max, stored_length};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -220,28 +220,28 @@ impl Evictor {
     /// Reads a segment back from the archive, then deletes its file. Returns whether that worked.
     async fn evict(&mut self, segment: SealedSegment) -> bool {
         let (number, remote) = (segment.number, Arc::clone(&self.remote));
+        let keep_bytes = self.archive.options.keep_bytes.unwrap_or(u64::MAX);
+        let excess = self.store.log().sealed_bytes_here().saturating_sub(keep_bytes);
+        let is_late = excess > LATE_SEGMENTS * segment.file_length;
         if self.just_read.remove(&number).is_none() {
-            let keep_bytes = self.archive.options.keep_bytes.unwrap_or(u64::MAX);
-            let excess = self.store.log().sealed_bytes_here().saturating_sub(keep_bytes);
-            let is_late = excess > LATE_SEGMENTS * segment.file_length;
-            let store = self.store.clone();
+            let (store, segment) = (self.store.clone(), segment.clone());
             let confirm = async move {
                 match store.applied().level >= Feature::ERASURE.level {
                     true => remote.confirm_own(&segment, store).await,
                     false => remote.confirm(&segment).await,
                 }
             };
-            let confirmed = match is_late {
-                true => AbortOnDropHandle::new(tokio::spawn(confirm)).await,
-                false => self.archive.background.run(confirm).await,
-            };
-            // An error of the task means that the node stops.
-            let Ok(confirmed) = confirmed.map_err(resume_panic) else { return false };
+            let Some(confirmed) = self.run(is_late, confirm).await else { return false };
             if let Err(error) = confirmed {
                 tracing::error!(segment = number, %error, "a segment stays on the disk: the archive does not give it back");
                 self.pause_after(number, &error);
                 return false;
             }
+        }
+        let store = self.store.clone();
+        let summarize = blocking::io(move || ensure_summary(&store, &segment));
+        if let Some(Err(error)) = self.run(is_late, summarize).await {
+            tracing::warn!(segment = number, %error, "a segment has no summary; the first query makes it from the archive");
         }
         let (store, url) = (self.store.clone(), self.archive.options.bucket.url().to_owned());
         let evicted = blocking::io(move || evicted_to::evict(&store, &url, number)).await;
@@ -254,6 +254,19 @@ impl Evictor {
             }
         }
         evicted.is_ok()
+    }
+
+    /// Runs work that gives way to writers, unless the eviction is late. `None` if the node stops.
+    async fn run<T: Send + 'static>(
+        &self,
+        is_late: bool,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Option<T> {
+        let done = match is_late {
+            true => AbortOnDropHandle::new(tokio::spawn(work)).await,
+            false => self.archive.background.run(work).await,
+        };
+        done.map_err(resume_panic).ok()
     }
 
     fn pause_after(&mut self, number: u32, error: &FetchError) {

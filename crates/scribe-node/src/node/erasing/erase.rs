@@ -185,7 +185,7 @@ impl Node {
     }
 
     /// Runs work that waits for the disk, with less priority than requests.
-    pub(super) async fn slowly<T: Send + 'static>(
+    pub(in crate::node) async fn slowly<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Node) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {

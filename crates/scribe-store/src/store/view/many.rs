@@ -23,6 +23,9 @@ const ROUND_BYTES: u64 = 16 * MIB as u64;
 /// Guesses that assume pieces of equal size. Later ones halve what is left.
 const EVEN_GUESSES: usize = 3;
 
+/// A scan reads whole spans on the disk where so many wanted entries lie within so many leaves.
+const DENSE: (usize, u64) = (4, 32);
+
 /// An entry to read. Its version saves the search for its frame on the disk.
 pub(crate) type Wanted = (LeafIndex, Option<Version>);
 
@@ -36,6 +39,8 @@ pub(crate) struct Many<'a> {
     ready: BTreeMap<usize, Entry>,
     /// After damage: it must fail only the entries that it touches.
     one_by_one: bool,
+    /// The frames that a scan has read last from the disk. `None` for other readers.
+    scanned: Option<Vec<Frame>>,
 }
 
 impl Iterator for Many<'_> {
@@ -49,9 +54,46 @@ impl Iterator for Many<'_> {
 }
 
 impl Many<'_> {
+    /// For a reader that wants many neighbours, each once. They come from whole frames, and stay out of the cache.
+    pub(super) fn as_scan(self) -> Self {
+        Self { scanned: Some(Vec::new()), ..self }
+    }
+
+    /// `None` leaves the entry to a read of its own, which also reports damage.
+    fn scan(&mut self, index: LeafIndex) -> Option<Entry> {
+        let (view, frames) = (self.view, self.scanned.as_mut()?);
+        let find = |frames: &[Frame]| {
+            let frame =
+                frames.get(frames.partition_point(|it| leaves_of(it).end <= index.get()))?;
+            entry_in(Some(frame).filter(|it| it.first_leaf <= index)?, index).ok()
+        };
+        if let Some(entry) = find(frames) {
+            return Some(entry);
+        }
+        let (later, _) = self.wanted.get(self.next + DENSE.0)?;
+        if self.one_by_one || later.get().abs_diff(index.get()) > DENSE.1 {
+            return None;
+        }
+        frames.clear();
+        let read = match view.sealed_segment_of(index) {
+            Some(segment) if view.log.is_evicted(segment.number) => return None,
+            Some(segment) => {
+                let span = Span::of(&segment, index);
+                view.local_frames(&span, LeafIndex::new(span.leaves.start), frames)
+            }
+            None => view.log.frame_at(view.locate(index).ok()??.0).map(|frame| frames.push(frame)),
+        };
+        let found = read.ok().and_then(|()| find(frames));
+        self.one_by_one = found.is_none();
+        found
+    }
+
     fn read(&mut self, (index, version): Wanted) -> io::Result<Option<Entry>> {
         let view = self.view;
-        if let Some(entry) = self.ready.remove(&self.next).or_else(|| view.caches.entry(index)) {
+        if let Some(entry) = self.ready.remove(&self.next).or_else(|| self.scan(index)) {
+            return Ok(Some(entry));
+        }
+        if let Some(entry) = view.caches.entry(index) {
             return Ok(Some(entry));
         }
         if !self.one_by_one && self.wanted.len() > 1 && view.is_evicted(index) {
@@ -80,7 +122,8 @@ impl Many<'_> {
             let Some(entry) = found.get(&index) else { continue };
             let entry = compact(view.masked(entry.clone())?);
             // Erased ones, too: each field index asks for them. A repair may bring a lost value back.
-            if entry.byte_length() <= ENTRY_BYTES_MAX
+            if self.scanned.is_none()
+                && entry.byte_length() <= ENTRY_BYTES_MAX
                 && (entry.private.is_some() || entry.erased_by.is_some())
             {
                 view.caches.insert_entry(&entry);
@@ -152,7 +195,8 @@ impl View {
     /// Reads entries as the caller takes them.
     pub(crate) fn many(&self, wanted: impl IntoIterator<Item = Wanted>) -> Many<'_> {
         let wanted = wanted.into_iter().collect();
-        Many { view: self, wanted, next: 0, ready: BTreeMap::new(), one_by_one: false }
+        let ready = BTreeMap::new();
+        Many { view: self, wanted, next: 0, ready, one_by_one: false, scanned: None }
     }
 
     pub(super) fn is_evicted(&self, index: LeafIndex) -> bool {

@@ -16,13 +16,17 @@ mod mask_table;
 mod open;
 pub mod open_segment;
 pub mod options;
+pub(crate) mod picker;
 pub mod proofs;
 mod read;
 pub mod rebuild;
 mod scan;
 pub(crate) mod sealer;
+pub(crate) mod select;
 pub mod since;
 mod spans;
+mod summaries;
+pub(crate) mod summary;
 mod sweeps;
 mod tiles;
 pub mod tree;
@@ -66,7 +70,7 @@ use crate::world::worker::{Bell, Worker};
 #[derive(Debug, Clone)]
 pub struct Store(pub(crate) Arc<View>);
 
-/// **Order of locks**: `indexing`, `staging`, `sealing`, `working`, `index_readers`, `applier`, `view`, the log's.
+/// **Order of locks**: `indexing`, `staging`, `sealing`, `summaries`, `working`, `index_readers`, `applier`, `view`, the log's.
 #[derive(Debug)]
 pub(crate) struct View {
     pub(crate) log: Log,
@@ -97,6 +101,7 @@ pub(crate) struct View {
     pub(crate) mask: Mask,
     /// The system entries that name keys, as far as they were read.
     pub(crate) key_entries: Mutex<Arc<KeyEntries>>,
+    summaries: Mutex<summaries::Summaries>,
     /// For [`limits::ENTRY_READERS_MAX`] reads at once.
     entry_readers: Semaphore,
     /// For as many reads of evicted entries.

@@ -130,6 +130,7 @@ impl Store {
             caches: Caches::new(options.caches),
             mask: Mask::default(),
             key_entries: Mutex::default(),
+            summaries: Mutex::default(),
             entry_readers: Semaphore::new(limits::ENTRY_READERS_MAX),
             evicted_readers: Semaphore::new(limits::ENTRY_READERS_MAX),
             expired: AtomicU64::new(0),

@@ -194,6 +194,32 @@ impl OpenSegment {
         }
     }
 
+    /// Appends the versions among `leaves` of the first `count` keys of the range, and `None` for a key without one.
+    /// Returns the next key.
+    pub(super) fn some_versions(
+        &self,
+        range: &ScanRange,
+        leaves: &std::ops::Range<u64>,
+        count: usize,
+        out: &mut Vec<(Bytes, Option<Version>)>,
+    ) -> Option<Vec<u8>> {
+        let mut keys = self.keys_within(range);
+        for (key, versions) in keys.by_ref().take(count) {
+            let all = self.slice(versions);
+            let below = |end: u64| {
+                all.partition_point(|one| self.start_size.get() + u64::from(one.leaf) < end)
+            };
+            match &all[below(leaves.start)..below(leaves.end)] {
+                [] => out.push((Bytes::new(), None)),
+                wanted => {
+                    let key = Bytes::copy_from_slice(key);
+                    out.extend(wanted.iter().map(|one| (key.clone(), Some(self.version_at(*one)))));
+                }
+            }
+        }
+        keys.next().map(|(key, _)| key.to_vec())
+    }
+
     /// The write with an idempotency key.
     pub fn remembered(&self, key_hash: &[u8; 16]) -> Option<Remembered> {
         self.remembered.get(key_hash).copied()

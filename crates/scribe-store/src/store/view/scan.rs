@@ -108,7 +108,7 @@ impl View {
         Ok(Some(Rest { frames: frames.into(), bytes }))
     }
 
-    fn local_frames(
+    pub(super) fn local_frames(
         &self,
         span: &Span<'_>,
         next: LeafIndex,

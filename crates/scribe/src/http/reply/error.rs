@@ -43,7 +43,12 @@ struct Inner {
     value_length: Option<usize>,
     request_unread: bool,
     erased: Option<Erased>,
+    filter_at: Option<FilterAt>,
 }
+
+/// The bytes of a filter that have a mistake.
+#[derive(Debug, Clone, Copy, serde::Serialize)]
+struct FilterAt(usize, usize);
 
 /// The fields that the refusal of an erased version has besides those of a [`Problem`].
 #[derive(Debug, Clone, Copy)]
@@ -59,12 +64,16 @@ struct WithCause<'a> {
     problem: &'a Problem,
     #[serde(skip_serializing_if = "Option::is_none")]
     not_ready: Option<NotReady>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    filter_at: Option<FilterAt>,
 }
 
 /// A problem has only text, numbers and options: writing it as JSON cannot fail.
-fn to_json(problem: &Problem, erased: Option<Erased>) -> Vec<u8> {
+fn to_json(problem: &Problem, erased: Option<Erased>, filter_at: Option<FilterAt>) -> Vec<u8> {
     let json = match erased {
-        None => serde_json::to_vec(&WithCause { problem, not_ready: problem.not_ready() }),
+        None => {
+            serde_json::to_vec(&WithCause { problem, not_ready: problem.not_ready(), filter_at })
+        }
         Some(Erased { index, by, is_lost }) => {
             let mut problem = ErasedProblem::new(problem.clone(), index.get(), by.get());
             problem.lost = is_lost;
@@ -84,6 +93,7 @@ impl ApiError {
             value_length: None,
             request_unread: false,
             erased: None,
+            filter_at: None,
         }))
     }
 
@@ -127,6 +137,13 @@ impl ApiError {
     #[must_use]
     pub fn about_operation(mut self, operation: usize) -> ApiError {
         self.0.problem.operation = Some(operation as u64);
+        self
+    }
+
+    /// Names the bytes of the filter that have the mistake.
+    #[must_use]
+    pub(crate) fn about_filter(mut self, bytes: std::ops::Range<usize>) -> ApiError {
+        self.0.filter_at = Some(FilterAt(bytes.start, bytes.end));
         self
     }
 
@@ -460,8 +477,9 @@ impl ApiError {
     }
 
     pub fn into_reply(self) -> Response<ReplyBody> {
-        let Inner { code, problem, allow, value_length, request_unread, erased } = *self.0;
-        let mut reply = Response::new(ReplyBody::full(to_json(&problem, erased)));
+        let Inner { code, problem, allow, value_length, request_unread, erased, filter_at } =
+            *self.0;
+        let mut reply = Response::new(ReplyBody::full(to_json(&problem, erased, filter_at)));
         *reply.status_mut() =
             StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let fields = reply.headers_mut();
@@ -500,6 +518,9 @@ impl ApiError {
             fields.insert(headers::SCRIBE_INDEX, HeaderValue::from(erased.index.get()));
             reply.extensions_mut().insert(erased);
         }
+        if let Some(filter_at) = filter_at {
+            reply.extensions_mut().insert(filter_at);
+        }
         if request_unread {
             reply.extensions_mut().insert(RequestUnread);
         }
@@ -512,7 +533,9 @@ impl ApiError {
 pub(crate) fn name_request(reply: &mut Response<ReplyBody>, id: &str) -> Option<Problem> {
     let mut problem = reply.extensions_mut().remove::<Problem>()?;
     problem.request_id = Some(id.to_owned());
-    *reply.body_mut() = ReplyBody::full(to_json(&problem, reply.extensions().get().copied()));
+    let (erased, filter_at) =
+        (reply.extensions().get().copied(), reply.extensions().get().copied());
+    *reply.body_mut() = ReplyBody::full(to_json(&problem, erased, filter_at));
     // The router has counted the old body.
     reply.headers_mut().remove(http::header::CONTENT_LENGTH);
     Some(problem)
@@ -669,7 +692,7 @@ mod tests {
     fn refusal_has_its_cause_and_progress_as_a_field() {
         let sent = |reason: String| -> Value {
             let problem = ApiError::from(ReadError::Unavailable(reason)).into_problem();
-            serde_json::from_slice(&to_json(&problem, None)).unwrap()
+            serde_json::from_slice(&to_json(&problem, None, None)).unwrap()
         };
         let building = sent(NotReady::new(NotReadyCause::BuildingIndex).at(12, 70).to_string());
         assert_eq!(building["code"], "unavailable");

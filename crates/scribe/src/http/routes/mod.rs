@@ -16,6 +16,7 @@ pub(crate) mod metrics;
 mod openapi;
 pub(crate) mod proofs;
 mod prove;
+mod queries;
 pub(crate) mod receipts;
 mod search;
 pub(crate) mod streams;

@@ -13,7 +13,7 @@ use utoipa::openapi::HttpMethod;
 use super::openapi::{self, Described};
 use super::{
     access, answer, bulk, cluster, entries, erasures, health, indexes, ledger, metrics, proofs,
-    receipts, search, transactions, watch,
+    queries, receipts, search, transactions, watch,
 };
 use crate::http::app::App;
 use crate::http::reply::error::{ApiError, Reply, json_bytes};
@@ -87,6 +87,10 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
         needs: Needs::Answers, purpose: Purpose::Read, label: Route::Proof, serve: Some(|| get(answer::answer)),
         query: &["proves", "key", "since", "prefix", "start", "end", "at", "consistency", "key_encoding", "field", "value", "from", "until", "cursor"], headers: READ_HEADERS, body: None,
         status: StatusCode::OK, answer: ("text/plain", "") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/query", id: "query", summary: "The versions that match a filter, and counts of those that could not be decided",
+        needs: Needs::Read, purpose: Purpose::Read, label: Route::List, serve: Some(|| get(queries::query)),
+        query: &["prefix", "filter", "time", "from", "until", "since", "appended_since", "at", "oldest_first", "undecided", "limit", "count_by", "chart", "cursor", "consistency"],
+        headers: READ_HEADERS, body: None, status: StatusCode::OK, answer: (JSON, "QueryPage") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/find", id: "find", summary: "The versions whose field has a text",
         needs: Needs::Read, purpose: Purpose::Read, label: Route::List, serve: Some(|| get(search::find)),
         query: &["prefix", "field", "value", "all", "from", "until", "limit", "cursor", "buckets", "unsearched", "consistency"], headers: READ_HEADERS, body: None,

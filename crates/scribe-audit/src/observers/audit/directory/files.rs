@@ -174,6 +174,9 @@ impl Inventory {
                 FIELDS_DIR => self.notes.push(format!(
                     "`{FIELDS_DIR}/` has the runs of field indexes, which are made again when needed; it was not read"
                 )),
+                scribe_store::internal::SUMMARIES_DIR => self.notes.push(format!(
+                    "`{name}/` is a cache for queries, which is made again when needed; it was not read"
+                )),
                 other => self
                     .notes
                     .push(format!("`{other}` is no file of a ledger and was not read")),

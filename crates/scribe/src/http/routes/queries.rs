@@ -1,0 +1,250 @@
+//! `GET /v1/query`: the versions that match a filter, page by page.
+
+use std::ops::Range;
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bytes::Bytes;
+use scribe_client::wire::{QueryChart, QueryEntry, QueryPage};
+use scribe_node::internal::query::{self, PageWanted, QueryError, Stretch};
+use scribe_proof::filter::{Field, Filter, parse_moment};
+use scribe_proof::hash::sha256;
+use scribe_proof::index::TreeSize;
+use scribe_proof::query::{Outcome, TooManyValues, moment};
+
+use super::cluster::fresh;
+use super::convert::{self, View};
+use crate::http::app::{App, caught_up, read_size, wait_applied};
+use crate::http::reply::error::{ApiError, Reply, json_reply};
+use crate::http::request::caller::Caller;
+use crate::http::request::cursor;
+use crate::http::request::query::Query;
+use crate::limits;
+use crate::node::Node;
+
+/// The parameters that make a question. A cursor is good only with the same ones.
+const QUESTION: [&str; 10] = [
+    "prefix",
+    "filter",
+    "time",
+    "from",
+    "until",
+    "since",
+    "appended_since",
+    "at",
+    "oldest_first",
+    "undecided",
+];
+/// Stands for an open end of the period.
+const OPEN: u64 = u64::MAX;
+
+/// What all pages of a query share, and where the next one begins. It needs no signature: a forged cursor can only ask for
+/// what any request may ask for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Cursor {
+    question: u64,
+    at: TreeSize,
+    from_ms: Option<u64>,
+    until_ms: Option<u64>,
+    /// The number of leaves at the first page.
+    total: u64,
+    left: Range<u64>,
+}
+
+impl Cursor {
+    fn encode(&self) -> String {
+        let Cursor { question, at, from_ms, until_ms, total, left } = self.clone();
+        let (from_ms, until_ms) = (from_ms.unwrap_or(OPEN), until_ms.unwrap_or(OPEN));
+        let numbers = [question, at.get(), from_ms, until_ms, total, left.start, left.end];
+        URL_SAFE_NO_PAD.encode(numbers.map(u64::to_be_bytes).concat())
+    }
+
+    fn parse(text: &str, asked: u64) -> Option<Cursor> {
+        let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
+        let (numbers, []) = bytes.as_chunks() else { return None };
+        let [question, at, from_ms, until_ms, total, start, end] =
+            <[[u8; 8]; 7]>::try_from(numbers).ok()?.map(u64::from_be_bytes);
+        let [from_ms, until_ms] = [from_ms, until_ms].map(|ms| (ms != OPEN).then_some(ms));
+        (question == asked && start < end && end <= at && end - start <= total).then(|| Cursor {
+            question,
+            at: TreeSize::new(at),
+            from_ms,
+            until_ms,
+            total,
+            left: start..end,
+        })
+    }
+}
+
+fn question_of(parameters: &Query<'_>) -> u64 {
+    let hashes = QUESTION.map(|name| sha256(parameters.bytes(name).unwrap_or_default()).0);
+    u64::from_be_bytes(sha256(&hashes.concat()).0.first_chunk().copied().unwrap_or_default())
+}
+
+fn moment_of(parameters: &Query<'_>, name: &str, now_ms: u64) -> Result<Option<u64>, ApiError> {
+    let parse = |text: &str| {
+        parse_moment(text, now_ms).map_err(|rule| {
+            let shown: String = text.chars().take(64).collect();
+            ApiError::invalid_argument(format!("{name} is {shown:?}, but {rule}"))
+                .hint("in a URL, `+` is written %2B")
+        })
+    };
+    parameters.text(name)?.map(parse).transpose()
+}
+
+fn wanted_of(parameters: &Query<'_>, caller: &Caller) -> Result<PageWanted, ApiError> {
+    let prefix = parameters.text("prefix")?.unwrap_or_default();
+    match prefix.len() {
+        0 => caller.reads_range(&Bytes::new(), None)?,
+        length if length > limits::KEY_LENGTH_MAX => {
+            return Err(ApiError::key_length(Some(length)));
+        }
+        _ => caller.reads_name(prefix)?,
+    }
+    let filter =
+        Filter::parse(parameters.text("filter")?.unwrap_or_default()).map_err(|error| {
+            ApiError::invalid_argument(error.rule).hint(error.hint).about_filter(error.at)
+        })?;
+    let field = |name| {
+        let field = parameters.text(name)?.map(Field::parse).transpose();
+        field.map_err(|error| {
+            ApiError::invalid_argument(format!("{name}: {error}")).hint(error.hint)
+        })
+    };
+    let mut query = scribe_proof::query::Query::new(filter);
+    (query.time, query.count_by) = (field("time")?, field("count_by")?);
+    let limit = match parameters.number("limit")? {
+        Some(0) => 0,
+        _ => parameters.limit()?,
+    };
+    let (lists_undecided, has_chart) = (parameters.flag("undecided")?, parameters.flag("chart")?);
+    Ok(PageWanted { prefix: prefix.to_owned(), query, limit, lists_undecided, has_chart })
+}
+
+/// Where a page begins.
+#[derive(Debug, Clone)]
+enum Start {
+    First { cursor: Cursor, appended_since_ms: Option<u64> },
+    Later(Cursor),
+}
+
+async fn start_of(
+    app: &App,
+    parameters: &Query<'_>,
+    fields: &http::HeaderMap,
+) -> Result<Start, ApiError> {
+    let (question, consistency) = (question_of(parameters), parameters.consistency()?);
+    if let Some(text) = parameters.text("cursor")? {
+        let cursor = Cursor::parse(text, question).ok_or_else(cursor::refused)?;
+        // Each page must know the erasures before it. And the cursor may be from a node that is further.
+        read_size(app, None, consistency, fields).await?;
+        wait_applied(app, cursor.at.last_index().unwrap_or_default()).await?;
+        return Ok(Start::Later(cursor));
+    }
+    let moment_of = |name| moment_of(parameters, name, app.node.later_time_ms());
+    let (from_ms, until_ms) = (moment_of("from")?, moment_of("until")?);
+    if let Some(until_ms) = until_ms.filter(|until_ms| *until_ms <= from_ms.unwrap_or(0)) {
+        let (from, until) = (moment(from_ms.unwrap_or(0)), moment(until_ms));
+        let rule = format!("until must be after from, found {from} to {until}");
+        return Err(ApiError::invalid_argument(rule)
+            .hint("until is not included: 1 March is from=2026-03-01&until=2026-03-02"));
+    }
+    let (since, appended_since_ms) = (parameters.number("since")?, moment_of("appended_since")?);
+    let at = read_size(app, parameters.at()?, consistency, fields).await?;
+    let left = since.unwrap_or(0)..at.get();
+    let cursor = Cursor { question, at, from_ms, until_ms, total: 0, left };
+    Ok(Start::First { cursor, appended_since_ms })
+}
+
+/// `GET /v1/query`
+pub(crate) async fn query(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> Reply {
+    let (request, _) = request.into_parts();
+    let request = http::Request::from_parts(request, ());
+    let parameters = Query::of(&request)?;
+    let (wanted, newest_first) =
+        (wanted_of(&parameters, &caller)?, !parameters.flag("oldest_first")?);
+    let start = start_of(&app, &parameters, request.headers()).await?;
+    caught_up!(app, {
+        let turn =
+            app.scans.take(caller.id()).await.ok_or_else(|| {
+                ApiError::overloaded("too many queries wait for this node", 1_000)
+            })?;
+        let (wanted, start) = (wanted.clone(), start.clone());
+        // The turn lasts as long as the work, also if the client has gone.
+        let work = move |node: &Node| {
+            let _turn = turn;
+            Ok(fresh(json_reply(&page(node, wanted, start, newest_first)?)))
+        };
+        query::giving_way(&app.node, work).await?
+    })
+}
+
+fn page(
+    node: &Node,
+    mut wanted: PageWanted,
+    start: Start,
+    newest_first: bool,
+) -> Result<QueryPage, ApiError> {
+    let mut page = QueryPage::default();
+    let (Start::First { cursor, .. } | Start::Later(cursor)) = &start;
+    let mut cursor = cursor.clone();
+    (wanted.query.from_ms, wanted.query.until_ms) = (cursor.from_ms, cursor.until_ms);
+    if let Start::First { appended_since_ms, .. } = start {
+        page.empty = query::is_empty(node, &wanted, cursor.at)?;
+        cursor.left = match page.empty {
+            true => 0..0,
+            false => query::leaves_of(node, &wanted.query, cursor.left, appended_since_ms)?,
+        };
+        cursor.total = cursor.left.end - cursor.left.start;
+    }
+    let mut left = Stretch { leaves: cursor.left, newest_first };
+    let counted = query::page(node, &wanted, &mut left, &mut |entry, judged| {
+        let mut listed = QueryEntry::new(convert::entry(entry, View::WHOLE), judged.event_ms);
+        listed.erased_by = convert::erased_by(entry);
+        if let Outcome::Undecided(reason) = judged.outcome {
+            listed.undecided = Some(reason.name().to_owned());
+        }
+        page.entries.push(listed);
+    });
+    let counted = counted.map_err(|error| match error {
+        QueryError::Read(error) => ApiError::from(error),
+        QueryError::TooManyValues(rule) => {
+            ApiError::invalid_argument(rule.to_string()).hint(TooManyValues::HINT)
+        }
+    })?;
+    cursor.left = left.leaves;
+    page.next = (!cursor.left.is_empty()).then(|| cursor.encode());
+    (page.tree_size, page.from_ms, page.until_ms) =
+        (cursor.at.get(), cursor.from_ms, cursor.until_ms);
+    page.progress.total = cursor.total;
+    page.progress.done = cursor.total - (cursor.left.end - cursor.left.start);
+    page.counts = (&counted.tally).into();
+    page.groups = wanted.query.count_by.is_some().then(|| (&counted.groups).into());
+    let (step_ms, bars) = (counted.bars.step_ms(), counted.bars.counts);
+    page.chart = wanted.has_chart.then(|| QueryChart::new(step_ms, Vec::from_iter(bars)));
+    Ok(page)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cursor_is_read_only_with_its_question_and_within_its_size() {
+        let at = TreeSize::new(9);
+        let good =
+            Cursor { question: 7, at, from_ms: Some(0), until_ms: None, total: 8, left: 1..5 };
+        assert_eq!(Cursor::parse(&good.encode(), 7), Some(good.clone()));
+        assert_eq!(Cursor::parse(&good.encode(), 8), None);
+        for left in [5..5, 3..10, 0..9] {
+            assert_eq!(Cursor::parse(&Cursor { left, ..good.clone() }.encode(), 7), None);
+        }
+        assert!(["", "AQ", "no cursor"].iter().all(|text| Cursor::parse(text, 7).is_none()));
+    }
+}
