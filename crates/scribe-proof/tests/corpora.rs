@@ -28,7 +28,7 @@ macro_rules! replayed {
 
 replayed! {
     leaf metadata note checkpoint cosignature policy rotation receipt proved_answer tile_path entry_bundle
-    verifier_key witness_request witness_answer field index_declaration index_state search_answer evidence
+    verifier_key witness_request witness_answer field index_declaration index_state search_answer evidence filter
 }
 
 /// Runs each target on inputs far beyond every limit.

@@ -43,6 +43,8 @@ targets! {
     index_record => crate::store::fuzzing::index_record,
     /// A packed file or piece.
     packed_bytes => scribe_store::internal::packed_bytes,
+    /// A file of `summaries/`.
+    segment_summary => scribe_store::internal::summary_bytes,
     encrypted_object => crate::archive::fuzzing::encrypted_object,
     /// The file of `archive_key_file`.
     archive_keys => crate::archive::fuzzing::archive_keys,

@@ -3,6 +3,8 @@
 //! Accepted bytes must be within the limits, take no more memory than their text, and be written again byte for byte.
 //! No forged signature may be valid.
 
+#[path = "filter.rs"]
+mod filters;
 #[path = "search.rs"]
 mod search;
 
@@ -20,13 +22,14 @@ use scribe_proof::{
     Signature, SignedCheckpoint, SigningKey, TilePath, TreeSize, VerifierKey, cosignature,
 };
 
+pub use self::filters::filter;
 pub use self::search::{evidence, field, index_declaration, index_state, search_answer};
 
 /// A target's name and function.
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets.
-pub const TARGETS: [Target; 19] = [
+pub const TARGETS: [Target; 20] = [
     ("leaf", leaf),
     ("metadata", metadata),
     ("note", note),
@@ -46,6 +49,7 @@ pub const TARGETS: [Target; 19] = [
     ("index_state", index_state),
     ("search_answer", search_answer),
     ("evidence", evidence),
+    ("filter", filter),
 ];
 
 /// The keys of the vectors in `testdata/`: a corpus made from them has valid signatures.

@@ -151,7 +151,9 @@ impl Node {
         let derived = |path: &Path| {
             // While the key index is replaced, a second one has its name and an ending.
             let path = path.with_extension("");
-            ["index", "tree", "system", "order", "fields"].iter().any(|name| path.ends_with(name))
+            ["index", "tree", "system", "order", "fields", "summaries"]
+                .iter()
+                .any(|name| path.ends_with(name))
         };
         let files = folders.filter(|path| !derived(path)).flat_map(|path| files_below(&path));
         files.map(|(_, length)| length).collect()

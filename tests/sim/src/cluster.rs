@@ -265,11 +265,12 @@ impl Cluster {
         }
     }
 
-    /// Deletes or damages the files of the sorted entries.
+    /// Deletes or damages the files of the sorted entries, and the summaries.
     pub fn damage_sorted(&mut self, id: u64) {
         let machine = self.machine(id);
         let disk = machine.disk.lock().clone();
-        let folders = ["order", "fields"].map(|name| machine.options().data_dir.join(name));
+        let folders =
+            ["order", "fields", "summaries"].map(|name| machine.options().data_dir.join(name));
         for path in
             disk.files().iter().filter(|path| folders.iter().any(|folder| path.starts_with(folder)))
         {

@@ -60,7 +60,8 @@ pub(super) fn request(memory: &mut Memory, dice: Dice<'_>, now_ms: u64) -> Reque
         26..32 => drawing.transaction(),
         32..36 => drawing.upload(),
         36..41 => drawing.stream(),
-        41..55 => drawing.get(),
+        41..51 => drawing.get(),
+        51..55 => drawing.query(),
         55..61 => drawing.history(),
         61..68 => drawing.list(),
         68..72 => drawing.get_many(),
@@ -489,6 +490,10 @@ impl Drawing<'_> {
         self.request.set("?prefix", Text(PREFIX.to_owned()));
         self.request.set("?field", Text(FIELD.to_owned()));
         self.always("?value", |this| Number(this.group()));
+        self.period();
+    }
+
+    fn period(&mut self) {
         self.maybe(30, "?from", |this| Time(this.now_ms.saturating_sub(2_000 + this.below(5_000))));
         self.maybe(30, "?until", |this| Time(this.now_ms.saturating_sub(this.below(2_000))));
     }
@@ -498,6 +503,31 @@ impl Drawing<'_> {
         self.search();
         self.word(60, "?all", &["true"]);
         self.maybe(20, "?buckets", |_| Number(3));
+        self.limit(50);
+    }
+
+    fn query(&mut self) {
+        self.reading("GET /v1/query");
+        let (name, mut terms) = (self.folder() + self.pick(&["", "", "d/", "s", "a"]), Vec::new());
+        if !self.maybe(85, "?prefix", |_| Text(name.clone())) {
+            terms.push(format!("@key:{name}{}", if name.ends_with('/') { "*" } else { "" }));
+        }
+        self.request.set(".name", Text(name));
+        if self.maybe(60, ".group", |this| Number(this.group())) {
+            terms.extend(self.request.number(".group").map(|group| format!("{FIELD}:{group}")));
+        }
+        if !terms.is_empty() {
+            self.request.set("?filter", Text(terms.join("+")));
+        }
+        self.period();
+        self.word(25, "?time", &["n"]);
+        self.maybe(30, "?since", |this| Number(this.size().saturating_sub(100)));
+        self.maybe(20, "?appended_since", Self::time);
+        self.maybe(30, "?at", Self::point);
+        self.word(40, "?oldest_first", &["true"]);
+        self.word(25, "?undecided", &["true"]);
+        self.word(25, "?count_by", &["@kind"]);
+        self.word(25, "?chart", &["true"]);
         self.limit(50);
     }
 

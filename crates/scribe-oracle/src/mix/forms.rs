@@ -69,7 +69,8 @@ const REQUIRED: [&str; 5] = [
 ];
 
 /// Routes whose responses to the mix have a cursor.
-const PAGED: [&str; 3] = ["GET /v1/keys", "GET /v1/keys/{key}/history", "GET /v1/find"];
+const PAGED: [&str; 4] =
+    ["GET /v1/keys", "GET /v1/keys/{key}/history", "GET /v1/find", "GET /v1/query"];
 
 /// How often each form occurs in many requests.
 fn sample() -> BTreeMap<String, u64> {

@@ -10,6 +10,7 @@ mod draw;
 mod forms;
 mod ledger;
 mod proofs;
+mod queries;
 mod reads;
 mod request;
 mod response;

@@ -44,6 +44,7 @@ impl View<'_> {
             ("GET /v1/entries", _) => self.entries(),
             ("GET /v1/entries/{index}", _) => self.named(self.entry(&response.json, 0)?),
             ("GET /v1/watch", _) => self.watch(),
+            ("GET /v1/query", _) => self.query(),
             ("GET /v1/find", _) => self.find(),
             ("GET /v1/answer", _) => self.answer(),
             ("GET /v1/evidence", _) if response.header("scribe-next").is_some() => return Ok(None),
@@ -153,7 +154,7 @@ impl View<'_> {
         items(&self.response.json[field]).iter().map(|item| self.summary(item)).collect()
     }
 
-    fn whole_entries(&self, size: u64) -> Verdict<Vec<u64>> {
+    pub(super) fn whole_entries(&self, size: u64) -> Verdict<Vec<u64>> {
         items(&self.response.json["entries"]).iter().map(|item| self.entry(item, size)).collect()
     }
 

@@ -1,16 +1,16 @@
-//! Streams, field indexes and evidence files.
+//! Streams, queries, field indexes and evidence files.
 
 use std::fs;
 
 use scribe_oracle::Rule;
 use scribe_proof::Hash;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::cluster::{replace, start_member};
 use crate::http::Message;
 use crate::judge::hash;
-use crate::life::{Done, Life, last_words};
-use crate::node::Role;
+use crate::life::{Done, Life, Look, last_words};
+use crate::node::{Node, Role};
 use crate::states::State;
 
 pub const STREAM: &str = "events";
@@ -152,40 +152,52 @@ pub fn drop_index(life: &mut Life<'_>) -> Done {
     })
 }
 
-/// Asks each voter, and each copy for reading. Without the store a node may refuse, but it must not leave an event out.
 pub fn find(life: &mut Life<'_>) -> Done {
+    ask_everywhere(life, "a search", |user| format!("/v1/find?field=user&value={user}&all=true"))
+}
+
+/// A query needs no index, and reads the stream through the summaries of its segments.
+pub fn query(life: &mut Life<'_>) -> Done {
+    let is_oldest_first = life.one_in(2);
+    ask_everywhere(life, "a query", |user| {
+        format!("/v1/query?filter=user:{user}&time=at&oldest_first={is_oldest_first}")
+    })
+}
+
+/// The results of all pages, and their tree size.
+fn all_pages(node: &Node, target: &str) -> Look<(Vec<(u64, String)>, u64)> {
+    let (mut results, mut cursor) = (Vec::new(), String::new());
+    loop {
+        let page = node.get(&format!("{target}{cursor}")).json()?;
+        results.extend(page["entries"].as_array().into_iter().flatten().map(|entry| {
+            let value = entry["value"].as_str().unwrap_or_default().to_owned();
+            (entry["index"].as_u64().unwrap_or(0), value)
+        }));
+        match page["next"].as_str() {
+            Some(next) => cursor = format!("&cursor={next}"),
+            None => return Ok((results, page["tree_size"].as_u64().unwrap_or(0))),
+        }
+    }
+}
+
+/// Asks each voter, and each copy for reading. Without the store a node may refuse, but it must not leave an event out.
+fn ask_everywhere(life: &mut Life<'_>, what: &str, of_user: impl Fn(usize) -> String) -> Done {
     stream(life)?;
     let (user, day, voter) = (life.below(2), 1 + life.below(2), life.any_running());
     let size = life.observe_current(voter)?;
-    let target = format!(
-        "/v1/find?prefix={STREAM}&field=user&value={user}&all=true&from=2026-03-0{day}&limit=1000"
-    );
+    let target = format!("{}&prefix={STREAM}&from=2026-03-0{day}&limit=1000", of_user(user));
     for n in [life.running(), life.with_role(Role::Copy)].concat() {
         // A copy may not have the declaration yet.
-        let (is_copy, mut page) =
-            (life.nodes[n].role == Role::Copy, life.nodes[n].get(&target).json());
-        if page.is_err() && !is_copy && !life.lacks_store() {
-            page =
+        let (is_copy, mut found) =
+            (life.nodes[n].role == Role::Copy, all_pages(&life.nodes[n], &target));
+        if found.is_err() && !is_copy && !life.lacks_store() {
+            found =
                 Ok(life
-                    .until("a node finds events", |life| Ok(life.nodes[n].get(&target).json()))?);
+                    .until("a node finds events", |life| Ok(all_pages(&life.nodes[n], &target)))?);
         }
-        let Ok(page) = page else { continue };
-        let expected = life.events_of(
-            user,
-            day,
-            if is_copy { page["tree_size"].as_u64().unwrap_or(0) } else { size },
-        );
-        let result = |entry: &Value| {
-            (
-                entry["index"].as_u64().unwrap_or(0),
-                entry["value"].as_str().unwrap_or_default().to_owned(),
-            )
-        };
-        life.judge_results(
-            "a search",
-            page["entries"].as_array().into_iter().flatten().map(result).collect(),
-            &expected,
-        );
+        let Ok((results, own_size)) = found else { continue };
+        let expected = life.events_of(user, day, if is_copy { own_size } else { size });
+        life.judge_results(what, results, &expected);
     }
     Ok(())
 }

@@ -214,7 +214,7 @@ pub fn delete_derived(life: &mut Life<'_>) -> Done {
     life.need_store()?;
     let n = life.any_running();
     life.stop(&[n])?;
-    for name in [["index", "tree", "system"][life.below(3)], "order", "fields"] {
+    for name in [["index", "tree", "system"][life.below(3)], "order", "fields", "summaries"] {
         life.tell(format!("{}$ rm -rf data/{name}", life.nodes[n].name));
         let _ = fs::remove_dir_all(life.nodes[n].dir.join("data").join(name));
     }
