@@ -1,14 +1,16 @@
 // Puts what the verifier says of an evidence file into words and a table. crates/scribe-web/src/check/evidence.rs has the fields.
 
 /**
- * @typedef {{key: string, index: string, kind: string, time_ms?: string, author?: string, value?: string | null,
- *   is_cut?: boolean, length?: string, erased_by?: string, is_lost?: boolean, finer_ns?: string | null}} Row
+ * @typedef {{key: string, index: string, kind: string, time_ms?: string | null, author?: string, value?: string | null,
+ *   is_cut?: boolean, length?: string, erased_by?: string, is_lost?: boolean, finer_ns?: string | null,
+ *   undecided: string | null}} Row
  * @typedef {{proves: string, about: string, field: string, value: string, all: boolean, from_ms: string | null,
  *   until_ms: string | null}} Question
  * @typedef {{time_field: string | null, unreadable: string, erased: string, untimed: string, replaced: string,
- *   open: string[]}} Search
+ *   filter_time: string | null, open: string[]}} Search
+ * @typedef {{results: string, undecided: string, time_field: string | null, open: string[], sentences: string[]}} Narrowed
  * @typedef {{question: Question, at: string, time_ms: string | null, results: string, rows: Row[],
- *   search: Search | null, erased?: string, lost?: string}} Proved
+ *   search: Search | null, narrowed: Narrowed | null, erased?: string, lost?: string}} Proved
  */
 
 /** @param {string} digits */
@@ -47,10 +49,25 @@ export function claimText({ question, results, search }) {
 }
 
 /**
+ * The verdict's text: the file's question, and then the filter's.
+ * @param {Proved} proved
+ */
+export const verdictText = (proved) =>
+  proved.narrowed ? `The file: ${claimText(proved)}\nThe filter: ${proved.narrowed.sentences.join("\n")}` : claimText(proved);
+
+/** @param {Narrowed} narrowed */
+function narrowedHeadline({ results, open }) {
+  const found = `Valid: ${counted(results, "result")}`;
+  if (!open.length) return ["valid", results === "0" ? "Valid: no result in this file" : `${found}, and no others in this file`];
+  return ["open", open.join() === "erased_result" ? `${found}, but values are erased or lost` : `${found}, but there may be others`];
+}
+
+/**
  * The verdict's kind and title. It is green only if nothing is open.
  * @param {Proved} proved
  */
-export function headline({ results, search, erased = "0", lost = "0" }) {
+export function headline({ results, search, narrowed, erased = "0", lost = "0" }) {
+  if (narrowed) return narrowedHeadline(narrowed);
   if (search?.open.length) return ["open", `Valid: ${counted(results, "result")}, but there may be others`];
   if (erased !== "0") return ["open", `Valid: these results and no others, but values are ${lost === "0" ? "erased" : "lost"}`];
   if (results !== "0") return ["valid", "Valid: these results and no others"];
@@ -72,7 +89,7 @@ export function warnings({ time_ms: time, search }, cosigners) {
   }
   if (open.includes("time")) {
     found.push(`An event without a readable ${search?.time_field} is left out, uncounted, if it was appended outside the period. `
-      + "Evidence without a period has it.");
+      + `Evidence without a period has it: give such a file here, with ${search?.filter_time} as the time field, and the period.`);
   }
   if (open.includes("empty")) found.push("The index has no version at all. A prefix is one key, or with a / at its end the keys below it.");
   if (!cosigners.length) {
@@ -87,25 +104,28 @@ export function warnings({ time_ms: time, search }, cosigners) {
  * @param {string[]} cosigners
  * @returns {[string, string | null, boolean?][]}
  */
-export function facts({ question, at, time_ms: time, results, search, erased = "0", lost = "0" }, cosigners) {
+export function facts({ question, at, time_ms: time, results, search, narrowed, erased = "0", lost = "0" }, cosigners) {
   const { proves, about, field, value, all, from_ms: from } = question;
+  // The index's time decides nothing then, and a reader would take it for the filter's.
+  const isTimeUnused = narrowed && !periodText(question);
   /** @type {[string, string | null, boolean?][]} */
   const asked = !search ? [] : [
     ["Field", `${field} = ${value}`, true],
     ["Versions", all ? "all, also those that were replaced" : "only the latest of each key"],
-    ["Period", periodText(question) || "any time"],
-    ["Time of an event", search.time_field === null ? "when the ledger took it" : `its field ${search.time_field}`],
+    [narrowed ? "The file’s period" : "Period", periodText(question) || "any time"],
+    ["Time of an event", isTimeUnused ? null : search.time_field === null ? "when the ledger took it" : `its field ${search.time_field}`],
     ["Not searched", `${counted(search.unreadable, "version")} without a readable ${field}, and ${grouped(search.erased)} erased`
       + (search.erased === "0" ? "" : " or lost") + (from ? `, of those written from ${shortTime(from)} on` : "")],
     ["Replaced", search.replaced === "0" ? null : `${counted(search.replaced, "earlier version")} matched, too`],
-    ["Without a time", search.untimed === "0" ? null : `${counted(search.untimed, "result")}: the ledger’s time counts`],
+    ["Without a time", isTimeUnused || search.untimed === "0" ? null : `${counted(search.untimed, "result")}: the ledger’s time counts`],
   ];
   return [
     [proves === "list" || (search && about.endsWith("/")) ? "Prefix" : "Key", about || "none: all keys", Boolean(about)],
     ...asked,
-    ["Results", search?.open.length ? grouped(results) : `${grouped(results)}, and no others`],
+    [narrowed ? "In the file" : "Results", narrowed || search?.open.length ? grouped(results) : `${grouped(results)}, and no others`],
     ["Erased", search || erased === lost ? null : `${counted(String(Number(erased) - Number(lost)), "value")}: each by an erasure in the ledger`],
     ["Lost", lost === "0" ? null : `${counted(lost, "value")}: the ledger records a loss, and no order to erase`],
+    ["After the filter", narrowed && `${counted(narrowed.results, "result")}, ${grouped(narrowed.undecided)} undecided`],
     ["As of", `the first ${grouped(at)} entries${time ? `, ${shortTime(time)} by the ledger’s clock` : ""}`],
     ["Cosigned by", cosigners.join(", ") || "nobody that you asked for"],
   ];
@@ -119,12 +139,17 @@ function valueText({ kind, value, is_cut: isCut, length = "0", erased_by: by, is
   return [value, isCut ? `… cut here; it has ${counted(length, "byte")}` : value ? "" : "empty"];
 }
 
+/** @type {Record<string, string>} */
+const UNDECIDED = { lost: "lost", erased: "erased", unreadable: "the filter cannot read it", untimed: "no readable time" };
+
 /**
  * Fills the section of the results.
  * @param {HTMLElement} section
  * @param {Proved} proved
+ * @param {boolean} listsUndecided
  */
-export function showRows(section, { question, results, rows, search }) {
+export function showRows(section, { question, results: inFile, rows, search, narrowed }, listsUndecided) {
+  const results = (listsUndecided ? narrowed?.undecided : narrowed?.results) ?? inFile;
   /** @param {string} tag @param {string} className @param {(string | Node)[]} children */
   const make = (tag, className, ...children) => {
     const made = Object.assign(document.createElement(tag), { className });
@@ -136,7 +161,9 @@ export function showRows(section, { question, results, rows, search }) {
   const isOpened = rows.some((row) => row.time_ms !== undefined);
   /** @type {[string, (row: Row) => HTMLElement, boolean][]} */
   const all = [
-    [search?.time_field ?? "Written", (row) => make("td", "time", timeText(row.time_ms ?? "0"), row.finer_ns === null ? " (written)" : ""), isOpened],
+    [narrowed?.time_field ?? search?.time_field ?? "Written",
+      (row) => make("td", "time", row.time_ms ? timeText(row.time_ms) : "–", row.finer_ns === null ? " (written)" : ""), isOpened],
+    ["Undecided", (row) => make("td", "", UNDECIDED[row.undecided ?? ""] ?? row.undecided ?? ""), listsUndecided],
     ["Key", (row) => make("td", "code", row.key), rows.some((row) => row.key !== question.about)],
     ["Entry", (row) => make("td", "number", grouped(row.index)), true],
     ["Kind", (row) => make("td", "", row.kind), !isOpened],
@@ -151,6 +178,7 @@ export function showRows(section, { question, results, rows, search }) {
   section.querySelector("thead")?.replaceChildren(make("tr", "", ...head));
   section.querySelector("tbody")?.replaceChildren(...rows.map((row) => make("tr", "", ...columns.map(([, cell]) => cell(row)))));
   section.querySelector("#results-count")?.replaceChildren(rows.length === Number(results) ? `All ${grouped(results)}.`
-    : `Only the first ${grouped(String(rows.length))} of ${grouped(results)} are shown. All were verified, and “scribe verify --csv” writes them all.`);
+    : `Only the first ${grouped(String(rows.length))} of ${grouped(results)} are shown. All were verified, and the CSV file has them all.`);
+  section.querySelector("h2")?.replaceChildren(listsUndecided ? "The undecided versions" : "The results");
   section.hidden = !rows.length;
 }

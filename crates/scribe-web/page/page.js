@@ -5,6 +5,7 @@
 // Content-Security-Policy above allows no connection, and the verifier imports no function.
 (() => {
   const RECEIPT = 0, TRUST = 1, KEY = 2, PIECE = 3; // crates/scribe-web/src/check.rs, `Input`
+  const QUERY = { 4: "filter", 5: "filter-time", 6: "filter-from", 7: "filter-until" }; // likewise
   const PIECE_BYTES = 1024 * 1024;
   const at = (id) => document.getElementById(id);
 
@@ -221,7 +222,8 @@
     value: "The entry is in the ledger, but with another value, or the receipt’s salt or metadata were changed.",
   };
   const notCosigned = (quorum) => verdict("unreadable", "Not verified: a cosignature is missing", sentence(quorum),
-    "That is no sign of a change: a witness or a node may have been away, or the policy names former nodes. Ask for the file again.");
+    "A witness or a node may have been away, or the policy names former nodes. But a witness also refuses to cosign a changed "
+    + "history. Ask for the file again; if the cosignature stays missing, ask that witness why.");
   let runs = 0;
   let last = Promise.resolve();
   // What was said is about other inputs from now on: checks in progress end without a word.
@@ -234,7 +236,11 @@
   }
   function changed() {
     const run = outdated();
-    last = last.then(() => (run === runs ? check(run) : undefined)).catch((error) => {
+    inTurn(run, check);
+  }
+  // The verifier reads one file at a time.
+  function inTurn(run, work) {
+    last = last.then(() => (run === runs ? work(run) : undefined)).catch((error) => {
       if (run !== runs) return;
       hide();
       verdict("unreadable", "The check could not be made", String((error && error.message) || error),
@@ -249,6 +255,12 @@
     const keyText = at("key").value;
     const valueFile = files.value || (at("value").value === "" ? null : new Blob([encode(at("value").value)]));
     hide();
+    const mistake = evidence && readQuery();
+    showMistake(mistake);
+    if (mistake) {
+      return verdict("unreadable", mistake.input === "4" ? "Cannot read the filter" : "Cannot read the period",
+        sentence(mistake.error), "Nothing was checked.");
+    }
     let trust = null;
     if (trustText) {
       if (!put(TRUST, trustText)) {
@@ -333,8 +345,27 @@
     if (hasValue) return verdict("valid", "Valid: the latest version, with this value", what, hint);
     verdict("exists", "Valid: the latest version", `${what} No value was checked.`, hint);
   }
-  async function checkEvidence(file, trust, hasKey, run) {
-    exports.evidence_begin();
+  // Returns the first mistake in filter and period, if there is one.
+  function readQuery() {
+    for (const [input, id] of Object.entries(QUERY)) {
+      // The verifier refuses a text of its longest length, and says why.
+      put(Number(input), encode(at(id).value.trim()).subarray(0, exports.longest(Number(input))));
+    }
+    exports.read_query(Date.now());
+    const found = answer();
+    return found.ok ? null : found;
+  }
+  function showMistake(mistake) {
+    for (const [input, id] of Object.entries(QUERY)) at(id).ariaInvalid = String(mistake?.input === input);
+    at("mistake").hidden = !mistake;
+    if (!mistake) return;
+    const [before, wrong, after] = mistake.marked;
+    at("mistake").querySelector("code").replaceChildren(before, element("mark", wrong), after);
+    at("mistake").querySelector("span").textContent = `${sentence(mistake.error)} Hint: ${mistake.hint}`;
+  }
+  // Returns the verifier's last answer; nothing if something else is being checked by now. `table` gets the parts of the CSV file.
+  async function readEvidence({ file, hasKey, hasQuery, listsUndecided }, run, tell, table) {
+    exports.narrowed_begin(hasQuery, listsUndecided, Boolean(table));
     let found = answer(), told = 0;
     for (let place = 0; found.ok && place < file.size; place += PIECE_BYTES) {
       const piece = new Uint8Array(await file.slice(place, place + PIECE_BYTES).arrayBuffer());
@@ -342,19 +373,45 @@
       if (!put(PIECE, piece)) throw new Error("a piece of the file is too long");
       exports.evidence_piece();
       found = answer();
+      if (found.csv) table.push(new Blob([found.csv]));
       // In steps, because a screen reader says each one.
       const percent = 5 * Math.floor(place / file.size * 20);
       if (found.ok && percent > told) {
         told = percent;
-        verdict("checking", "Checking", `${percent} % of the file is read: ${grouped(found.results)} results so far.`);
+        tell(percent, found.results);
       }
     }
     if (found.ok) {
       exports.evidence_end(hasKey ? 1 : 0);
       found = answer();
+      if (found.csv) table.push(found.csv);
     }
+    return found;
+  }
+  let listed = null; // what the table of results is about
+  // The page keeps only the rows that it shows, so it verifies the file again.
+  async function save(run) {
+    const table = [], say = (text) => { at("save").textContent = text; };
+    const found = await readEvidence(listed, run, (percent) => say(`Saving: ${percent} %`), table).finally(() => say("Save as CSV"));
+    if (!found) return;
+    if (!found.ok) throw new Error(sentence(found.error));
+    const href = URL.createObjectURL(new Blob(table, { type: "text/csv" }));
+    element("a", undefined, { href, download: listed.listsUndecided ? "undecided.csv" : "results.csv" }).click();
+    setTimeout(() => URL.revokeObjectURL(href), 60000);
+  }
+  async function checkEvidence(file, trust, hasKey, run) {
+    const listsUndecided = at("undecided").checked;
+    const hasQuery = listsUndecided || Object.values(QUERY).some((id) => at(id).value.trim() !== "");
+    listed = { file, hasKey, hasQuery, listsUndecided };
+    const found = await readEvidence(listed, run, (percent, results) =>
+      verdict("checking", "Checking", `${percent} % of the file is read${hasQuery ? "" : `: ${grouped(results)} results so far`}.`));
+    if (!found) return;
     if (!found.ok) {
       if (found.unmet) return notCosigned(found.unmet);
+      if (found.step === "values") {
+        return verdict("unreadable", "Cannot filter this file", sentence(found.error),
+          "Ask for a file from “scribe prove” with --values. To verify this one, leave filter and period empty.");
+      }
       if (found.later) return verdict("unreadable", "Needs a newer version of this page", sentence(found.error), "Nothing is proved.");
       const hint = found.step === "key" ? HINTS.question : ["origin", "signature"].includes(found.step) ? HINTS[found.step]
         : "The file was cut off, damaged or changed, perhaps only by an editor that saved it: believe nothing in it, and ask for it again.";
@@ -367,8 +424,8 @@
     list("evidence", facts(found, cosigners));
     showLedger(found.checkpoint);
     showTrusted(trust, found.cosigned, found.checkpoint.signed_by);
-    showRows(at("results"), found);
-    verdict(...headline(found), claimText(found),
+    showRows(at("results"), found, listsUndecided);
+    verdict(...headline(found), verdictText(found),
       `As of the first ${grouped(found.at)} entries. Is this the question you mean? A true answer to another one would be valid, too.`);
   }
   async function checkValue(file, run) {
@@ -405,6 +462,8 @@
     row.append(element("span", "", { className: "name" }), input, label, remove);
     field.append(row);
   }
+  for (const id of [...Object.values(QUERY), "undecided"]) at(id).addEventListener("input", changed);
+  at("save").addEventListener("click", () => inTurn(runs, save));
   at("print").addEventListener("click", () => print());
   at("inputs").addEventListener("submit", (event) => event.preventDefault());
   let inside = 0; // dragenter and dragleave come for every element on the way

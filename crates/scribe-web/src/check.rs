@@ -3,9 +3,13 @@
 //! `scribe-proof` decides everything. Numbers are text, because JavaScript's are exact only up to 2^53.
 
 mod evidence;
+mod query;
+mod table;
 
 use scribe_proof::answer::{ANSWER_LENGTH_MAX, Found};
+use scribe_proof::filter::FILTER_LENGTH_MAX;
 use scribe_proof::policy::POLICY_LENGTH_MAX;
+use scribe_proof::query::Query;
 use scribe_proof::{
     Answer, AsOf, Claim, CommitmentHasher, Entry, Included, KEY_LENGTH_MAX, KeyType, LeafKind,
     Policy, PolicyError, PolicyReport, Prev, Question, Receipt, SearchAnswer, SignedCheckpoint,
@@ -28,6 +32,14 @@ pub enum Input {
     EntryKey,
     /// A piece of the value, or of an evidence file.
     Piece,
+    /// The filter that narrows an evidence file. It may be empty, as may the next three.
+    Filter,
+    /// The field with an event's time.
+    TimeField,
+    /// The beginning of the filter's period.
+    From,
+    /// Its end.
+    Until,
 }
 
 impl Input {
@@ -38,6 +50,10 @@ impl Input {
             1 => Some(Input::Trust),
             2 => Some(Input::EntryKey),
             3 => Some(Input::Piece),
+            4 => Some(Input::Filter),
+            5 => Some(Input::TimeField),
+            6 => Some(Input::From),
+            7 => Some(Input::Until),
             _ => None,
         }
     }
@@ -50,6 +66,7 @@ impl Input {
             // In quotes, a control character takes six bytes.
             Input::EntryKey => 2 + 6 * KEY_LENGTH_MAX,
             Input::Piece => PIECE_LENGTH_MAX,
+            Input::Filter | Input::TimeField | Input::From | Input::Until => FILTER_LENGTH_MAX + 1,
         }
     }
 }
@@ -57,8 +74,9 @@ impl Input {
 /// The inputs, and what the last calls found.
 #[derive(Debug, Default)]
 pub struct Session {
-    inputs: [Vec<u8>; 4],
+    inputs: [Vec<u8>; 8],
     trust: Option<Trusted>,
+    query: Option<Query>,
     entry: Option<Included<Entry>>,
     hasher: Option<CommitmentHasher>,
     reading: Option<evidence::Reading>,
@@ -118,6 +136,9 @@ impl Session {
         }
         if input == Input::Trust {
             self.trust = None;
+        }
+        if matches!(input, Input::Filter | Input::TimeField | Input::From | Input::Until) {
+            self.query = None;
         }
         let place = &mut self.inputs[input as usize];
         place.clear();

@@ -5,9 +5,11 @@ use scribe_proof::evidence::{
 };
 use scribe_proof::field::FieldPath;
 use scribe_proof::field_index::TIME_END;
+use scribe_proof::query::{Narrowed, Narrowing, NoValues, Outcome, Undecided, field_of_index};
 use scribe_proof::readable;
 
-use super::{Input, Session, Trusted, describe_checkpoint, kind_name};
+use super::table::Table;
+use super::{Input, Session, Trusted, describe_checkpoint, kind_name, query};
 use crate::json::Json;
 
 /// Most rows that the page shows. All results are verified. Some vectors have more rows than tests keep.
@@ -23,8 +25,18 @@ pub(super) struct Reading {
     verifier: Verifier<Trusted>,
     /// The beginning of the next line.
     line: Vec<u8>,
+    narrowing: Option<Narrowing>,
+    lists_undecided: bool,
+    read: Read,
+}
+
+/// What the lines so far have shown.
+#[derive(Debug, Default)]
+struct Read {
     /// The page gets them only when the whole file is valid.
     rows: Vec<Json>,
+    /// The page gets it in parts, and saves it only when the whole file is valid.
+    table: Option<Table>,
     results: u64,
     /// Results whose value is erased.
     erased: u64,
@@ -32,8 +44,14 @@ pub(super) struct Reading {
     lost: u64,
 }
 
+/// Why a file gives no results.
+enum Refused {
+    Invalid(EvidenceError),
+    Bare(NoValues),
+}
+
 impl Reading {
-    fn piece(&mut self, piece: &[u8]) -> Result<(), EvidenceError> {
+    fn piece(&mut self, piece: &[u8]) -> Result<(), Refused> {
         for part in piece.split_inclusive(|byte| *byte == b'\n') {
             self.line.extend_from_slice(part);
             if part.ends_with(b"\n") || self.line.len() >= LINE_LENGTH_REFUSED {
@@ -43,64 +61,109 @@ impl Reading {
         Ok(())
     }
 
-    fn end_line(&mut self) -> Result<(), EvidenceError> {
-        let hits = self.verifier.line(&self.line)?;
+    fn end_line(&mut self) -> Result<(), Refused> {
+        let hits = self.verifier.line(&self.line).map_err(Refused::Invalid)?;
         self.line.clear();
-        self.results += hits.len() as u64;
-        let erased = self.verifier.erased();
-        self.erased += erased.map_or(0, |_| hits.len() as u64);
-        self.lost += erased.filter(|erased| erased.is_lost()).map_or(0, |_| hits.len() as u64);
-        let time = self.verifier.time_field();
-        self.rows
-            .extend(hits.iter().take(ROWS_MAX - self.rows.len()).map(|hit| row(hit, erased, time)));
+        hits.iter().try_for_each(|hit| self.take(hit).map_err(Refused::Bare))
+    }
+
+    fn take(&mut self, hit: &Hit) -> Result<(), NoValues> {
+        let (read, erased) = (&mut self.read, self.verifier.erased());
+        read.results += 1;
+        read.erased += u64::from(erased.is_some());
+        read.lost += u64::from(erased.is_some_and(Erased::is_lost));
+        let written_ms = erased.map(|erased| erased.entry.timestamp_ms);
+        let mut event_ms = hit.opened.as_ref().map(|opened| opened.event_ms).or(written_ms);
+        let (mut time, mut undecided) = (self.verifier.time_field(), None);
+        if let Some(narrowing) = &mut self.narrowing {
+            let (_, judged) = narrowing.judge(hit, erased)?;
+            match (judged.outcome, self.lists_undecided) {
+                (Outcome::Result, false) => {}
+                (Outcome::Undecided(reason), true) => undecided = Some(reason),
+                _ => return Ok(()),
+            }
+            if narrowing.query().time.is_some() {
+                (event_ms, time) = (judged.event_ms, None);
+            }
+        }
+        if read.rows.len() < ROWS_MAX {
+            read.rows.push(row(hit, erased, event_ms, time, undecided));
+        }
+        if let Some(table) = &mut read.table {
+            let row = Table::row(hit, erased, event_ms, undecided, self.narrowing.is_some());
+            match self.verifier.asked() {
+                Some(Asked::Find { .. }) => {
+                    table.push_in_order(row, hit, self.verifier.time_field());
+                }
+                _ => table.push(&row),
+            }
+        }
         Ok(())
     }
 
-    fn end(mut self) -> Result<(Proved, Vec<Json>, [u64; 2]), EvidenceError> {
+    fn end(mut self) -> Result<(Proved, Option<Narrowed>, Read), Refused> {
         if !self.line.is_empty() {
             self.end_line()?;
         }
-        Ok((self.verifier.finish()?, self.rows, [self.erased, self.lost]))
+        let proved = self.verifier.finish().map_err(Refused::Invalid)?;
+        let narrowed = self.narrowing.map(|narrowing| narrowing.finish(&proved)).transpose();
+        self.read.table.iter_mut().for_each(Table::flush);
+        Ok((proved, narrowed.map_err(Refused::Bare)?, self.read))
+    }
+}
+
+impl Read {
+    fn csv(&mut self) -> Json {
+        self.table.as_mut().map_or(Json::Null, |table| Json::Text(table.take()))
     }
 }
 
 impl Session {
     /// See [`crate::evidence_begin`]. Answers `{ok}`, or an error with step `trust`.
     pub fn evidence_begin(&mut self) {
+        self.narrowed_begin(false, false, false);
+    }
+
+    /// See [`crate::narrowed_begin`]. Answers `{ok}`, or an error with step `trust` or `filter`.
+    pub fn narrowed_begin(&mut self, has_query: bool, lists_undecided: bool, writes_csv: bool) {
+        self.reading = None;
         let Some(trusted) = &self.trust else {
             return self.fail("trust", "say whom you trust first");
         };
-        let verifier = Verifier::new(trusted.clone());
+        if has_query && self.query.is_none() {
+            return self.fail("filter", "give a valid filter first");
+        }
+        let lists_undecided = has_query && lists_undecided;
+        let table = writes_csv.then(|| Table::new(lists_undecided));
         self.reading = Some(Reading {
-            verifier,
+            verifier: Verifier::new(trusted.clone()),
             line: Vec::new(),
-            rows: Vec::new(),
-            results: 0,
-            erased: 0,
-            lost: 0,
+            narrowing: self.query.as_ref().filter(|_| has_query).map(Narrowing::new),
+            lists_undecided,
+            read: Read { table, ..Read::default() },
         });
         self.tell(vec![("ok", Json::Flag(true))]);
     }
 
-    /// See [`crate::evidence_piece`]. Answers `{ok, results}` with the number so far, or `{ok: false, step, error, later}`.
+    /// See [`crate::evidence_piece`]. Answers `{ok, results, csv}` with the file's number so far, or `{ok: false, step, error, later}`.
+    /// The step `values` means that a query has met a file without values.
     pub fn evidence_piece(&mut self) {
         let Some(reading) = &mut self.reading else {
             return self.fail("evidence", "no evidence file was started");
         };
-        match reading.piece(&self.inputs[Input::Piece as usize]).map(|()| reading.results) {
-            Ok(results) => {
-                self.tell(vec![("ok", Json::Flag(true)), ("results", Json::text(results))])
-            }
-            Err(error) => self.refuse(&error),
+        if let Err(refused) = reading.piece(&self.inputs[Input::Piece as usize]) {
+            return self.refuse(refused);
         }
+        let (results, csv) = (Json::text(reading.read.results), reading.read.csv());
+        self.tell(vec![("ok", Json::Flag(true)), ("results", results), ("csv", csv)]);
     }
 
-    /// See [`crate::evidence_end`]. Answers `{ok, question, at, time_ms, results, erased, lost, rows, search, checkpoint, cosigned}`, or
-    /// an error as [`Session::evidence_piece`] does.
+    /// See [`crate::evidence_end`]. Answers `{ok, question, at, time_ms, results, erased, lost, rows, csv, search, narrowed, checkpoint,
+    /// cosigned}`, or an error as [`Session::evidence_piece`] does.
     pub fn evidence_end(&mut self, has_key: bool) {
-        let (proved, rows, [erased, lost]) = match self.reading.take().map(Reading::end) {
+        let (proved, narrowed, mut read) = match self.reading.take().map(Reading::end) {
             None => return self.fail("evidence", "no evidence file was started"),
-            Some(Err(error)) => return self.refuse(&error),
+            Some(Err(refused)) => return self.refuse(refused),
             Some(Ok(ended)) => ended,
         };
         let (about, question) = describe_question(&proved.asked);
@@ -117,6 +180,7 @@ impl Session {
         let search = proved.summary().map_or(Json::Null, |searched| {
             Json::Object(vec![
                 ("time_field", Json::maybe(searched.time_field.as_ref())),
+                ("filter_time", Json::maybe(searched.time_field.as_deref().map(field_of_index))),
                 ("unreadable", Json::text(searched.unreadable)),
                 ("erased", Json::text(searched.erased)),
                 ("untimed", Json::text(searched.untimed)),
@@ -145,17 +209,23 @@ impl Session {
             ("reach", Json::text(proved.reach)),
             ("time_ms", Json::maybe(time_ms)),
             ("results", Json::text(proved.results)),
-            ("erased", Json::text(erased)),
-            ("lost", Json::text(lost)),
-            ("rows", Json::List(rows)),
+            ("erased", Json::text(read.erased)),
+            ("lost", Json::text(read.lost)),
+            ("csv", read.csv()),
+            ("rows", Json::List(read.rows)),
             ("search", search),
+            ("narrowed", narrowed.as_ref().map_or(Json::Null, query::describe)),
             ("checkpoint", describe_checkpoint(&proved.state)),
             ("cosigned", Json::List(cosigned)),
         ]);
     }
 
-    fn refuse(&mut self, error: &EvidenceError) {
+    fn refuse(&mut self, refused: Refused) {
         self.reading = None;
+        let error = match &refused {
+            Refused::Invalid(error) => error,
+            Refused::Bare(error) => return self.fail("values", error),
+        };
         self.tell(vec![
             ("ok", Json::Flag(false)),
             ("step", Json::text(error.step())),
@@ -192,16 +262,19 @@ fn describe_question(asked: &Asked) -> (&[u8], Json) {
 fn row(
     Hit { version, opened, .. }: &Hit,
     erased: Option<&Erased>,
+    event_ms: Option<u64>,
     time: Option<&FieldPath>,
+    undecided: Option<Undecided>,
 ) -> Json {
     let mut members = vec![
         ("key", Json::text(readable::show_key(&version.key))),
         ("index", Json::text(version.index)),
         ("kind", Json::text(kind_name(version.kind, None))),
+        ("undecided", Json::maybe(undecided.map(Undecided::name))),
     ];
     if let Some(Erased { entry, erasure_receipt, .. }) = erased {
         members.extend([
-            ("time_ms", Json::text(entry.timestamp_ms)),
+            ("time_ms", Json::maybe(event_ms)),
             ("author", Json::text(readable::show_key(&entry.author))),
             ("erased_by", Json::text(erasure_receipt.index)),
             ("is_lost", Json::Flag(erased.is_some_and(Erased::is_lost))),
@@ -215,7 +288,7 @@ fn row(
             lines.map(readable::line).collect::<Vec<_>>().join("\n")
         });
         members.extend([
-            ("time_ms", Json::text(opened.event_ms)),
+            ("time_ms", Json::maybe(event_ms)),
             (
                 "finer_ns",
                 Json::maybe(time.map_or(Some(0), |time| time.nanoseconds_in(&opened.value))),
