@@ -1,8 +1,11 @@
 //! `scribe erase`: removes values for good. It counts first, and acts only with `--yes`.
 
 mod again;
+mod commands;
+mod filtered;
 mod found;
 mod pieces;
+mod spellings;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,13 +13,16 @@ use std::path::PathBuf;
 use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, Keys};
 
+use self::filtered::Filtered;
 use super::common::covers::{check_name, count, note_wide_prefix, show_keys, tell_held, tell_keys};
 use super::common::erasing::{FollowArgs, nothing_to_erase};
 use super::common::erasures::{
     NodeArgs, RangeArgs, ReferenceArgs, entries, erases, expect_start, send, show_counts,
 };
+use super::common::filter::ScopeArgs;
 use super::common::search::{Condition, counted, parse_condition};
 use super::output::{Failure, say};
+use crate::access::reach::keys_of;
 
 /// Keys that a warning names.
 const NAMED_MAX: usize = 20;
@@ -28,6 +34,10 @@ const NAMED_MAX: usize = 20;
 ///
 /// A key whose newest version is erased is deleted, too. The erasure is in force at once: no node that has the entry
 /// serves the values. It is done when the bytes are gone: --wait waits for that.
+///
+/// With --filter, it erases only the results of `scribe query`, and deletes no key. It refuses a field that no event has,
+/// and a result that matches only in another letter case. If a version could match but is unreadable or untimed, it stays:
+/// the command says "not complete", and exits with 1.
 ///
 /// Operators may erase, and principals with `scribe access add NAME --erase PREFIX/`. The first erasure raises the ledger's
 /// format level to 5. Under a guard the command writes a request, and exits with 2: see `scribe erasure guard`.
@@ -42,7 +52,10 @@ Example: forget a customer, but keep the invoices that a hold covers
 Example: one version had a password
   $ scribe erase config/database --index 41 --ground mistake --yes
 
-Example: one person's events in a stream
+Example: one person's events in all streams; the dry run prints the command that erases them
+  $ scribe erase --prefix audit/ --filter 'user.username=u-1042'
+
+Example: the same by an index, without a scan
   $ scribe erase audit/k8s --where user.username=u-1042 --yes")]
 #[command(group(clap::ArgGroup::new("what").required(true).args(["key", "prefix", "again"])))]
 pub struct Arguments {
@@ -51,6 +64,13 @@ pub struct Arguments {
     /// Only the version of KEY with this index; `scribe history` lists them
     #[arg(long, value_name = "INDEX", conflicts_with_all = ["prefix", "again", "condition"])]
     index: Option<u64>,
+    /// Only the results of this filter; `scribe query --help` explains it. As there, KEY or --prefix is one key, unless it
+    /// ends in /. It needs the right to read, too. The next six flags narrow it
+    #[arg(long, value_name = "FILTER", allow_hyphen_values = true)]
+    #[arg(conflicts_with_all = ["index", "condition", "all_versions", "again"])]
+    filter: Option<String>,
+    #[command(flatten)]
+    scope: ScopeArgs,
     /// Only the versions that `scribe find --all` finds. KEY or --prefix is that of the index. A key that keeps other
     /// versions, such as a stream, is not deleted
     #[arg(long = "where", value_name = "FIELD=VALUE", value_parser = parse_condition, conflicts_with = "again")]
@@ -75,7 +95,7 @@ pub struct Arguments {
     #[command(flatten)]
     reference: ReferenceArgs,
     /// Only versions among so many entries. With the number that a dry run prints, no more is erased than it counted
-    #[arg(long, value_name = "SIZE")]
+    #[arg(long, value_name = "SIZE", conflicts_with = "at")]
     below: Option<u64>,
     /// Do not delete a key whose newest version is erased: for streams
     #[arg(long)]
@@ -111,24 +131,50 @@ impl Arguments {
 }
 
 /// # Errors
-/// No right, a hold or a bad range (exit 1). Only a request was written, or the erasure is not done in time (exit 2).
+/// No right, a hold, a bad range, or a filter that leaves versions undecided (exit 1). Only a request was written, or the erasure is not done in time (exit 2).
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let keys = match (&arguments.again, &arguments.condition) {
+    // Not by clap: it drops a `requires` beside a flag that conflicts, and the period would be ignored.
+    if arguments.scope.is_given() && arguments.filter.is_none() {
+        return Err(Failure::user(
+            "--time, --from, --until, --since, --appended-since and --at narrow a --filter, found none",
+        )
+        .hint("--filter @kind:put takes every value of the period"));
+    }
+    let keys = match (&arguments.again, arguments.condition.is_some() || arguments.filter.is_some())
+    {
         (Some(_), _) => None,
-        (None, Some(_)) => Some(expect_start(arguments.range.keys_as_typed()?)?),
-        (None, None) => Some(expect_start(arguments.range.keys()?)?),
+        (None, true) => Some(expect_start(arguments.range.keys_as_typed()?)?),
+        (None, false) => Some(expect_start(arguments.range.keys()?)?),
     };
-    let (client, output) = (arguments.node.connect()?, arguments.node.output());
-    let mut beside = again::Beside::default();
+    let Some((keys, filter)) = keys.as_ref().zip(arguments.filter.as_deref()) else {
+        return erase(arguments.node.connect()?, arguments, keys, None).await;
+    };
+    let question = filtered::question(&arguments, keys, filter)?;
+    let (client, keys) = (arguments.node.connect()?, keys_of(&question.prefix));
+    let filtered = Filtered::read(&client, question).await?;
+    erase(client, arguments, Some(keys), Some(&filtered)).await?;
+    filtered.expect_complete()
+}
+
+async fn erase(
+    client: Client,
+    arguments: Arguments,
+    keys: Option<Keys>,
+    filtered: Option<&Filtered>,
+) -> Result<(), Failure> {
+    let (output, mut beside) = (arguments.node.output(), again::Beside::default());
     let mut requests = match (&keys, &arguments.condition, &arguments.again) {
         (Some(keys), Some(condition), _) => {
             found::requests(&client, &arguments, keys, condition).await?
         }
-        (Some(keys), None, _) => {
-            let mut request = arguments.request(keys);
-            request.index = arguments.index;
-            vec![request]
-        }
+        (Some(keys), None, _) => match filtered {
+            Some(filtered) => filtered.requests(&arguments),
+            None => {
+                let mut request = arguments.request(keys);
+                request.index = arguments.index;
+                vec![request]
+            }
+        },
         (None, _, Some(path)) => again::requests(&client, &arguments, path, &mut beside).await?,
         (None, _, None) => Vec::new(),
     };
@@ -146,10 +192,16 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         add(&mut shown, outcome);
     }
+    // The ledger may have got results after the query, and before the count.
+    shown.below = filtered.map_or(shown.below, |filtered| filtered.size);
     if !arguments.yes {
-        return dry_run(&client, &arguments, keys.as_ref(), &shown, &beside, lapsed).await;
+        return dry_run(&client, &arguments, keys.as_ref(), &shown, &beside, lapsed, filtered)
+            .await;
     }
     tell_cover(&client, &arguments, keys.as_ref(), &shown).await;
+    if let Some(filtered) = filtered {
+        filtered.tell(&client, &shown).await?;
+    }
     arguments.follow.prepare()?;
     // What came after a count of 0 was not shown.
     let mut done = if has_work(&shown) { ErasureOutcome::default() } else { shown.clone() };
@@ -240,6 +292,9 @@ async fn tell_cover(
                 "warning: no version that is not erased has {field}={value}; is it spelled right?"
             ));
         }
+        (Some(keys), None) if arguments.filter.is_some() => {
+            check_name(client, keys, false, ErasureRequest::erase).await;
+        }
         (Some(keys), None) if arguments.index.is_none() => {
             note_wide_prefix(keys);
             check_name(client, keys, is_empty && arguments.below.is_none(), ErasureRequest::erase)
@@ -278,6 +333,7 @@ async fn dry_run(
     shown: &ErasureOutcome,
     beside: &again::Beside,
     lapsed: u64,
+    filtered: Option<&Filtered>,
 ) -> Result<(), Failure> {
     let text = match shown.values {
         0 if beside.changes_rules => {
@@ -288,6 +344,9 @@ async fn dry_run(
     };
     arguments.node.output().print(text, shown)?;
     tell_cover(client, arguments, keys, shown).await;
+    if let Some(filtered) = filtered {
+        filtered.tell(client, shown).await?;
+    }
     if shown.would_delete > 0 {
         say(format_args!(
             "would delete {}; --no-delete leaves that out, for a stream",
@@ -308,13 +367,21 @@ async fn dry_run(
             counted(lapsed, "value")
         ),
     };
-    say(format_args!("nothing was erased: --below {below} --yes erases {what}"));
+    match filtered {
+        Some(filtered) => say(format_args!(
+            "nothing was erased. This lists the results:\n  {}\nThis erases {what}:\n  {}",
+            filtered.lister(),
+            filtered.command(arguments)
+        )),
+        None => say(format_args!("nothing was erased: --below {below} --yes erases {what}")),
+    }
     Ok(())
 }
 
 /// Says so if the keys got values after the dry run.
 async fn warn_of_newer(client: &Client, arguments: &Arguments, keys: &Keys, done: &ErasureOutcome) {
-    if done.requested || arguments.index.is_some() || arguments.condition.is_some() {
+    let is_search = arguments.condition.is_some() || arguments.filter.is_some();
+    if done.requested || arguments.index.is_some() || is_search {
         return;
     }
     // Only the message depends on this request.

@@ -20,7 +20,7 @@ use crate::limits::PAGE_LIMIT_MAX;
 const NAMED_MAX: usize = 5;
 
 /// The indexes of each key.
-type Found = BTreeMap<Vec<u8>, Vec<u64>>;
+pub(super) type Found = BTreeMap<Vec<u8>, Vec<u64>>;
 
 pub(super) async fn requests(
     client: &Client,
@@ -239,6 +239,9 @@ async fn in_pieces(
 ) -> Result<Vec<Version>, Failure> {
     let (mut pieces, mut events) = (Pieces::default(), Vec::new());
     let Left { unsearched, alike } = left;
+    let read = |(versions, value): (Vec<Version>, Vec<u8>)| {
+        (versions, field::read(&value, path, None).map(|found| found.text.into_owned()))
+    };
     let take = |page: &[EntryView]| {
         for entry in page.iter().filter(|entry| !pieces.take(&version_of(entry).0, entry)) {
             unsearched.insert(entry.index);
@@ -248,10 +251,10 @@ async fn in_pieces(
                 alike.insert(entry.index);
             }
         }
-        events.extend(pieces.join(path, false));
+        events.extend(pieces.join(false).into_iter().map(read));
     };
     each_page(client, search, Some(Unsearched::Unreadable), take).await?;
-    events.extend(pieces.join(path, true));
+    events.extend(pieces.join(true).into_iter().map(read));
     let (mut found, mut count) = (Vec::new(), 0);
     for (versions, text) in events {
         match text {
@@ -321,7 +324,7 @@ async fn take_partly(
 }
 
 /// As few requests as hold all indexes. Those of one key stay together if they fit.
-fn in_requests(template: &ErasureRequest, found: &Found) -> Vec<ErasureRequest> {
+pub(super) fn in_requests(template: &ErasureRequest, found: &Found) -> Vec<ErasureRequest> {
     let mut groups = Vec::<Vec<u64>>::new();
     for indexes in found.values().flat_map(|indexes| indexes.chunks(ERASURE_INDEXES_MAX)) {
         match groups.last_mut().filter(|last| last.len() + indexes.len() <= ERASURE_INDEXES_MAX) {

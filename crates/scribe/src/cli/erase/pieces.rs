@@ -1,9 +1,8 @@
-//! Events that a node has stored in pieces. An index cannot read them, so `scribe erase --where` joins and reads them.
+//! Events that a node has stored in pieces. No index or query can read them, so `scribe erase` joins and reads them.
 
 use std::collections::BTreeMap;
 
 use scribe_client::wire::EntryView;
-use scribe_proof::field::{self, FieldPath};
 
 /// A version, by key and index.
 pub(super) type Version = (Vec<u8>, u64);
@@ -34,13 +33,9 @@ impl Pieces {
         piece().map(|piece| self.0.insert((key.to_vec(), entry.index), piece)).is_some()
     }
 
-    /// Removes each whole event, and returns its versions with its field, if that is readable. Pieces come in any
+    /// Removes each whole event, and returns its versions with its value. Pieces come in any
     /// order, so until `is_end` only neighbouring entries are sure to belong together.
-    pub(super) fn join(
-        &mut self,
-        path: &FieldPath,
-        is_end: bool,
-    ) -> Vec<(Vec<Version>, Option<String>)> {
+    pub(super) fn join(&mut self, is_end: bool) -> Vec<(Vec<Version>, Vec<u8>)> {
         let all: Vec<_> = self.0.iter().collect();
         let events = all.chunk_by(|((key, index), one), ((next_key, next_index), next)| {
             key == next_key
@@ -50,8 +45,7 @@ impl Pieces {
         let read = |event: &[(&Version, &Piece)]| {
             let value =
                 event.iter().map(|(_, piece)| &piece.bytes[..]).collect::<Vec<_>>().concat();
-            let text = field::read(&value, path, None).map(|found| found.text.into_owned());
-            (event.iter().map(|(version, _)| (*version).clone()).collect::<Vec<_>>(), text)
+            (event.iter().map(|(version, _)| (*version).clone()).collect::<Vec<_>>(), value)
         };
         let whole: Vec<_> =
             events.filter(|event| event.len() == event[0].1.all).map(read).collect();

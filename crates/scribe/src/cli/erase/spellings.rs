@@ -1,0 +1,115 @@
+//! Results that a filter takes in passing: in another letter case, or because they lack a field. `Ann` may be another
+//! person than `ann`.
+
+use std::collections::BTreeSet;
+
+use scribe_proof::filter::{Field, Version, quoted};
+use scribe_proof::query::{Judge, Outcome, Query};
+use scribe_proof::readable;
+
+use crate::cli::common::search::{counted, grouped, value_on_one_line};
+use crate::cli::output::{Failure, say};
+
+/// Spellings that the refusal lists.
+const LISTED_MAX: usize = 20;
+/// Characters of one that it shows.
+const SHOWN_MAX: usize = 200;
+
+pub(super) struct Spellings {
+    /// Respects case. It judges only results, so its tally says how many of them have each field.
+    exact: Judge,
+    fields: Vec<Field>,
+    /// What the filter's texts have between stars and spaces. Only the message depends on them.
+    parts: Vec<String>,
+    /// Results that fit only by ignoring case.
+    inexact: u64,
+    /// Terms with `=` for their texts; one more than are listed.
+    terms: BTreeSet<String>,
+}
+
+impl Spellings {
+    pub(super) fn new(query: &Query) -> Spellings {
+        let mut exact = query.clone();
+        exact.filter = query.filter.respecting_case();
+        let is_sign = |letter: char| letter.is_whitespace() || "()*\":=<>".contains(letter);
+        let is_keyword =
+            |part: &str| ["and", "or", "not"].iter().any(|word| part.eq_ignore_ascii_case(word));
+        let fields = query.filter.fields().to_vec();
+        let is_name = |part: &str| fields.iter().any(|field| field.to_string() == part);
+        let parts = query.filter.as_str().split(is_sign).map(|part| part.trim_start_matches('-'));
+        let parts = parts.filter(|part| !is_keyword(part) && !is_name(part)).map(str::to_owned);
+        let (exact, parts) = (Judge::new(&exact), parts.collect());
+        Spellings { exact, fields, parts, inexact: 0, terms: BTreeSet::new() }
+    }
+
+    /// Takes a result of the query.
+    pub(super) fn look_at(&mut self, version: &Version<'_>) {
+        if self.exact.judge(version).outcome == Outcome::Result {
+            return;
+        }
+        self.inexact += 1;
+        let mut terms = Vec::new();
+        for field in &self.fields {
+            terms.extend(field.texts(version).iter().filter_map(|text| self.term(field, text)));
+        }
+        // Then a word has found it, in any field.
+        if terms.is_empty() {
+            version.each_text(&mut String::new(), &mut |is_metadata, path, text| {
+                let field = (!is_metadata).then(|| Field::Path(path.to_owned()));
+                terms.extend(field.and_then(|field| self.term(&field, text)));
+            });
+        }
+        let room = (LISTED_MAX + 1).saturating_sub(self.terms.len());
+        self.terms.extend(terms.into_iter().take(room));
+    }
+
+    /// The term for a text, if it has a part of the filter only in another case.
+    fn term(&self, field: &Field, text: &str) -> Option<String> {
+        let lower = text.to_ascii_lowercase();
+        let differs =
+            |part: &String| lower.contains(&part.to_ascii_lowercase()) && !text.contains(part);
+        self.parts.iter().any(differs).then(|| {
+            let term = value_on_one_line(format!("{field}={}", quoted(text)).as_bytes());
+            match term.char_indices().nth(SHOWN_MAX) {
+                Some((end, _)) => format!("{}…", &term[..end]),
+                None => term,
+            }
+        })
+    }
+
+    /// Refuses results that fit only by ignoring case.
+    pub(super) fn expect_none(&self) -> Result<(), Failure> {
+        if self.inexact == 0 {
+            return Ok(());
+        }
+        let listed: Vec<_> = self.terms.iter().take(LISTED_MAX).map(String::as_str).collect();
+        let more = if self.terms.len() > LISTED_MAX { " and more" } else { "" };
+        Err(Failure::user(format!(
+            "nothing was erased: a result must match in letter case too, found {} in another case",
+            counted(self.inexact, "result")
+        ))
+        .maybe_hint(
+            (!listed.is_empty())
+                .then(|| format!("the other spellings: {}{more}", listed.join("  "))),
+        )
+        .hint("`=` respects case: name each spelling that you mean, as in user=(ann OR Ann)"))
+    }
+
+    /// `-country:DE` is also true for each event without a country.
+    pub(super) fn warn_of_absent(&self) {
+        let tally = self.exact.tally();
+        let is_in_filter = |name: &str| self.fields.iter().any(|field| field.to_string() == name);
+        for field in tally.fields.iter().filter(|field| is_in_filter(&field.name)) {
+            if field.events < tally.events {
+                let (lacking, name) =
+                    (grouped(tally.events - field.events), readable::line(&field.name));
+                say(format_args!("warning: «{name}» is missing in {lacking} of the results"));
+            }
+        }
+        if self.fields.is_empty() {
+            say(
+                "warning: a word finds each text that contains it, in any field: ann also finds joanna",
+            );
+        }
+    }
+}
