@@ -22,10 +22,10 @@ const FIELD: &str = "user.username";
 const TIME_FIELD: &str = "stageTimestamp";
 const USER: &str = "u-1042";
 
-/// Try it: a temporary ledger with invented audit events, an index and the console
+/// Try it: a temporary ledger with invented audit events to query, and the console
 ///
-/// The ledger has Kubernetes audit events of February to April 2026. The command prints the console's address, and the
-/// three commands that find one user's events and hand them to an auditor. It runs until you press Ctrl-C, and then
+/// The ledger has Kubernetes audit events of February to April 2026. The command prints the console's address, some
+/// queries to try, and the commands that hand one user's events to an auditor. It runs until you press Ctrl-C, and then
 /// removes the ledger. It reads no settings, and serves only this machine.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
@@ -124,7 +124,7 @@ async fn fill(node: &Node, server: String, directory: &Path) -> Result<Started, 
         std::fs::write(path, text).map_err(|error| Failure::file("write", path, &error))?;
     }
     let search = format!(
-        "prefix={}&field={FIELD}&value={USER}&all=true&from=2026-03-01&until=2026-04-01",
+        "prefix={}&filter={FIELD}%3D{USER}&time={TIME_FIELD}&from=2026-03-01&until=2026-04-01",
         STREAM.replace('/', "%2F")
     );
     Ok(Started {
@@ -147,14 +147,22 @@ fn welcome(started: &Started) -> String {
 What did {USER} do in March? Open the console:
   {console}
 
-Or hand the answer to an auditor, from another terminal:
+Or ask in another terminal. A query needs no index:
   export SCRIBE_SERVER={server}
+  scribe query {STREAM} --limit 3
+  scribe query {STREAM} 'responseStatus.code>=400' --count-by {FIELD}
+  scribe query {STREAM} '-sourceIPs:192.0.2.*' --time {TIME_FIELD} --column {FIELD} --column verb --column objectRef.resource
+
+Then hand an auditor all that {USER} did in March, proved complete. That takes an index:
   scribe index add {STREAM} {FIELD} --time {TIME_FIELD}
   scribe prove --prefix {STREAM} --where {FIELD}={USER} --all --from 2026-03-01 --until 2026-04-01 --out march.evidence
-  scribe verify march.evidence --policy {} --csv march.csv
+  scribe verify march.evidence --policy {policy} --csv march.csv
+
+The auditor can ask further questions of that file, offline:
+  scribe verify march.evidence --policy {policy} --filter 'sourceIPs:203.0.113.7 verb:delete'
 
 Ctrl-C stops the ledger and removes it.",
         grouped(*events),
-        shell_word(policy.display())
+        policy = shell_word(policy.display())
     )
 }

@@ -1,5 +1,7 @@
 //! Invented audit events in the form of Kubernetes. They are the same in each run.
 
+use std::ops::Range;
+
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 use scribe_proof::field::show_time;
@@ -10,6 +12,10 @@ const FIRST_DAY_MS: u64 = 1_769_904_000_000;
 /// February to April.
 const DAYS: u64 = 89;
 const HOUR_MS: u64 = 3_600_000;
+
+/// From 9 to 15 March, one user reaches secrets from another network. A query can find that.
+const STRANGE_WEEK_MS: Range<u64> =
+    FIRST_DAY_MS + 36 * 24 * HOUR_MS..FIRST_DAY_MS + 43 * 24 * HOUR_MS;
 
 const USERS: [&str; 7] = [
     "u-1042",
@@ -52,8 +58,11 @@ fn event(chance: &mut SmallRng, time_ms: u64) -> String {
         "create" => 201,
         _ => 200,
     };
-    // An address of the range that RFC 5737 keeps for examples.
-    let address = format!("192.0.2.{}", 10 + user.bytes().map(usize::from).sum::<usize>() % 200);
+    // Addresses of the ranges that RFC 5737 keeps for examples.
+    let address = match (user, resource) {
+        ("u-1042", "secrets") if STRANGE_WEEK_MS.contains(&time_ms) => "203.0.113.7".to_owned(),
+        _ => format!("192.0.2.{}", 10 + user.bytes().map(usize::from).sum::<usize>() % 200),
+    };
     json!({
         "kind": "Event",
         "apiVersion": "audit.k8s.io/v1",
