@@ -207,15 +207,14 @@ impl QueryPages {
         let QueryRequest { query, at, undecided, .. } = &self.request;
         let (counts, listed) = (page.counts.tally(), page.entries.len() as u64);
         let counted = if *undecided { counts.undecided() } else { counts.results };
-        let asked_size = match at {
-            Some(At::Size(size)) => Some(*size),
-            _ => self.tree_size,
-        };
+        // A node rounds a size down to the end of a transaction.
+        let has_size = self.tree_size.is_none_or(|size| size == page.tree_size)
+            && !matches!(at, Some(At::Size(size)) if *size < page.tree_size);
         let names = self.report.tally.fields.iter().map(|field| &field.name);
         let rules = [
             (listed <= limit, "it has more entries than were asked for"),
             (limit == 0 || listed == counted, "its entries are not those that it counts"),
-            (asked_size.is_none_or(|size| size == page.tree_size), "it has another tree size"),
+            (has_size, "it has another tree size"),
             (
                 (page.from_ms.unwrap_or(0), page.until_ms)
                     == (query.from_ms.unwrap_or(0), query.until_ms),

@@ -167,7 +167,7 @@ fn expect_asked(
     tree_size: u64,
 ) -> Result<(), Error> {
     let (index, time_ms) = (entry.index().get(), entry.timestamp_ms);
-    // A size of the request is that of the page.
+    // The size of the page is at most that of the request.
     let is_before = index < tree_size
         && match &request.at {
             Some(At::Time(time)) => i128::from(time_ms) <= milliseconds(time)?,

@@ -1,0 +1,87 @@
+//! The pages of a query must continue each other.
+
+use scribe_client::wire::{Problem, QueryPage};
+use scribe_client::{Client, Error, ErrorCode, QueryRequest};
+use scribe_proof::query::Open;
+use serde_json::{Value, json};
+
+use crate::server::{Response, Server};
+
+/// A page of a ledger with 100 entries that counts one result.
+fn page(done: u64, next: Option<&str>) -> Value {
+    let mut page = serde_json::to_value(QueryPage::default()).unwrap();
+    (page["tree_size"], page["next"]) = (100.into(), next.into());
+    (page["progress"], page["counts"]["results"]) = (json!({"done": done, "total": 100}), 1.into());
+    page
+}
+
+async fn serving(first: Value, second: Value) -> (Server, Client) {
+    let server = Server::start(move |request| {
+        Response::json(200, if request.target.contains("cursor=") { &second } else { &first })
+    });
+    let server = server.await;
+    let client = Client::new(&server.url).unwrap();
+    (server, client)
+}
+
+#[tokio::test]
+async fn report_is_partial_until_the_last_page() {
+    let (server, client) = serving(page(40, Some("c")), page(100, None)).await;
+    let mut pages = client.query(&QueryRequest::new("t/", "-a:1").unwrap());
+    for open in [&[Open::Unproved, Open::Partial][..], &[Open::Unproved]] {
+        assert!(pages.next(0).await.unwrap().is_some());
+        assert_eq!(pages.report().open(), open);
+    }
+    assert!(pages.next(0).await.unwrap().is_none());
+    assert_eq!(pages.report().tally.results, 2);
+    assert_eq!(server.targets()[1], "GET /v1/query?prefix=t%2F&filter=-a%3A1&limit=0&cursor=c");
+}
+
+#[tokio::test]
+async fn page_that_does_not_continue_the_last_is_refused_and_not_counted() {
+    for (member, wrong, limit, rule) in [
+        ("progress", json!({"done": 40, "total": 100}), 0, "no progress"),
+        ("progress", json!({"done": 101, "total": 900}), 0, "no progress"),
+        ("tree_size", json!(101), 0, "another tree size"),
+        ("until_ms", json!(5), 0, "another period"),
+        ("entries", json!([]), 10, "not those that it counts"),
+    ] {
+        let mut second = page(80, Some("d"));
+        second[member] = wrong;
+        let (_server, client) = serving(page(40, Some("c")), second).await;
+        let mut pages = client.query(&QueryRequest::new("t/", "").unwrap());
+        pages.next(0).await.unwrap();
+        let error = pages.next(limit).await.unwrap_err();
+        assert!(matches!(&error, Error::UnexpectedAnswer(text) if text.contains(rule)), "{error}");
+        assert_eq!((pages.report().tally.results, pages.report().is_partial), (1, true));
+    }
+}
+
+#[tokio::test]
+async fn values_of_all_pages_have_the_bound_of_one() {
+    let with_values = |mut page: Value, first: u64| {
+        let values = (first..first + 6_000).map(|n| json!({"value": n.to_string(), "count": 1}));
+        page["groups"] = json!({"values": values.collect::<Vec<_>>(), "without": 0});
+        page
+    };
+    let (first, second) =
+        (with_values(page(40, Some("c")), 0), with_values(page(100, None), 5_000));
+    let (_server, client) = serving(first, second).await;
+    let mut pages = client.query(&QueryRequest::new("t/", "").unwrap().count_by("n").unwrap());
+    pages.next(0).await.unwrap();
+    assert_eq!(pages.next(0).await.unwrap_err().code(), Some(ErrorCode::InvalidArgument));
+    assert!(pages.report().is_partial);
+}
+
+#[tokio::test]
+async fn old_node_and_wrong_question_never_give_no_results() {
+    let old = Server::start(|_| Response::json(404, &Problem::new(ErrorCode::NotFound, "x"))).await;
+    let (client, request) = (Client::new(&old.url).unwrap(), QueryRequest::new("t/", "").unwrap());
+    let error = client.query(&request).next(1).await.unwrap_err();
+    assert!(!error.is_not_found() && error.to_string().contains("too old"), "{error}");
+
+    let empty = client.query(&request.between(Some(5), Some(5))).next(1).await.unwrap_err();
+    let wrong = QueryRequest::new("t/", "a!=b").unwrap_err();
+    assert!(matches!([empty, wrong], [Error::InvalidArgument(_), Error::InvalidArgument(_)]));
+    assert_eq!(old.targets().len(), 1);
+}
