@@ -25,6 +25,8 @@ struct Row<'a> {
     event_ms: Option<u64>,
     undecided: Option<&'a str>,
     erased_by: Option<u64>,
+    /// Only a proof tells whether a result without a value is erased or lost.
+    is_verified: bool,
 }
 
 #[derive(Serialize)]
@@ -86,7 +88,14 @@ impl<'a> Rows<'a> {
         let (decoded, event_ms, erased_by) = (Decoded::new(told)?, told.event_ms, told.erased_by);
         let (index, undecided) = (told.entry.index, told.undecided.as_deref());
         self.write(
-            &Row { index, version: decoded.version(), event_ms, undecided, erased_by },
+            &Row {
+                index,
+                version: decoded.version(),
+                event_ms,
+                undecided,
+                erased_by,
+                is_verified: false,
+            },
             || told,
         )
     }
@@ -98,14 +107,17 @@ impl<'a> Rows<'a> {
             QueryVersion::Erased(erased) => Some(erased.erased_by()),
             _ => None,
         };
-        self.write(&Row { index, version, event_ms, undecided, erased_by }, || {
-            let entry = match &found.version {
-                QueryVersion::Whole(whole) => ProvedEntry::with_value(whole),
-                QueryVersion::Erased(erased) => ProvedEntry::erased(erased),
-                other => ProvedEntry::new(other.entry()),
-            };
-            ProvedRow { entry, event_ms, undecided }
-        })
+        self.write(
+            &Row { index, version, event_ms, undecided, erased_by, is_verified: true },
+            || {
+                let entry = match &found.version {
+                    QueryVersion::Whole(whole) => ProvedEntry::with_value(whole),
+                    QueryVersion::Erased(erased) => ProvedEntry::erased(erased),
+                    other => ProvedEntry::new(other.entry()),
+                };
+                ProvedRow { entry, event_ms, undecided }
+            },
+        )
     }
 
     /// One value of `--count-by`.
@@ -192,7 +204,8 @@ impl Row<'_> {
         let is_delete = matches!(self.version.content, Content::Delete);
         parts.extend(match (self.undecided, self.erased_by) {
             (Some(reason), _) => Some(readable::line(reason)),
-            (None, Some(by)) => Some(format!("{} by {by}", self.kind())),
+            (None, Some(by)) if self.is_verified => Some(format!("{} by {by}", self.kind())),
+            (None, Some(by)) => Some(format!("erased or lost by {by}")),
             (None, None) => is_delete.then(|| "deleted".to_owned()),
         });
         parts.join("\t")
