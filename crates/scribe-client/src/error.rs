@@ -105,8 +105,8 @@ impl Error {
 }
 
 impl VerificationError {
-    /// The unmet quorum, if the ledger has signed and only cosignatures are missing. That is no sign of a change: a
-    /// witness may be away.
+    /// The unmet quorum, if the ledger has signed and only cosignatures are missing. A witness may be away, or it
+    /// may refuse a fork.
     #[must_use]
     pub fn missing_cosignature(&self) -> Option<&PolicyError> {
         match self {

@@ -140,13 +140,13 @@ pub fn leaves_of(
     Ok(leaves.start.min(leaves.end)..leaves.end)
 }
 
-/// Whether the prefix has no version among the first `size` entries. Blocks.
+/// Whether the prefix has no version at all. Blocks.
 ///
 /// # Errors
 /// The key index cannot be read.
-pub fn is_empty(node: &Node, wanted: &PageWanted, size: TreeSize) -> Result<bool, ReadError> {
+pub fn is_empty(node: &Node, wanted: &PageWanted) -> Result<bool, ReadError> {
     let Keys { start, end, .. } = wanted.keys();
-    Ok(node.inner.store.scan(&ScanRange { start, end }, size, 1)?.is_empty())
+    Ok(node.inner.store.scan(&ScanRange { start, end }, node.applied_size(), 1)?.is_empty())
 }
 
 /// Reads one page from the front of `left`, and takes its leaves off. `list` gets each version that the page lists, and

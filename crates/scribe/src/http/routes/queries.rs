@@ -196,7 +196,7 @@ fn page(
     let mut cursor = cursor.clone();
     (wanted.query.from_ms, wanted.query.until_ms) = (cursor.from_ms, cursor.until_ms);
     if let Start::First { appended_since_ms, .. } = start {
-        page.empty = query::is_empty(node, &wanted, cursor.at)?;
+        page.empty = query::is_empty(node, &wanted)?;
         cursor.left = match page.empty {
             true => 0..0,
             false => query::leaves_of(node, &wanted.query, cursor.left, appended_since_ms)?,
