@@ -16,7 +16,7 @@ use scribe_proof::readable;
 
 use self::rows::Rows;
 use super::args::{ClientArgs, read_key};
-use super::common::filter::{ScanBar, ScopeArgs, parse_field, parse_filter};
+use super::common::filter::{ScanBar, ScopeArgs, note_rounded_size, parse_field, parse_filter};
 use super::common::proved::ProofArgs;
 use super::common::search::{counted, grouped};
 use super::common::signals::stop_signal;
@@ -210,6 +210,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         ));
     }
     summarize(&arguments, pages.report(), notes);
+    note_rounded_size(&request, pages.tree_size().unwrap_or_default());
     Ok(())
 }
 

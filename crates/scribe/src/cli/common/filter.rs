@@ -11,7 +11,7 @@ use scribe_proof::filter::{self, Content, Field, Filter, FilterError, MomentErro
 use scribe_proof::query::{Query, Undecided};
 
 use crate::cli::args::parse_at;
-use crate::cli::output::{Failure, ProgressUnit, progress};
+use crate::cli::output::{Failure, ProgressUnit, progress, say};
 
 /// A query that takes longer shows its progress.
 const BAR_DELAY: Duration = Duration::from_millis(500);
@@ -132,6 +132,17 @@ impl ScopeArgs {
     }
 }
 
+/// Says so if the node has looked at fewer entries than `--at` names.
+pub(crate) fn note_rounded_size(request: &QueryRequest, size: u64) {
+    if let Some(At::Size(asked)) = request.at
+        && size < asked
+    {
+        say(format_args!(
+            "note: the size {asked} is inside a transaction, so only the first {size} entries count"
+        ));
+    }
+}
+
 /// The progress of a query. A quick one shows none.
 pub(crate) struct ScanBar {
     began: Instant,
@@ -148,7 +159,14 @@ impl ScanBar {
             let new = || {
                 progress(Some(total), ProgressUnit::Entries).with_finish(ProgressFinish::AndClear)
             };
-            self.bar.get_or_insert_with(new).set_position(done);
+            let is_new = self.bar.is_none();
+            let bar = self.bar.get_or_insert_with(new);
+            // The pages before the bar would count as done in no time.
+            if is_new {
+                bar.update(|state| state.set_pos(done));
+                bar.reset_eta();
+            }
+            bar.set_position(done);
         }
     }
 

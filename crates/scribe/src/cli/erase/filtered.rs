@@ -15,7 +15,7 @@ use super::pieces::{self, Pieces};
 use super::spellings::Spellings;
 use crate::access::reach::keys_of;
 use crate::cli::common::covers::{count, show_keys};
-use crate::cli::common::filter::{Decoded, ScanBar, parse_filter};
+use crate::cli::common::filter::{Decoded, ScanBar, note_rounded_size, parse_filter};
 use crate::cli::common::search::{counted, grouped};
 use crate::cli::output::{Failure, say, show_key};
 use crate::limits::PAGE_LIMIT_MAX;
@@ -79,6 +79,7 @@ impl Filtered {
     pub(super) async fn read(client: &Client, mut request: QueryRequest) -> Result<Self, Failure> {
         let (is_bounded, mut reader) = (request.at.is_some(), Reader::new(&request));
         let (mut report, size) = reader.read(client, &request).await?;
+        note_rounded_size(&request, size);
         request.at = Some(At::Size(size));
         if report.tally.unreadable + report.tally.untimed > 0 {
             let mut others = request.clone();
