@@ -523,7 +523,8 @@ def summary(evidence: Evidence, count: int) -> Iterator[str]:
     among = " among those searched" if page.unreadable or evidence.erased else ""
     period = f" and {time} from {show_time(asked['from_ms'])}{until}"
     period = period if asked["from_ms"] or until else ""
-    yield f"{count} {'' if asked['all'] else 'current '}versions of {prefix} have {field} = {value}{period}. No others{among}"
+    others = "There may be others" if period and page.rule.time_field else f"No others{among}"
+    yield f"{count} {'' if asked['all'] else 'current '}versions of {prefix} have {field} = {value}{period}. {others}"
     yield f"not searched, from the period's beginning on: {page.unreadable} unreadable, {evidence.erased} erased or lost"
     if period and page.rule.time_field:
         yield "an event without a readable time is left out, uncounted, if it was appended outside the period"

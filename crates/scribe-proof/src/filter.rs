@@ -62,6 +62,11 @@ impl Filter {
         &self.fields
     }
 
+    pub(crate) fn has_other_letters(&self) -> bool {
+        let mut tests = self.terms.iter().flat_map(|term| &term.tests);
+        tests.any(|test| matches!(test, Test::Like(pattern) if pattern.has_other_letters()))
+    }
+
     /// The same filter, but `a:x` and words respect letter case. Its text stays the same, so do not send it to a node.
     #[must_use]
     pub fn respecting_case(&self) -> Filter {

@@ -30,6 +30,11 @@ impl Pattern {
         Pattern::new(self.written.clone(), false)
     }
 
+    /// Whether it ignores case, and has characters for which that does not work.
+    pub(crate) fn has_other_letters(&self) -> bool {
+        self.ignores_case && !self.parts.iter().all(|part| part.is_ascii())
+    }
+
     /// Its text, if it has no star.
     pub(crate) fn literal(&self) -> Option<&[u8]> {
         match &self.parts[..] {

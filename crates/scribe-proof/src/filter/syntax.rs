@@ -23,7 +23,7 @@ pub const TERMS_MAX: usize = 64;
 /// Most parentheses inside each other.
 pub const LEVELS_MAX: usize = 16;
 
-const QUOTE_IT: &str = "put a text with other characters in double quotes, as in a:\"x y\"";
+const QUOTE_IT: &str = "put a text with other characters in double quotes, as in a:\"x y\"; a star stays outside, as in a:\"x y\"*";
 const OPERATORS: [&str; 6] = [">=", "<=", ":", "=", ">", "<"];
 
 type Parsed<T> = Result<T, FilterError>;
@@ -203,6 +203,9 @@ impl<'a> Parser<'a> {
     fn test(&mut self, operator: &str) -> Parsed<Test> {
         let is_listed = self.text[..self.at].ends_with([' ', '\t', '\n', '\r', '(']);
         let more: &[u8] = if operator == ":" { b":*" } else { b":" };
+        if operator == ":" && self.rest().trim_start_matches('*').starts_with('"') {
+            return self.quoted_pattern();
+        }
         let atom = self.atom(more, &format!("a text must follow `{operator}`"))?;
         check_null(&atom)?;
         if is_listed && ["AND", "OR", "NOT"].iter().any(|word| atom.is(word)) {
@@ -216,7 +219,6 @@ impl<'a> Parser<'a> {
         let bytes = atom.text.as_bytes();
         Ok(match operator {
             ":" if atom.is("*") => Test::Exists,
-            ":" if atom.is_quoted => Test::Like(Pattern::new(vec![bytes.into()], true)),
             ":" => Test::Like(Pattern::new(atom.text.split('*').map(Vec::from).collect(), true)),
             "=" => Test::Equal(bytes.into()),
             _ if Number::parse(bytes).is_none() => {
@@ -230,6 +232,20 @@ impl<'a> Parser<'a> {
                 number: bytes.into(),
             },
         })
+    }
+
+    /// Quoted texts with stars before, between or after them, such as `"São"*`.
+    fn quoted_pattern(&mut self) -> Parsed<Test> {
+        let mut parts = Vec::new();
+        loop {
+            parts.push(match self.rest().starts_with('"') {
+                true => self.atom(b"", "")?.text.as_bytes().into(),
+                false => Vec::new(),
+            });
+            if !self.eat("*") {
+                return Ok(Test::Like(Pattern::new(parts, true)));
+            }
+        }
     }
 
     /// A JSON string, or plain bytes and those of `more`.
@@ -278,9 +294,9 @@ impl<'a> Parser<'a> {
             Some('<' | '>') if before.ends_with(':') => "write a>10, without the colon",
             Some(':' | '=' | '<' | '>') if before.is_empty() => "a name comes first, as in a:x",
             Some(':' | '=' | '<' | '>') if before.ends_with(' ') => {
-                "no space touches an operator: write a:x"
+                "write a:x or a>10, with no space inside"
             }
-            Some(' ' | '\t' | '\n' | '\r') => "no space touches an operator: write a:x or -a:x",
+            Some(' ' | '\t' | '\n' | '\r') => "write a:x, a>10 or -a:x, with no space inside",
             Some('“' | '”' | '„' | '‘' | '’' | '«' | '»' | '\'' | '`') => {
                 "use straight double quotes, as in a:\"x y\""
             }

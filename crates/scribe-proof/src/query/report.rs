@@ -104,6 +104,9 @@ impl Report {
         let mut all = alloc::vec![self.results()];
         all.extend(self.undecided(lister));
         all.extend(self.fields());
+        if self.query.filter.has_other_letters() {
+            all.push("Only the letters A to Z ignore case: Ö and ö differ.".into());
+        }
         if self.tally.zoneless > 0 {
             all.push("Times without a zone count as UTC.".into());
         }

@@ -76,6 +76,8 @@ fn summary_counts_what_is_open_and_names_a_mistyped_field() {
         "Times without a zone count as UTC.",
     ];
     assert_eq!(summary(&query, &values), expected);
+    query.filter = Filter::parse("user:\"özil\"").unwrap();
+    assert!(summary(&query, &values).iter().any(|line| line.contains("Ö and ö differ")));
     query.filter = Filter::parse("usr:ann OR org:1").unwrap();
     let found = summary(&query, &values);
     assert_eq!(found[2], "No event of this period has «usr». Names respect letter case.");

@@ -13,7 +13,6 @@ use std::path::PathBuf;
 use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, Keys};
 
-use self::filtered::Filtered;
 use super::common::covers::{check_name, count, note_wide_prefix, show_keys, tell_held, tell_keys};
 use super::common::erasing::{FollowArgs, nothing_to_erase};
 use super::common::erasures::{
@@ -151,7 +150,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     };
     let question = filtered::question(&arguments, keys, filter)?;
     let (client, keys) = (arguments.node.connect()?, keys_of(&question.prefix));
-    let filtered = Filtered::read(&client, question).await?;
+    let filtered = filtered::Filtered::read(&client, question).await?;
     erase(client, arguments, Some(keys), Some(&filtered)).await?;
     filtered.expect_complete()
 }
@@ -160,7 +159,7 @@ async fn erase(
     client: Client,
     arguments: Arguments,
     keys: Option<Keys>,
-    filtered: Option<&Filtered>,
+    filtered: Option<&filtered::Filtered>,
 ) -> Result<(), Failure> {
     let (output, mut beside) = (arguments.node.output(), again::Beside::default());
     let mut requests = match (&keys, &arguments.condition, &arguments.again) {
@@ -333,7 +332,7 @@ async fn dry_run(
     shown: &ErasureOutcome,
     beside: &again::Beside,
     lapsed: u64,
-    filtered: Option<&Filtered>,
+    filtered: Option<&filtered::Filtered>,
 ) -> Result<(), Failure> {
     let text = match shown.values {
         0 if beside.changes_rules => {

@@ -14,7 +14,6 @@ use scribe_proof::filter::Field;
 use scribe_proof::query::Report;
 use scribe_proof::readable;
 
-use self::rows::Rows;
 use super::args::{ClientArgs, read_key};
 use super::common::filter::{ScanBar, ScopeArgs, note_rounded_size, parse_field, parse_filter};
 use super::common::proved::ProofArgs;
@@ -37,11 +36,11 @@ const STOPPED: &str = "the query was stopped, so its output is not complete";
 /// `scribe verify --filter` gives an auditor the complete answer from an evidence file.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "The filter, in single quotes for the shell:
-  user.name:ann        the field has this text, in any letter case; a list has it in any element
+  user.name:ann        the field has this text, with A to Z in any case; any element of a list counts
   user.name=ann        exactly this text
   action:team.*        * stands for any characters
   error:*              the field is there
-  title:\"Q1 plan\"      a text with spaces or other signs
+  title:\"Q1 plan\"      a text with spaces or other signs; a star stays outside: title:\"Q1 p\"*
   rows>10000           a number; also >=, < and <=
   country:(DE OR US)   one of these
   deactivated          any text of the event contains this word
@@ -146,7 +145,7 @@ impl Source {
     }
 
     /// Writes up to `most` entries, a page at a time. With 0 it only counts, to the end.
-    async fn read(&mut self, most: u64, rows: &mut Rows<'_>) -> Result<(), Failure> {
+    async fn read(&mut self, most: u64, rows: &mut rows::Rows<'_>) -> Result<(), Failure> {
         let mut bar = ScanBar::new();
         while self.pages().report().is_partial && (most == 0 || rows.written() < most) {
             let limit = most.saturating_sub(rows.written());
@@ -171,7 +170,7 @@ impl Source {
 /// that fails (exit 3).
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let request = arguments.request()?;
-    let mut rows = Rows::new(&arguments)?;
+    let mut rows = rows::Rows::new(&arguments)?;
     let mut source = Source::new(&arguments.client.connect()?, &arguments, &request)?;
     let most = if arguments.count_by.is_some() { 0 } else { arguments.limit.unwrap_or(u64::MAX) };
     let stop = stop_or_exit()?;

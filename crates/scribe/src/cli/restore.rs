@@ -340,7 +340,8 @@ fn describe(restored: &Restored, carried: &Carried) -> String {
     }
     if !restored.principals.is_empty() {
         text += &format!(
-            "\naccess rules are those of the last entry: revoke again what was revoked since: {}",
+            "\naccess rules are those of the last entry, and these principals have access: {}\n\
+             if you have revoked one of them since, revoke it again",
             restored.principals.join(", ")
         );
     }

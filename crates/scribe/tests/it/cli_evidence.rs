@@ -61,7 +61,7 @@ fn auditor_gets_a_sentence_a_table_and_receipts() {
     let outputs = ["--csv", "march.csv", "--column", "note", "--out-dir", "receipts"];
     let (code, said, _) = verify(&served, "march.evidence", &[&MARCH[..], &outputs].concat());
     let expected = "2 versions of log have user = ada and a readable time, or else a ledger time, in March 2026 UTC. \
-                    No others among those searched\n\
+                    There may be others\n\
                     not searched, appended since 2026-03-01 UTC: 2 versions without a readable user, 0 erased\n";
     assert!(code == 0 && said.contains(expected), "{said}");
     let csv = fs::read_to_string(served.path("march.csv")).unwrap();
@@ -217,8 +217,10 @@ fn demo_prints_commands_that_work_and_leaves_nothing() {
     assert_eq!(demo.wait().unwrap().code(), Some(0));
     let said = said.unwrap();
     // The README shows this output.
-    let sentence =
-        said.lines().find(|line| line.ends_with("in March 2026 UTC. No others")).unwrap();
-    assert!(include_str!("../../../../README.md").contains(sentence), "{sentence}");
+    for start in ["filter: ", "No others "] {
+        let sentence = said.lines().find(|line| line.starts_with(start)).unwrap();
+        let sentence = sentence.trim_start_matches("filter: ");
+        assert!(include_str!("../../../../README.md").contains(sentence), "{sentence}");
+    }
     assert_eq!(fs::read_dir(temporary.path()).unwrap().count(), 0);
 }

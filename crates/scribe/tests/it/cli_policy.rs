@@ -147,6 +147,16 @@ async fn policy_update_accepts_only_proved_changes() {
     assert_eq!(code, 3, "{said}");
     assert!(said.contains("NOT satisfied") && said.contains("cosigned by  node-1"), "{said}");
     assert!(!Path::new(&auditor.path("no")).exists());
+
+    // A node that has left would make the policy weaker in silence.
+    let (_, _, advice) = cluster.run(&["cluster", "remove", "3", "--server", &auditor.url]);
+    assert!(advice.contains("--out FILE --remove node-3`"), "{advice}");
+    eventually("the update names it", async || {
+        auditor.update("new", "same", &["--yes"]).1.contains("add --remove node-3")
+    })
+    .await;
+    let (code, said) = auditor.update("new", "fewer", &["--yes", "--remove", "node-3"]);
+    assert!(code == 0 && !said.contains("warning"), "{said}");
 }
 
 /// The verifier key in the first `log` line.

@@ -50,7 +50,13 @@ fn unreadable_times_are_never_denied() {
             ": 3 matching versions without a readable at",
         );
     }
-    says(&served, "verify e --vkey vkey", 0, "or else a ledger time, in March 2024 UTC. No others");
+    says(
+        &served,
+        "verify e --vkey vkey",
+        0,
+        "or else a ledger time, in March 2024 UTC. There may be others",
+    );
+    says(&served, "verify e --vkey vkey", 0, "the signed word of any one node of the ledger");
     says(&served, "verify e --vkey vkey --output json", 0, r#""open":["time"]"#);
     says(&served, "verify e --vkey vkey --conclusive", 3, "does not match --conclusive");
     says(&served, prove, 0, "the ledger's for 3 results without a readable at");

@@ -18,7 +18,7 @@ import { escaped, nameOfIndexed, withTerm } from "../lib/terms.js";
 const PERIODS = [["", "Any time"], ["1h", "Last hour"], ["24h", "24 hours"], ["7d", "7 days"]];
 /** Without a filter or a period nobody has asked for counts, so they end after this many events, or this time. */
 const GLANCE = { events: 100000, ms: 3000 };
-const EXAMPLES = [["user:ann", "equal, in any letter case"], ["user=Ann", "exactly equal"], ["action:team.*", "* is any text"],
+const EXAMPLES = [["user:ann", "equal; A to Z in any case"], ["user=Ann", "exactly equal"], ["action:team.*", "* is any text"],
   ["error:*", "has this field"], ["rows>10000", "numbers: > >= < <="], ["verb:(get OR list)", "one of them"], ["-country:DE", "not"],
   ['"access denied"', "anywhere in the event"], ["@author:p3", "also @key, @kind, @meta.NAME"]];
 

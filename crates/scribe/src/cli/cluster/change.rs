@@ -67,17 +67,17 @@ pub async fn run(change: Change) -> Result<(), Failure> {
     match change {
         Change::Promote { id, client } => {
             client.connect()?.promote(id).await?;
-            changed(&client, format!("node {id} is a voter now")).await
+            changed(&client, format!("node {id} is a voter now"), None).await
         }
         Change::Remove { id, client } => {
             client.connect()?.remove(id).await?;
             let rest = "stop it; the cluster does not need its directories";
-            changed(&client, format!("node {id} is no member any more: {rest}")).await
+            changed(&client, format!("node {id} is no member any more: {rest}"), Some(id)).await
         }
         Change::Replace { old, by, client } => {
             client.connect()?.replace(old, by).await?;
-            let old = format!("node {old}, which is no member any more");
-            changed(&client, format!("node {by} is a voter in place of {old}")).await
+            let gone = format!("node {old}, which is no member any more");
+            changed(&client, format!("node {by} is a voter in place of {gone}"), Some(old)).await
         }
         Change::Transfer { id, client } => {
             client.connect()?.transfer(id).await?;
@@ -87,11 +87,16 @@ pub async fn run(change: Change) -> Result<(), Failure> {
 }
 
 /// Reports a change as [`done`] does, then prints the cluster's warning about its members.
-async fn changed(client: &ClientArgs, sentence: String) -> Result<(), Failure> {
+async fn changed(
+    client: &ClientArgs,
+    sentence: String,
+    removed: Option<u64>,
+) -> Result<(), Failure> {
     done(client.output(), sentence)?;
-    say(
-        "note: if the voters have changed, run `scribe policy update` for each policy this week: an older policy may stop verifying",
-    );
+    let remove = removed.map(|id| format!(" --remove node-{id}")).unwrap_or_default();
+    say(format_args!(
+        "note: if the voters have changed, run `scribe policy update --policy FILE --out FILE{remove}` for each policy this week: an older policy may stop verifying",
+    ));
     // The change is made, even if this request fails.
     if let Ok(cluster) = client.connect()?.cluster().await
         && let Some(warning) = cluster.warning

@@ -89,9 +89,12 @@ pub(crate) fn json_counts(summary: Option<&Summary>, gone: Gone) -> Vec<(&'stati
 /// What evidence says, in sentences.
 pub(crate) fn statement(proved: &Proved) -> String {
     let Some(summary) = proved.summary() else { return found(proved) + ". No others" };
-    let among =
-        if summary.unreadable > 0 || summary.erased > 0 { " among those searched" } else { "" };
-    format!("{}. No others{among}{}", found(proved), details(&summary))
+    let others = match summary.unreadable > 0 || summary.erased > 0 {
+        _ if summary.open().contains(&Open::Time) => "There may be others",
+        true => "No others among those searched",
+        false => "No others",
+    };
+    format!("{}. {others}{}", found(proved), details(&summary))
 }
 
 /// What a file has, beside a filter. Then only the filter's verdict may say that there are no others.

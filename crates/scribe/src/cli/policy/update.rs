@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use super::{read_checkpoint, read_policy};
 use crate::cli::args::ClientArgs;
-use crate::cli::output::{Failure, say, show_time};
+use crate::cli::output::{Failure, say, shell_word, show_time};
 use crate::observers::monitor::proof::{Consistency, consistent};
 
 /// Most announcements that are fetched. A policy has room for no more.
@@ -84,6 +84,14 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     for line in &changes {
         say(line);
     }
+    for name in former_voters(&ledger, &update.text) {
+        let flag = format!("--remove {}", shell_word(&name));
+        say(format_args!(
+            "warning: this node says that {} is no voter. It stays in the policy and cannot cosign, so proofs fail \
+             sooner if a node is down\nhint: if that is true, add {flag}",
+            scribe_proof::readable::line(&name)
+        ));
+    }
     if changes.is_empty() {
         say("nothing to change");
     } else if !arguments.yes {
@@ -106,6 +114,18 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     say(format_args!("written to {}", arguments.out.display()));
     Ok(())
+}
+
+/// The ledger's own nodes that a policy names, and that the node does not list as voters.
+fn former_voters(ledger: &LedgerInfo, policy: &str) -> Vec<String> {
+    let (Ok(policy), Ok(current)) = (Policy::parse(policy), Policy::parse(&ledger.policy)) else {
+        return Vec::new();
+    };
+    let of_nodes = format!("{}/node/", ledger.origin);
+    let is_former = |key: &VerifierKey| {
+        key.name().starts_with(&of_nodes) && current.witness_keys().all(|(_, voter)| voter != key)
+    };
+    policy.witness_keys().filter(|(_, key)| is_former(key)).map(|(name, _)| name.into()).collect()
 }
 
 /// A failed signature or proof is exit 3, an impossible request exit 1.

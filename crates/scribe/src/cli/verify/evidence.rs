@@ -97,8 +97,14 @@ pub(super) fn verify(
     } else {
         format!(", cosigned by {}", report.cosigners.join(", "))
     };
+    let signers = match report.cosigners.is_empty() {
+        true => "any one node of the ledger",
+        false => "the ledger's own nodes",
+    };
     let text = format!(
-        "valid {}{cosigned}\n{statement}\nledger {}",
+        "valid {}{cosigned}\n{statement}\n\
+         trust: that the file leaves nothing out is the signed word of {signers}; `scribe audit` can check it\n\
+         ledger {}",
         as_of(&proved),
         show_key(report.origin.as_bytes())
     );

@@ -164,6 +164,9 @@ impl Inventory {
                         ));
                     }
                 }
+                note if note == "MAY-SIGN" || note.starts_with("RESTORED") => self.notes.push(
+                    format!("`{note}` is a note of a restore or repair for the node, and was not read"),
+                ),
                 "PIECES" => self.notes.push(
                     "`PIECES` is a cache of the archive's list, and was not read".to_owned(),
                 ),
