@@ -55,7 +55,7 @@ impl Iterator for Many<'_> {
 
 impl Many<'_> {
     /// For a reader that wants many neighbours, each once. They come from whole frames, and stay out of the cache.
-    pub(super) fn as_scan(self) -> Self {
+    pub(super) fn scanning(self) -> Self {
         Self { scanned: Some(Vec::new()), ..self }
     }
 

@@ -164,7 +164,7 @@ impl Store {
             };
             let wanted =
                 batch.iter().filter(|it| is_read(it)).map(|(it, _)| (it.index, it.version));
-            let mut entries = self.0.many(wanted).as_scan();
+            let mut entries = self.0.many(wanted).scanning();
             for item @ (picked, is_out) in &batch {
                 let selected = match picked.erased_by {
                     _ if is_read(item) => {
