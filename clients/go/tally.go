@@ -63,6 +63,7 @@ type queryPage struct {
 	UntilMs  *int64 `json:"until_ms"`
 	Progress struct{ Done, Total uint64 }
 	Empty    bool
+	Notes    []string
 	Counts   *QueryCounts
 	Groups   *struct {
 		Values  []Group
@@ -75,6 +76,7 @@ type tally struct {
 	prefix                    string
 	hasPage, isWhole, isEmpty bool
 	done                      uint64
+	notes                     []string
 	// Without MissingFields, Groups and Open.
 	sum QuerySummary
 	// Nil without CountBy.
@@ -120,6 +122,7 @@ func (t *tally) add(page *queryPage) error {
 		Zoneless: sum.Zoneless + counts.Zoneless, Fields: counts.Fields,
 	}
 	sum.TreeSize, sum.From, sum.Until = page.TreeSize, from, until
+	t.notes = page.Notes
 	t.hasPage, t.isWhole, t.isEmpty, t.done = true, page.Next == nil, page.Empty, done
 	return nil
 }
@@ -180,19 +183,22 @@ func (t *tally) summary() QuerySummary {
 
 // warnings say what may be a slip of the finger.
 func (t *tally) warnings() (texts []string) {
+	for _, note := range t.notes {
+		texts = append(texts, shown(note))
+	}
 	if t.isEmpty {
 		text := fmt.Sprintf("nothing was written below «%s»", shown(t.prefix))
 		if t.prefix != "" && !strings.HasSuffix(t.prefix, "/") {
 			text += "; a name needs a / at its end to cover the keys below it"
 		}
-		return []string{text}
+		return append(texts, text)
 	}
 	among := "read so far"
 	if t.isWhole {
 		among = "of this period"
 	}
 	if len(t.sum.Fields) > 0 && t.sum.Events == 0 {
-		return []string{fmt.Sprintf("there is no event %s with a value to look at", among)}
+		return append(texts, fmt.Sprintf("there is no event %s with a value to look at", among))
 	}
 	for _, field := range t.sum.Fields {
 		text := fmt.Sprintf("no event %s has «%s»", among, shown(field.Name))

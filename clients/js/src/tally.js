@@ -46,6 +46,8 @@ export class Tally {
   isWhole = false;
   progress = { done: 0, total: 0 };
   #prefix; #isEmpty = false; #counts = NONE; #without = 0;
+  /** @type {string[]} */
+  #notes = [];
   /** @type {{ treeSize: number, fromMs: number | null, untilMs: number | null } | undefined} */
   #scope;
   /** @type {import('../index.js').FieldCount[]} */
@@ -91,6 +93,7 @@ export class Tally {
       this.#without += without;
     }
     [this.#scope, this.#counts, this.#fields, this.#isEmpty] = [scope, counts, fields, page.empty === true];
+    this.#notes = Array.isArray(page.notes) ? page.notes.map(String).map(show) : [];
     [this.progress, this.isWhole] = [{ done, total }, isLast];
   }
 
@@ -126,6 +129,10 @@ export class Tally {
 
   /** What may be a slip of the finger. */
   warnings() {
+    return [...this.#notes, ...this.#ofNames()];
+  }
+
+  #ofNames() {
     const slash = /(^|\/)$/.test(this.#prefix) ? '' : '; a name needs a / at its end to cover the keys below it';
     if (this.#isEmpty) return [`nothing was written below «${show(this.#prefix)}»${slash}`];
     const among = this.isWhole ? 'of this period' : 'read so far';

@@ -126,6 +126,8 @@ def test_mistakes(ledger: Any, written: Any) -> None:
         assert [said in str(one.message) for one in caught if one.category is scribe.QueryWarning] == [True] * 3
     with pytest.warns(scribe.QueryWarning, match="no event read so far has «usr»"):
         assert len(list(ledger.query("log/a", "-usr:ann", limit=1))) == 1
+    with pytest.warns(scribe.QueryWarning, match="only a star"):
+        assert list(ledger.query("log/a", 'user:"a*"')) == []
     with pytest.raises(scribe.Refused) as refused:
         list(ledger.query("log/a", "user:ann did!=login"))
     assert refused.value.code == "invalid_argument" and refused.value.hint and refused.value.filter_at[0] >= 9

@@ -3,6 +3,7 @@
 //!
 //! It uses no library, floats or Unicode tables, so a filter means the same in every build.
 
+mod doubts;
 mod error;
 mod number;
 pub(crate) mod paths;
@@ -22,6 +23,8 @@ use term::{Logic, Term, Test};
 pub use time::{DAY_MS, EventTime, MomentError, parse_moment};
 pub use version::{Content, Field, Version, quoted};
 
+const NOTES_MAX: usize = 3;
+
 /// A condition on a version. The default is the empty filter, which is true.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -30,6 +33,8 @@ pub struct Filter {
     pub(crate) logic: Logic,
     pub(crate) terms: Vec<Term>,
     fields: Vec<Field>,
+    doubts: Vec<String>,
+    remarks: Vec<String>,
 }
 
 impl Filter {
@@ -44,6 +49,8 @@ impl Filter {
             logic,
             terms: parsed.terms,
             fields: parsed.fields,
+            doubts: parsed.doubts,
+            remarks: parsed.remarks,
         })
     }
 
@@ -62,9 +69,24 @@ impl Filter {
         &self.fields
     }
 
-    pub(crate) fn has_other_letters(&self) -> bool {
+    /// Whether a term is a word, which looks at all fields.
+    pub fn has_words(&self) -> bool {
+        self.terms.iter().any(|term| term.field.is_none())
+    }
+
+    /// A sentence for each part that probably means something else than it says, such as a star in quotes. Such a filter
+    /// erases nothing, and proves no "No others".
+    pub fn doubts(&self) -> &[String] {
+        &self.doubts
+    }
+
+    /// The first of its [doubts](Self::doubts), and what else its writer should know.
+    pub fn notes(&self) -> Vec<String> {
         let mut tests = self.terms.iter().flat_map(|term| &term.tests);
-        tests.any(|test| matches!(test, Test::Like(pattern) if pattern.has_other_letters()))
+        let has_other = tests.any(|test| matches!(test, Test::Like(it) if it.has_other_letters()));
+        let of_case =
+            has_other.then(|| "Only the letters A to Z ignore case: Ö and ö differ.".into());
+        self.doubts.iter().chain(&self.remarks).take(NOTES_MAX).cloned().chain(of_case).collect()
     }
 
     /// The same filter, but `a:x` and words respect letter case. Its text stays the same, so do not send it to a node.
@@ -82,8 +104,14 @@ impl Filter {
 
 impl Default for Filter {
     fn default() -> Filter {
-        let logic = Logic::All(Vec::new());
-        Filter { text: String::new(), logic, terms: Vec::new(), fields: Vec::new() }
+        Filter {
+            text: String::new(),
+            logic: Logic::All(Vec::new()),
+            terms: Vec::new(),
+            fields: Vec::new(),
+            doubts: Vec::new(),
+            remarks: Vec::new(),
+        }
     }
 }
 

@@ -42,6 +42,7 @@ pub fn filter(data: &[u8]) {
         assert_eq!(Field::parse(&field.to_string()).as_ref(), Ok(field));
         for found in field.texts(&version).iter().filter(|found| found.len() < 500).take(4) {
             let own = Filter::parse(&format!("{field}={}", quoted(found))).expect("a quoted text");
+            assert!(own.doubts().is_empty());
             assert_eq!(outcome(own), Outcome::Result);
         }
     }

@@ -73,6 +73,7 @@ class Tally:
         self._scope: tuple[int, int | None, int | None] | None = None
         self._counts: Counter[str] = Counter()
         self._fields: list[FieldCount] = []
+        self._notes: list[str] = []
         self._groups: Counter[str] | None = Counter() if has_groups else None
 
     def add(self, page: Json) -> None:
@@ -85,6 +86,7 @@ class Tally:
             FieldCount(member(one, "name", str), _count(one, "events"), _count(one, "objects"))
             for one in member(counts, "fields", list)
         ]
+        notes = [visible(str(note)) for note in member(page, "notes", list)] if "notes" in page else []
         if self._scope:
             if scope != self._scope or [one.name for one in fields] != [one.name for one in self._fields]:
                 raise UnexpectedAnswer("a page has another tree size, period or fields than the first")
@@ -98,6 +100,7 @@ class Tally:
             added["without"] = _count(groups, "without")
             self._groups = _joined(self._groups, member(groups, "values", list))
         self._counts.update(added)
+        self._notes = notes
         self._scope, self._fields, self._is_empty = scope, fields, page.get("empty") is True
         self.progress, self.is_whole = (done, total), following is None
 
@@ -129,6 +132,9 @@ class Tally:
 
     def warnings(self) -> list[str]:
         """What may be a slip of the finger."""
+        return self._notes + self._of_names()
+
+    def _of_names(self) -> list[str]:
         if self._is_empty:
             slash = "" if self._prefix[-1:] in ("", "/") else "; a name needs a / at its end to cover the keys below it"
             return [f"nothing was written below «{visible(self._prefix)}»{slash}"]

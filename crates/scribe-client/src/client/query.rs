@@ -127,6 +127,7 @@ impl Client {
     pub fn query(&self, request: &QueryRequest) -> QueryPages {
         let mut report = Report::new(Some(request.prefix.clone()), request.query.clone());
         report.is_partial = true;
+        (report.since, report.appended_since_ms) = (request.since, request.appended_since_ms);
         QueryPages {
             client: self.clone(),
             request: request.clone(),
@@ -248,6 +249,7 @@ impl QueryPages {
         tally.add(&page.counts.tally());
         *is_empty = page.empty && tally.results == 0 && tally.undecided() == 0;
         *is_partial = page.next.is_some();
+        self.report.at = self.request.at.as_ref().map(|_| page.tree_size);
         self.cursor.clone_from(&page.next);
         (self.tree_size, self.progress) = (Some(page.tree_size), page.progress);
         Ok(())

@@ -8,6 +8,7 @@ use alloc::{format, vec};
 use core::cmp::Ordering;
 use core::ops::Range;
 
+use super::doubts::{self, shown};
 use super::error::FilterError;
 use super::number::Number;
 use super::pattern::Pattern;
@@ -39,10 +40,6 @@ impl Atom<'_> {
     fn is(&self, word: &str) -> bool {
         !self.is_quoted && self.text.eq_ignore_ascii_case(word)
     }
-
-    fn shown(&self) -> String {
-        readable::line(&self.text.chars().take(64).collect::<String>())
-    }
 }
 
 pub(crate) struct Parser<'a> {
@@ -50,6 +47,9 @@ pub(crate) struct Parser<'a> {
     at: usize,
     pub(crate) terms: Vec<Term>,
     pub(crate) fields: Vec<Field>,
+    pub(crate) doubts: Vec<String>,
+    /// Milder than doubts: the filter may well mean what it says.
+    pub(crate) remarks: Vec<String>,
 }
 
 impl<'a> Parser<'a> {
@@ -61,7 +61,14 @@ impl<'a> Parser<'a> {
             let hint = "ask several shorter questions";
             return Err(FilterError::new(start.unwrap_or(0)..text.len(), rule, hint));
         }
-        let mut parser = Parser { text, at: 0, terms: Vec::new(), fields: Vec::new() };
+        let mut parser = Parser {
+            text,
+            at: 0,
+            terms: Vec::new(),
+            fields: Vec::new(),
+            doubts: Vec::new(),
+            remarks: Vec::new(),
+        };
         parser.spaces();
         let logic =
             if parser.rest().is_empty() { Logic::All(Vec::new()) } else { parser.group(0)? };
@@ -120,7 +127,18 @@ impl<'a> Parser<'a> {
             let is_now_or = or.is_some();
             let at = or.or_else(|| self.keyword("AND")).unwrap_or(start - 1..start);
             // First, because `a: b` and `a > 1` have better errors.
+            let (begins, last) = (self.at, parts.len() - 1);
             parts.push(self.part(level)?);
+            let (typed, is_bare) = (&self.text[begins..self.at], is_now_or || at.end == start);
+            if let [Logic::Term(before), Logic::Term(term)] = parts[last..]
+                && self.terms[before].field.is_some()
+                && self.terms[term].field.is_none()
+                && is_bare
+                && !typed.starts_with('"')
+            {
+                let notes = if is_now_or { &mut self.doubts } else { &mut self.remarks };
+                notes.push(doubts::of_word(typed, is_now_or));
+            }
             if *is_or.get_or_insert(is_now_or) != is_now_or {
                 let rule = "AND beside OR needs parentheses, found none; a space means AND";
                 return Err(FilterError::new(at, rule, "write a (b OR c), or (a b) OR c"));
@@ -165,7 +183,10 @@ impl<'a> Parser<'a> {
                 let field = Some(known.unwrap_or(self.fields.len() - 1));
                 Term { field, tests: self.tests(operator)? }
             }
-            None => Term { field: None, tests: vec![word(&first)?] },
+            None => {
+                self.doubt(&first, true);
+                Term { field: None, tests: vec![word(&first)?] }
+            }
         };
         if self.terms.len() == TERMS_MAX {
             let rule = format!("a filter has at most {TERMS_MAX} terms, found more");
@@ -209,20 +230,21 @@ impl<'a> Parser<'a> {
         let atom = self.atom(more, &format!("a text must follow `{operator}`"))?;
         check_null(&atom)?;
         if is_listed && ["AND", "OR", "NOT"].iter().any(|word| atom.is(word)) {
-            let rule = format!("a text of the list must stand here, found {}", atom.shown());
+            let rule = format!("a text of the list must stand here, found {}", shown(&atom.text));
             return Err(FilterError::new(
                 atom.at,
                 rule,
                 "to search for this word, put it in double quotes",
             ));
         }
+        self.doubt(&atom, false);
         let bytes = atom.text.as_bytes();
         Ok(match operator {
             ":" if atom.is("*") => Test::Exists,
             ":" => Test::Like(Pattern::new(atom.text.split('*').map(Vec::from).collect(), true)),
             "=" => Test::Equal(bytes.into()),
             _ if Number::parse(bytes).is_none() => {
-                let rule = format!("`{operator}` compares numbers, found {}", atom.shown());
+                let rule = format!("`{operator}` compares numbers, found {}", shown(&atom.text));
                 let hint = "write a number like 10.5 or 1e6; for a time, name the time field and give a period";
                 return Err(FilterError::new(atom.at, rule, hint));
             }
@@ -239,13 +261,24 @@ impl<'a> Parser<'a> {
         let mut parts = Vec::new();
         loop {
             parts.push(match self.rest().starts_with('"') {
-                true => self.atom(b"", "")?.text.as_bytes().into(),
+                true => {
+                    let atom = self.atom(b"", "")?;
+                    self.doubt(&atom, true);
+                    atom.text.as_bytes().into()
+                }
                 false => Vec::new(),
             });
             if !self.eat("*") {
                 return Ok(Test::Like(Pattern::new(parts, true)));
             }
         }
+    }
+
+    fn doubt(&mut self, atom: &Atom<'_>, is_pattern: bool) {
+        self.doubts.extend(match atom.is_quoted {
+            true => doubts::of_quoted(&self.text[atom.at.clone()], is_pattern),
+            false => doubts::of_plain(&atom.text),
+        });
     }
 
     /// A JSON string, or plain bytes and those of `more`.
@@ -327,7 +360,7 @@ fn word(atom: &Atom<'_>) -> Parsed<Test> {
         return Err(FilterError::new(at, rule, "a=\"\" finds an empty text in the field a"));
     }
     if atom.is("AND") || atom.is("OR") {
-        let rule = format!("a term must stand before {}, found none", atom.shown());
+        let rule = format!("a term must stand before {}, found none", shown(&atom.text));
         return Err(FilterError::new(at, rule, "to search for this word, put it in double quotes"));
     }
     Ok(Test::Like(Pattern::new(vec![Vec::new(), atom.text.as_bytes().into(), Vec::new()], true)))

@@ -1,11 +1,16 @@
 //! The parts of a filter, and their logic with three values. `None` is *unknown*.
 
 use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
 use super::number::Number;
 use super::pattern::Pattern;
+use crate::json::decode;
+
+/// How often an event may have been put into a JSON string on its way.
+const WRAPPINGS_MAX: usize = 3;
 
 /// A set of terms, by their numbers.
 pub(crate) type TermSet = u64;
@@ -35,10 +40,11 @@ impl Term {
     pub(crate) fn of_text(&self, text: &[u8], is_bare: bool) -> Option<bool> {
         let compare = |other: &[u8]| Some(Number::parse(text)?.compare(&Number::parse(other)?));
         any(self.tests.iter().map(|test| match test {
-            Test::Like(pattern) => Some(
-                pattern.fits(text)
-                    || (is_bare && pattern.literal().and_then(compare) == Some(Ordering::Equal)),
-            ),
+            Test::Like(pattern) if pattern.fits(text) => Some(true),
+            Test::Like(pattern) if is_bare => {
+                Some(pattern.literal().and_then(compare) == Some(Ordering::Equal))
+            }
+            Test::Like(pattern) => (!may_be_escaped(pattern, text)).then_some(false),
             Test::Equal(wanted) => Some(wanted == text),
             Test::Exists => Some(true),
             Test::Compare { side, or_equal, number } => {
@@ -51,6 +57,19 @@ impl Term {
     pub(crate) fn looks_below(&self) -> bool {
         self.tests.contains(&Test::Exists)
     }
+}
+
+/// Whether the text has JSON in it, whose escapes hide what the pattern looks for.
+fn may_be_escaped(pattern: &Pattern, text: &[u8]) -> bool {
+    let has_json = |text: &[u8]| text.contains(&b'\\') && text.contains(&b'"');
+    if pattern.literal().is_some() || !has_json(text) {
+        return false;
+    }
+    let mut text = String::from_utf8_lossy(text).into_owned();
+    (0..WRAPPINGS_MAX).any(|_| {
+        text = decode(&text).into_owned();
+        pattern.fits(text.as_bytes())
+    })
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

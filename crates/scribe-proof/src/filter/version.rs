@@ -4,6 +4,7 @@ use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::fmt;
 
+use super::doubts::of_plain;
 use super::error::FilterError;
 use super::paths::{Paths, each_text};
 use crate::commitment::Metadata;
@@ -167,12 +168,18 @@ pub(crate) fn is_plain(byte: u8) -> bool {
 pub fn quoted(text: &str) -> String {
     let is_special =
         ["null", "and", "or", "not"].iter().any(|word| text.eq_ignore_ascii_case(word));
-    if !text.is_empty() && text.bytes().all(is_plain) && !text.starts_with('-') && !is_special {
+    if !text.is_empty()
+        && text.bytes().all(is_plain)
+        && !text.starts_with('-')
+        && !is_special
+        && of_plain(text).is_none()
+    {
         return text.into();
     }
     let mut out = String::new();
     push_string(&mut out, text);
-    out
+    // `\n` would be a doubt.
+    Vec::from_iter(out.split("\\\\").map(|part| part.replace("\\n", "\\u000a"))).join("\\\\")
 }
 
 /// As a filter has it.

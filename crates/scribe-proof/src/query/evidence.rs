@@ -28,6 +28,7 @@ pub struct Narrowing {
     query: Query,
     judge: Judge,
     erased_results: u64,
+    oldest_ms: Option<u64>,
     newest_ms: Option<u64>,
 }
 
@@ -38,6 +39,7 @@ impl Narrowing {
             query: query.clone(),
             judge: Judge::new(query),
             erased_results: 0,
+            oldest_ms: None,
             newest_ms: None,
         }
     }
@@ -73,6 +75,7 @@ impl Narrowing {
         let version = Version::new(&entry.key, &entry.author, entry.timestamp_ms, content);
         let judged = self.judge.judge(&version);
         self.erased_results += u64::from(hit.opened.is_none() && judged.outcome == Outcome::Result);
+        self.oldest_ms = self.oldest_ms.into_iter().chain([entry.timestamp_ms]).min();
         self.newest_ms = self.newest_ms.max(Some(entry.timestamp_ms));
         Ok((version, judged))
     }
@@ -97,6 +100,7 @@ impl Narrowing {
             report,
             erased_results: self.erased_results,
             covered_until_ms: searched_ms.or(state_ms).or(self.newest_ms),
+            oldest_ms: self.oldest_ms,
             asked: proved.asked.clone(),
             summary: proved.summary(),
             at: proved.at.get(),
@@ -118,6 +122,12 @@ pub enum Gap {
     Later,
     /// A result is erased or lost.
     ErasedResult,
+    /// The filter has a [doubt](crate::filter::Filter::doubts).
+    Doubt,
+    /// The file has no version, so its key may be mistyped.
+    NoVersion,
+    /// The period goes by the ledger's time, and ends before the file's first version was appended.
+    Earlier,
 }
 
 impl Gap {
@@ -129,6 +139,9 @@ impl Gap {
             Gap::Outside => "outside",
             Gap::Later => "later",
             Gap::ErasedResult => "erased_result",
+            Gap::Doubt => "doubt",
+            Gap::NoVersion => "no_version",
+            Gap::Earlier => "earlier",
         }
     }
 }
@@ -143,6 +156,8 @@ pub struct Narrowed {
     pub erased_results: u64,
     /// Up to this time the file covers the ledger, if it shows one.
     pub covered_until_ms: Option<u64>,
+    /// The ledger time of the file's oldest version.
+    oldest_ms: Option<u64>,
     asked: Asked,
     summary: Option<Summary>,
     at: u64,
@@ -154,13 +169,21 @@ impl Narrowed {
     pub fn gaps(&self) -> Vec<Gap> {
         let of_file = self.summary.iter().flat_map(Summary::open).map(Gap::File);
         let is_later = self.report.query.until_ms > Some(self.covered_until_ms.unwrap_or(0));
+        let Report { query, tally, .. } = &self.report;
+        let is_earlier =
+            query.time.is_none() && query.until_ms.is_some_and(|ms| Some(ms) <= self.oldest_ms);
+        // If all versions lie outside the period, no name in the filter can change the answer.
+        let matters = |open: &Open| *open != Open::MissingField || tally.events > 0;
         let of_both = [
             (Gap::Outside, self.reaches_outside()),
             (Gap::Later, is_later),
             (Gap::ErasedResult, self.erased_results > 0),
+            (Gap::Doubt, !query.filter.doubts().is_empty()),
+            (Gap::NoVersion, self.oldest_ms.is_none() && self.summary.is_none()),
+            (Gap::Earlier, is_earlier),
         ];
         of_file
-            .chain(self.report.open().into_iter().map(Gap::Query))
+            .chain(self.report.open().into_iter().filter(matters).map(Gap::Query))
             .chain(of_both.into_iter().filter_map(|(gap, applies)| applies.then_some(gap)))
             .collect()
     }
@@ -259,6 +282,13 @@ impl Narrowed {
                 self.file_period().unwrap_or_default()
             ),
             Gap::Later => format!("{covered}, and the filter's period may end later"),
+            Gap::Doubt => "the filter may not mean what it says".into(),
+            Gap::NoVersion => "the file has no version at all, and its key may be mistyped".into(),
+            Gap::Earlier => {
+                "the period ends before the first version was appended. If events have \
+                a time of their own, name that field"
+                    .into()
+            }
             Gap::ErasedResult => {
                 format!("the value of {} is erased or lost", counted(self.erased_results, "result"))
             }

@@ -68,12 +68,27 @@ pub struct Report {
     pub is_empty: bool,
     /// Whether the query has stopped before its last page.
     pub is_partial: bool,
+    /// The first leaf index that counts, if the user has named one.
+    pub since: Option<u64>,
+    /// Likewise, the first ledger time.
+    pub appended_since_ms: Option<u64>,
+    /// The tree size that counts, if the user has named a size or a time.
+    pub at: Option<u64>,
 }
 
 impl Report {
     /// Of a query that has counted nothing yet.
     pub fn new(prefix: Option<String>, query: Query) -> Report {
-        Report { prefix, query, tally: Tally::default(), is_empty: false, is_partial: false }
+        Report {
+            prefix,
+            query,
+            tally: Tally::default(),
+            is_empty: false,
+            is_partial: false,
+            since: None,
+            appended_since_ms: None,
+            at: None,
+        }
     }
 
     /// What the query leaves open. An evidence file may leave more open.
@@ -104,9 +119,7 @@ impl Report {
         let mut all = alloc::vec![self.results()];
         all.extend(self.undecided(lister));
         all.extend(self.fields());
-        if self.query.filter.has_other_letters() {
-            all.push("Only the letters A to Z ignore case: Ö and ö differ.".into());
-        }
+        all.extend(self.query.filter.notes());
         if self.tally.zoneless > 0 {
             all.push("Times without a zone count as UTC.".into());
         }
@@ -136,6 +149,15 @@ impl Report {
                 Some(time) => format!(", with «{}» {period}", line(&time.to_string())),
                 None => format!(", appended {period}"),
             };
+        }
+        let bounds = [
+            self.since.map(|index| format!("from index {} on", grouped(index))),
+            self.appended_since_ms.map(|ms| format!("appended since {}", moment(ms))),
+            self.at.map(|size| format!("below index {}", grouped(size))),
+        ];
+        if bounds.iter().any(Option::is_some) {
+            let bounds = Vec::from_iter(bounds.into_iter().flatten()).join(" and ");
+            text += &format!(", among the entries {bounds}");
         }
         text + if self.is_partial {
             " so far. The query has stopped early, so there may be more."

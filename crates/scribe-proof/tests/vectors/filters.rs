@@ -85,6 +85,28 @@ fn summary_counts_what_is_open_and_names_a_mistyped_field() {
 }
 
 #[test]
+fn filter_says_where_it_may_not_mean_what_it_seems_to() {
+    for (doubtful, words, plain) in [
+        (r#"a:"*\\x""#, "only a star", r#"a:*"\\x" a="*" a:"\u002a""#),
+        (r#""x*""#, "only a star", "x"),
+        (r#"a="C:\\x\temp""#, "\\t is a control", r#"a="C:\\temp" a="\u0009\"""#),
+        ("ip:192.0.2.0/24", "not as a network", r#"ip:"192.0.2.0/24" a:1.2/3"#),
+        ("ip=(x OR 2001:db8::/32)", "not as a network", "a:x::y/1"),
+        ("user=bob OR ann", "For a list", r#"user=bob OR "ann" OR cy"#),
+    ] {
+        let doubts = Filter::parse(doubtful).unwrap().doubts().to_vec();
+        assert!(doubts.len() == 1 && doubts[0].contains(words), "{doubtful}: {doubts:?}");
+        assert_eq!(Filter::parse(plain).unwrap().notes(), [""; 0], "{plain}");
+    }
+    let spaced = Filter::parse("name:Homer Simpson a:1 AND word").unwrap();
+    assert!(
+        spaced.doubts().is_empty()
+            && matches!(&spaced.notes()[..], [one] if one.contains("«Simpson»"))
+    );
+    assert_eq!(quoted("\\n\n"), r#""\\n\u000a""#);
+}
+
+#[test]
 fn error_points_at_the_mistake_also_in_a_long_filter() {
     let pointer = |text: &str| Filter::parse(text).unwrap_err().pointer(text);
     assert_eq!(pointer("\"é\":1 b>soon c"), "\"é\":1 b>soon c\n        ^^^^");

@@ -211,7 +211,15 @@ fn truth(tree: &Tree, texts: Option<&[Flat]>, bytes: &str) -> u8 {
         (Tree::Join(false, parts), _) => {
             parts.iter().map(|it| truth(it, texts, bytes)).min().unwrap()
         }
-        (Tree::Word(word), None) => TRUE * u8::from(has(bytes, word)),
+        (Tree::Word(word), None) if has(bytes, word) => TRUE,
+        (Tree::Word(word), None) => {
+            let escapes = bytes.split("\\u").skip(1).map(|rest| &rest[..4]);
+            let plain = escapes.fold(bytes.to_owned(), |text, code| {
+                let letter = char::from_u32(u32::from_str_radix(code, 16).unwrap()).unwrap();
+                text.replace(&format!("\\u{code}"), &letter.to_string())
+            });
+            UNKNOWN * u8::from(has(&plain, word))
+        }
         (Tree::Word(word), Some(texts)) => TRUE * u8::from(texts.iter().any(|it| has(it.1, word))),
         (Tree::Term(..), None) => UNKNOWN,
         (Tree::Term(field, operator, wanted), Some(texts)) => {

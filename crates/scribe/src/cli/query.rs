@@ -214,7 +214,10 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 /// Resolves at Ctrl-C. A write to a full pipe blocks the command, so the process ends soon afterwards in any case.
-#[expect(clippy::exit, reason = "a query writes nothing to the ledger, and no other way ends a blocked write")]
+#[expect(
+    clippy::exit,
+    reason = "a query writes nothing to the ledger, and no other way ends a blocked write"
+)]
 fn stop_or_exit() -> Result<impl Future<Output = ()>, Failure> {
     let (stop, late) = (stop_signal()?, stop_signal()?);
     tokio::spawn(async {

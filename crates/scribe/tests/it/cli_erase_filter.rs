@@ -28,6 +28,8 @@ fn filter_that_may_mean_more_than_it_says_erases_nothing() {
         ("--prefix= --filter u=ann", "an empty prefix"),
         ("--prefix t/ --filter --except-held", "is the filter missing?"),
         ("--prefix t/ --filter u!=ann", "write -a:x"),
+        ("--prefix t/ --filter -u:\"b*\"", "* is only a star"),
+        ("--prefix t/ --filter u=bob\tOR\tann", "For a list, write a:(x OR y)"),
         ("--prefix t/ --filter -usr:bob", "found none with «usr»"),
         ("--prefix t/ --filter -who:bob", "it is an object"),
         ("--prefix t/ --filter u=ann --time at --from 2026-03-01", "found none with «at»"),
@@ -53,7 +55,12 @@ fn filter_that_may_mean_more_than_it_says_erases_nothing() {
         "erase --prefix t/ --filter -u=bob",
         "warning: «u» is missing in 1 of the results",
     );
-    says(&node, 0, "erase --prefix t/ --filter bob", "a word finds each text that contains it");
+    says(
+        &node,
+        0,
+        "erase --prefix t/ --filter u:*\tbob",
+        "a word finds each text that contains it",
+    );
     says(
         &node,
         0,

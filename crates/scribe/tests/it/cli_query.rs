@@ -179,6 +179,12 @@ fn flags_narrow_a_query_and_the_summary_says_what_is_open() {
     assert_eq!(numbers(&node, &["t/", "u:ann", "--since", &index(1), "--at", &index(4)]), [1]);
     assert_eq!(numbers(&node, &["", "u:ann", "--from", "1h", "--appended-since", "1h"]), [3, 1, 0]);
     says(&node, 0, &format!("query t/ --at {}", index(1)), "is inside a transaction");
+    says(
+        &node,
+        0,
+        "query t/ --since 2019 --at 3",
+        "among the entries from index 2,019 on and below index 3.",
+    );
     says(&node, 0, "query t/ u:ann --until 1h", "--time FIELD goes by the event's own time");
     says(&node, 0, "query t/ u:ann --limit 1", "so far. The query has stopped early");
     says(&node, 0, "query t/ u:ann --limit 0", "3 events below t/ match «u:ann».");

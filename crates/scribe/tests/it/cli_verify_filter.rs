@@ -171,6 +171,15 @@ fn verdict_claims_nothing_outside_the_question_of_the_file() {
     verdict(&served, "since --filter-from 2024-02-01", &["outside"]);
     let by_field = "since --filter-from 2024-03-02 --filter-time at";
     verdict(&served, by_field, &["missing_field", "undecided", "outside"]);
+
+    // Slips that would end in a conclusive zero, and a period that really has no event.
+    out(&served, r#"put one {"verb":"get","at":"2024-03-01"}"#);
+    out(&served, "prove one --history --values --out one");
+    out(&served, "prove oen --history --values --out none");
+    verdict(&served, "one --filter get --filter-until 2024-04-01", &["earlier"]);
+    verdict(&served, "none --filter get", &["no_version"]);
+    verdict(&served, "one --filter \"g*\"", &["doubt"]);
+    verdict(&served, "one --filter verb:get --filter-time at --filter-until 2024-02-01", &[]);
 }
 
 #[test]

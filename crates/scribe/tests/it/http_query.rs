@@ -224,6 +224,7 @@ async fn mistakes_are_refused_with_their_place() {
     let server = TestServer::start().await;
     let problem = server.get("/v1/query?filter=a:1+b!=2").await.problem(400, "invalid_argument");
     assert_eq!((&problem["filter_at"], problem["hint"].is_string()), (&json!([5, 6]), true));
+    assert!(page(&server, "filter=a:%22x*%22", None).await.notes[0].contains("only a star"));
     let longest = format!("filter=%22{}%22", "%21".repeat(4_094));
     assert_eq!(page(&server, &longest, None).await.counts.results, 0);
     let too_long = format!("{longest}+");

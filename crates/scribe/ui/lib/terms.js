@@ -13,7 +13,7 @@ const TERM_BYTES = 2048;
 /** Characters that cannot be seen become JSON's escapes, which mean the same between quotes. */
 export const escaped = (/** @type {string} */ text) => text.replace(/[\p{Cc}\p{Cf}\u2028\u2029]/gu,
   (found) => found.split("").map((unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`).join(""));
-const inQuotes = (/** @type {string} */ text) => escaped(JSON.stringify(text));
+const inQuotes = (/** @type {string} */ text) => escaped(`"${text.replace(/["\\]/g, "\\$&")}"`);
 const unquoted = (/** @type {string} */ text) => (text[0] === '"' ? String(JSON.parse(text)) : text);
 
 /**

@@ -38,6 +38,11 @@ pub(super) fn question(
         return Err(Failure::user("an empty filter would erase every version")
             .hint("is a variable of the shell unset? To erase all versions, leave --filter out"));
     }
+    if !filter.doubts().is_empty() {
+        let mut failure = Failure::user("nothing was erased: the filter may not mean what it says");
+        failure.hints.extend(filter.notes());
+        return Err(failure);
+    }
     if arguments.below.is_some() && arguments.yes && arguments.scope.has_age() {
         return Err(Failure::user(
             "--below --yes erases what a dry run has counted, but an age such as 24h has moved since",

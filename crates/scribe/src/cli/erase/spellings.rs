@@ -19,6 +19,7 @@ pub(super) struct Spellings {
     /// Respects case. It judges only results, so its tally says how many of them have each field.
     exact: Judge,
     fields: Vec<Field>,
+    has_words: bool,
     /// What the filter's texts have between stars and spaces. Only the message depends on them.
     parts: Vec<String>,
     /// Results that fit only by ignoring case.
@@ -39,7 +40,8 @@ impl Spellings {
         let parts = query.filter.as_str().split(is_sign).map(|part| part.trim_start_matches('-'));
         let parts = parts.filter(|part| !is_keyword(part) && !is_name(part)).map(str::to_owned);
         let (exact, parts) = (Judge::new(&exact), parts.collect());
-        Spellings { exact, fields, parts, inexact: 0, terms: BTreeSet::new() }
+        let has_words = query.filter.has_words();
+        Spellings { exact, fields, has_words, parts, inexact: 0, terms: BTreeSet::new() }
     }
 
     /// Takes a result of the query.
@@ -106,7 +108,7 @@ impl Spellings {
                 say(format_args!("warning: «{name}» is missing in {lacking} of the results"));
             }
         }
-        if self.fields.is_empty() {
+        if self.has_words {
             say(
                 "warning: a word finds each text that contains it, in any field: ann also finds joanna",
             );

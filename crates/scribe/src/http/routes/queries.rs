@@ -224,6 +224,7 @@ fn page(
         (cursor.at.get(), cursor.from_ms, cursor.until_ms);
     page.progress.total = cursor.total;
     page.progress.done = cursor.total - (cursor.left.end - cursor.left.start);
+    page.notes = wanted.query.filter.notes();
     page.counts = (&counted.tally).into();
     page.groups = wanted.query.count_by.is_some().then(|| (&counted.groups).into());
     let (step_ms, bars) = (counted.bars.step_ms(), counted.bars.counts);

@@ -1,0 +1,60 @@
+//! Parts of a filter that are valid, but often mean something else than their writer thinks. Each sentence names the
+//! spelling that leaves no doubt.
+
+use alloc::format;
+use alloc::string::String;
+
+use crate::readable;
+
+/// Characters of the user's text in a sentence.
+const SHOWN: usize = 64;
+
+pub(crate) fn shown(text: &str) -> String {
+    readable::line(&text.chars().take(SHOWN).collect::<String>())
+}
+
+/// Of a JSON string as it was typed. `is_pattern`: a star beside it would stand for any text.
+pub(crate) fn of_quoted(typed: &str, is_pattern: bool) -> Option<String> {
+    let mut escapes = typed.split("\\\\").flat_map(|part| part.split('\\').skip(1));
+    if let Some(escape) = escapes.find(|rest| rest.starts_with(['b', 'f', 'n', 'r', 't'])) {
+        return Some(format!(
+            "In {}, \\{} is a control character. Write \\\\ for a backslash, or a code like \\u0009 for such a character.",
+            shown(typed),
+            &escape[..1]
+        ));
+    }
+    (is_pattern && typed.contains('*')).then(|| {
+        format!(
+            "In {}, * is only a star. For any text, put it outside the quotes, as in a:\"x y\"*. Write \\u002a for a star.",
+            shown(typed)
+        )
+    })
+}
+
+/// Of a text without quotes.
+pub(crate) fn of_plain(text: &str) -> Option<String> {
+    let (address, bits) = text.split_once('/')?;
+    let is_v4 = address.split('.').count() == 4
+        && address.split('.').all(|part| part.parse::<u8>().is_ok());
+    let is_v6 = address.contains("::")
+        && address.bytes().all(|byte| byte == b':' || byte.is_ascii_hexdigit());
+    ((is_v4 || is_v6) && bits.parse::<u8>().is_ok()).then(|| {
+        format!(
+            "{} is compared as a text, not as a network. Write a star, as in 192.0.2.*, or put the text in quotes.",
+            shown(text)
+        )
+    })
+}
+
+/// Of a word without quotes that follows a term with a field.
+pub(crate) fn of_word(word: &str, follows_or: bool) -> String {
+    let way = if follows_or {
+        "For a list, write a:(x OR y)"
+    } else {
+        "For a text with a space, write a:\"x y\""
+    };
+    format!(
+        "«{}» is a word, and is looked for in all fields. {way}. If you mean a word, put it in quotes.",
+        shown(word)
+    )
+}
