@@ -122,7 +122,9 @@ func (t *tally) add(page *queryPage) error {
 		Zoneless: sum.Zoneless + counts.Zoneless, Fields: counts.Fields,
 	}
 	sum.TreeSize, sum.From, sum.Until = page.TreeSize, from, until
-	t.notes = page.Notes
+	if len(page.Notes) > len(t.notes) {
+		t.notes = page.Notes
+	}
 	t.hasPage, t.isWhole, t.isEmpty, t.done = true, page.Next == nil, page.Empty, done
 	return nil
 }

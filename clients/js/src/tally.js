@@ -93,7 +93,7 @@ export class Tally {
       this.#without += without;
     }
     [this.#scope, this.#counts, this.#fields, this.#isEmpty] = [scope, counts, fields, page.empty === true];
-    this.#notes = Array.isArray(page.notes) ? page.notes.map(String).map(show) : [];
+    if (Array.isArray(page.notes) && page.notes.length > this.#notes.length) this.#notes = page.notes.map(String).map(show);
     [this.progress, this.isWhole] = [{ done, total }, isLast];
   }
 

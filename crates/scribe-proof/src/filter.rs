@@ -80,6 +80,11 @@ impl Filter {
         &self.doubts
     }
 
+    /// Whether it has a doubt, or a word without quotes behind a term. That may be the rest of a text with a space.
+    pub fn may_mean_more(&self) -> bool {
+        !self.doubts.is_empty() || !self.remarks.is_empty()
+    }
+
     /// The first of its [doubts](Self::doubts), and what else its writer should know.
     pub fn notes(&self) -> Vec<String> {
         let mut tests = self.terms.iter().flat_map(|term| &term.tests);

@@ -100,7 +100,7 @@ class Tally:
             added["without"] = _count(groups, "without")
             self._groups = _joined(self._groups, member(groups, "values", list))
         self._counts.update(added)
-        self._notes = notes
+        self._notes = max(self._notes, notes, key=len)
         self._scope, self._fields, self._is_empty = scope, fields, page.get("empty") is True
         self.progress, self.is_whole = (done, total), following is None
 

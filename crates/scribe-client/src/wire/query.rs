@@ -92,6 +92,9 @@ pub struct QueryCounts {
     pub untimed: u64,
     /// Those of `events` whose time has no zone, and counts as UTC.
     pub zoneless: u64,
+    /// Those of `events` that would match if a word also looked at the names and the punctuation of their JSON.
+    #[serde(default)]
+    pub in_names: u64,
     /// Each field that the query names, except `@key` and `@kind`; in the same order on each page.
     pub fields: Vec<QueryField>,
 }
@@ -110,14 +113,16 @@ pub struct QueryField {
 
 impl From<&Tally> for QueryCounts {
     fn from(tally: &Tally) -> Self {
-        let Tally { results, events, erased, lost, unreadable, untimed, zoneless, .. } = *tally;
+        let Tally {
+            results, events, erased, lost, unreadable, untimed, zoneless, in_names, ..
+        } = *tally;
         let fields = tally.fields.iter().map(|field| QueryField {
             name: field.name.clone(),
             events: field.events,
             objects: field.objects,
         });
         let fields = fields.collect();
-        Self { results, events, erased, lost, unreadable, untimed, zoneless, fields }
+        Self { results, events, erased, lost, unreadable, untimed, zoneless, in_names, fields }
     }
 }
 
@@ -128,6 +133,7 @@ impl QueryCounts {
         (tally.results, tally.events, tally.zoneless) = (self.results, self.events, self.zoneless);
         (tally.erased, tally.lost) = (self.erased, self.lost);
         (tally.unreadable, tally.untimed) = (self.unreadable, self.untimed);
+        tally.in_names = self.in_names;
         let count = |it: &QueryField| FieldCount::new(it.name.clone(), it.events, it.objects);
         tally.fields = self.fields.iter().map(count).collect();
         tally

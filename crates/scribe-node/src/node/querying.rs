@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::Bytes;
 use scribe_proof::erasure::{Action, Ground, Keys};
@@ -11,6 +12,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{LeafKind, Metadata};
 use scribe_proof::query::{Groups, Judge, Judged, Outcome, Query, Tally, TooManyValues};
 use scribe_store::internal::{CompactErasures as _, Selected, Selection, Stretch, select};
+use tokio::time::Instant;
 
 use super::{Entry, Node, ReadError};
 use crate::limits;
@@ -20,6 +22,8 @@ use crate::store::ScanRange;
 const STEPS_MS: [u64; 6] = [1_000, 10_000, 60_000, 600_000, 3_600_000, DAY_MS];
 /// With more bars, a chart takes the next length.
 const BARS_MAX: usize = 500;
+/// Longest rest after a page. Its client waits meanwhile.
+const REST_MAX: Duration = Duration::from_secs(1);
 
 /// What one page asks for.
 #[derive(Debug, Clone)]
@@ -213,7 +217,8 @@ pub fn page(
     refusal.map_or(Ok(counted), |refusal| Err(refusal.into()))
 }
 
-/// Runs work that waits for the disk, with less priority than writers.
+/// Runs work that waits for the disk, with less priority than writers. A low priority alone leaves it most of a core, so
+/// it also rests afterwards, the longer the more was written meanwhile.
 ///
 /// # Errors
 /// The work has panicked, or the node stops.
@@ -221,13 +226,33 @@ pub async fn giving_way<T: Send + 'static>(
     node: &Node,
     work: impl FnOnce(&Node) -> T + Send + 'static,
 ) -> Result<T, ReadError> {
+    let (began, size) = (Instant::now(), node.applied_size());
     let done = node.slowly(|node| Ok(work(node))).await;
+    let rest = rest_after(began.elapsed(), node.applied_size().get().saturating_sub(size.get()));
+    if !rest.is_zero() {
+        tokio::time::sleep(rest).await;
+    }
     done.map_err(|error| ReadError::Unavailable(error.to_string()))
+}
+
+fn rest_after(work: Duration, written: u64) -> Duration {
+    // For each 10 entries, 1 ms: from 20,000 writes a second on, a scan works a third of the time.
+    Duration::from_millis(written / 10).min(2 * work).min(REST_MAX)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn scan_rests_only_beside_writers() {
+        let rest =
+            |work_ms, written| rest_after(Duration::from_millis(work_ms), written).as_millis();
+        assert_eq!(
+            [rest(100, 9), rest(100, 500), rest(100, 9_000), rest(900, 90_000)],
+            [0, 50, 200, 1_000]
+        );
+    }
 
     #[test]
     fn bars_grow_longer_and_lose_no_result() {

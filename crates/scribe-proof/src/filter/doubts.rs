@@ -9,6 +9,8 @@ use crate::readable;
 /// Characters of the user's text in a sentence.
 const SHOWN: usize = 64;
 
+pub(crate) const EMPTY_PATTERN: &str = "An empty text beside a star fits every text. Is a variable unset? If you mean any text, write a:*.";
+
 pub(crate) fn shown(text: &str) -> String {
     readable::line(&text.chars().take(SHOWN).collect::<String>())
 }
@@ -33,6 +35,13 @@ pub(crate) fn of_quoted(typed: &str, is_pattern: bool) -> Option<String> {
 
 /// Of a text without quotes.
 pub(crate) fn of_plain(text: &str) -> Option<String> {
+    if text.starts_with('/') && text.ends_with('/') && (text.contains(".+") || text.contains(".*"))
+    {
+        return Some(format!(
+            "{} is compared as a text: a filter has no regular expressions. Write a star, as in svc-*, or put the text in quotes.",
+            shown(text)
+        ));
+    }
     let (address, bits) = text.split_once('/')?;
     let is_v4 = address.split('.').count() == 4
         && address.split('.').all(|part| part.parse::<u8>().is_ok());

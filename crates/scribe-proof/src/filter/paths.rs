@@ -70,11 +70,22 @@ impl Paths {
         self.dotted[progress.path].as_ref().map_or(&[], |path| &path.as_bytes()[progress.matched..])
     }
 
+    /// Whether the first byte of a name shows that no path leads through it. That spares most names their decoding.
+    fn is_passed_over(&self, from: usize, raw: &str) -> bool {
+        let differs = |first| {
+            self.open[from..]
+                .iter()
+                .all(|it| self.rest(*it).first().is_some_and(|next| next != first))
+        };
+        raw.as_bytes().first().is_some_and(|first| *first != b'\\' && differs(first))
+    }
+
     /// Pushes what is left of the paths `open[from..]` after a name. Returns those that end before it.
     fn enter(&mut self, from: usize, name: Name<'_>) -> PathSet {
         let (to, mut below) = (self.open.len(), 0);
         match name {
             _ if from == to => {}
+            Name::Member(raw) if self.is_passed_over(from, raw) => {}
             Name::Member(raw) => {
                 let name = decode(raw);
                 let name = name.as_bytes();

@@ -130,9 +130,9 @@ impl<'a> Parser<'a> {
             let (begins, last) = (self.at, parts.len() - 1);
             parts.push(self.part(level)?);
             let (typed, is_bare) = (&self.text[begins..self.at], is_now_or || at.end == start);
-            if let [Logic::Term(before), Logic::Term(term)] = parts[last..]
-                && self.terms[before].field.is_some()
-                && self.terms[term].field.is_none()
+            if let [before, Logic::Term(term)] = &parts[last..]
+                && before.single_term().is_some_and(|before| self.terms[before].field.is_some())
+                && self.terms[*term].field.is_none()
                 && is_bare
                 && !typed.starts_with('"')
             {
@@ -269,6 +269,9 @@ impl<'a> Parser<'a> {
                 false => Vec::new(),
             });
             if !self.eat("*") {
+                if parts.len() > 1 && parts.iter().all(Vec::is_empty) {
+                    self.doubts.push(doubts::EMPTY_PATTERN.into());
+                }
                 return Ok(Test::Like(Pattern::new(parts, true)));
             }
         }

@@ -81,6 +81,15 @@ pub(crate) enum Logic {
 }
 
 impl Logic {
+    /// Its term, if it is one term or the NOT of one.
+    pub(crate) fn single_term(&self) -> Option<usize> {
+        match self {
+            Logic::Term(term) => Some(*term),
+            Logic::Not(part) => part.single_term(),
+            _ => None,
+        }
+    }
+
     /// A term in both sets is true.
     pub(crate) fn value(&self, true_terms: TermSet, unknown_terms: TermSet) -> Option<bool> {
         let of = |part: &Logic| part.value(true_terms, unknown_terms);

@@ -122,7 +122,7 @@ pub enum Gap {
     Later,
     /// A result is erased or lost.
     ErasedResult,
-    /// The filter has a [doubt](crate::filter::Filter::doubts).
+    /// The filter has a [doubt](crate::filter::Filter::doubts), or some events have its word only in a name.
     Doubt,
     /// The file has no version, so its key may be mistyped.
     NoVersion,
@@ -168,7 +168,8 @@ impl Narrowed {
     /// question.
     pub fn gaps(&self) -> Vec<Gap> {
         let of_file = self.summary.iter().flat_map(Summary::open).map(Gap::File);
-        let is_later = self.report.query.until_ms > Some(self.covered_until_ms.unwrap_or(0));
+        let is_later = self.report.query.until_ms.max(self.report.query.from_ms)
+            > Some(self.covered_until_ms.unwrap_or(0));
         let Report { query, tally, .. } = &self.report;
         let is_earlier =
             query.time.is_none() && query.until_ms.is_some_and(|ms| Some(ms) <= self.oldest_ms);
@@ -178,7 +179,7 @@ impl Narrowed {
             (Gap::Outside, self.reaches_outside()),
             (Gap::Later, is_later),
             (Gap::ErasedResult, self.erased_results > 0),
-            (Gap::Doubt, !query.filter.doubts().is_empty()),
+            (Gap::Doubt, !query.filter.doubts().is_empty() || tally.in_names > 0),
             (Gap::NoVersion, self.oldest_ms.is_none() && self.summary.is_none()),
             (Gap::Earlier, is_earlier),
         ];

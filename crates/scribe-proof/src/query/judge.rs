@@ -213,7 +213,15 @@ impl Judge {
             Outcome::Undecided(reason) => *self.tally.count_of(reason) += 1,
             Outcome::LeftOut => {}
         }
-        if period != Some(false) && matches!(version.content, Content::Value(..)) {
+        if let Content::Value(value, _) = version.content
+            && period != Some(false)
+        {
+            if outcome == Outcome::LeftOut && self.words & !seen.true_terms != 0 {
+                let mut raw = seen;
+                raw.text(query, self.words, value, true);
+                let matches = query.filter.logic.value(raw.true_terms, seen.unknown_terms);
+                self.tally.in_names += u64::from(matches == Some(true));
+            }
             self.count_event(found, seen.is_zoneless);
         }
         Judged { outcome, event_ms }

@@ -120,7 +120,11 @@ impl Report {
         all.extend(self.undecided(lister));
         all.extend(self.fields());
         all.extend(self.query.filter.notes());
-        if self.tally.zoneless > 0 {
+        all.extend((self.tally.in_names > 0).then(|| Tally::IN_NAMES.into()));
+        // Events outside the period are not counted, and the guess at their zone may have put all of them there.
+        let has_none =
+            self.tally.events == 0 && self.query.time.is_some() && self.query.has_period();
+        if self.tally.zoneless > 0 || has_none {
             all.push("Times without a zone count as UTC.".into());
         }
         all

@@ -53,6 +53,8 @@ pub struct Tally {
     pub untimed: u64,
     /// Those of `events` whose time has no zone, and counts as UTC.
     pub zoneless: u64,
+    /// Those of `events` that would match if a word also looked at the names and the punctuation of their JSON.
+    pub in_names: u64,
     /// Each field that the query names, except `@key` and `@kind`.
     pub fields: Vec<FieldCount>,
 }
@@ -77,6 +79,9 @@ impl FieldCount {
 }
 
 impl Tally {
+    /// What to tell the user if [`Tally::in_names`] is above 0.
+    pub const IN_NAMES: &'static str = "A word looks only at values. Some other events have it in the name of a field, or across the quotes of their JSON: NAME:* finds a field, and NAME:x its value.";
+
     /// Adds the counts of another page of the same query.
     pub fn add(&mut self, page: &Tally) {
         let add = |sum: &mut u64, more: u64| *sum = sum.saturating_add(more);
@@ -87,6 +92,7 @@ impl Tally {
         add(&mut self.unreadable, page.unreadable);
         add(&mut self.untimed, page.untimed);
         add(&mut self.zoneless, page.zoneless);
+        add(&mut self.in_names, page.in_names);
         for (at, field) in page.fields.iter().enumerate() {
             match self.fields.get_mut(at) {
                 Some(sum) => {

@@ -78,6 +78,22 @@ fn summary_counts_what_is_open_and_names_a_mistyped_field() {
     assert_eq!(summary(&query, &values), expected);
     query.filter = Filter::parse("user:\"özil\"").unwrap();
     assert!(summary(&query, &values).iter().any(|line| line.contains("Ö and ö differ")));
+    for (word, is_in_names) in
+        [("org", true), (r#""\"id\":1""#, true), ("ann", false), ("usr", false)]
+    {
+        query.filter = Filter::parse(word).unwrap();
+        assert_eq!(
+            summary(&query, &values).iter().any(|line| line.contains("only at values")),
+            is_in_names,
+            "{word}"
+        );
+    }
+    assert!(
+        summary(&query, &[r#"{"at":"2026-02-28 23:30:00"}"#])
+            .last()
+            .unwrap()
+            .contains("count as UTC")
+    );
     query.filter = Filter::parse("usr:ann OR org:1").unwrap();
     let found = summary(&query, &values);
     assert_eq!(found[2], "No event of this period has «usr». Names respect letter case.");
@@ -92,6 +108,9 @@ fn filter_says_where_it_may_not_mean_what_it_seems_to() {
         (r#"a="C:\\x\temp""#, "\\t is a control", r#"a="C:\\temp" a="\u0009\"""#),
         ("ip:192.0.2.0/24", "not as a network", r#"ip:"192.0.2.0/24" a:1.2/3"#),
         ("ip=(x OR 2001:db8::/32)", "not as a network", "a:x::y/1"),
+        ("-user=bob OR ann", "For a list", "-bob OR ann"),
+        (r#"a:""*"#, "fits every text", r#"a:"""#),
+        ("a:/svc-.+/", "no regular expressions", "a:/var/log/"),
         ("user=bob OR ann", "For a list", r#"user=bob OR "ann" OR cy"#),
     ] {
         let doubts = Filter::parse(doubtful).unwrap().doubts().to_vec();

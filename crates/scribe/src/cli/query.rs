@@ -33,7 +33,7 @@ const STOPPED: &str = "the query was stopped, so its output is not complete";
 ///
 /// A summary on stderr counts the results, and the versions that could match too: erased ones, and those that the filter or
 /// --time cannot read. It names a field that no event has. That no result is missing is the node's word:
-/// `scribe verify --filter` gives an auditor the complete answer from an evidence file.
+/// `scribe verify FILE --filter F` gives an auditor the complete answer from an evidence file.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "The filter, in single quotes for the shell:
   user.name:ann        the field has this text, with A to Z in any case; any element of a list counts
@@ -52,7 +52,8 @@ Example: the newest 20 events
   $ scribe query audit/app --limit 20
 
 Example: changes of teams in March, from other countries
-  $ scribe query audit/app 'action:team.* -country:(DE OR US)' --time at --from 2026-03-01 --until 2026-04-01
+  $ scribe query audit/app 'action:team.* -country:(DE OR US)' \\
+      --time at --from 2026-03-01 --until 2026-04-01
 
 Example: the errors of the last day, counted
   $ scribe query audit/app 'error:*' --from 24h --count-by error

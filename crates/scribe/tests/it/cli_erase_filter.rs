@@ -30,6 +30,7 @@ fn filter_that_may_mean_more_than_it_says_erases_nothing() {
         ("--prefix t/ --filter u!=ann", "write -a:x"),
         ("--prefix t/ --filter -u:\"b*\"", "* is only a star"),
         ("--prefix t/ --filter u=bob\tOR\tann", "For a list, write a:(x OR y)"),
+        ("--prefix t/ --filter -u:Delete\tann", "For a text with a space"),
         ("--prefix t/ --filter -usr:bob", "found none with «usr»"),
         ("--prefix t/ --filter -who:bob", "it is an object"),
         ("--prefix t/ --filter u=ann --time at --from 2026-03-01", "found none with «at»"),
@@ -58,7 +59,7 @@ fn filter_that_may_mean_more_than_it_says_erases_nothing() {
     says(
         &node,
         0,
-        "erase --prefix t/ --filter u:*\tbob",
+        "erase --prefix t/ --filter u:*\t\"bob\"",
         "a word finds each text that contains it",
     );
     says(

@@ -177,6 +177,8 @@ fn verdict_claims_nothing_outside_the_question_of_the_file() {
     out(&served, "prove one --history --values --out one");
     out(&served, "prove oen --history --values --out none");
     verdict(&served, "one --filter get --filter-until 2024-04-01", &["earlier"]);
+    verdict(&served, "one --filter verb", &["doubt"]);
+    verdict(&served, "one --filter get --filter-from 2999-01-01", &["later"]);
     verdict(&served, "none --filter get", &["no_version"]);
     verdict(&served, "one --filter \"g*\"", &["doubt"]);
     verdict(&served, "one --filter verb:get --filter-time at --filter-until 2024-02-01", &[]);

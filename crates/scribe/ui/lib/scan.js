@@ -41,6 +41,8 @@ async function pageOf(query, signal) {
 export class Scan extends Task {
   /** The first page, without its entries. @type {{tree_size: number, from_ms?: number, until_ms?: number, empty: boolean} | null} */
   first = null;
+  /** @type {Set<string>} */
+  notes = new Set();
   /** @type {import("./events.js").Row[]} */
   rows = [];
   /** @type {Counts} */
@@ -123,6 +125,7 @@ export class Scan extends Task {
   /** @param {any} page */
   add({ entries: _, counts, groups, chart, ...page }) {
     if (groups) this.addGroups(groups);
+    for (const text of page.notes ?? []) this.notes.add(text);
     Object.assign(this, { first: this.first ?? page, next: page.next, progress: page.progress });
     for (const name of /** @type {(keyof Counts)[]} */ (Object.keys(this.counts))) this.counts[name] += counts[name] ?? 0;
     this.fields = (counts.fields ?? []).map((/** @type {FieldCount} */ { name, events, objects }, /** @type {number} */ at) =>

@@ -45,14 +45,14 @@ export function headline({ counts: { results }, undecided, isWhole, busy, first 
  * @param {Asked} asked
  * @param {(changes: Partial<Asked>) => string} address
  */
-export function leftOpen({ counts, fields, undecided, bars, isWhole, first }, asked, address) {
+export function leftOpen({ counts, fields, undecided, bars, isWhole, notes }, asked, address) {
   const reasons = /** @type {const} */ ([["lost", "lost"], ["erased", "erased"], ["unreadable", "that the filter cannot read"], ["untimed", "without a readable time"]])
     .filter(([name]) => counts[name]).map(([name, words]) => `${count(counts[name])} ${words}`).join(", ");
   const none = `No event ${isWhole ? "of this period" : "read so far"} has`;
   const missing = counts.events ? fields.filter(({ events }) => !events) : [];
   const rare = fields.filter(({ events }) => events && events < counts.events);
   const untimed = [...bars.values()].reduce((rest, number) => rest - number, counts.results);
-  return html`${first?.notes?.map((/** @type {string} */ text) => note("wait", text))}${missing.map(({ name, objects }) => (objects
+  return html`${[...notes].map((text) => note("wait", text))}${missing.map(({ name, objects }) => (objects
     ? note("wait", html`${none} a text at ${named(name)}.`, `In ${many(objects, "event")} it is an object: name a field below it.`)
     : note("wait", html`${none} ${named(name)}.`, "Names respect letter case.")))}
     ${!undecided && !asked.undecided ? nothing : html`<p class="unsearched undecided">${asked.undecided

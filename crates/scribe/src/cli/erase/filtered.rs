@@ -38,7 +38,7 @@ pub(super) fn question(
         return Err(Failure::user("an empty filter would erase every version")
             .hint("is a variable of the shell unset? To erase all versions, leave --filter out"));
     }
-    if !filter.doubts().is_empty() {
+    if filter.may_mean_more() {
         let mut failure = Failure::user("nothing was erased: the filter may not mean what it says");
         failure.hints.extend(filter.notes());
         return Err(failure);

@@ -94,7 +94,7 @@ impl Spellings {
             (!listed.is_empty())
                 .then(|| format!("the other spellings: {}{more}", listed.join("  "))),
         )
-        .hint("`=` respects case: name each spelling that you mean, as in user=(ann OR Ann)"))
+        .hint("`=` respects case: name each spelling that you mean, as in user=(ann OR Ann), or for words, ann OR Ann"))
     }
 
     /// `-country:DE` is also true for each event without a country.

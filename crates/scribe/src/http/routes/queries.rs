@@ -12,7 +12,7 @@ use scribe_node::internal::query::{self, PageWanted, QueryError, Stretch};
 use scribe_proof::filter::{Field, Filter, parse_moment};
 use scribe_proof::hash::sha256;
 use scribe_proof::index::TreeSize;
-use scribe_proof::query::{Outcome, TooManyValues, moment};
+use scribe_proof::query::{Outcome, Tally, TooManyValues, moment};
 
 use super::cluster::fresh;
 use super::convert::{self, View};
@@ -225,6 +225,7 @@ fn page(
     page.progress.total = cursor.total;
     page.progress.done = cursor.total - (cursor.left.end - cursor.left.start);
     page.notes = wanted.query.filter.notes();
+    page.notes.extend((counted.tally.in_names > 0).then(|| Tally::IN_NAMES.to_owned()));
     page.counts = (&counted.tally).into();
     page.groups = wanted.query.count_by.is_some().then(|| (&counted.groups).into());
     let (step_ms, bars) = (counted.bars.step_ms(), counted.bars.counts);
