@@ -250,6 +250,9 @@ impl QueryPages {
         *is_empty = page.empty && tally.results == 0 && tally.undecided() == 0;
         *is_partial = page.next.is_some();
         self.report.at = self.request.at.as_ref().map(|_| page.tree_size);
+        if page.notes.len() > self.report.notes.len() {
+            self.report.notes.clone_from(&page.notes);
+        }
         self.cursor.clone_from(&page.next);
         (self.tree_size, self.progress) = (Some(page.tree_size), page.progress);
         Ok(())

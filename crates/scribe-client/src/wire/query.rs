@@ -26,7 +26,7 @@ pub struct QueryPage {
     pub progress: QueryProgress,
     /// Whether nothing was written below the prefix.
     pub empty: bool,
-    /// Sentences for the user about parts of the filter that may not mean what they seem to.
+    /// Sentences for the user about parts of the filter that may not mean what they seem to, and about a node that lags.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
     /// What this page has found, and what it could not decide.

@@ -189,7 +189,12 @@ impl Judge {
     pub fn judge(&mut self, version: &Version<'_>) -> Judged {
         let (seen, found) = self.look(version);
         let (query, ledger_ms) = (&self.query, version.timestamp_ms);
-        let filter = query.filter.logic.value(seen.true_terms, seen.unknown_terms);
+        let mut filter = query.filter.logic.value(seen.true_terms, seen.unknown_terms);
+        // In a piece, a word may be part of a name. That makes the piece a result, but never rules it out.
+        if filter == Some(false) && self.words != 0 && version.whole_value().is_none() {
+            let unknown_terms = seen.unknown_terms | self.words;
+            filter = query.filter.logic.value(seen.true_terms & !self.words, unknown_terms);
+        }
         let event_ms = match query.time {
             Some(_) => seen.event_ms.filter(|_| !seen.no_time),
             None => Some(ledger_ms),

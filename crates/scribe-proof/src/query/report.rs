@@ -74,6 +74,8 @@ pub struct Report {
     pub appended_since_ms: Option<u64>,
     /// The tree size that counts, if the user has named a size or a time.
     pub at: Option<u64>,
+    /// What the node has told the user beside the counts.
+    pub notes: Vec<String>,
 }
 
 impl Report {
@@ -88,6 +90,7 @@ impl Report {
             since: None,
             appended_since_ms: None,
             at: None,
+            notes: Vec::new(),
         }
     }
 
@@ -108,6 +111,13 @@ impl Report {
     /// The summary: first the results, then the undecided versions, then the fields. `lister` is what lists the
     /// undecided versions, such as a flag.
     pub fn sentences(&self, lister: &str) -> Vec<String> {
+        let mut all = self.own_sentences(lister);
+        let told: Vec<_> = self.notes.iter().filter(|note| !all.contains(note)).collect();
+        all.extend(told.into_iter().map(|note| line(note)));
+        all
+    }
+
+    fn own_sentences(&self, lister: &str) -> Vec<String> {
         if self.is_empty {
             let (prefix, place) = (self.prefix.as_deref().unwrap_or_default(), self.place());
             let slash = match prefix.is_empty() || prefix.ends_with('/') {

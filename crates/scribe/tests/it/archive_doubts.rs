@@ -14,6 +14,7 @@ use crate::archive::{archive, fill, store};
 use crate::archive_erasure::{SECRET, archive_all, erase};
 use crate::cli_erase::{run, says};
 use crate::cli_node::Served;
+use crate::support::TestServer;
 use crate::test_cluster::eventually;
 use crate::test_ledger::{TestLedger, options, start_again};
 
@@ -44,6 +45,8 @@ async fn read_replica_looks_at_the_archive_before_it_calls_a_mark_damage() {
     })
     .await;
     assert!(received() > before);
+    let page = TestServer::over(&replica).await.get("/v1/query?prefix=person").await.json();
+    assert!(page["notes"][0].as_str().unwrap().contains("read replica, which lags"), "{page}");
     assert_eq!(replica.repair_stats().segments_damaged.load(Relaxed), 0);
     replica.shutdown().await;
 }

@@ -164,7 +164,9 @@ fn events_in_pieces_are_joined_and_many_results_take_several_requests() {
     let curl = "curl -sS --noproxy '*' -H Content-Type:application/x-ndjson --data-binary @large";
     expect(&node, 0, "\"split\":2", &format!("{curl} $SCRIBE_SERVER/v1/streams/large"));
     says(&node, 1, "erase large --filter u:ANN --yes", "the other spellings: u=ann");
-    says(&node, 0, "erase large --filter u=ann --yes", "2 values erased");
+    // `body` is only a name, though the bytes of two pieces have it.
+    says(&node, 0, "erase large --filter body --yes", "nothing to erase");
+    says(&node, 0, "erase large --filter u=ann\t-body --yes", "2 values erased");
     let (pieces, _) = query(&node, &["large", "--oldest-first"]);
     let erased: Vec<_> = pieces.iter().map(|piece| piece["erased_by"].is_u64()).collect();
     assert_eq!(erased, [true, true, false, false]);

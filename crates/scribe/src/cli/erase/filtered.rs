@@ -290,7 +290,12 @@ impl Reader {
             let version = Version::new(key, author, *time_ms, Content::Value(&value, metadata));
             match self.joined.judge(&version).outcome {
                 Outcome::Result => self.add(&version, indexes()),
-                Outcome::LeftOut => {}
+                // The node has found a word in the bytes of a piece, but it is in no value.
+                Outcome::LeftOut => {
+                    let found = self.found.entry(key.clone()).or_default();
+                    found.retain(|index| indexes().all(|own| own != *index));
+                    self.found.retain(|_, indexes| !indexes.is_empty());
+                }
                 _ => continue,
             }
             indexes().for_each(|index| drop(self.undecided.remove(&index)));

@@ -1,6 +1,6 @@
 //! Events that a node has stored in pieces. No index or query can read them, so `scribe erase` joins and reads them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use scribe_client::wire::EntryView;
 
@@ -12,6 +12,8 @@ struct Piece {
     /// From 1.
     number: usize,
     all: usize,
+    /// The first leaf of its transaction.
+    transaction: u64,
     bytes: Vec<u8>,
 }
 
@@ -27,28 +29,44 @@ impl Pieces {
             Some(Piece {
                 number: number.parse().ok()?,
                 all: all.parse().ok()?,
+                transaction: entry
+                    .index
+                    .checked_sub(entry.transaction.map_or(0, |it| it.position.into()))?,
                 bytes: entry.value_bytes().ok()?,
             })
         };
         piece().map(|piece| self.0.insert((key.to_vec(), entry.index), piece)).is_some()
     }
 
-    /// Removes each whole event, and returns its versions with its value. Pieces come in any
-    /// order, so until `is_end` only neighbouring entries are sure to belong together.
+    /// Removes each whole event, and returns its versions with its value.
+    ///
+    /// A piece does not name its event, and the transactions of two senders may alternate. So pieces of several
+    /// transactions are joined only at the end, and only if no stray piece could belong to them.
     pub(super) fn join(&mut self, is_end: bool) -> Vec<(Vec<Version>, Vec<u8>)> {
+        let mut whole = self.join_runs(false);
+        if is_end {
+            whole.append(&mut self.join_runs(true));
+        }
+        whole
+    }
+
+    fn join_runs(&mut self, spans_transactions: bool) -> Vec<(Vec<Version>, Vec<u8>)> {
         let all: Vec<_> = self.0.iter().collect();
-        let events = all.chunk_by(|((key, index), one), ((next_key, next_index), next)| {
+        let runs = all.chunk_by(|((key, _), one), ((next_key, _), next)| {
             key == next_key
                 && (Some(next.number), next.all) == (one.number.checked_add(1), one.all)
-                && (is_end || *next_index == index + 1)
+                && (spans_transactions || next.transaction == one.transaction)
         });
+        let kind = |run: &[(&Version, &Piece)]| (run[0].0.0.clone(), run[0].1.all);
+        let (events, strays): (Vec<_>, Vec<_>) = runs.partition(|run| run.len() == run[0].1.all);
+        let strays: BTreeSet<_> = strays.into_iter().map(kind).collect();
         let read = |event: &[(&Version, &Piece)]| {
             let value =
                 event.iter().map(|(_, piece)| &piece.bytes[..]).collect::<Vec<_>>().concat();
             (event.iter().map(|(version, _)| (*version).clone()).collect::<Vec<_>>(), value)
         };
-        let whole: Vec<_> =
-            events.filter(|event| event.len() == event[0].1.all).map(read).collect();
+        let is_sure = |event: &&[_]| !spans_transactions || !strays.contains(&kind(event));
+        let whole: Vec<_> = events.into_iter().filter(is_sure).map(read).collect();
         whole
             .iter()
             .flat_map(|(versions, _)| versions)
@@ -59,5 +77,35 @@ impl Pieces {
     /// The pieces of events that never became whole.
     pub(super) fn left(self) -> impl Iterator<Item = Version> {
         self.0.into_keys()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The values that halves give. Each has its number, its transaction and one byte.
+    fn joined(halves: &[(usize, u64, u8)]) -> Vec<Vec<u8>> {
+        let piece = |(index, (number, transaction, byte)): (u64, &(usize, u64, u8))| {
+            let piece =
+                Piece { number: *number, all: 2, transaction: *transaction, bytes: vec![*byte] };
+            ((b"k".to_vec(), index), piece)
+        };
+        let mut pieces = Pieces((0..).zip(halves).map(piece).collect());
+        let all = [pieces.join(false), pieces.join(true)].concat();
+        all.into_iter().map(|(_, value)| value).collect()
+    }
+
+    #[test]
+    fn pieces_of_two_senders_are_never_mixed() {
+        assert_eq!(
+            joined(&[(1, 0, b'a'), (2, 1, b'a'), (1, 2, b'b'), (2, 3, b'b')]),
+            [b"aa", b"bb"]
+        );
+        assert!(joined(&[(1, 0, b'a'), (1, 1, b'b'), (2, 2, b'a'), (2, 3, b'b')]).is_empty());
+        assert_eq!(
+            joined(&[(1, 0, b'a'), (1, 1, b'b'), (2, 1, b'b'), (2, 3, b'a')]),
+            [b"bb", b"aa"]
+        );
     }
 }

@@ -226,6 +226,12 @@ fn page(
     page.progress.done = cursor.total - (cursor.left.end - cursor.left.start);
     page.notes = wanted.query.filter.notes();
     page.notes.extend((counted.tally.in_names > 0).then(|| Tally::IN_NAMES.to_owned()));
+    if node.follows_archive() {
+        page.notes.push(format!(
+            "This node is a read replica, which lags: it has looked at the first {} entries, and the ledger may have more.",
+            page.tree_size
+        ));
+    }
     page.counts = (&counted.tally).into();
     page.groups = wanted.query.count_by.is_some().then(|| (&counted.groups).into());
     let (step_ms, bars) = (counted.bars.step_ms(), counted.bars.counts);
