@@ -226,6 +226,8 @@ impl<'a> Comparison<'a> {
             match ledger::position(client, self.name).await? {
                 Some(position) => return Ok(position),
                 None if is_taken && Instant::now() < end => sleep(POLL).await,
+                // The erasure came between the two questions.
+                None if !is_taken && ledger::taken(client, &key).await?.is_some() => {}
                 None => {
                     let what = if is_taken { "has erased the position of" } else { "has no" };
                     return Err(Error::input(format!(
