@@ -71,7 +71,7 @@ type queryPage struct {
 	}
 }
 
-// A tally adds up pages, and refuses one that does not continue the last.
+// A tally sums the counts of all pages. Each page must begin where the previous page ended.
 type tally struct {
 	prefix                    string
 	hasPage, isWhole, isEmpty bool
@@ -148,7 +148,7 @@ func joinGroups(before map[string]uint64, values []Group) (map[string]uint64, er
 	}
 }
 
-// erasedMeanwhile says that a result of the last page is none any more.
+// erasedMeanwhile records that a result was erased after the node had sent its page.
 func (t *tally) erasedMeanwhile(isLost bool) {
 	t.sum.Results -= min(t.sum.Results, 1)
 	if isLost {

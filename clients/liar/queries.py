@@ -13,7 +13,7 @@ from wire import Reply
 Json = dict[str, Any]
 PREFIXES = ["e/", "e/", "e/1", "f/"]
 FILTERS = ["", "@kind:delete", "who:ann -boss:bob", *(f"who:{name}" for name in NAMES)]
-# A client that asks for so many pages without progress would ask for ever.
+# After this many pages without progress, the client is in an endless loop.
 STALLS_MAX = 50
 
 

@@ -41,7 +41,7 @@ function joined(before, values) {
   throw new Refused(`${code}: ${detail}; hint: ${hint}`, { code, status: 400, detail, hint });
 }
 
-/** Adds up pages, and refuses one that does not continue the last. */
+/** Sums the counts of all pages. Each page must begin where the previous page ended. */
 export class Tally {
   isWhole = false;
   progress = { done: 0, total: 0 };
@@ -98,7 +98,7 @@ export class Tally {
   }
 
   /**
-   * A result of the last page is none any more.
+   * Records that a result was erased after the node had sent its page.
    * @param {boolean} isLost
    */
   erasedMeanwhile(isLost) {

@@ -64,7 +64,7 @@ def _count(source: object, name: str) -> int:
 
 
 class Tally:
-    """Adds up pages, and refuses one that does not continue the last."""
+    """Sums the counts of all pages. Each page must begin where the previous page ended."""
 
     def __init__(self, prefix: str, has_groups: bool) -> None:
         self.is_whole = False
@@ -105,7 +105,7 @@ class Tally:
         self.progress, self.is_whole = (done, total), following is None
 
     def erased_meanwhile(self, is_lost: bool) -> None:
-        """A result of the last page is none any more."""
+        """Records that a result was erased after the node had sent its page."""
         self._counts["results"] = max(0, self._counts["results"] - 1)
         self._counts["lost" if is_lost else "erased"] += 1
 

@@ -196,7 +196,7 @@ impl FindRequest<'_> {
             .await?;
         let mut left = Vec::new();
         for (proved, told) in proved.into_iter().zip(told) {
-            // A result that was erased between the page and its receipt is none any more.
+            // A version that was erased between the page and its receipt is no longer a result.
             if self.verifying.erasure_of(&proved.0).await?.is_none() {
                 left.push((proved, told));
             }
