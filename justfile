@@ -11,7 +11,7 @@ run *arguments:
 
 # Everything a change must pass; changes nothing
 [group("check")]
-check: ci
+check: ci (ci "sim")
 
 # Some steps of CI, or all; `.ci/run --help` names them
 [group("check")]

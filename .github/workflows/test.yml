@@ -43,7 +43,7 @@ jobs:
         if: matrix.name == 'clients'
       - run: .ci/run interop
         if: matrix.name == 'interop'
-      - run: .ci/run sim
+      - run: .ci/run lanes sim
         if: matrix.name == 'simulator'
       - run: .ci/run unit large walk commands packaging
         if: matrix.name == 'tests'
