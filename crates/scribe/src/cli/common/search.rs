@@ -9,7 +9,7 @@ use scribe_proof::evidence::Proved;
 use scribe_proof::field::{parse_time_or_day, show_time};
 use scribe_proof::field_index::TIME_END;
 use scribe_proof::filter::quoted;
-use scribe_proof::query::field_of_index;
+use scribe_proof::query::{self, field_of_index, moment};
 use scribe_proof::{Search, readable};
 
 use crate::cli::output::{Failure, ProgressUnit, progress, say, shell_word, show_key};
@@ -230,31 +230,9 @@ pub(super) fn word(bytes: &[u8]) -> String {
     if is_plain { shown } else { format!("{shown:?}") }
 }
 
-/// A time in UTC; a day if it is midnight.
-pub(super) fn moment(ms: u64) -> String {
-    let time = show_time(ms);
-    format!("{} UTC", time.trim_end_matches("T00:00:00Z").trim_end_matches('Z').replace('T', " "))
-}
-
-pub(super) fn period(from_ms: u64, until_ms: u64) -> String {
-    let zoned = |ms: u64| {
-        Some(
-            jiff::Timestamp::from_millisecond(ms.try_into().ok()?)
-                .ok()?
-                .to_zoned(jiff::tz::TimeZone::UTC),
-        )
-    };
-    let month = zoned(from_ms).filter(|from| {
-        from.day() == 1
-            && from.time() == jiff::civil::Time::midnight()
-            && from.checked_add(jiff::Span::new().months(1)).ok() == zoned(until_ms)
-    });
-    match (month, from_ms, until_ms) {
-        (Some(month), ..) if until_ms < TIME_END => format!("in {} UTC", month.strftime("%B %Y")),
-        (_, _, TIME_END) => format!("from {} on", moment(from_ms)),
-        (_, 0, _) => format!("before {}", moment(until_ms)),
-        _ => format!("from {} and before {}", moment(from_ms), moment(until_ms)),
-    }
+/// The period of a search in words. A search has 0 and `TIME_END` for its open ends.
+pub(super) fn period(from_ms: u64, until_ms: u64) -> Option<String> {
+    query::period((from_ms > 0).then_some(from_ms), (until_ms < TIME_END).then_some(until_ms))
 }
 
 /// Of which entries evidence speaks.
@@ -273,7 +251,9 @@ mod tests {
 
     #[test]
     fn period_is_a_month_only_if_it_is_one_in_utc() {
-        let words = |from, until| period(parse_moment(from).unwrap(), parse_moment(until).unwrap());
+        let words = |from, until| {
+            period(parse_moment(from).unwrap(), parse_moment(until).unwrap()).unwrap()
+        };
         assert_eq!(words("2026-03-01", "2026-04-01"), "in March 2026 UTC");
         assert_eq!(
             words("2026-03-01", "2026-03-31"),

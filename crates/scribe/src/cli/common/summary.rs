@@ -2,12 +2,11 @@
 
 use scribe_proof::erasure::Action;
 use scribe_proof::evidence::{Asked, Erased, Proved};
-use scribe_proof::field_index::TIME_END;
-use scribe_proof::query::field_of_index;
+use scribe_proof::query::{field_of_index, moment};
 use scribe_proof::summary::{Open, Summary};
 use serde_json::Value;
 
-use super::search::{counted, grouped, moment, period, word};
+use super::search::{counted, grouped, period, word};
 use crate::cli::output::{say, shell_word};
 
 /// The results of a list or a history that have no value any more.
@@ -124,11 +123,11 @@ fn claim(summary: &Summary, all: bool) -> String {
     let search = &summary.search;
     let [prefix, field, value] =
         [&search.prefix, &search.field, &search.value].map(|text| word(text.as_bytes()));
-    let when = match (search.from_ms, search.until_ms, &summary.time_field) {
-        (0, TIME_END, _) => String::new(),
-        (from, until, None) => format!(" and a ledger time {}", period(from, until)),
-        (from, until, Some(time)) => {
-            let (time, period) = (word(time.as_bytes()), period(from, until));
+    let when = match (period(search.from_ms, search.until_ms), &summary.time_field) {
+        (None, _) => String::new(),
+        (Some(period), None) => format!(" and a ledger time {period}"),
+        (Some(period), Some(time)) => {
+            let time = word(time.as_bytes());
             format!(" and a readable {time}, or else a ledger time, {period}")
         }
     };
