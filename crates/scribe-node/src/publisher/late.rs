@@ -21,7 +21,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from
 
 /// Asks the `missing` voters again and adds late cosignatures, while the checkpoint is the newest and this node
 /// leads.
-pub(super) async fn collect(
+async fn collect(
     shared: Arc<Shared>,
     size: TreeSize,
     root: Hash,
@@ -68,6 +68,46 @@ pub(super) async fn collect(
 }
 
 impl Shared {
+    /// Starts [`collect`], and ends the task that collects for an earlier request.
+    pub(super) fn start_collecting(
+        self: &Arc<Self>,
+        size: TreeSize,
+        root: Hash,
+        asked: Asked,
+        missing: Vec<NodeId>,
+        due: Instant,
+    ) {
+        let task = tokio::spawn(collect(Arc::clone(self), size, root, asked, missing, due));
+        if let Some(former) = self.collecting.lock().replace(task.abort_handle()) {
+            former.abort();
+        }
+    }
+
+    /// If the voters are no longer `seen`, asks those that have not cosigned the newest checkpoint. A promotion appends
+    /// no leaf, so a quiet ledger would otherwise not satisfy its own new policy.
+    pub(super) fn ask_new_voters(self: &Arc<Self>, seen: &mut Vec<NodeId>) {
+        let voters = Vec::from_iter(self.consensus.voters());
+        let Some(newest) = self.newest.borrow().clone().filter(|_| voters != *seen) else { return };
+        let (Ok(known), Ok(signed)) = (self.node_keys(), SignedCheckpoint::parse(&newest.note))
+        else {
+            return;
+        };
+        let has_signed = |key| signed.note().signatures.iter().any(|line| line.is_by(key));
+        let is_lacking = |id: &NodeId| {
+            !self.is_this_node(*id) && known.get(id).is_some_and(|key| !has_signed(key))
+        };
+        let asked = agree::ask(
+            &self.consensus,
+            voters.iter().copied().filter(is_lacking),
+            newest.size,
+            Asks::TreeHead,
+        );
+        if !asked.is_empty() {
+            self.start_collecting(newest.size, newest.root, asked, Vec::new(), Instant::now());
+        }
+        *seen = voters;
+    }
+
     /// Waits for `pause`. Returns `true` as soon as this checkpoint is not the newest, or this node does not lead.
     async fn is_over(&self, size: TreeSize, pause: Duration) -> bool {
         let mut newest = self.newest.subscribe();

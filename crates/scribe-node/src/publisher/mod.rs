@@ -9,8 +9,8 @@
 //!   of the last signed tree head (`record`), nothing is signed.
 //! - An outvoted leader steps down, signs nothing more, and stops.
 //! - The applied entries say which ledger keys sign (`signers`): two while one replaces the other.
-//! - A checkpoint is made on an interval if there are new user entries, and at once if a caller waits. Followers show
-//!   the leader's checkpoints. Late cosignatures are merged (`late`).
+//! - A checkpoint is made on an interval if there are new entries, and at once if a caller waits. Followers show
+//!   the leader's checkpoints. Cosignatures of late and of new voters are merged (`late`).
 //! - With `archive_first`, only what the archive holds is signed.
 //! - A node never shows a smaller checkpoint than before, not even after a restart: the tree head is recorded first.
 
@@ -247,6 +247,7 @@ impl Publisher {
             leadership,
             interval,
             refused_state: TreeSize::EMPTY,
+            voters: Vec::new(),
             shared: Arc::clone(&shared),
         };
         let witnesses = witnesses::start(&shared, &task.leadership);
@@ -617,6 +618,8 @@ struct Task {
     leadership: watch::Receiver<Leadership>,
     /// The last tree head that ends with a state entry and that too few voters have cosigned.
     refused_state: TreeSize,
+    /// The voters when this node last looked for new ones.
+    voters: Vec<NodeId>,
 }
 
 impl Task {
@@ -666,7 +669,11 @@ impl Task {
     async fn publish(&mut self, term: u64, asked: bool) -> Result<(), SignError> {
         let shared = Arc::clone(&self.shared);
         let applied = shared.store.applied();
-        let hurry = applied.user_entries_since_published || shared.is_wanted();
+        // A state entry gets its checkpoint from the request that wrote it, or none if the voters refuse it.
+        let has_news = applied.user_entries_since_published
+            || (applied.published.0 < applied.tree_size
+                && !shared.ends_with_state(applied.tree_size).await);
+        let hurry = has_news || shared.is_wanted();
         let mut size = shared.archive.may_sign(&applied, hurry);
         let newest = shared.newest.borrow().as_ref().map(|shown| shown.size);
         let exact = shared.store.system_size();
@@ -677,8 +684,9 @@ impl Task {
         let new = newest.is_none_or(|newest| newest < size);
         // The former leader agreed on this tree head, and did not get to sign it.
         let unsigned = newest.is_none_or(|newest| newest < applied.published.0);
-        let due = asked || unsigned || applied.user_entries_since_published;
+        let due = asked || unsigned || has_news;
         if size == TreeSize::EMPTY || !new || !due {
+            shared.ask_new_voters(&mut self.voters);
             return Ok(());
         }
         // A state that voters do not have is left out, but only every other time: they may have it soon.
@@ -772,11 +780,7 @@ impl Task {
         if let Some(note) = signed {
             shared.tell(&note);
             let Answers { asked, missing, due, .. } = answers;
-            let late = late::collect(Arc::clone(&shared), size, root, asked, missing, due);
-            let task = tokio::spawn(late).abort_handle();
-            if let Some(former) = shared.collecting.lock().replace(task) {
-                former.abort();
-            }
+            shared.start_collecting(size, root, asked, missing, due);
         }
         Ok(())
     }

@@ -131,7 +131,7 @@ impl Shared {
         enough.then_some(good)
     }
 
-    fn is_this_node(&self, id: NodeId) -> bool {
+    pub(super) fn is_this_node(&self, id: NodeId) -> bool {
         id == self.consensus.node_id()
     }
 

@@ -213,6 +213,14 @@ impl Publisher {
 }
 
 impl Shared {
+    /// Whether the last of the first `size` leaves is a state entry. `false` if it cannot be read.
+    pub(super) async fn ends_with_state(&self, size: TreeSize) -> bool {
+        let Some(index) = size.last_index() else { return false };
+        let store = self.store.clone();
+        let leaves = blocking::io(move || store.leaves(index, 1)).await.unwrap_or_default();
+        leaves.first().is_some_and(|leaf| Leaf::parse(leaf).is_ok_and(|leaf| leaf.is_state()))
+    }
+
     /// Whether the last of the first `size` leaves is a state entry, and whether it is what this node's own entries give.
     ///
     /// # Errors

@@ -23,7 +23,7 @@ use crate::test_ledger::{self, TestLedger, append_all, check_log, policy, put};
 
 /// The system's clock, plus an offset.
 #[derive(Debug, Default)]
-struct Later(AtomicU64);
+pub struct Later(pub AtomicU64);
 
 impl Clock for Later {
     fn now_ms(&self) -> u64 {
@@ -290,6 +290,37 @@ async fn late_cosignature_is_added_and_shown_by_every_node() {
             let node = cluster.node(*id);
             let shown = node.checkpoint();
             shown.is_some_and(|shown| shown.size == size) && cosigners(node) == 3
+        })
+    })
+    .await;
+}
+
+/// Neither the announcement of a key nor a promotion is a user's write.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn quiet_ledger_satisfies_its_new_policy_after_nodes_have_joined() {
+    let mut cluster = TestCluster::new(1).await;
+    let size = published(cluster.node(1), "the last write", &[]).await.0.checkpoint().size.get();
+    let mut learners = Vec::new();
+    for _ in 0..2 {
+        learners.push(cluster.join_with(1, |options| options.stay_learner = true).await);
+    }
+    eventually("a checkpoint covers their keys", async || {
+        cluster.node(1).checkpoint().is_some_and(|shown| shown.size.get() == size + 2)
+    })
+    .await;
+    for id in learners {
+        cluster.stop(id).await;
+        cluster.change(id, |options| options.stay_learner = false);
+        cluster.start(id).await;
+    }
+    eventually("all three voters have cosigned it", async || {
+        cluster.ids().iter().all(|id| {
+            let node = cluster.node(*id);
+            let signed =
+                node.checkpoint().map(|shown| SignedCheckpoint::parse(&shown.note).unwrap());
+            signed.is_some_and(|signed| {
+                policy(node).evaluate(&signed).is_ok_and(|report| report.cosigners.len() == 3)
+            })
         })
     })
     .await;

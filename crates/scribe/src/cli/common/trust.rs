@@ -6,7 +6,7 @@ use std::time::Duration;
 use scribe_client::Client;
 use scribe_client::wire::LedgerInfo;
 use scribe_proof::policy::Trust;
-use scribe_proof::{Policy, VerifierKey};
+use scribe_proof::{Policy, SignedCheckpoint, VerifierKey};
 
 use super::files::{POLICY_LENGTH_MAX, SMALL_FILE_LENGTH_MAX, parse_own, read_text};
 use crate::cli::output::{Failure, say};
@@ -80,6 +80,7 @@ fn is_key_text(text: &str) -> bool {
 }
 
 /// A new voter announces its key a moment after it is ready. A policy without it would later refuse good checkpoints.
+/// The checkpoint that covers the announcement, and the voter's cosignature, come a moment later again.
 pub(crate) async fn with_all_voters(client: &Client) -> Result<LedgerInfo, Failure> {
     let mut ledger = client.ledger().await?;
     // Not every token may see the members.
@@ -88,7 +89,7 @@ pub(crate) async fn with_all_voters(client: &Client) -> Result<LedgerInfo, Failu
     };
     let voters = members.iter().filter(|member| member.role == "voter").count();
     for _ in 0..POLICY_ATTEMPTS {
-        if ledger.announcements.len() >= voters {
+        if ledger.announcements.len() >= voters && !is_checkpoint_behind(&ledger) {
             break;
         }
         tokio::time::sleep(POLICY_PAUSE).await;
@@ -102,4 +103,14 @@ pub(crate) async fn with_all_voters(client: &Client) -> Result<LedgerInfo, Failu
         ));
     }
     Ok(ledger)
+}
+
+/// Whether the newest checkpoint is older than the keys or the voters of the ledger's own policy.
+fn is_checkpoint_behind(ledger: &LedgerInfo) -> bool {
+    let signed = ledger.checkpoint.as_deref().and_then(|note| SignedCheckpoint::parse(note).ok());
+    let Some((signed, policy)) = signed.zip(Policy::parse(&ledger.policy).ok()) else {
+        return false;
+    };
+    policy.evaluate(&signed).is_err()
+        || ledger.announcements.iter().any(|key| key.index >= ledger.published_size)
 }
