@@ -55,6 +55,10 @@ type Ordered struct {
 	Requested, Written bool
 	// Erasures are the entries that were written. If nothing was left to erase, the earlier ones.
 	Erasures []*Erasure `json:"-"`
+	// WouldDelete counts the keys that the order would delete. Only a dry run has it; Deleted is 0 there.
+	WouldDelete uint64 `json:"would_delete,omitempty"`
+	// FirstKeys are the first few of the keys. They show whether a prefix takes more than you meant.
+	FirstKeys []string `json:"first_keys,omitempty"`
 }
 
 // Erase erases values for good. Names, times and authors stay. It returns when the erasure is in force, and its entries

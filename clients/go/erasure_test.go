@@ -76,6 +76,9 @@ func TestErasure(t *testing.T) {
 		if shown.Written || shown.Values != 2 || ordered.Values != 2 || ordered.Deleted != 1 || erasure.End != "p/10" {
 			t.Errorf("found %+v, %+v, %+v", shown, ordered, erasure)
 		}
+		if shown.WouldDelete != 2 || strings.Join(shown.FirstKeys, " ") != "p/1/a p/1/b" {
+			t.Errorf("the dry run found %+v", shown)
+		}
 		_, byIndex := ledger.Get(ctx, "p/1/a", Index(old.Index))
 		_, at := ledger.Get(ctx, "p/1/a", At(old.Index+1))
 		_, latest := ledger.Latest(ctx, "p/1/a", At(old.Index+1))

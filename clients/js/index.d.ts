@@ -370,6 +370,10 @@ export interface Ordered {
   written: boolean;
   /** The entries that were written. If nothing was left to erase, the earlier ones. */
   erasures: Erasure[];
+  /** In a dry run, where `deleted` is 0: how many keys the order would delete. */
+  wouldDelete?: number;
+  /** The first few of the keys. They show whether a prefix takes more than you meant. */
+  firstKeys?: string[];
 }
 /** An erasure entry as docs/api.md describes it. */
 export interface ErasureView {

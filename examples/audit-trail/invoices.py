@@ -40,20 +40,34 @@ def record(db, ledger, key=None, value=None, **options):
         # `check` could not tell it from one made behind the application's back.
         [first] = db.execute("SELECT coalesce(max(entry) + 1, 0) FROM applied").fetchone()
         for entry in ledger.watch(PREFIX, from_index=first, until_now=not key):  # in order, each verified
-            row = {**json.loads(entry.text), "number": int(entry.key.removeprefix(PREFIX)), "entry": entry.index}
-            db.execute("REPLACE INTO invoice VALUES (:number, :customer, :amount, :entry)", row)
+            number = int(entry.key.removeprefix(PREFIX))
+            # An erasure also deletes the key, so the database forgets the invoice, too.
+            if entry.deleted:
+                db.execute("DELETE FROM invoice WHERE number = ?", [number])
+            else:
+                row = {**json.loads(entry.text), "number": number, "entry": entry.index}
+                db.execute("REPLACE INTO invoice VALUES (:number, :customer, :amount, :entry)", row)
             db.execute("INSERT INTO applied VALUES (?)", [entry.index])
             if entry.index == last:
                 break
-            print(f"{entry.key}: added a change by {entry.metadata.get('user')!r} that the database lacked", flush=True)
+            change = "a delete" if entry.deleted else f"a change by {entry.metadata.get('user')!r}"
+            print(f"{entry.key}: added {change} that the database lacked", flush=True)
+
+
+def version(ledger, key, index=None):
+    """`None` if the key has no value, or it is erased."""
+    try:
+        return ledger.get(key, index=index)
+    except scribe.Erased:
+        return None
 
 
 def history(ledger, number):
-    """The versions of an invoice, newest first. Each names the one before it, so none in between can be left out."""
-    found = ledger.get(f"{PREFIX}{number}")
+    """The versions of an invoice, newest first, back to a delete or an erasure. Each names the one before it."""
+    found = version(ledger, f"{PREFIX}{number}")
     while found:
         yield found
-        found = None if found.previous is None else ledger.get(found.key, index=found.previous)
+        found = None if found.previous is None else version(ledger, found.key, found.previous)
 
 
 def check(db, ledger):
@@ -63,7 +77,7 @@ def check(db, ledger):
         db.execute("BEGIN IMMEDIATE")  # no change is half done now
         rows = {f"{PREFIX}{number}": row for number, *row in db.execute("SELECT * FROM invoice")}
         for key in sorted({*rows, *ledger.unverified.keys(PREFIX)}):
-            found = ledger.get(key)
+            found = version(ledger, key)
             recorded = found and [*json.loads(found.text).values(), found.index]
             if rows.get(key) != recorded:
                 print(f"{key} DIFFERS: the database has {rows.get(key)}, the ledger {recorded}")
@@ -75,6 +89,7 @@ def check(db, ledger):
 class Page(BaseHTTPRequestHandler):
     def do_GET(self):
         with database() as db:
+            record(db, self.server.ledger)  # an operator may have erased an invoice
             rows = {f"/{row[0]}": [escape(str(cell)) for cell in row] for row in db.execute("SELECT * FROM invoice")}
         if self.path in rows:
             versions = history(self.server.ledger, self.path[1:])
@@ -94,6 +109,8 @@ class Page(BaseHTTPRequestHandler):
                 seen = {"if_index": int(form["entry"])} if form["entry"] else {"if_absent": True}
                 record(db, self.server.ledger, key, value, metadata=about, **seen)
                 self.answer(303, "", f"/{int(form['number'])}")
+            except scribe.OutcomeUnknown as error:
+                self.answer(504, f"Perhaps saved: load the page again. {escape(str(error))}")
             except (scribe.ScribeError, KeyError, ValueError) as error:
                 if isinstance(error, scribe.Refused) and error.code == "condition_failed":
                     record(db, self.server.ledger)  # the database may lack the newest version

@@ -144,7 +144,8 @@ export async function order(requests, action, options, meet, prove) {
     // The requests of one transaction end together.
     const isNamed = erasures.some(({ ends }) => action !== 'end' || ends === options.basis);
     if (other || (written && !isNamed)) throw new VerificationFailed('sent', 'the entries that the node names are not what was ordered', other?.receipt);
-    return { values, keys, current, deleted, below, requested, written, erasures };
+    const wouldDelete = exact(told.would_delete ?? 0), firstKeys = told.first_keys ? listOf(told, 'first_keys').map(String) : [];
+    return { values, keys, current, deleted, below, requested, written, erasures, wouldDelete, firstKeys };
   } catch (error) {
     if (error instanceof VerificationFailed || !idempotencyKey) throw error;
     throw new OutcomeUnknown(`the order may be in force, but could not be verified: ${/** @type {Error} */ (error).message}`, { idempotencyKey, cause: error });

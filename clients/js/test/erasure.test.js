@@ -56,6 +56,7 @@ describe('erasure with a real node', { skip: !SCRIBE && 'SCRIBE does not name th
     const old = await ledger.put('p/1/a', 'secret'), empty = await ledger.put('p/2/a', ''), large = await ledger.put('p/1/b', 'x'.repeat(100_000));
     const shown = await ledger.erase({ prefix: 'p/1/', dryRun: true }), later = await ledger.put('p/1/a', 'later');
     assert.deepEqual([shown.values, shown.keys, shown.written, shown.erasures], [2, 2, false, []]);
+    assert.deepEqual([shown.wouldDelete, shown.firstKeys], [2, ['p/1/a', 'p/1/b']]);
     const { values, deleted, erasures: [erasure] } = await ledger.erase({ prefix: 'p/1/', below: shown.below, ground: 'mistake', reference: 'T-17' });
     assert.deepEqual([values, deleted, erasure.start, erasure.end, erasure.ground], [2, 1, 'p/1/', 'p/10', 'mistake']);
 

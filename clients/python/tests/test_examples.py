@@ -135,6 +135,19 @@ def test_change_that_arrived_late(node: Node, shop: Shop) -> None:
     assert "120" in shop.save(7, "120", "Ann", entry)
 
 
+def test_erased_invoice(node: Node, shop: Shop) -> None:
+    """the application forgets it and goes on, also from an empty database"""
+    shop.save(7, "4711", "Ann")
+    shop.save(8, "100", "Ann")
+    with scribe.connect(node.url, vkey=node.vkey) as ledger:
+        ledger.erase("billing/7")
+    assert "4711" not in shop.read() and "120" in shop.save(9, "120", "Bob")
+    assert "130" in shop.save(7, "130", "Bob")
+    rows = shop.sql("SELECT * FROM invoice")
+    (shop.directory / "invoices.db").unlink()
+    assert shop.check()[0] == 0 and shop.sql("SELECT * FROM invoice") == rows
+
+
 def provenance(directory: Path, *arguments: str, server: str = "http://127.0.0.1:1") -> tuple[int, str]:
     command = [sys.executable, str(PROVENANCE), *arguments]
     ended = subprocess.run(command, cwd=directory, env=os.environ | {"SCRIBE_SERVER": server}, capture_output=True, text=True)

@@ -342,3 +342,11 @@ def test_token_that_may_only_write(tmp_path: Path) -> None:
         assert [entry.author for entry in written] == ["p3"] * 5
     finally:
         node.stop()
+
+
+def test_metadata_is_never_changed_into_other_text(ledger: Any) -> None:
+    for metadata in {"user": None}, {"user": b"ann"}, {"userId": "5", "userid": "6"}:
+        with pytest.raises(scribe.InvalidArgument):
+            ledger.put("meta/a", "1", metadata=metadata)
+    assert ledger.get("meta/a") is None
+    assert ledger.put("meta/a", "1", metadata={"userId": 5}).metadata == {"userid": "5"}

@@ -72,6 +72,10 @@ class Ordered:
     written: bool
     erasures: tuple[Erasure, ...]
     """The entries that were written. If nothing was left to erase, the earlier ones."""
+    would_delete: int = 0
+    """In a dry run, where `deleted` is 0: how many keys the order would delete."""
+    first_keys: tuple[str, ...] = ()
+    """The first few of the keys. They show whether a prefix takes more than you meant."""
 
 
 def _indexes(index: object, indexes: object) -> list[int]:
@@ -112,6 +116,8 @@ def order(core: Core, action: str, key: Key | None, options: EraseOptions | Rule
     erasures = []
     try:
         counts = {name: member(told, name, int) for name in ("values", "keys", "current", "deleted", "below")}
+        would_delete = member(told, "would_delete", int) if "would_delete" in told else 0
+        first_keys = tuple(map(str, member(told, "first_keys", list))) if "first_keys" in told else ()
         requested, written = member(told, "requested", bool), member(told, "written", bool)
         for index in member(told, "entries", list):
             erasures.append((yield from core.erasure(index)))
@@ -127,7 +133,9 @@ def order(core: Core, action: str, key: Key | None, options: EraseOptions | Rule
     for found in erasures:
         if not _is_ordered(found, body, start, end or None, written) or (written and found.requested != requested):
             raise VerificationFailed("sent", f"entry {found.index} is not what was ordered", found.receipt)
-    return Ordered(**counts, requested=requested, written=written, erasures=tuple(erasures))
+    return Ordered(
+        **counts, requested=requested, written=written, erasures=tuple(erasures), would_delete=would_delete, first_keys=first_keys
+    )
 
 
 def _is_ordered(found: Erasure, body: Json, start: bytes, end: bytes | None, written: bool) -> bool:

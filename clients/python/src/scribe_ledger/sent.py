@@ -31,6 +31,17 @@ def check_idempotency_key(key: str | None) -> str:
     return key
 
 
+def _metadata(given: Mapping[str, object]) -> dict[str, str]:
+    """Names in lower case, as HTTP makes them. A number or a UUID becomes its text; `None` and bytes have no such text."""
+    found: dict[str, str] = {}
+    for name, value in given.items():
+        if value is None or isinstance(value, bytes | bytearray | memoryview):
+            raise InvalidArgument(f"a metadata value is text, found {type(value).__name__} for {name!r}")
+        if found.setdefault(str(name).lower(), str(value)) != str(value):
+            raise InvalidArgument(f"metadata names are stored in lower case, and must differ then; found {name!r} twice")
+    return found
+
+
 @dataclass
 class Sent:
     """A write, and what the node said of it."""
@@ -70,7 +81,7 @@ class Sent:
         value = b"" if write.value is None else value_bytes(write.value)
         if len(value) > VALUE_MAX:
             raise InvalidArgument(f"a value has {VALUE_MAX} bytes at most, found {len(value)}")
-        metadata = {str(name).lower(): str(text) for name, text in write.metadata.items()}
+        metadata = _metadata(write.metadata)
         try:
             encode_metadata(write.content_type, metadata)
         except ValueError as error:
