@@ -92,7 +92,7 @@ pub struct QueryCounts {
     pub untimed: u64,
     /// Those of `events` whose time has no zone, and counts as UTC.
     pub zoneless: u64,
-    /// Those of `events` that would match if a word also looked at the names and the punctuation of their JSON.
+    /// Those of `events` that would match if a word also looked at their metadata, and at the names and the punctuation of their JSON.
     #[serde(default)]
     pub in_names: u64,
     /// Each field that the query names, except `@key` and `@kind`; in the same order on each page.

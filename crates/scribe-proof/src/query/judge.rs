@@ -218,12 +218,15 @@ impl Judge {
             Outcome::Undecided(reason) => *self.tally.count_of(reason) += 1,
             Outcome::LeftOut => {}
         }
-        if let Content::Value(value, _) = version.content
+        if let Content::Value(value, metadata) = version.content
             && period != Some(false)
         {
             if outcome == Outcome::LeftOut && self.words & !seen.true_terms != 0 {
                 let mut raw = seen;
                 raw.text(query, self.words, value, true);
+                for (_, text) in &metadata.pairs {
+                    raw.text(query, self.words, text.as_bytes(), true);
+                }
                 let matches = query.filter.logic.value(raw.true_terms, seen.unknown_terms);
                 self.tally.in_names += u64::from(matches == Some(true));
             }

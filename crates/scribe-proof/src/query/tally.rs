@@ -53,7 +53,7 @@ pub struct Tally {
     pub untimed: u64,
     /// Those of `events` whose time has no zone, and counts as UTC.
     pub zoneless: u64,
-    /// Those of `events` that would match if a word also looked at the names and the punctuation of their JSON.
+    /// Those of `events` that would match if a word also looked at their metadata, and at the names and the punctuation of their JSON.
     pub in_names: u64,
     /// Each field that the query names, except `@key` and `@kind`.
     pub fields: Vec<FieldCount>,
@@ -80,7 +80,7 @@ impl FieldCount {
 
 impl Tally {
     /// What to tell the user if [`Tally::in_names`] is above 0.
-    pub const IN_NAMES: &'static str = "A word looks only at values. Some other events have it in the name of a field, or across the quotes of their JSON: NAME:* finds a field, and NAME:x its value.";
+    pub const IN_NAMES: &'static str = "A word looks only at values. Some other events have it in their metadata, in the name of a field, or across the quotes of their JSON: @meta.NAME:x finds metadata, NAME:* a field, and NAME:x its value.";
 
     /// Adds the counts of another page of the same query.
     pub fn add(&mut self, page: &Tally) {

@@ -57,6 +57,16 @@ fn summary(query: &Query, values: &[&str]) -> Vec<String> {
 }
 
 #[test]
+fn word_that_is_only_in_metadata_is_counted() {
+    let metadata = Metadata::new("", vec![("user".into(), "ann@example.com".into())]).unwrap();
+    for (word, count) in [("ann@example.com", 1), ("bob@example.com", 0)] {
+        let mut judge = Judge::new(&Query::new(Filter::parse(word).unwrap()));
+        judge.judge(&Version::new(b"k", b"", 0, Content::Value(br#"{"eur":1}"#, &metadata)));
+        assert_eq!((judge.tally().results, judge.tally().in_names), (0, count), "{word}");
+    }
+}
+
+#[test]
 fn summary_counts_what_is_open_and_names_a_mistyped_field() {
     let values = [
         r#"{"user":"ann","at":"2026-03-02 10:00:00","org":{"id":1}}"#,

@@ -110,7 +110,7 @@ impl Spellings {
         }
         if self.has_words {
             say(
-                "warning: a word finds each text that contains it, in any field: ann also finds joanna",
+                "warning: a word finds each text that contains it, in any field of the value: ann also finds joanna",
             );
         }
     }
