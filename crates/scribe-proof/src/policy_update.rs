@@ -9,6 +9,8 @@
 //! 4. New nodes alone are not a majority. Keys of removed nodes stay announced, and a server may have stolen them.
 //! 5. The checkpoint satisfies the **new** policy, too.
 //!
+//! A replaced key stops signing after 30 days. [`follow_rotations`] then takes the new key, so that rule 1 can be met.
+//!
 //! An included announcement shows that the ledger's members wrote it, not that the node is honest: the user must
 //! accept the changes. The text is edited in place: comments, outside witnesses, other ledgers and other groups stay.
 //! Only the group `node-majority` is understood, as [`Policy::majority`](crate::Policy::majority) writes it.
@@ -319,11 +321,7 @@ pub fn update(
     let proved = Proved::new(checkpoint, announced)?;
     let lines: Vec<&str> = old.split('\n').collect();
     let nodes = Nodes::find(&lines, &policy, origin)?;
-    let mut edit = Edit {
-        lines: lines.iter().map(|line| Some((*line).to_owned())).collect(),
-        changes: Vec::new(),
-        left_out: Vec::new(),
-    };
+    let mut edit = Edit::new(old);
     edit.ledger_keys(&policy, &proved, origin);
     match &nodes {
         Some(nodes) => edit.nodes(&policy, nodes, &proved, remove)?,
@@ -335,13 +333,27 @@ pub fn update(
             edit.leave_out(&proved, without);
         }
     }
-    let text: Vec<String> = edit.lines.into_iter().flatten().collect();
-    let text = text.join("\n");
-    Policy::parse(&text)
-        .map_err(PolicyUpdateError::New)?
-        .evaluate(checkpoint)
-        .map_err(PolicyUpdateError::NewNotSatisfied)?;
-    Ok(PolicyUpdate { text, changes: edit.changes, left_out: edit.left_out })
+    edit.finish(checkpoint)
+}
+
+/// Replaces the policy's ledger key by its newest successor, and changes nothing else. The old key need not sign the
+/// checkpoint: it has signed the rotation, and the policy's own quorum must cosign.
+///
+/// # Errors
+/// A rotation is not proved, or the checkpoint does not satisfy the policy with the new key.
+pub fn follow_rotations(
+    old: &str,
+    checkpoint: &SignedCheckpoint,
+    announced: &[Announced],
+) -> Result<PolicyUpdate, PolicyUpdateError> {
+    let policy = Policy::parse(old).map_err(PolicyUpdateError::Old)?;
+    let mut edit = Edit::new(old);
+    edit.ledger_keys(
+        &policy,
+        &Proved::new(checkpoint, announced)?,
+        &checkpoint.checkpoint().origin,
+    );
+    edit.finish(checkpoint)
 }
 
 struct Edit {
@@ -352,6 +364,21 @@ struct Edit {
 }
 
 impl Edit {
+    fn new(text: &str) -> Edit {
+        let lines = text.split('\n').map(|line| Some(line.to_owned())).collect();
+        Edit { lines, changes: Vec::new(), left_out: Vec::new() }
+    }
+
+    /// The checkpoint must satisfy the edited policy.
+    fn finish(self, checkpoint: &SignedCheckpoint) -> Result<PolicyUpdate, PolicyUpdateError> {
+        let text = Vec::from_iter(self.lines.into_iter().flatten()).join("\n");
+        Policy::parse(&text)
+            .map_err(PolicyUpdateError::New)?
+            .evaluate(checkpoint)
+            .map_err(PolicyUpdateError::NewNotSatisfied)?;
+        Ok(PolicyUpdate { text, changes: self.changes, left_out: self.left_out })
+    }
+
     fn leave_out(&mut self, proved: &Proved, why: &'static str) {
         for (key, ..) in proved.nodes.values() {
             self.left_out.push((key.clone(), why));

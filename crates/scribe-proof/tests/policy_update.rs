@@ -186,6 +186,28 @@ fn leaf_without_announcement_is_refused() {
 }
 
 #[test]
+fn retired_key_leads_only_to_its_proved_successor() {
+    let (old_key, new_key, stranger) = (ledger_key(), other_ledger_key(2), other_ledger_key(3));
+    let mut ledger = Ledger::default();
+    let at = ledger.rotate(&old_key, &new_key);
+    let of_stranger = ledger.rotate(&other_ledger_key(4), &stranger);
+    let announced = [ledger.announced(at), ledger.announced(of_stranger)];
+    let policy = simple_policy(&[1, 2, 3]);
+    let follow = |key, nodes: &[u8], announced: &[_]| {
+        policy_update::follow_rotations(&policy, &ledger.checkpoint(&[key], nodes), announced)
+    };
+    let [old, new] = [&old_key, &new_key].map(|key| key.verifier_key().to_text());
+    assert_eq!(follow(&new_key, &[1, 2], &announced).unwrap().text, policy.replace(&old, &new));
+    for refused in [
+        follow(&new_key, &[1], &announced),
+        follow(&new_key, &[1, 2], &[]),
+        follow(&stranger, &[1, 2], &announced),
+    ] {
+        assert!(matches!(refused, Err(PolicyUpdateError::NewNotSatisfied(_))), "{refused:?}");
+    }
+}
+
+#[test]
 fn checkpoint_must_satisfy_old_and_new_policy() {
     let (old_key, new_key) = (ledger_key(), other_ledger_key(2));
     let mut ledger = Ledger::default();

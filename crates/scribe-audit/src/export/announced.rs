@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use scribe_proof::SignedCheckpoint;
 use scribe_proof::key::{KeyType, VerifierKey};
 use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
+use scribe_proof::{Rotation, SignedCheckpoint};
 
 use crate::ledger::system::parse_node_key;
 
@@ -13,6 +13,8 @@ use crate::ledger::system::parse_node_key;
 pub(crate) struct Announced {
     ledger: Vec<[u8; 32]>,
     nodes: BTreeMap<u64, Vec<[u8; 32]>>,
+    /// When the ledger went on from a copy, with new keys.
+    pub(crate) restores_ms: Vec<u64>,
 }
 
 impl Announced {
@@ -25,17 +27,16 @@ impl Announced {
             if let Some((node_id, key)) = parse_node_key(leaf.body) {
                 self.nodes.entry(node_id).or_default().push(key);
             }
-        } else if leaf.subtype == SystemKind::LedgerKey as u16
-            && let [key_type, key @ ..] = leaf.body
-            && *key_type == KeyType::Ed25519 as u8
-            && let Ok(key) = key.try_into()
-        {
-            self.ledger.push(key);
+        } else if leaf.subtype == SystemKind::LedgerKey as u16 {
+            self.ledger.extend(ledger_key(leaf.body));
+        } else if leaf.subtype == SystemKind::Restore as u16 {
+            self.restores_ms.push(leaf.timestamp_ms);
         }
     }
 
     pub(crate) fn append(&mut self, later: Announced) {
         self.ledger.extend(later.ledger);
+        self.restores_ms.extend(later.restores_ms);
         for (node_id, keys) in later.nodes {
             self.nodes.entry(node_id).or_default().extend(keys);
         }
@@ -55,5 +56,13 @@ impl Announced {
             keys.iter().map(move |key| VerifierKey::new(&name, KeyType::Cosignature, key))
         });
         ledger.chain(nodes).filter_map(Result::ok).collect()
+    }
+}
+
+/// The key in the body of an entry: a first key, or the new key of a rotation.
+fn ledger_key(body: &[u8]) -> Option<[u8; 32]> {
+    match body {
+        [key_type, key @ ..] if *key_type == KeyType::Ed25519 as u8 => key.try_into().ok(),
+        _ => Some(Rotation::parse(str::from_utf8(body).ok()?).ok()?.new_key().public_key()),
     }
 }

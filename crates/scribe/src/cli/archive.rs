@@ -273,7 +273,7 @@ async fn status(arguments: &ClientArgs) -> Result<(), Failure> {
             Some((stored, plain)) => {
                 format!("its log takes {stored} bytes in the store, for {plain} plain bytes")
             }
-            None => "only the leader knows its bytes, once it has listed the archive".to_owned(),
+            None => "only the leader knows whether uploads fail, and the archive's bytes once it has listed them".to_owned(),
         });
         say(describe(&report.recorded).unwrap_or_else(|| {
             "the ledger has not recorded this archive: see `scribe archive record --help`"

@@ -111,14 +111,14 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut known: BTreeSet<(Kind, String)> = BTreeSet::new();
     loop {
         let events = monitor.round().await.map_err(failure)?;
-        let mut now = BTreeSet::new();
+        let (mut now, mut is_delivered) = (BTreeSet::new(), true);
         for event in &events {
             let about = (event.kind, event.node.clone());
             let is_news = event.severity == Severity::Info || event.kind == Kind::Erasure;
             let is_new = is_news || !known.contains(&about);
             now.insert(about);
             if is_new {
-                tell(event, output, arguments.exec.as_deref()).await?;
+                is_delivered &= tell(event, output, arguments.exec.as_deref()).await?;
             }
         }
         known = now;
@@ -135,6 +135,12 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         if arguments.once {
             return match alerts(None) {
                 true => Err(Failure::verification("something does not hold, see above")),
+                false if !is_delivered => Err(Failure::unexpected(
+                    "--exec has failed for a warning above",
+                )
+                .hint(
+                    "pass it on yourself: the next round does not repeat the warning of an erasure",
+                )),
                 false => once(&monitor, &events),
             };
         }
@@ -162,13 +168,14 @@ fn evidence_dir(state: Option<&Path>) -> PathBuf {
     }
 }
 
-async fn tell(event: &Event, output: Output, exec: Option<&str>) -> Result<(), Failure> {
+/// Prints an event, and runs the command of `--exec`. Returns `false` if that has failed.
+async fn tell(event: &Event, output: Output, exec: Option<&str>) -> Result<bool, Failure> {
     // Without a reader of stdout, the monitor still runs --exec, keeps evidence and ends with exit 3.
     if let Err(failure) = output.print(event, event) {
         failure.report();
     }
     let Some(command) = exec.filter(|_| event.severity != Severity::Info) else {
-        return Ok(());
+        return Ok(true);
     };
     let json = serde_json::to_string(event)
         .map_err(|error| Failure::unexpected(format!("cannot write JSON: {error}")))?;
@@ -186,8 +193,9 @@ async fn tell(event: &Event, output: Output, exec: Option<&str>) -> Result<(), F
         started?;
         ended.await.map_err(std::io::Error::other)?
     };
-    match tokio::time::timeout(EXEC_TIMEOUT, ended).await {
-        Ok(Ok(status)) if status.success() => {}
+    let outcome = tokio::time::timeout(EXEC_TIMEOUT, ended).await;
+    match &outcome {
+        Ok(Ok(status)) if status.success() => return Ok(true),
         Ok(Ok(status)) => say(format_args!("the command of --exec ended with {status}")),
         Ok(Err(error)) => say(format_args!("cannot run the command of --exec: {error}")),
         Err(_) => say(format_args!(
@@ -195,7 +203,7 @@ async fn tell(event: &Event, output: Output, exec: Option<&str>) -> Result<(), F
             EXEC_TIMEOUT.as_secs()
         )),
     }
-    Ok(())
+    Ok(outcome.is_err())
 }
 
 fn failure(error: MonitorError) -> Failure {

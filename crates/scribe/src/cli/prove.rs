@@ -3,6 +3,7 @@
 mod evidence;
 mod signers;
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;
 use std::os::unix::ffi::OsStrExt as _;
@@ -21,6 +22,7 @@ use serde::Serialize;
 
 use self::signers::Signers;
 use super::args::{ClientArgs, key_bytes, parse_at};
+use super::common::evidence::{metadata_of, note_metadata};
 use super::common::search::{Condition, parse_condition, parse_moment, search_of};
 use super::output::{Failure, Output, print_document, say, show_key, show_time};
 use crate::limits;
@@ -355,6 +357,7 @@ async fn prove_one(
             receipt.index
         )));
     }
+    note_metadata("the receipt", metadata_of(&receipt).into_keys());
     if path.as_os_str() == "-" {
         return print_document(&receipt.to_text());
     }
@@ -378,7 +381,7 @@ async fn prove_all(
     output: Output,
 ) -> Result<(), Failure> {
     fs::create_dir_all(directory).map_err(|error| Failure::file("create", directory, &error))?;
-    let mut refused = Vec::new();
+    let (mut refused, mut names) = (Vec::new(), BTreeSet::new());
     for keys in keys.chunks(limits::RECEIPTS_MAX) {
         let batch = keys.iter().fold(client.receipts(), |batch, key| batch.key(key));
         for (key, answer) in keys.iter().zip(batch.send().await?) {
@@ -390,11 +393,13 @@ async fn prove_all(
                 }
             };
             let timestamp_ms = expect_entry(&receipt, key)?;
+            names.extend(metadata_of(&receipt).into_keys());
             let path = directory.join(format!("{}.tlog-proof", receipt.index));
             let proved = write(&receipt, key, timestamp_ms, &path)?;
             output.print(format_args!("{}\t{}", path.display(), show_key(key)), &proved)?;
         }
     }
+    note_metadata("a receipt", names);
     let Some(first) = refused.first() else {
         return Ok(());
     };

@@ -1,5 +1,6 @@
 //! `scribe put`: appends a version of a key.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::Read as _;
 use std::os::unix::ffi::OsStringExt as _;
@@ -79,10 +80,19 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     if let Some(content_type) = arguments.content_type {
         put = put.content_type(content_type);
     }
+    let mut given = BTreeMap::new();
     for pair in &arguments.meta {
         let (name, value) = pair.split_once('=').ok_or_else(|| {
             Failure::user(format!("--meta must be a name, `=` and a value, found `{pair}`"))
         })?;
+        if let Some(first) =
+            given.insert(name.to_ascii_lowercase(), value).filter(|first| *first != value)
+        {
+            let rule = format!(
+                "a name of --meta has one value, found `{first}` and `{value}` for `{name}`"
+            );
+            return Err(Failure::user(rule));
+        }
         put = put.metadata(name, value);
     }
     if arguments.if_absent {

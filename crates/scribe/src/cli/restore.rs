@@ -237,6 +237,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     drop(key_lock);
     if signs {
+        let given = note.as_deref().and_then(|note| SignedCheckpoint::parse(note).ok());
         let trusted = tokio::task::spawn_blocking(move || {
             trust_checkpoint(&options, note.as_deref().map_or(Trusted::Data, Trusted::Note))
         });
@@ -247,6 +248,16 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         })?;
         if trust == Some(Path::new("archive")) {
             super::common::later::warn_of_missing(restored.size.get());
+        }
+        if let Some(size) =
+            given.map(|given| given.checkpoint().size).filter(|size| *size < restored.size)
+        {
+            say(format_args!(
+                "warning: your checkpoint has {size} entries, and the archive {}, so it may not be the last one that was signed. \
+                 If a client or an auditor has one with more than {} entries, the old key would sign a second history\n\
+                 hint: ask them before the first start. If you cannot know, run `scribe repair --new-keys` with a new key directory",
+                restored.size, restored.size
+            ));
         }
         // The first line is about the checkpoint. Others name files that were moved.
         outcome.summary.lines().skip(1).for_each(say);

@@ -8,6 +8,7 @@ mod lines;
 mod narrowing;
 mod results;
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -17,12 +18,13 @@ use scribe_proof::field::FieldPath;
 use scribe_proof::policy::{PolicyError, Trust};
 use scribe_proof::{
     Answer, Checkpoint, Entry, Hash, Included, LeafKind, Receipt, ReceiptError, SearchAnswer,
-    SignedCheckpoint, consistency,
+    SignedCheckpoint, consistency, readable,
 };
 use serde::Serialize;
 
 use self::filter::FilterArgs;
 use super::args::OutputArgs;
+use super::common::evidence::metadata_of;
 use super::common::files::{
     SMALL_FILE_LENGTH_MAX, Unreadable, changed_on_its_way, parse_signed, proof_text,
     read_proof_text, read_text,
@@ -254,6 +256,10 @@ fn verify_receipt(
     };
     let value_checked = checks.is_ok() && arguments.value.is_some();
     let mut report = Report::new(&entry, verdict, checks.is_ok(), value_checked);
+    // Only the value proves the metadata.
+    if value_checked {
+        report.metadata = metadata_of(&receipt);
+    }
     if let Some(erased) = erased.filter(|_| checks.is_ok()) {
         (report.verdict, report.erasure) =
             (format!("valid: {}", erased.statement), Some(erased.view));
@@ -404,7 +410,7 @@ fn mismatch(path: &Path, error: &ReceiptError) -> Failure {
         ),
         ReceiptError::Redacted => failure.hint("leave --value out to check existence only"),
         ReceiptError::Signature(_) | ReceiptError::Origin(_) => {
-            failure.hint("is --vkey (or --policy) the one of the ledger that made the receipt?")
+            failure.hint("is --vkey (or --policy) the one of the ledger that made the receipt, and of that time?")
         }
         ReceiptError::Line { .. } | ReceiptError::TooLong { .. } => failure.hint(format!(
             "`{}` is no receipt or was changed; `scribe prove` writes receipts",
@@ -433,6 +439,8 @@ struct Report {
     cosigners: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     erasure: Option<scribe_client::wire::ErasureView>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    metadata: BTreeMap<String, String>,
     #[serde(skip)]
     shown_key: String,
     #[serde(skip)]
@@ -463,6 +471,7 @@ impl Report {
             root_hash: included.root().to_hex(),
             cosigners: included.cosigners().iter().map(|cosigner| cosigner.name.clone()).collect(),
             erasure: None,
+            metadata: BTreeMap::new(),
             shown_key: show_key(&entry.key),
             verdict: verdict.to_owned(),
         }
@@ -473,8 +482,10 @@ impl Report {
             true => String::new(),
             false => format!(", cosigned by {}", self.cosigners.join(", ")),
         };
+        let pair = |(name, text): (_, &String)| format!("meta   {name}={}\n", readable::line(text));
+        let metadata: String = self.metadata.iter().map(pair).collect();
         format!(
-            "{}\nkey    {}\nindex  {}\nkind   {}\ntime   {}, by the ledger's clock\nledger {} (tree size {}{cosigners})\n",
+            "{}\nkey    {}\nindex  {}\nkind   {}\ntime   {}, by the ledger's clock\nledger {} (tree size {}{cosigners})\n{metadata}",
             self.verdict,
             self.shown_key,
             self.index,

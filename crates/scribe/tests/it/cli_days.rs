@@ -222,6 +222,21 @@ async fn failed_import_names_its_lines_and_does_not_wait_for_its_input() {
 }
 
 #[tokio::test]
+async fn leaked_token_is_revoked_by_its_own_text() {
+    let (_dir, node) = started(&[]).await;
+    ok(&mut access(&node, "add shop --status"));
+    let (_, leaked, said) = outcome(&mut access(&node, "token shop"));
+    let id = &said.split_once("the new token is shop/").unwrap().1[..8];
+    let revoke = |text: &str| outcome(&mut access(&node, &format!("revoke {text}")));
+    let (code, _, said) = revoke(leaked.trim());
+    assert!(code == 0 && said.contains(&format!("shop/{id}")), "{said}");
+    let left = ok(&mut access(&node, "list"));
+    assert!(left.contains("never expires") && !left.contains(id), "{left}");
+    let (code, _, said) = revoke(leaked.trim());
+    assert!(code == 1 && !said.contains(leaked.trim()), "{said}");
+}
+
+#[tokio::test]
 async fn changes_of_access_at_the_same_time_all_succeed() {
     let (_dir, node) = started(&[]).await;
     for name in ["shop", "old"] {

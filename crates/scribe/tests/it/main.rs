@@ -100,6 +100,7 @@ mod missing_value;
 mod monitor;
 #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has namespaces"))]
 mod namespaces;
+mod next_year;
 mod one_place;
 mod packing;
 mod peer_calls;

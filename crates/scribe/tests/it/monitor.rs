@@ -399,6 +399,10 @@ async fn monitor_command_exits_with_3_on_a_fork() {
         assert!(rung.starts_with("ALERT: ") && rung.contains("FORK"), "{rung}");
         fs::remove_file(state.join("bell")).unwrap();
     }
+    let (code, _, stderr) = run(&url(&lying), &["--once", "--exec", "false"]);
+    assert_eq!(code, 3, "a failed command must not hide an alert: {stderr}");
+    let (code, _, stderr) = run("http://127.0.0.1:1", &["--once", "--exec", "false"]);
+    assert!(code == 2 && stderr.contains("--exec has failed"), "{stderr}");
     let (code, _, stderr) = run("http://127.0.0.1:1", &["--once"]);
     assert_eq!(code, 2, "{stderr}");
     // The state belongs to another ledger.

@@ -2,15 +2,21 @@
 //!
 //! A signature by a key of the user's policy, or by a key that the ledger announces in its entries, must be valid.
 //! A signature by an unknown key is reported and proves nothing.
+//!
+//! The *kept* checkpoint is the user's own record of the past. It may be older than the key, the nodes or the witnesses
+//! of today's policy. That is no fault if a checkpoint which satisfies the policy covers the same entries.
 
+use scribe_proof::field::show_time;
 use scribe_proof::key::{KeyType, VerifierKey};
 use scribe_proof::policy::{Policy, PolicyError};
-use scribe_proof::{SignedCheckpoint, cosignature};
+use scribe_proof::{Checkpoint, SignedCheckpoint, cosignature};
 use serde::Serialize;
 
-use super::Finding;
+use super::{AuditOptions, AuditReport, Expected, Finding};
 use crate::export::announced::Announced;
 use crate::observers::unmet;
+
+const KEPT: &str = "the checkpoint given";
 
 /// Who signed a checkpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -32,18 +38,74 @@ pub(crate) fn evaluate(
     place: &str,
 ) -> Result<(), Finding> {
     let Some(policy) = policy else { return Ok(()) };
-    match policy.evaluate(signed) {
-        Ok(_) => Ok(()),
-        Err(error @ PolicyError::QuorumNotMet { .. }) => {
-            Err(Finding::new(place, unmet::words(&error))
-                .hint("`scribe policy check POLICY` shows who cosigns now"))
-        }
-        Err(error) => Err(Finding::new(place, error.to_string())
-            .hint("is --vkey (or --policy) the one of this ledger?")),
-    }
+    policy.evaluate(signed).map(drop).map_err(|error| {
+        Finding::new(place, unmet::words(&error)).hint(match error {
+            PolicyError::QuorumNotMet { .. } => {
+                "`scribe policy check POLICY` shows who cosigns now"
+            }
+            _ => "is --vkey (or --policy) the one of this ledger?",
+        })
+    })
 }
 
-/// Sorts the signatures of a checkpoint by who made them. Fails if one by a known key is invalid.
+/// The entries must give the root hash of the kept checkpoint. `newest` satisfies the policy; a data directory has none.
+pub(crate) fn expect_kept(
+    options: &AuditOptions,
+    newest: Option<&Checkpoint>,
+    expected: &mut Expected,
+    report: &mut AuditReport,
+) -> Result<(), Finding> {
+    let Some(signed) = &options.pinned else { return Ok(()) };
+    let kept = signed.checkpoint();
+    if newest.is_none_or(|newest| newest.size < kept.size) {
+        evaluate(signed, options.policy.as_ref(), KEPT).map_err(|finding| {
+            finding.hint(
+                "no newer checkpoint covers it here, so it must satisfy the policy itself: pass the --policy (or --vkey) \
+                 that you had when you saved it",
+            )
+        })?;
+    }
+    // A restore with new keys can give a ledger another name.
+    let who = match newest.filter(|newest| newest.origin != kept.origin) {
+        Some(newest) => {
+            format!("{KEPT} (of {:?}, but this ledger is {:?})", kept.origin, newest.origin)
+        }
+        None => KEPT.to_owned(),
+    };
+    expected.add(kept.size, kept.root, who);
+    report.pinned_size = Some(kept.size.get());
+    Ok(())
+}
+
+/// After all entries: notes each restore, and checks who signed the kept checkpoint. Returns these signatures.
+pub(crate) fn conclude(
+    options: &AuditOptions,
+    announced: &Announced,
+    report: &mut AuditReport,
+) -> Result<Option<Signatures>, Finding> {
+    report.notes.extend(announced.restores_ms.iter().map(|ms| {
+        format!(
+            "the ledger was restored from a copy at {}, with new keys. Entries that came after that copy are not here, \
+             and only an earlier checkpoint or receipt shows that they are missing",
+            show_time(*ms)
+        )
+    }));
+    let Some(kept) = &options.pinned else { return Ok(None) };
+    let found = sorted(kept, options.policy.as_ref(), announced, KEPT)?;
+    if let Some(Err(error)) = options.policy.as_ref().map(|policy| policy.evaluate(kept)) {
+        if !announced.has_signed(kept) {
+            let reason = format!("{error}, and no key that the ledger announces has signed it");
+            return Err(Finding::new(KEPT, reason).hint("is this the file that you saved?"));
+        }
+        report.notes.push(format!(
+            "{KEPT} does not satisfy this policy, as when it is older than the policy's key or witnesses. A key of this \
+             ledger has signed it, and the newest checkpoint extends it"
+        ));
+    }
+    Ok(Some(found))
+}
+
+/// Sorts the signatures of a checkpoint that must satisfy the policy.
 pub(crate) fn signatures(
     signed: &SignedCheckpoint,
     policy: Option<&Policy>,
@@ -51,6 +113,16 @@ pub(crate) fn signatures(
     place: &str,
 ) -> Result<Signatures, Finding> {
     evaluate(signed, policy, place)?;
+    sorted(signed, policy, announced, place)
+}
+
+/// Sorts the signatures of a checkpoint by who made them. Fails if one by a known key is invalid.
+fn sorted(
+    signed: &SignedCheckpoint,
+    policy: Option<&Policy>,
+    announced: &Announced,
+    place: &str,
+) -> Result<Signatures, Finding> {
     let mut found = Signatures { trusted: policy.is_some(), ..Signatures::default() };
     let trusted: Vec<VerifierKey> = policy.map_or_else(Vec::new, |policy| {
         let witnesses = policy.witness_keys().map(|(_, key)| key);

@@ -16,7 +16,7 @@ use scribe_proof::{Hash, Leaf, LeafIndex, SignedCheckpoint, TreeSize, consistenc
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use super::checkpoint::{evaluate, signatures};
+use super::checkpoint::{self, evaluate, expect_kept, signatures};
 use super::entries::EntryRules;
 use super::indexes::Declared;
 use super::lineage::Lineage;
@@ -57,24 +57,12 @@ pub async fn audit(
     let mut expected = Expected::default();
     expected.add(checkpoint.size, checkpoint.root, "the node's checkpoint");
     let mut size = checkpoint.size;
-    if let Some(pinned) = &options.pinned {
-        evaluate(pinned, policy, "the checkpoint given")?;
-        let pinned = pinned.checkpoint();
-        if pinned.origin != checkpoint.origin {
-            let reason = format!(
-                "the checkpoint is of {:?}, the one given of {:?}",
-                checkpoint.origin, pinned.origin
-            );
-            return Err(Finding::new(CHECKPOINT, reason).into());
-        }
-        expected.add(pinned.size, pinned.root, "the checkpoint given");
-        report.pinned_size = Some(pinned.size.get());
-        if pinned.size > size {
-            report.notes.push(format!(
-                "the node's newest checkpoint is of tree size {size}, older than the one given: it lags, or it hides something"
-            ));
-            size = pinned.size;
-        }
+    expect_kept(options, Some(checkpoint), &mut expected, &mut report)?;
+    if let Some(kept) = report.pinned_size.map(TreeSize::new).filter(|kept| *kept > size) {
+        report.notes.push(format!(
+            "the node's newest checkpoint is of tree size {size}, older than the one given: it lags, or it hides something"
+        ));
+        size = kept;
     }
     let ledger = Ledger { expected, ..Ledger::empty() };
     let mut newest = signed.clone();
@@ -117,9 +105,7 @@ pub async fn audit(
         );
     }
     report.signatures = signatures(&signed, policy, &ledger.rules.announced, CHECKPOINT)?;
-    if let Some(pinned) = &options.pinned {
-        signatures(pinned, policy, &ledger.rules.announced, "the checkpoint given")?;
-    }
+    checkpoint::conclude(options, &ledger.rules.announced, &mut report)?;
     match declared.has_states() {
         true => {
             let known = (policy.cloned(), erasures);
@@ -350,7 +336,8 @@ fn fetch(client: &Client, from: u64, size: TreeSize) -> Coming {
                 Finding::new(ENTRIES, reason).entry(index).into()
             }
             SourceError::Empty { .. } => {
-                Finding::new(ENTRIES, error.to_string()).entry(from).into()
+                let hint = "signed entries are missing: an older copy, a node that lags, or a loss";
+                Finding::new(ENTRIES, error.to_string()).entry(from).hint(hint).into()
             }
         })
     })

@@ -23,7 +23,7 @@ use scribe_proof::tile::{Tile, TilePath, parse_bundle};
 use scribe_proof::tree::{Frontier, LEVEL_MAX, TILE_WIDTH, TreeBuilder, tile_root};
 use scribe_proof::{LeafKind, SignedCheckpoint, TreeSize};
 
-use super::checkpoint::{evaluate, signatures};
+use super::checkpoint::{self, evaluate, expect_kept, signatures};
 use super::entries::{Broken, EntryRules};
 use super::lineage::Lineage;
 use super::parallel::in_order;
@@ -55,9 +55,6 @@ pub fn audit(
     let policy = options.policy.as_ref();
     let signed = read_checkpoint(directory)?;
     evaluate(&signed, policy, CHECKPOINT)?;
-    if let Some(pinned) = &options.pinned {
-        evaluate(pinned, policy, "the checkpoint given")?;
-    }
     let mut lineage = Lineage::new(Some(directory))
         .storing_values(has_openings(directory).then_some(TreeSize::EMPTY));
     let checked = check(directory, &signed, options, &mut lineage, progress);
@@ -210,16 +207,7 @@ fn check(
     };
     let mut expected = Expected::default();
     expected.add(size, checkpoint.root, "the checkpoint");
-    if let Some(pinned) = &options.pinned {
-        let pinned = pinned.checkpoint();
-        if pinned.origin != checkpoint.origin {
-            let reason =
-                format!("it is of {:?}, the one given of {:?}", checkpoint.origin, pinned.origin);
-            return Err(Finding::new(CHECKPOINT, reason).into());
-        }
-        expected.add(pinned.size, pinned.root, "the checkpoint given");
-        report.pinned_size = Some(pinned.size.get());
-    }
+    expect_kept(options, Some(checkpoint), &mut expected, &mut report)?;
     let mut walk = Walk { size, files: 1, bytes: 0 };
     walk.root(directory, &mut report.notes)?;
     let openings = has_openings(directory);
@@ -307,9 +295,7 @@ fn check(
     report.bytes = walk.bytes;
     report.files = walk.files;
     report.signatures = signatures(signed, policy, &rules.announced, CHECKPOINT)?;
-    if let Some(pinned) = &options.pinned {
-        signatures(pinned, policy, &rules.announced, "the checkpoint given")?;
-    }
+    checkpoint::conclude(options, &rules.announced, &mut report)?;
     Ok(report)
 }
 

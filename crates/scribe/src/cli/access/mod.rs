@@ -10,6 +10,7 @@ use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
+use scribe_client::token::without_tokens;
 use scribe_client::wire::{
     Access, AccessChange, AccessChanged, AccessToken, KnownPrincipal, Principal, Public,
 };
@@ -87,7 +88,7 @@ enum Verb {
     },
     /// Take all rights from a principal, or end one of its tokens
     Revoke {
-        /// Its name, or NAME/TOKEN with the 8 digits that `scribe access list` shows
+        /// Its name; NAME/TOKEN with the 8 digits that `scribe access list` shows; or a leaked token itself
         #[arg(value_name = "NAME[/TOKEN]")]
         name: String,
     },
@@ -241,6 +242,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                     &stored,
                 )
             })?;
+            say(format_args!("the new token is {name}/{}", short(&stored)));
             say(in_force(&changed));
             Ok(())
         }
@@ -307,7 +309,7 @@ async fn set_ledger(
 fn find(access: &Access, name: &str) -> Result<(u64, Principal), Failure> {
     let found = access.principals.iter().find(|known| known.principal.name == name);
     found.map(|known| (known.id, known.principal.clone())).ok_or_else(|| {
-        Failure::user(format!("there is no principal `{name}`"))
+        Failure::user(format!("there is no principal `{}`", without_tokens(name)))
             .hint("`scribe access list` shows all")
     })
 }
@@ -366,12 +368,30 @@ fn in_force(changed: &AccessChanged) -> String {
 }
 
 async fn revoke(client: &Client, name: &str) -> Result<(), Failure> {
+    let name = match name.parse::<Token>() {
+        Ok(token) => &name_of(&client.access().await?, &token)?,
+        Err(_) => name,
+    };
     let (_, changed) = change(client, true, |access| Ok(vec![revocation(access, name)?])).await?;
     say(in_force(&changed));
     if !changed.unsure.is_empty() {
         say("until then a node that is cut off still answers reads with ?consistency=stale");
     }
     Ok(())
+}
+
+/// NAME/TOKEN of a token.
+fn name_of(access: &Access, token: &Token) -> Result<String, Failure> {
+    let name = access.principals.iter().find_map(|KnownPrincipal { principal, .. }| {
+        let stored = principal.tokens.iter().find(|stored| stored.sha256 == token.hash().into())?;
+        Some(format!("{}/{}", principal.name, short(stored)))
+    });
+    let name = name.ok_or_else(|| {
+        Failure::user("no principal has this token")
+            .hint("it is revoked already, or it is of another ledger")
+    })?;
+    say(format_args!("that token is {name}"));
+    Ok(name)
 }
 
 /// The change that ends a principal or, for NAME/TOKEN, one of its tokens.
@@ -423,7 +443,7 @@ fn list(access: &Access, erasers: &Erasers, output: Output) -> Result<(), Failur
         for token in &principal.tokens {
             let end = match token.expires_ms {
                 Some(expires_ms) => format!("ends {}", show_time(expires_ms)),
-                None => "never ends".to_owned(),
+                None => "never expires".to_owned(),
             };
             output.print(format_args!("\ttoken {}\t{end}", short(token)), &())?;
         }

@@ -1,14 +1,17 @@
-//! Verifies an evidence file as a stream.
+//! Verifies an evidence file as a stream, and names the metadata in a proof.
 
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
 use scribe_convert::input::Text;
 use scribe_proof::evidence::{EvidenceError, Hit, LINE_LENGTH_MAX, Proved, Reason, Verifier};
 use scribe_proof::policy::Trust;
-use scribe_proof::{AnswerError, ReceiptError};
+use scribe_proof::{AnswerError, Metadata, Receipt, ReceiptError};
 
-use crate::cli::output::{Failure, ProgressUnit, progress};
+use crate::cli::output::{Failure, ProgressUnit, progress, say};
+
+const NAMES_SHOWN_MAX: usize = 16;
 
 /// Passes each result to `take`, with the verifier that has just read it. Only the returned value proves that they are all, and answer its question.
 pub(crate) fn read_evidence(
@@ -53,6 +56,21 @@ pub(crate) fn read_evidence(
     Ok(proved)
 }
 
+/// The pairs of metadata that a receipt shows to its reader.
+pub(crate) fn metadata_of(receipt: &Receipt) -> BTreeMap<String, String> {
+    let metadata =
+        receipt.opening.as_ref().and_then(|opening| Metadata::parse(&opening.metadata).ok());
+    metadata.into_iter().flat_map(|metadata| metadata.pairs).collect()
+}
+
+/// A user who hands over a proof may know only of the value.
+pub(crate) fn note_metadata(file: &str, names: impl IntoIterator<Item = String>) {
+    let names = Vec::from_iter(names.into_iter().take(NAMES_SHOWN_MAX)).join(", ");
+    if !names.is_empty() {
+        say(format_args!("note: {file} also shows metadata to its reader, such as: {names}"));
+    }
+}
+
 fn refused(error: &EvidenceError, line: &[u8]) -> Failure {
     if let Some(quorum) = error.missing_cosignature() {
         return Failure::missing_cosignature(quorum);
@@ -62,7 +80,7 @@ fn refused(error: &EvidenceError, line: &[u8]) -> Failure {
         _ if error.needs_newer_version() => return Failure::needs_newer(error),
         Reason::Proof(AnswerError::Receipt(
             ReceiptError::Signature(_) | ReceiptError::Origin(_),
-        )) => "is --vkey (or --policy) the one of the ledger that made the file?",
+        )) => "is --vkey (or --policy) the one of the ledger that made the file, and of that time?",
         Reason::Line(_) if is_blank || line.trim_ascii().contains(&b'\r') => {
             "an editor may have added blank lines, or CR as a line end. Undo that, and verify again: \
              tr '\\r' '\\n' < FILE | grep '[^[:space:]]' > NEW"

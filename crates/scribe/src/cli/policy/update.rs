@@ -8,12 +8,14 @@ use scribe_client::wire::bytes::from_base64;
 use scribe_client::{Client, FilePin, PinStore as _};
 use scribe_proof::policy_update::{self, Announced, PolicyChange, PolicyUpdate};
 use scribe_proof::{
-    Hash, LeafIndex, Policy, PolicyUpdateError, Rotation, SignedCheckpoint, VerifierKey,
+    Hash, LeafIndex, Policy, PolicyError, PolicyUpdateError, Rotation, SignedCheckpoint,
+    VerifierKey,
 };
 use serde::Serialize;
 
 use super::{read_checkpoint, read_policy};
 use crate::cli::args::ClientArgs;
+use crate::cli::common::trust::with_all_voters;
 use crate::cli::output::{Failure, say, shell_word, show_time};
 use crate::observers::monitor::proof::{Consistency, consistent};
 
@@ -23,13 +25,13 @@ const ANNOUNCED_MAX: usize = scribe_proof::policy::POLICY_MEMBERS_MAX;
 /// Take new nodes and a new ledger key into a policy
 ///
 /// The newest checkpoint must satisfy the old policy and extend the checkpoint of --pin. A new node or ledger key is
-/// accepted only with a proof that the ledger contains its announcement. A node is removed only with --remove:
-/// otherwise a server could shrink the majority. Outside witnesses, groups and comments stay. The checkpoint must
-/// satisfy the new policy, too.
+/// accepted only with a proof that the ledger contains its announcement. If the old key no longer signs, it must have
+/// signed that announcement. A node is removed only with --remove: otherwise a server could shrink the majority. Outside
+/// witnesses, groups and comments stay. The checkpoint must satisfy the new policy, too.
 ///
 /// An announced node may be dishonest, or no member any more: read the printed changes before you accept them. New
-/// nodes that are a majority by themselves are refused. Keep the old policy: it verifies receipts from before a key
-/// rotation.
+/// nodes that are a majority by themselves are refused. Keep the old policy: it verifies older receipts. If --out
+/// replaces it, the command first writes a copy.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
   $ scribe policy update --policy ledger.policy --out new.policy --pin pinned.txt --remove node-2")]
@@ -66,16 +68,37 @@ struct Updated<'a> {
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (old_text, old) = read_policy(&arguments.policy)?;
     let client = arguments.client.connect()?;
+    let ledger = with_all_voters(&client).await?;
     let newest = client.checkpoint_for(&old).await?;
     if let Some(path) = &arguments.pin {
         check_pin(&client, &read_checkpoint(path)?, &newest).await?;
     }
     // Checked before the downloads: a server that cannot sign must not cause them.
-    old.evaluate(&newest).map_err(|error| failed(PolicyUpdateError::OldNotSatisfied(error)))?;
-    let ledger = client.ledger().await?;
+    let is_retired = match old.evaluate(&newest) {
+        Ok(_) => false,
+        Err(PolicyError::NotSigned { .. }) if has_replaced_key(&ledger, &old) => true,
+        Err(error) => return Err(failed(PolicyUpdateError::OldNotSatisfied(error))),
+    };
+    let size = newest.checkpoint().size.get();
+    if let Some(late) = ledger.announcements.iter().find(|key| key.index >= size)
+        && !arguments.remove.is_empty()
+    {
+        return Err(Failure::unexpected(format!(
+            "nothing was written: no checkpoint covers entry {} yet, so the policy would lose a node and lack the new one",
+            late.index
+        ))
+        .hint("repeat the command. A leader of 0.1.1 makes that checkpoint only after the next write"));
+    }
     let announced = fetch(&client, &ledger, &old, &newest).await?;
+    let (text, rotated) = match is_retired {
+        true => policy_update::follow_rotations(&old_text, &newest, &announced)
+            .map(|followed| (followed.text, followed.changes))
+            .map_err(failed)?,
+        false => (old_text.clone(), Vec::new()),
+    };
     let remove: Vec<&str> = arguments.remove.iter().map(String::as_str).collect();
-    let update = policy_update::update(&old_text, &newest, &announced, &remove).map_err(failed)?;
+    let mut update = policy_update::update(&text, &newest, &announced, &remove).map_err(failed)?;
+    update.changes.splice(..0, rotated);
 
     let (changes, left_out) = describe(&update);
     for line in &left_out {
@@ -97,22 +120,40 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     } else if !arguments.yes {
         confirm()?;
     }
+    let file_of = |path: &Path| path.canonicalize().ok().filter(|path| path.is_file());
+    if !changes.is_empty()
+        && file_of(&arguments.out).is_some_and(|out| Some(out) == file_of(&arguments.policy))
+    {
+        let mut copy = arguments.out.clone().into_os_string();
+        copy.push(format!(".before-{size}"));
+        keep(Path::new(&copy), &old_text)?;
+    }
     match crate::world::files::is_stream(&arguments.out) {
         true => std::fs::write(&arguments.out, &update.text),
         false => FilePin::new(&arguments.out).store(&update.text),
     }
     .map_err(|error| Failure::file("write", &arguments.out, &error))?;
-    let updated = Updated {
-        changes,
-        left_out,
-        tree_size: newest.checkpoint().size.get(),
-        file: &arguments.out,
-    };
+    let updated = Updated { changes, left_out, tree_size: size, file: &arguments.out };
     let output = arguments.client.output();
     if output.is_json() {
         return output.print("", &updated);
     }
     say(format_args!("written to {}", arguments.out.display()));
+    Ok(())
+}
+
+/// Whether a key of the policy has signed a rotation. That the ledger contains it is proved later.
+fn has_replaced_key(ledger: &LedgerInfo, policy: &Policy) -> bool {
+    let mut rotations = ledger.rotations.iter().filter_map(|note| Rotation::parse(note).ok());
+    rotations.any(|rotation| policy.log_keys().any(|key| key == rotation.old()))
+}
+
+/// Older receipts and evidence files may verify only under the old policy. An earlier copy of this name stays.
+fn keep(copy: &Path, old_text: &str) -> Result<(), Failure> {
+    if !copy.exists() {
+        FilePin::new(copy).store(old_text).map_err(|error| Failure::file("write", copy, &error))?;
+    }
+    say(format_args!("the old policy is in {}: keep it for older receipts", copy.display()));
     Ok(())
 }
 
@@ -130,9 +171,7 @@ fn former_voters(ledger: &LedgerInfo, policy: &str) -> Vec<String> {
 
 /// A failed signature or proof is exit 3, an impossible request exit 1.
 fn failed(error: PolicyUpdateError) -> Failure {
-    if let PolicyUpdateError::OldNotSatisfied(scribe_proof::PolicyError::QuorumNotMet { .. }) =
-        error
-    {
+    if let PolicyUpdateError::OldNotSatisfied(PolicyError::QuorumNotMet { .. }) = error {
         return Failure::missing_cosignature(error);
     }
     let text = error.to_string();
@@ -151,8 +190,8 @@ fn failed(error: PolicyUpdateError) -> Failure {
     match (hint, &error) {
         (Some(hint), _) => failure.hint(hint),
         (None, PolicyUpdateError::OldNotSatisfied(_)) => failure.hint(
-            "a replaced key signs for 30 days beside the new one; if that is longer ago, or if the ledger was \
-             restored on new nodes, get the new policy over a connection you trust: `scribe policy show`",
+            "no key of this policy vouches for the ledger's key, as after a restore with new keys. Ask the operator why, \
+             and get the new policy over a connection you trust: `scribe policy show`",
         ),
         (None, PolicyUpdateError::NewMajority { .. }) => failure.hint(
             "a server can offer the keys of removed nodes, which stay announced. If these nodes are members, get the new \
@@ -253,7 +292,7 @@ fn describe(update: &PolicyUpdate) -> (Vec<String>, Vec<String>) {
             format!("the ledger's key {old} is replaced by {new} (entry {index})")
         }
         PolicyChange::NodeAdded { name, key, index, timestamp_ms } => format!(
-            "+ {name} {key}, announced {} (entry {index}); NOT proved to be a member today",
+            "+ {name} {key}, announced {} (entry {index}); NOT proved to be a member today: compare with `scribe cluster status`",
             show_time(*timestamp_ms)
         ),
         PolicyChange::NodeRemoved { name } => format!("- {name}"),

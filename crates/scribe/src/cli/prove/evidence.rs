@@ -1,6 +1,6 @@
 //! Writes an evidence file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use scribe_client::Client;
@@ -11,6 +11,7 @@ use serde::Serialize;
 use super::signers::{Signers, not_written};
 use crate::cli::common::advice::{Effort, advise};
 use crate::cli::common::draft::Draft;
+use crate::cli::common::evidence::note_metadata;
 use crate::cli::common::search::{Waiting, as_of, counted};
 use crate::cli::common::summary::{Gone, details, json_counts, open_period};
 use crate::cli::output::{Failure, Output, ProgressUnit, progress, say};
@@ -40,11 +41,16 @@ pub(super) async fn fetch(
     let mut parts = at.into_iter().fold(client.evidence(asked), |parts, at| parts.at(at));
     let bar =
         progress(None, ProgressUnit::Entries).with_finish(indicatif::ProgressFinish::AndClear);
-    let (mut waiting, mut erased) = (Waiting::default(), Gone::default());
+    let (mut waiting, mut erased, mut names) =
+        (Waiting::default(), Gone::default(), BTreeSet::new());
     loop {
         let part = match (parts.next().await, asked) {
             (Ok(Some(part)), _) => part,
-            (Ok(None), _) => return Ok((draft, (verifier.finish().map_err(wrong)?, erased))),
+            (Ok(None), _) => {
+                bar.finish_and_clear();
+                note_metadata("the file", names);
+                return Ok((draft, (verifier.finish().map_err(wrong)?, erased)));
+            }
             (Err(error), Asked::Find { search, .. }) => {
                 waiting.unless_building(client, search, error).await?;
                 continue;
@@ -58,7 +64,16 @@ pub(super) async fn fetch(
             (Err(error), _) => return Err(error.into()),
         };
         for line in part.split_inclusive(|byte| *byte == b'\n') {
-            let results = verifier.line(line).map_err(wrong)?.len() as u64;
+            let hits = verifier.line(line).map_err(wrong)?;
+            // One entry is enough for the note, and later values need not be hashed again.
+            for opened in hits.iter().filter_map(|hit| hit.opened.as_ref()) {
+                if names.is_empty()
+                    && let Ok(metadata) = opened.entry.check_value(&opened.value)
+                {
+                    names.extend(metadata.pairs.iter().map(|(name, _)| name.clone()));
+                }
+            }
+            let results = hits.len() as u64;
             bar.inc(results);
             erased.count(verifier.erased().filter(|_| results > 0));
             if verifier.asked() != Some(asked) {

@@ -2,6 +2,7 @@
 //! is verified.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -113,6 +114,12 @@ impl<'a> Table<'a> {
             .chain(metadata.iter().map(String::as_str))
             .chain(arguments.ground.then_some("ground"))
             .chain(arguments.narrowing.undecided.then_some("undecided"));
+        let mut seen = BTreeSet::new();
+        for name in names.clone().filter(|name| !seen.insert(*name)) {
+            say(format_args!(
+                "warning: the table has two columns named {name}; each table has the first six and `value`, which describe the ledger's entry"
+            ));
+        }
         Ok(Table {
             lines: Lines::create(path, &row(names))?,
             columns,

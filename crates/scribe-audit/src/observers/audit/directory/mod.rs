@@ -26,7 +26,7 @@ use self::files::Inventory;
 use self::ledger::Ledger;
 use self::segment::{Job, Shared};
 use self::tail::{OpenFacts, OpenJob};
-use super::checkpoint::{evaluate, signatures};
+use super::checkpoint::{self, expect_kept};
 use super::lineage::Lineage;
 use super::parallel::in_order;
 use super::values::Values;
@@ -159,10 +159,8 @@ fn check(
     report.agreed_heads = ledger.heads;
     report.bytes = total;
     report.files = files + inventory.files;
-    if let Some(pinned) = &options.pinned {
-        report.signatures =
-            signatures(pinned, options.policy.as_ref(), &ledger.announced, "the checkpoint given")?;
-    }
+    report.signatures =
+        checkpoint::conclude(options, &ledger.announced, report)?.unwrap_or_default();
     Ok(())
 }
 
@@ -172,12 +170,9 @@ fn expect_heads(
     expected: &mut Expected,
     report: &mut AuditReport,
 ) -> Result<(), AuditError> {
+    expect_kept(options, None, expected, report)?;
     if let Some(pinned) = &options.pinned {
-        evaluate(pinned, options.policy.as_ref(), "the checkpoint given")?;
-        let checkpoint = pinned.checkpoint();
-        expected.add(checkpoint.size, checkpoint.root, "the checkpoint given");
-        report.origin = Some(checkpoint.origin.clone());
-        report.pinned_size = Some(checkpoint.size.get());
+        report.origin = Some(pinned.checkpoint().origin.clone());
     } else {
         report.notes.push(
             "a data directory holds no signatures: pass an earlier checkpoint with --checkpoint to compare it with \
