@@ -57,7 +57,7 @@ type Ordered struct {
 	Erasures []*Erasure `json:"-"`
 	// WouldDelete counts the keys that the order would delete. Only a dry run has it; Deleted is 0 there.
 	WouldDelete uint64 `json:"would_delete,omitempty"`
-	// FirstKeys are the first few of the keys. They show whether a prefix takes more than you meant.
+	// FirstKeys are the first few of the keys.
 	FirstKeys []string `json:"first_keys,omitempty"`
 }
 

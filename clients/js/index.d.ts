@@ -372,7 +372,7 @@ export interface Ordered {
   erasures: Erasure[];
   /** In a dry run, where `deleted` is 0: how many keys the order would delete. */
   wouldDelete?: number;
-  /** The first few of the keys. They show whether a prefix takes more than you meant. */
+  /** The first few of the keys. */
   firstKeys?: string[];
 }
 /** An erasure entry as docs/api.md describes it. */

@@ -7,6 +7,7 @@ python invoices.py check    compares the database with the ledger, and names the
 
 import json
 import os
+import re
 import sqlite3
 import sys
 from contextlib import closing
@@ -17,6 +18,9 @@ from urllib.parse import parse_qsl
 import scribe_ledger as scribe
 
 PREFIX = "billing/"
+# SQLite has no larger numbers.
+KEY = re.compile(PREFIX + "(0|[1-9][0-9]{0,17})")
+ERASED = {"customer": "(erased)", "amount": "(erased)"}
 FORM = """<p><a href=/>All invoices</a><form method=post action=/><input type=hidden name=entry value="{3}">
 Invoice <input name=number value="{0}"> customer <input name=customer value="{1}"> amount <input name=amount value="{2}">
 your name <input name=user> reason <input name=reason> <button>Save</button></form>"""
@@ -39,35 +43,57 @@ def record(db, ledger, key=None, value=None, **options):
         # applied entry on, and adds it. In the other order, the database could have a change that the ledger never gets:
         # `check` could not tell it from one made behind the application's back.
         [first] = db.execute("SELECT coalesce(max(entry) + 1, 0) FROM applied").fetchone()
-        for entry in ledger.watch(PREFIX, from_index=first, until_now=not key):  # in order, each verified
-            number = int(entry.key.removeprefix(PREFIX))
-            # An erasure also deletes the key, so the database forgets the invoice, too.
-            if entry.deleted:
-                db.execute("DELETE FROM invoice WHERE number = ?", [number])
-            else:
-                row = {**json.loads(entry.text), "number": number, "entry": entry.index}
-                db.execute("REPLACE INTO invoice VALUES (:number, :customer, :amount, :entry)", row)
-            db.execute("INSERT INTO applied VALUES (?)", [entry.index])
+        entries = ledger.watch(PREFIX, from_index=first, until_now=not key, on_erased=lambda gone: apply(db, gone.entry, ERASED))
+        for entry in entries:  # in order, each verified
+            apply(db, entry, None if entry.deleted else json.loads(entry.text))
             if entry.index == last:
                 break
             change = "a delete" if entry.deleted else f"a change by {entry.metadata.get('user')!r}"
             print(f"{entry.key}: added {change} that the database lacked", flush=True)
 
 
-def version(ledger, key, index=None):
-    """`None` if the key has no value, or it is erased."""
+def apply(db, entry, fields):
+    """Gives the entry's invoice these fields. `None` deletes it."""
+    if number := KEY.fullmatch(entry.key):
+        db.execute("DELETE FROM invoice WHERE number = ?", [number[1]])
+        if fields:
+            db.execute("INSERT INTO invoice VALUES (?, ?, ?, ?)", [number[1], fields["customer"], fields["amount"], entry.index])
+    db.execute("REPLACE INTO applied VALUES (?)", [entry.index])
+
+
+def newest(ledger, key):
+    """An invoice's row as the ledger has it, or `None`."""
     try:
-        return ledger.get(key, index=index)
-    except scribe.Erased:
-        return None
+        found = ledger.get(key)
+    except scribe.Erased as error:
+        return [*ERASED.values(), error.entry.index]
+    return found and [*json.loads(found.text).values(), found.index]
+
+
+def catch_up(db, ledger):
+    """Adds what the database lacks, and forgets the erased values. A large application does the second once for each erasure."""
+    record(db, ledger)
+    for (number,) in db.execute("SELECT number FROM invoice").fetchall():
+        row = newest(ledger, f"{PREFIX}{number}")
+        if row and row[:2] == list(ERASED.values()):
+            db.execute("UPDATE invoice SET customer = ?, amount = ? WHERE entry = ? AND number = ?", [*row, number])
 
 
 def history(ledger, number):
-    """The versions of an invoice, newest first, back to a delete or an erasure. Each names the one before it."""
-    found = version(ledger, f"{PREFIX}{number}")
-    while found:
-        yield found
-        found = None if found.previous is None else version(ledger, found.key, found.previous)
+    """A line for each version of an invoice, newest first. Each names the one before it, so none in between can be left out."""
+    expected = None
+    for version in ledger.history(f"{PREFIX}{number}"):
+        if expected not in (None, version.index):
+            break
+        expected = version.previous
+        try:
+            found = None if version.deleted else ledger.get(version.key, index=version.index)
+            what = f"{found.text} {found.metadata}" if found else "(deleted)"
+        except scribe.Erased:
+            what = "(erased)"
+        yield f"{version.time:%Y-%m-%d %H:%M:%S} {what}"
+    if expected is not None:
+        yield f"The ledger does not show version {expected}!"
 
 
 def check(db, ledger):
@@ -77,8 +103,7 @@ def check(db, ledger):
         db.execute("BEGIN IMMEDIATE")  # no change is half done now
         rows = {f"{PREFIX}{number}": row for number, *row in db.execute("SELECT * FROM invoice")}
         for key in sorted({*rows, *ledger.unverified.keys(PREFIX)}):
-            found = version(ledger, key)
-            recorded = found and [*json.loads(found.text).values(), found.index]
+            recorded = newest(ledger, key)
             if rows.get(key) != recorded:
                 print(f"{key} DIFFERS: the database has {rows.get(key)}, the ledger {recorded}")
                 wrong += 1
@@ -89,11 +114,10 @@ def check(db, ledger):
 class Page(BaseHTTPRequestHandler):
     def do_GET(self):
         with database() as db:
-            record(db, self.server.ledger)  # an operator may have erased an invoice
+            catch_up(db, self.server.ledger)  # an operator may have erased an invoice
             rows = {f"/{row[0]}": [escape(str(cell)) for cell in row] for row in db.execute("SELECT * FROM invoice")}
         if self.path in rows:
-            versions = history(self.server.ledger, self.path[1:])
-            lines = [f"<li>{found.time:%Y-%m-%d %H:%M:%S} {escape(f'{found.text} {found.metadata}')}" for found in versions]
+            lines = [f"<li>{escape(line)}" for line in history(self.server.ledger, self.path[1:])]
         else:
             lines = [f"<li><a href={path}>Invoice {row[0]}</a> {row[1]}, {row[2]}" for path, row in rows.items()]
         self.answer(200, FORM.format(*rows.get(self.path, [""] * 4)) + "".join(lines))
@@ -103,6 +127,8 @@ class Page(BaseHTTPRequestHandler):
         with database() as db:
             try:
                 key, value = f"{PREFIX}{int(form['number'])}", json.dumps({name: form[name] for name in ("customer", "amount")})
+                if not KEY.fullmatch(key):
+                    raise ValueError("The number of an invoice has 1 to 18 digits.")
                 # A real application knows the user from the login.
                 about = {name: form[name].strip() for name in ("user", "reason")}
                 # The ledger refuses the change if the user has not seen the invoice's newest version.
@@ -130,7 +156,7 @@ if __name__ == "__main__":
     server = os.environ.get("SCRIBE_SERVER", "http://127.0.0.1:8001")
     with scribe.connect(server, first_use="ledger.vkey", pin=f"{command}.checkpoint") as ledger, database() as db:
         ledger.checkpoint()  # fails if this is another ledger than before, or has another history
-        record(db, ledger)  # what a crash left out
+        catch_up(db, ledger)  # what a crash left out
         if command == "check":
             sys.exit(check(db, ledger) > 0)
         with ThreadingHTTPServer(("127.0.0.1", int(os.environ.get("PORT", "8000"))), Page) as web:

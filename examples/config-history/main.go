@@ -114,7 +114,10 @@ func save(ctx context.Context, ledger *scribe.Ledger, key, file string, output i
 	// Two programs that save at the same time must not hide each other's version.
 	condition := scribe.IfAbsent()
 	newest, err := ledger.Get(ctx, key)
-	if err == nil {
+	var erased *scribe.Erased
+	if errors.As(err, &erased) {
+		condition = scribe.IfIndex(erased.Version.Index)
+	} else if err == nil {
 		if string(newest.Value) == string(text) {
 			fmt.Fprintf(output, "unchanged since version %d\n", newest.Index)
 			return nil
@@ -146,10 +149,15 @@ func list(ctx context.Context, ledger *scribe.Ledger, key string, output io.Writ
 		what := "deleted"
 		if version.Kind == scribe.KindPut {
 			entry, err := ledger.Get(ctx, key, scribe.Index(version.Index))
-			if err != nil {
+			var erased *scribe.Erased
+			switch {
+			case errors.As(err, &erased):
+				what = "value gone: " + erased.Erasure.Ground
+			case err != nil:
 				return err
+			default:
+				what = fmt.Sprintf("%d bytes, saved by %q", len(entry.Value), entry.Metadata["saved-by"])
 			}
-			what = fmt.Sprintf("%d bytes, saved by %q", len(entry.Value), entry.Metadata["saved-by"])
 		}
 		fmt.Fprintf(output, "%d\t%s\t%s\n", version.Index, version.Time.Local().Format(time.DateTime), what)
 	}

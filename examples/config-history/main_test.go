@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	scribe "github.com/scribe-ledger/scribe-ledger/clients/go"
 )
 
 // startNode runs a real node until the test ends, and returns its address.
@@ -83,6 +85,19 @@ func TestConfigHistory(t *testing.T) {
 	}
 	if text := call("diff", file, first, second); text != "-port = 80\n+port = 8080\n user = \"www\"\n" {
 		t.Errorf("found %q", text)
+	}
+	key, _ := keyOf(file)
+	indexes, _ := numbers([]string{second})
+	ledger, err := connect()
+	if err == nil {
+		_, err = ledger.Erase(context.Background(), scribe.Order{Key: key, OnlyIndexes: true, Indexes: indexes, NoTombstones: true})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	save("port = 81\n")
+	if log := call("log", file); !strings.Contains(log, "value gone: request") || !strings.Contains(log, "\n"+first+"\t") {
+		t.Errorf("after an erasure, found log %q", log)
 	}
 	for _, wrong := range [][]string{{"save"}, {"show", file, "x"}, {"diff", file, first}, {"show", file + ".other"}} {
 		if err := run(context.Background(), wrong, io.Discard); err == nil {

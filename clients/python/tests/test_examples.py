@@ -148,6 +148,28 @@ def test_erased_invoice(node: Node, shop: Shop) -> None:
     assert shop.check()[0] == 0 and shop.sql("SELECT * FROM invoice") == rows
 
 
+def test_erased_versions_of_an_invoice(node: Node, shop: Shop) -> None:
+    """the other versions stay in its history, and no older amount returns"""
+    entries = [""]
+    for amount in "1001", "1002", "1003", "1004":
+        shop.save(7, amount, "Ann", entries[-1])
+        entries += shop.sql("SELECT entry FROM invoice")[0]
+    with scribe.connect(node.url, vkey=node.vkey) as ledger:
+        ledger.erase("billing/7", indexes=entries[2::2], tombstones=False)
+    page = shop.read("/7")
+    assert [amount in page for amount in ("1001", "1002", "1003", "1004")] == [True, False, True, False]
+    assert shop.check() == (0, "0 invoices differ\n")
+    (shop.directory / "invoices.db").unlink()
+    assert shop.check()[0] == 0 and shop.sql("SELECT amount, entry FROM invoice") == [("(erased)", entries[-1])]
+    assert "1005" in shop.save(7, "1005", "Ann", entries[-1])
+
+
+def test_number_that_the_database_cannot_hold(shop: Shop) -> None:
+    with pytest.raises(HTTPError):
+        shop.save(10**19, "100", "Ann")
+    assert "100" in shop.save(7, "100", "Ann") and shop.check() == (0, "0 invoices differ\n")
+
+
 def provenance(directory: Path, *arguments: str, server: str = "http://127.0.0.1:1") -> tuple[int, str]:
     command = [sys.executable, str(PROVENANCE), *arguments]
     ended = subprocess.run(command, cwd=directory, env=os.environ | {"SCRIBE_SERVER": server}, capture_output=True, text=True)

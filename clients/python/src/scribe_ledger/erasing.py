@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import time
+import warnings
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Literal, TypedDict
@@ -75,7 +76,7 @@ class Ordered:
     would_delete: int = 0
     """In a dry run, where `deleted` is 0: how many keys the order would delete."""
     first_keys: tuple[str, ...] = ()
-    """The first few of the keys. They show whether a prefix takes more than you meant."""
+    """The first few of the keys."""
 
 
 def _indexes(index: object, indexes: object) -> list[int]:
@@ -107,6 +108,11 @@ def order(core: Core, action: str, key: Key | None, options: EraseOptions | Rule
         if not prefix and action in ("erase", "retain"):
             raise InvalidArgument("an empty prefix would erase the whole ledger")
         start = key_bytes(prefix) if prefix else b""
+        if action in ("erase", "retain") and not start.endswith(b"/"):
+            # Before the request, so that a filter which makes warnings errors stops it.
+            warnings.warn(
+                f"the prefix does not end in /, so it also takes a key like {visible(repr(start + b'0'))}", stacklevel=1
+            )
         end, body = prefix_end(start), body | to_json("prefix", start)
     body["action"] = action
     yield from core.meet()
@@ -134,7 +140,12 @@ def order(core: Core, action: str, key: Key | None, options: EraseOptions | Rule
         if not _is_ordered(found, body, start, end or None, written) or (written and found.requested != requested):
             raise VerificationFailed("sent", f"entry {found.index} is not what was ordered", found.receipt)
     return Ordered(
-        **counts, requested=requested, written=written, erasures=tuple(erasures), would_delete=would_delete, first_keys=first_keys
+        **counts,
+        requested=requested,
+        written=written,
+        erasures=tuple(erasures),
+        would_delete=would_delete,
+        first_keys=first_keys,
     )
 
 
