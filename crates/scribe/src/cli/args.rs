@@ -23,7 +23,7 @@ const SERVER_DEFAULT: &str = "http://127.0.0.1:8001";
 const CA_LENGTH_MAX: u64 = 1 << 20;
 
 /// Begins a `--server` that is the path of a node's `operator.sock`.
-const SOCKET_SCHEME: &str = "unix:";
+pub(crate) const SOCKET_SCHEME: &str = "unix:";
 
 const LOCAL_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 

@@ -8,11 +8,11 @@ use scribe_client::token::without_tokens;
 use serde::Serialize;
 
 use self::evidence::Audited;
-use super::args::{OutputArgs, TrustArgs, expect_listener};
+use super::args::{OutputArgs, SOCKET_SCHEME, TrustArgs, expect_listener};
 use super::common::files::read_signed;
 use super::common::search::counted;
-use super::common::trust::trusted_policy;
-use super::output::{Failure, Output, ProgressUnit, progress, say};
+use super::common::trust::{nothing_trusted, trusted_policy};
+use super::output::{Exit, Failure, Output, ProgressUnit, progress, say};
 use crate::observers::audit::{self, AuditError, AuditOptions, AuditReport, Finding};
 
 /// Check every entry and hash of a node, a data directory or a tile directory
@@ -68,6 +68,9 @@ pub struct Arguments {
     /// Check only this evidence file: answer its question by reading every entry once, and compare the results
     #[arg(long, value_name = "FILE", conflicts_with_all = ["checkpoint", "key_dir", "skip_index"])]
     evidence: Option<PathBuf>,
+    /// Verify the file of --evidence with this older policy; --policy or --vkey is then for the ledger of today
+    #[arg(long, value_name = "FILE", requires = "evidence")]
+    evidence_policy: Option<PathBuf>,
     /// Write the result to this file as JSON, also after a failed check
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
@@ -96,14 +99,28 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     };
     let audited = locate(&arguments).map_err(failure)?;
     if let Some(path) = &arguments.evidence {
-        let (proved, results) = evidence::read(path, options.policy.as_ref())?;
+        let of_file = trusted_policy(None, arguments.evidence_policy.as_deref())?;
+        if of_file.is_some() && options.policy.is_none() {
+            return Err(nothing_trusted("the ledger"));
+        }
+        let has_one_policy = of_file.is_none();
+        let hinted = |failure: Failure| {
+            let hint = "if the ledger has had new keys or nodes since the file was made, pass today's policy as --policy, \
+                        and the file's as --evidence-policy";
+            let applies = has_one_policy && failure.exit == Exit::Verification;
+            failure.maybe_hint(applies.then(|| hint.to_owned()))
+        };
+        let (proved, results) =
+            evidence::read(path, of_file.as_ref().or(options.policy.as_ref())).map_err(hinted)?;
         let (bar, asked) = (progress(Some(0), ProgressUnit::Entries), proved.clone());
         let (tell, policy) = (teller(&bar), options.policy);
         let outcome =
             blocking(move || evidence::scan(&audited, policy.as_ref(), &asked, results, &tell))
                 .await;
         bar.finish_and_clear();
-        return show(&arguments, outcome, |compared| evidence::text(&proved, compared)).map(drop);
+        return show(&arguments, outcome, |compared| evidence::text(&proved, compared))
+            .map(drop)
+            .map_err(hinted);
     }
     let report = show(&arguments, audit(audited, options).await, text)?;
     for note in &report.notes {
@@ -145,7 +162,8 @@ fn show<T: Serialize>(
 fn locate(arguments: &Arguments) -> Result<Audited, AuditError> {
     let user = |message: String, hint: &str| AuditError::User { message, hint: hint.to_owned() };
     let what = arguments.what.as_str();
-    let is_url = what.starts_with("http://") || what.starts_with("https://");
+    let is_url =
+        ["http://", "https://", SOCKET_SCHEME].iter().any(|scheme| what.starts_with(scheme));
     let path = PathBuf::from(what);
     let is_data =
         |path: &Path| ["MANIFEST", "vote", "log"].iter().any(|name| path.join(name).exists());
@@ -169,12 +187,14 @@ fn locate(arguments: &Arguments) -> Result<Audited, AuditError> {
         let failed = |failure: Failure| {
             let hint = failure.hints.concat();
             match failure.exit {
-                super::output::Exit::User => user(failure.message, &hint),
+                Exit::User => user(failure.message, &hint),
                 _ => AuditError::Unexpected(format!("{}; hint: {hint}", failure.message)),
             }
         };
         let client = arguments.trust.client(what).map_err(failed)?;
-        expect_listener(client.url()).map_err(failed)?;
+        if !what.starts_with(SOCKET_SCHEME) {
+            expect_listener(client.url()).map_err(failed)?;
+        }
         Ok(Audited::Live(Box::new(client)))
     } else if is_data(&path) {
         Ok(Audited::Directory(path))
@@ -262,7 +282,7 @@ fn text(report: &AuditReport) -> String {
     line(
         "entries",
         format!(
-            "{} ({} with a value or tombstone that opens its commitment, {} of the system)",
+            "{} ({} values and deletes match their hashes; {} system entries)",
             report.tree_size, report.values, report.system_entries
         ),
     );
@@ -275,7 +295,7 @@ fn text(report: &AuditReport) -> String {
             (counted(report.erased - report.lost, "value"), counted(report.erasures, "erasure"));
         let gone = match (report.erased, report.values) {
             (0, 0) => "values were not counted".to_owned(),
-            _ => format!("{values} gone, each covered"),
+            _ => format!("{values} gone, each by an erasure"),
         };
         line("erased", format!("{gone}; {erasures} obeyed the rules"));
     }
@@ -294,7 +314,10 @@ fn text(report: &AuditReport) -> String {
         }
     }
     if report.agreed_heads > 0 {
-        line("agreed", format!("{} heads that nodes agreed on", report.agreed_heads));
+        line(
+            "agreed",
+            format!("{} root hashes that the nodes recorded match", report.agreed_heads),
+        );
     }
     if let Some(size) = report.checkpoint_size {
         line("checkpoint", format!("tree size {size}"));

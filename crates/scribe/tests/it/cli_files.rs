@@ -204,7 +204,7 @@ fn proofs_and_settings_are_read_however_they_were_saved() {
         fs::write(node.path("saved"), format!("{proof}\n")).unwrap();
         expect(&node, 3, "empty lines", "scribe verify saved --vkey vkey");
         fs::write(node.path("saved"), format!("{proof}  \n")).unwrap();
-        expect(&node, 3, "added by an editor", "scribe verify saved --vkey vkey");
+        expect(&node, 3, "changed by an editor", "scribe verify saved --vkey vkey");
         let (rest, signature) = proof.split_at(proof.len() - 20);
         fs::write(
             node.path("saved"),

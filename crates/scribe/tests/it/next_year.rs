@@ -40,10 +40,11 @@ async fn audit_goes_on_after_the_old_key_has_stopped_signing() {
     let (server, old) = (TestServer::over(&node).await, policy(&node).to_text());
     fs::write(dir.join("policy"), &old).unwrap();
     fs::write(dir.join("kept"), grow(&node, "first", 3).await.to_text()).unwrap();
+    expect(run(dir, &server, "prove --prefix first/ --values --out evidence"), 0, "3 results");
     node.rotate_ledger_key().await.unwrap();
     clock.0.store(ROTATION_OVERLAP_MS + 60_000, Ordering::Relaxed);
     let size = grow(&node, "second", 3).await.checkpoint().size;
-    let run = |line| run(dir, &server, line);
+    let run = |line: &str| run(dir, &server, line);
 
     expect(
         run("audit --policy policy --checkpoint kept"),
@@ -53,6 +54,11 @@ async fn audit_goes_on_after_the_old_key_has_stopped_signing() {
     expect(run("policy update --policy policy --out policy --pin kept --yes"), 0, "is replaced by");
     assert_eq!(fs::read_to_string(dir.join(format!("policy.before-{size}"))).unwrap(), old);
     expect(run("audit --policy policy --checkpoint kept"), 0, "grown from");
+    expect(run("erase first/1 --yes"), 0, "1 value erased");
+    expect(run("audit --policy policy --evidence evidence"), 3, "as --evidence-policy");
+    let both =
+        format!("audit --policy policy --evidence evidence --evidence-policy policy.before-{size}");
+    expect(run(&both), 0, "the evidence holds");
     expect(run("export --tiles tiles --policy policy"), 0, "");
     expect(run("audit tiles --policy policy --checkpoint kept"), 0, "does not satisfy this policy");
     node.shutdown().await;
@@ -99,14 +105,16 @@ async fn audit_names_a_restore_and_tells_whether_the_kept_entries_are_there() {
     ledger.node.shutdown().await;
     copy_dir(&ledger.options.data_dir, &copied.data_dir);
     ledger.node = start_again(&ledger.options).await;
-    fs::write(dir.join("after"), grow(&ledger.node, "lost", 3).await.to_text()).unwrap();
+    fs::write(dir.join("after"), grow(&ledger.node, "lost", 9).await.to_text()).unwrap();
     new_keys(&copied).unwrap();
     let node = start_again(&copied).await;
-    grow(&node, "second", 9).await;
+    grow(&node, "second", 1).await;
     fs::write(dir.join("policy"), policy(&node).to_text()).unwrap();
     let server = TestServer::over(&node).await;
     let run = |line| run(dir, &server, line);
 
+    expect(run("audit --policy policy --checkpoint after"), 3, "signed entries are missing");
+    grow(&node, "third", 20).await;
     expect(run("audit --policy policy"), 0, "the ledger was restored from a copy at");
     expect(run("audit --policy policy --checkpoint before"), 0, "grown from");
     expect(

@@ -29,7 +29,12 @@ async fn check_withheld(node: &Node, key: &str) {
     let size = node.applied_size();
     assert!(node.latest(key.as_bytes(), size).unwrap().is_some());
     assert!(node.ready().unwrap_err().contains(HINT));
-    match node.append(put("new", "value")).await {
+    let mut refused = node.append(put("new", "value")).await;
+    // A follower repeats the write until its deadline, which may fall into the last attempt.
+    if refused == Err(AppendError::UnknownOutcome) {
+        refused = node.append(put("new", "value")).await;
+    }
+    match refused {
         Err(AppendError::Unavailable(reason)) => assert!(reason.contains(HINT), "{reason}"),
         other => panic!("{other:?}"),
     }

@@ -58,11 +58,19 @@ pub(crate) fn expect_kept(
     let Some(signed) = &options.pinned else { return Ok(()) };
     let kept = signed.checkpoint();
     if newest.is_none_or(|newest| newest.size < kept.size) {
-        evaluate(signed, options.policy.as_ref(), KEPT).map_err(|finding| {
-            finding.hint(
-                "no newer checkpoint covers it here, so it must satisfy the policy itself: pass the --policy (or --vkey) \
-                 that you had when you saved it",
+        evaluate(signed, options.policy.as_ref(), KEPT).map_err(|finding| match newest {
+            Some(newest) => Finding::new(
+                KEPT,
+                format!(
+                    "it has {} entries, and the ledger's newest checkpoint only {}. This policy does not verify it",
+                    kept.size, newest.size
+                ),
             )
+            .hint("if you saved it from this ledger, signed entries are missing: a restore, a node that lags, or a loss"),
+            None => finding.hint(
+                "a data directory has no newer checkpoint, so this one must satisfy the policy: pass the --policy (or \
+                 --vkey) that you had when you saved it",
+            ),
         })?;
     }
     // A restore with new keys can give a ledger another name.

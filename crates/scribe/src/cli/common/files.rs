@@ -92,7 +92,7 @@ pub(crate) fn parse_signed<T, E: Display>(
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unreadable<E: Display> {
     #[error(
-        "the file has {0}, added by an editor, a mail program or git; without that it can be read"
+        "the file has {0}, perhaps changed by an editor, a mail program or git; undo that, and it can be read"
     )]
     Changed(&'static str),
     #[error("{0}")]

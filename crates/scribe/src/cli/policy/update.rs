@@ -93,7 +93,13 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (text, rotated) = match is_retired {
         true => policy_update::follow_rotations(&old_text, &newest, &announced)
             .map(|followed| (followed.text, followed.changes))
-            .map_err(failed)?,
+            .map_err(|error| match error {
+                // It still has the old nodes.
+                PolicyUpdateError::NewNotSatisfied(error) => {
+                    failed(PolicyUpdateError::OldNotSatisfied(error))
+                }
+                error => failed(error),
+            })?,
         false => (old_text.clone(), Vec::new()),
     };
     let remove: Vec<&str> = arguments.remove.iter().map(String::as_str).collect();
@@ -172,7 +178,13 @@ fn former_voters(ledger: &LedgerInfo, policy: &str) -> Vec<String> {
 /// A failed signature or proof is exit 3, an impossible request exit 1.
 fn failed(error: PolicyUpdateError) -> Failure {
     if let PolicyUpdateError::OldNotSatisfied(PolicyError::QuorumNotMet { .. }) = error {
-        return Failure::missing_cosignature(error);
+        let mut failure = Failure::missing_cosignature(error);
+        // Its last hint recommends this command.
+        failure.hints.pop();
+        return failure.hint(
+            "if half of the policy's nodes or more were replaced, too few are left to vouch for the new ones. Get the new \
+             policy from the operator, by a way that you trust. `scribe audit --checkpoint` then shows that no entry has changed",
+        );
     }
     let text = error.to_string();
     let (rule, hint) = match text.split_once("; hint: ") {
