@@ -64,7 +64,7 @@ def test():
     poll("the other node listens", lambda: attempt(*inside("scribe cluster status")).returncode == 0)
     sh("systemctl start scribe")
     poll("systemd tries again", lambda: sh("journalctl -u scribe").count("cannot listen") >= 2)
-    sh("systemctl stop other")
+    sh("systemctl stop other; rm -r /srv/scribe-data /srv/scribe-keys")
     reads_entry()
     first = node_pid()
     print("  reloaded without a restart; started by itself after its port was busy")
