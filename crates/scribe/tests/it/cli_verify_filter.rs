@@ -121,7 +121,8 @@ fn each_form_of_time_gives_a_complete_march() {
 fn undecided_versions_and_missing_fields_keep_no_others_out() {
     let event = |at: &str| format!(r#"{{"user":"ada","verb":"delete","at":{at}}}"#);
     let timed = event("1709900000");
-    let served = ledger(&[&timed, &timed, &timed, &event("20240305"), "no JSON"]);
+    let events: [&str; 5] = [&timed, &timed, &timed, &event("20240305"), "no JSON"];
+    let served = ledger(&events);
     out(&served, "erase log --index 3 --ground request --yes");
     out(&served, "erase log --index 4 --ground lost --yes");
     out(&served, HISTORY);

@@ -337,7 +337,8 @@ async fn released_binary_holds_the_level_back_and_then_refuses_the_ledger() {
     let alone = tempfile::tempdir().unwrap();
     let (archive_url, archive) = folder_archive(alone.path());
     let ledger = TestLedger::start_with(|options| options.archive = archive).await;
-    raise(&ledger.node).await;
+    // A new ledger with an archive raises its level by itself.
+    wait_until(|| ledger.node.format_level() > FormatLevel::BASE).await;
     let size = ledger.put("key", "value").await.tree_size;
     ledger.node.wait_archived(size).await.unwrap();
     let server = TestServer::over(&ledger.node).await;
