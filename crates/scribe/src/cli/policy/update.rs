@@ -182,7 +182,8 @@ fn failed(error: PolicyUpdateError) -> Failure {
         // Its last hint recommends this command.
         failure.hints.pop();
         return failure.hint(
-            "if half of the policy's nodes or more were replaced, too few are left to vouch for the new ones. Get the new \
+            "if half of the policy's nodes or more were replaced, the policy is out of date, and too few are left to vouch for \
+             the new ones. Get the new \
              policy from the operator, by a way that you trust. `scribe audit --checkpoint` then shows that no entry has changed",
         );
     }
