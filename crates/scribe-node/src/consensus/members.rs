@@ -6,12 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref as _;
 use std::time::Duration;
 
-use openraft::error::RaftError;
 use openraft::raft::Precondition;
 use openraft::type_config::alias::LogIdOf;
-use openraft::{ChangeMembers, Instant as _, ServerState};
+use openraft::{ChangeMembers, Instant as _, RaftMetrics, ServerState};
 
-use super::{ConsensusError, ConsensusNode, NodeId, PeerAddress, TypeConfig, write_error};
+use super::raft::type_config::leader_of;
+use super::{
+    ConsensusError, ConsensusNode, NodeId, PeerAddress, TypeConfig, fatal_error, write_error,
+};
 use crate::limits;
 use crate::store::segment::frame::LogIndex;
 
@@ -21,6 +23,9 @@ const WAITS_FOR_SECOND: &str = "one voter never becomes two by itself: this node
 
 /// A leader that a majority acknowledged within this time counts as the newest one.
 const CONFIRMED_WITHIN: Duration = Duration::from_millis(500);
+
+/// How long a change of the membership waits for a new leader to commit the first entry of its term.
+const FIRST_COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A member, by the replicated membership and, on a leader, by replication.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -334,8 +339,39 @@ impl ConsensusNode {
         retain: bool,
     ) -> Result<(), ConsensusError> {
         let unchanged = Precondition::LastMembershipLogId { last_membership_log_id: judged.log_id };
-        let changed: Result<_, RaftError<TypeConfig, _>> =
-            self.raft.change_membership_if(change, retain, [unchanged]).await;
+        self.propose_change(change, retain, Some(unchanged)).await
+    }
+
+    /// Gives a change to the Raft core, once this leader has committed an entry of its term. Every change passes here.
+    ///
+    /// Before that commit, an earlier leader's change that this node never saw can still win. Say the joint membership of
+    /// the voters A and B is committed, and a lost leader has appended B alone. If this leader commits A alone, a
+    /// majority of B can elect the lost leader again, and overwrite it. openraft does not wait by itself.
+    pub(super) async fn propose_change(
+        &self,
+        change: ChangeMembers<NodeId, PeerAddress>,
+        retain: bool,
+        condition: Option<Precondition<TypeConfig>>,
+    ) -> Result<(), ConsensusError> {
+        let is_decided = |metrics: &RaftMetrics<TypeConfig>| {
+            let committed_term = metrics.local_committed.map(|id| id.leader_id.term);
+            metrics.state != ServerState::Leader || committed_term == Some(metrics.current_term)
+        };
+        let waiting = self.raft.wait(Some(FIRST_COMMIT_TIMEOUT));
+        let Ok(metrics) = waiting.metrics(is_decided, "the first commit of a term").await else {
+            return Err(ConsensusError::Unavailable(
+                "the leader has not committed an entry of its term yet".to_owned(),
+            ));
+        };
+        metrics.running_state.as_ref().map_err(fatal_error)?;
+        if metrics.state != ServerState::Leader {
+            return Err(ConsensusError::NotLeader { leader: metrics.current_leader });
+        }
+        // The core checks the term again: this node may be elected anew before the change arrives there.
+        let committed_leader_id = leader_of(metrics.current_term);
+        let mut conditions = vec![Precondition::CommittedLeaderId { committed_leader_id }];
+        conditions.extend(condition);
+        let changed = self.raft.change_membership_if(change, retain, conditions).await;
         changed.map(drop).map_err(write_error)
     }
 

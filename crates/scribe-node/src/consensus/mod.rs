@@ -34,7 +34,7 @@ use openraft::error::{
 };
 use openraft::impls::OneshotResponder;
 use openraft::type_config::alias::WriteResponderOf;
-use openraft::{Config, Raft, RaftMetrics, ReadPolicy, ServerState, SnapshotPolicy};
+use openraft::{ChangeMembers, Config, Raft, RaftMetrics, ReadPolicy, ServerState, SnapshotPolicy};
 use tokio::sync::{Mutex, oneshot, watch};
 
 use self::raft::acknowledged::Acknowledged;
@@ -240,6 +240,9 @@ impl ConsensusNode {
             install_snapshot_timeout: 60_000,
             max_payload_entries: 256,
             api_channel_size: Some(1_024),
+            // Ticks pile up here while the core waits for the state machine. With a full queue, each would wait for the
+            // other for ever. The queue takes memory only for what it holds.
+            notification_channel_size: Some(1 << 28),
             purge_batch_size: 256,
             enable_pre_vote: Some(true),
             // A leader without a majority stops its heartbeats, so that followers it still reaches can elect another.
@@ -320,7 +323,8 @@ impl ConsensusNode {
         id: NodeId,
         address: PeerAddress,
     ) -> Result<(), ConsensusError> {
-        self.raft.add_learner(id, address, false).await.map(drop).map_err(write_error)
+        let change = ChangeMembers::AddNodes(BTreeMap::from([(id, address)]));
+        self.propose_change(change, true, None).await
     }
 
     /// Makes exactly `voters` the voters. With `retain`, former voters stay as learners.
@@ -334,7 +338,7 @@ impl ConsensusNode {
                 "a ledger needs at least one voter, found none".to_owned(),
             ));
         }
-        self.raft.change_membership(voters, retain).await.map(drop).map_err(write_error)
+        self.propose_change(ChangeMembers::ReplaceAllVoters(voters), retain, None).await
     }
 
     /// Reaches a peer at this address until the replicated address changes. Adds no member, and is lost at a restart.
@@ -596,7 +600,10 @@ impl ConsensusNode {
 
     /// Stops the Raft core. The caller closes the store afterwards.
     pub async fn shutdown(&self) -> io::Result<()> {
-        self.raft.shutdown().await.map_err(|error| io::Error::other(error.to_string()))
+        // In a task of its own: if the caller dropped openraft's shutdown half way, later calls to the core would panic.
+        let raft = self.raft.clone();
+        let stopped = tokio::spawn(async move { raft.shutdown().await }).await;
+        stopped.map_err(io::Error::other)?.map_err(|error| io::Error::other(error.to_string()))
     }
 }
 

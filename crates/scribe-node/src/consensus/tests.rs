@@ -1,5 +1,7 @@
 //! openraft's conformance suite, and what it does not test, such as a restart.
 
+mod guards;
+
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;

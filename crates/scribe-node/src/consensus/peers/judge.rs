@@ -65,6 +65,24 @@ pub(crate) fn is_plausible_term(term: u64, known: u64) -> bool {
     term <= TERM_MAX && (known == 0 || term <= known.saturating_add(TERM_STEP_MAX))
 }
 
+/// Refuses an append whose commit has a later term than its vote. Both the sender and the receiver check this.
+///
+/// A follower commits all that it has from the sender, up to the commit. That is right only if the commit is in the log
+/// that the sender had in that term. But openraft reads the vote and the commit of an append at different moments. If the
+/// leader of term 1 is elected again in term 3 in between, it sends the vote of term 1 with a commit of term 3. A follower
+/// that is still in term 1 then applies entries that term 2 has overwritten.
+///
+/// A term has one leader, and a log id names only the term. So it is enough to compare terms.
+pub(crate) fn check_commit(request: &AppendEntriesRequest<TypeConfig>) -> Judged {
+    let term = request.vote.leader_id.term;
+    match request.leader_commit {
+        Some(commit) if commit.leader_id.term > term => {
+            refuse(format!("its commit has term {}, its leader {term}", commit.leader_id.term))
+        }
+        _ => Ok(()),
+    }
+}
+
 impl Judge {
     fn vote(&self, vote: &VoteOf<TypeConfig>) -> Judged {
         let (term, node_id) = (vote.leader_id.term, vote.leader_id.voted_for);
@@ -102,6 +120,7 @@ impl Judge {
 
     pub(crate) fn append(&self, request: &AppendEntriesRequest<TypeConfig>) -> Judged {
         self.leader(&request.vote)?;
+        check_commit(request)?;
         self.not_beyond(request.prev_log_id.as_ref(), &request.vote)?;
         let mut next = request.prev_log_id.map_or(0, |id| id.index.saturating_add(1));
         let mut term = request.prev_log_id.map_or(0, |id| id.leader_id.term);
@@ -246,6 +265,23 @@ mod tests {
         assert!(!hand_over.allows(&JUDGE, &asks(7)), "not the next term");
         let later = Judge { term: 6, ..JUDGE };
         assert!(!hand_over.allows(&later, &asks(7)), "another leader's term");
+    }
+
+    #[test]
+    fn commit_may_have_any_term_up_to_that_of_its_leader() {
+        let heartbeat = |leader_commit| {
+            JUDGE.append(&AppendEntriesRequest {
+                vote: elected(5, 2),
+                prev_log_id: Some(id(4, 9)),
+                entries: Vec::new(),
+                leader_commit,
+            })
+        };
+        heartbeat(None).unwrap();
+        heartbeat(Some(id(4, 9))).unwrap();
+        // A follower that lags hears of commits after the end of its log.
+        heartbeat(Some(id(5, 100))).unwrap();
+        heartbeat(Some(id(6, 3))).unwrap_err();
     }
 
     #[test]

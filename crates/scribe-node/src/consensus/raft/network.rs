@@ -286,7 +286,11 @@ impl RaftNetworkV2<TypeConfig> for Network {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.call_vote(kind::PRE_VOTE, &request, option.hard_ttl()).await
+        let mut response = self.call_vote(kind::PRE_VOTE, &request, option.hard_ttl()).await?;
+        // A peer may name the leader that this node has only voted for. If it says that this leader was elected, openraft
+        // takes that for a newer vote, and drops the whole round with the grants that are on their way.
+        response.vote.committed = false;
+        Ok(response)
     }
 
     async fn full_snapshot(
@@ -377,6 +381,10 @@ impl Network {
         timeout: Duration,
         overlaps: bool,
     ) -> Result<Reply, RPCError<TypeConfig>> {
+        // Every append and heartbeat passes here. A follower of an older release would not refuse this one.
+        if let Err(refused) = judge::check_commit(&request) {
+            return Err(RPCError::Unreachable(Unreachable::from_string(refused.to_string())));
+        }
         // A late heartbeat is useless. Entries get their time: a deadline would never let a large value through.
         let wait = match self.lane {
             Lane::Control => Wait::Deadline(timeout),

@@ -1,0 +1,365 @@
+//! The guards against known faults of the pinned openraft (decision 1). Node 1 is real, and the test plays its peers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::{FutureExt as _, StreamExt as _, stream};
+use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteResponse};
+use openraft::storage::RaftLogStorage as _;
+use openraft::type_config::alias::{EntryOf, LogIdOf, VoteOf};
+use openraft::{EntryPayload, Membership, RaftSnapshotBuilder as _};
+use parking_lot::Mutex;
+use tokio::time::timeout;
+
+use super::{a_leader, a_long_log, append, apply, entries_proposal, entry, open, open_small};
+use crate::cluster::messages::code;
+use crate::cluster::peer::{
+    CallError, Handler, Lane, PeerOptions, PeerTimeouts, Pool, RefusalCode, RemoteError, Request,
+    Response, Security, Server, Wait,
+};
+use crate::consensus::peers::messages::{self, AppendAbilities, kind};
+use crate::consensus::raft::log_store::to_raft_id;
+use crate::consensus::raft::network::NetworkFactory;
+use crate::consensus::{
+    ConsensusError, ConsensusNode, ConsensusOptions, LogStore, NodeId, PeerAddress, StateMachine,
+    Transport, TypeConfig,
+};
+use crate::limits;
+use crate::store::Store;
+use crate::store::segment::frame::LogId;
+use crate::world::net::TcpListener;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+type Vote = VoteOf<TypeConfig>;
+type Append = AppendEntriesRequest<TypeConfig>;
+
+fn id(term: u64, index: u64) -> Option<LogIdOf<TypeConfig>> {
+    Some(to_raft_id(LogId::new(term, index)))
+}
+
+fn peer_options(node_id: NodeId) -> PeerOptions {
+    PeerOptions {
+        cluster_id: [7; 16],
+        node_id,
+        security: Security::Plain,
+        timeouts: PeerTimeouts::default(),
+        forward_connections: 1,
+    }
+}
+
+/// The connections of node 1.
+fn transport() -> Transport {
+    Transport::new(Some(Pool::new(peer_options(1))), String::new())
+}
+
+async fn serve(node_id: NodeId, handler: impl Handler) -> (Server, PeerAddress) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let raft_addr = listener.local_addr().unwrap().to_string();
+    let server = Server::start(listener, peer_options(node_id), Arc::new(handler)).await.unwrap();
+    (server, PeerAddress { raft_addr, http_addr: String::new() })
+}
+
+/// Starts node 1. It holds no election unless the test asks for one.
+async fn start(store: &Store, transport: Transport) -> ConsensusNode {
+    let options = ConsensusOptions {
+        election_timeout_min_ms: 600_000,
+        election_timeout_max_ms: 1_200_000,
+        ..ConsensusOptions::default()
+    };
+    ConsensusNode::start(1, store.clone(), options, transport).await.unwrap()
+}
+
+/// Gives a new store a committed membership: node 1 and these peers vote.
+async fn commit_voters(store: &Store, peers: &[(NodeId, &PeerAddress)]) {
+    let mut nodes = BTreeMap::from([(1, PeerAddress::default())]);
+    nodes.extend(peers.iter().map(|(node_id, address)| (*node_id, (*address).clone())));
+    let voters: BTreeSet<NodeId> = nodes.keys().copied().collect();
+    let members = Membership::new(vec![voters], nodes).unwrap();
+    let entries = vec![entry(0, 0, EntryPayload::Membership(members))];
+    append(&mut LogStore::new(store.log().clone()), entries.clone()).await;
+    apply(&mut StateMachine::new(store.clone()), entries).await.unwrap();
+}
+
+async fn wait_applied(store: &Store, last: Option<LogIdOf<TypeConfig>>) {
+    let mut applied = store.watch_applied();
+    let reached = applied.wait_for(|applied| applied.last_log_id.map(to_raft_id) >= last);
+    timeout(TIMEOUT, reached).await.expect("committed entries are applied").unwrap();
+}
+
+/// A peer that responds after `delay` with what `respond` makes of a request. For `None`, it responds "not now".
+struct MockPeer<F> {
+    delay: Duration,
+    respond: F,
+}
+
+impl<F> Handler for MockPeer<F>
+where
+    F: Fn(Request) -> Option<Vec<Bytes>> + Send + Sync + 'static,
+{
+    fn admit(&self, _: NodeId) -> Result<(), (RefusalCode, String)> {
+        Ok(())
+    }
+
+    fn handle(&self, request: Request) -> BoxFuture<'static, Result<Response, RemoteError>> {
+        let delay = self.delay;
+        let parts = (self.respond)(request);
+        Box::pin(async move {
+            tokio::time::sleep(delay).await;
+            let not_now = RemoteError { code: code::UNAVAILABLE, text: "not now".to_owned() };
+            parts.map(|parts| Response { parts }).ok_or(not_now)
+        })
+    }
+
+    fn body_length_max(&self, _: Lane, _: u8) -> usize {
+        limits::MIB
+    }
+}
+
+fn success() -> Vec<Bytes> {
+    let mut parts = messages::encode_append_response(&AppendEntriesResponse::Success);
+    parts.extend(messages::parts(&AppendAbilities { pipelines: true }));
+    parts
+}
+
+fn vote_response(vote: Vote, granted: bool) -> Vec<Bytes> {
+    messages::encode_vote_response(&VoteResponse::<TypeConfig>::new(vote, None, granted))
+}
+
+/// Node 1 behind its peer server, and the connections of node 2 to it.
+struct Follower {
+    node: ConsensusNode,
+    server: Server,
+    address: PeerAddress,
+    leader_pool: Pool,
+}
+
+impl Follower {
+    async fn start(store: &Store) -> Self {
+        let node = start(store, Transport::default()).await;
+        let (server, address) = serve(1, node.clone()).await;
+        Self { node, server, address, leader_pool: Pool::new(peer_options(2)) }
+    }
+
+    async fn call(&self, lane: Lane, kind: u8, parts: Vec<Bytes>) -> Result<Bytes, CallError> {
+        let wait = Wait::Deadline(TIMEOUT);
+        self.leader_pool.call(1, &self.address.raft_addr, lane, kind, parts, wait).await
+    }
+
+    /// Sends an append of node 2 as the leader of `term`.
+    async fn append(
+        &self,
+        term: u64,
+        prev_log_id: Option<LogIdOf<TypeConfig>>,
+        entries: Vec<EntryOf<TypeConfig>>,
+        leader_commit: Option<LogIdOf<TypeConfig>>,
+    ) -> Result<(), CallError> {
+        let vote = Vote::new_committed(term, 2);
+        let parts = messages::encode_append(&Append { vote, prev_log_id, entries, leader_commit });
+        let body = self.call(Lane::Replication, kind::APPEND, parts).await?;
+        assert!(messages::decode_append_response(&body).unwrap().is_success());
+        Ok(())
+    }
+
+    async fn stop(self) {
+        self.node.shutdown().await.unwrap();
+        drop(self.leader_pool);
+        self.server.shutdown().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_applies_no_overwritten_entry_for_a_commit_of_a_later_term() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let follower = Follower::start(&store).await;
+    let has =
+        |key: &str| store.latest(key.as_bytes(), store.applied().tree_size).unwrap().is_some();
+
+    // Node 2 leads term 1. Its last entry reaches only this follower, which is no majority.
+    let members = Membership::new_with_defaults(vec![BTreeSet::from([1, 2, 3, 4, 5])], []);
+    let first = vec![
+        entry(1, 0, EntryPayload::Membership(members)),
+        entry(1, 1, entries_proposal(1, 0, &["kept"])),
+        entry(1, 2, entries_proposal(1, 1, &["overwritten"])),
+    ];
+    follower.append(1, None, first, id(1, 1)).await.unwrap();
+
+    // Term 2 overwrites that entry on the other nodes. Node 2 leads again in term 3, and its old stream sends the new commit.
+    let stale = follower.append(1, id(1, 2), Vec::new(), id(3, 3)).await;
+    let committed = follower.node.raft.with_raft_state(|state| state.local_committed().copied());
+    wait_applied(&store, committed.await.unwrap()).await;
+    assert!(!has("overwritten"), "the follower has applied an entry that was never committed");
+    let refused = stale.unwrap_err();
+    assert!(matches!(refused, CallError::Remote { .. }), "{refused}");
+    assert!(refused.to_string().contains("its commit has term 3"), "{refused}");
+
+    // The sender's next append is taken.
+    let second =
+        vec![entry(2, 2, entries_proposal(2, 1, &["committed"])), entry(3, 3, EntryPayload::Blank)];
+    follower.append(3, id(1, 1), second, id(3, 3)).await.unwrap();
+    wait_applied(&store, id(3, 3)).await;
+    assert!(has("kept") && has("committed") && !has("overwritten"));
+    follower.stop().await;
+    store.shutdown();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commit_of_a_later_term_is_sent_on_no_path() {
+    // A follower of an older release: it takes every append.
+    let commits = Arc::new(Mutex::new(Vec::new()));
+    let received = Arc::clone(&commits);
+    let respond = move |request: Request| {
+        received.lock().push(messages::decode_append(request.body).unwrap().leader_commit);
+        Some(success())
+    };
+    let (_server, address) = serve(2, MockPeer { delay: Duration::ZERO, respond }).await;
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let mut factory = NetworkFactory::new(1, transport(), Default::default(), store.log().clone());
+    let mut replication = factory.new_client(2, &address).await;
+    let mut heartbeat = factory.new_heartbeat_client(2, &address).await;
+
+    let request = |entries: Vec<EntryOf<TypeConfig>>, leader_commit| Append {
+        vote: Vote::new_committed(2, 1),
+        prev_log_id: id(1, 0),
+        entries,
+        leader_commit,
+    };
+    let valid = || request(Vec::new(), id(2, 5));
+    let stale = || request(Vec::new(), id(3, 6));
+    // So long that it is first sent without its entries of earlier terms.
+    let long = request(vec![entry(1, 1, entries_proposal(1, 0, &["key"; 200]))], id(3, 6));
+    let option = || RPCOption::new(TIMEOUT);
+
+    let mut sent = vec![replication.append_entries(stale(), option()).await.is_ok()];
+    for requests in [vec![valid(), valid(), stale()], vec![long]] {
+        let outcomes = replication.stream_append(stream::iter(requests), option()).await.unwrap();
+        sent.extend(outcomes.map(|outcome| outcome.is_ok()).collect::<Vec<_>>().await);
+    }
+    let outcomes = heartbeat.stream_append(stream::iter([stale()]), option()).await.unwrap();
+    sent.extend(outcomes.map(|outcome| outcome.is_ok()).collect::<Vec<_>>().await);
+
+    assert_eq!(*commits.lock(), [id(2, 5), id(2, 5)]);
+    assert_eq!(sent, [false, true, true, false, false, false]);
+    store.shutdown();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn membership_stays_until_the_leader_has_committed_in_its_term() {
+    // This voter elects node 1 and responds to its heartbeats, but takes no entries.
+    let respond = |request: Request| {
+        if request.kind == kind::VOTE {
+            let vote = messages::decode_vote_request(&request.body).unwrap().vote;
+            return Some(vote_response(vote, true));
+        }
+        messages::decode_append(request.body).unwrap().entries.is_empty().then(success)
+    };
+    let (_server, address) = serve(2, MockPeer { delay: Duration::ZERO, respond }).await;
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    commit_voters(&store, &[(2, &address)]).await;
+    let node = start(&store, transport()).await;
+    node.raft.trigger().elect(false).await.unwrap();
+    let waiting = node.raft.wait(Some(TIMEOUT));
+    waiting.metrics(|metrics| metrics.last_quorum_acked.is_some(), "a lease").await.unwrap();
+
+    let changes = async {
+        tokio::join!(
+            node.add_learner(3, address.clone()),
+            node.change_membership(BTreeSet::from([1]), true),
+            node.set_address(1, address.clone()),
+        )
+    };
+    let results = timeout(TIMEOUT, changes).await;
+    assert_eq!(store.log().last(), Some(LogId::new(1, 1)), "only the leader's blank entry");
+    let (added, changed, moved) = results.unwrap();
+    for result in [added, changed, moved] {
+        assert!(matches!(result, Err(ConsensusError::Unavailable(_))), "{result:?}");
+    }
+    node.shutdown().await.unwrap();
+    store.shutdown();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn snapshot_that_ends_inside_the_log_holds_up_no_later_entry() {
+    let entries = a_long_log();
+    let last = entries.last().map(|entry| entry.log_id);
+    let leader_directory = tempfile::tempdir().unwrap();
+    let (leader, mut leading) = a_leader(leader_directory.path(), &entries).await;
+    let built = leading.build_snapshot().await.unwrap();
+    assert!(built.meta.last_log_id < last);
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_small(directory.path());
+    let follower = Follower::start(&store).await;
+
+    // The follower gets all entries, but its response is lost. So the leader offers a snapshot.
+    follower.append(3, None, entries, None).await.unwrap();
+    let vote = Vote::new_committed(3, 2);
+    let offer = messages::encode_snapshot_offer(&vote, "", &built.snapshot);
+    let body = follower.call(Lane::Bulk, kind::SNAPSHOT, offer).await.unwrap();
+    assert_eq!(messages::decode_snapshot_answer(&body).unwrap().vote, vote);
+    wait_applied(&store, built.meta.last_log_id).await;
+
+    follower.append(3, last, Vec::new(), last).await.unwrap();
+    wait_applied(&store, last).await;
+    let size = leader.applied().tree_size;
+    assert_eq!(store.root_at(size).unwrap(), leader.root_at(size).unwrap());
+    follower.stop().await;
+    store.shutdown();
+    leader.shutdown();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pre_vote_outlasts_a_refusal_that_names_the_last_leader() {
+    // Node 3 won term 2, and has restarted since. Node 2 still follows it. Node 1 voted for it, and heard no more.
+    let voted = Vote::new(2, 3);
+    let refuse = |_: Request| Some(vote_response(Vote::new_committed(2, 3), false));
+    let grant = move |request: Request| {
+        (request.kind == kind::PRE_VOTE).then(|| vote_response(voted, true))
+    };
+    let (_second, refusing) = serve(2, MockPeer { delay: Duration::ZERO, respond: refuse }).await;
+    let delay = Duration::from_millis(500);
+    let (_third, granting) = serve(3, MockPeer { delay, respond: grant }).await;
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    commit_voters(&store, &[(2, &refusing), (3, &granting)]).await;
+    LogStore::new(store.log().clone()).save_vote(&voted).await.unwrap();
+    let node = start(&store, transport()).await;
+
+    node.raft.trigger().elect(true).await.unwrap();
+    let waiting = node.raft.wait(Some(TIMEOUT));
+    waiting.metrics(|metrics| metrics.current_term == 3, "an election").await.unwrap();
+    node.shutdown().await.unwrap();
+    store.shutdown();
+}
+
+#[tokio::test]
+async fn call_after_a_dropped_shutdown_fails_without_a_panic() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let node = start(&store, Transport::default()).await;
+    // The runtime has one thread, so the core cannot stop during this one poll.
+    assert!(node.shutdown().now_or_never().is_none());
+    timeout(TIMEOUT, node.fatal()).await.unwrap();
+    assert!(matches!(node.is_initialized().await, Err(ConsensusError::Stopped(_))));
+    node.shutdown().await.unwrap();
+    store.shutdown();
+}
+
+#[tokio::test]
+async fn core_has_room_for_a_month_of_ticks() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let node = start(&store, Transport::default()).await;
+    let config = node.raft.config();
+    // openraft ticks about five times in a heartbeat interval.
+    let ticks = 30 * 86_400_000 / config.heartbeat_interval * 5;
+    assert!(config.notification_channel_size >= Some(ticks));
+    node.shutdown().await.unwrap();
+    store.shutdown();
+}
