@@ -18,6 +18,7 @@ pub use crate::store::view::picker::Stretch;
 pub use crate::store::view::select::{Selected, Selection};
 #[cfg(feature = "fuzzing")]
 pub use crate::store::view::summary::fuzz as summary_bytes;
+pub use crate::world::task::spawn;
 
 use std::io;
 use std::ops::Range;

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use scribe_store::internal::spawn;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{ConsensusError, ConsensusNode};
@@ -23,7 +24,7 @@ impl ReadBarrier {
     /// Starts the task, which ends when every handle is dropped. Request limits bound the number of waiting readers.
     pub fn start(consensus: ConsensusNode) -> Self {
         let (sender, mut receiver) = mpsc::unbounded_channel::<Waiter>();
-        tokio::spawn(async move {
+        spawn(async move {
             let mut waiters = Vec::new();
             loop {
                 if waiters.is_empty() && receiver.recv_many(&mut waiters, usize::MAX).await == 0 {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use openraft::raft::Precondition;
 use openraft::type_config::alias::LogIdOf;
 use openraft::{ChangeMembers, Instant as _, RaftMetrics, ServerState};
+use scribe_store::internal::spawn;
 
 use super::raft::type_config::leader_of;
 use super::{
@@ -322,10 +323,10 @@ impl ConsensusNode {
         retain: bool,
     ) -> Result<(), ConsensusError> {
         let node = self.clone();
-        let changing = tokio::spawn(async move {
+        let changing = spawn(async move {
             let changed = node.change_once(judged, change, retain).await;
             if changed.is_err() && node.judged().joint {
-                tokio::spawn(node.finish_later());
+                spawn(node.finish_later());
             }
             changed
         });

@@ -58,6 +58,7 @@ pub use crate::ledger::system::NodeId;
 use contact::Contact;
 use departures::Departed;
 pub use members::Member;
+use scribe_store::internal::spawn;
 
 use crate::store::Store;
 use crate::store::segment::frame::{LogId, LogIndex};
@@ -602,7 +603,7 @@ impl ConsensusNode {
     pub async fn shutdown(&self) -> io::Result<()> {
         // In a task of its own: if the caller dropped openraft's shutdown half way, later calls to the core would panic.
         let raft = self.raft.clone();
-        let stopped = tokio::spawn(async move { raft.shutdown().await }).await;
+        let stopped = spawn(async move { raft.shutdown().await }).await;
         stopped.map_err(io::Error::other)?.map_err(|error| io::Error::other(error.to_string()))
     }
 }
@@ -637,7 +638,7 @@ fn follow_leadership(raft: &RaftHandle, is_member: bool) -> watch::Receiver<Lead
     let mut metrics = raft.metrics();
     let mut server = raft.server_metrics();
     let (sender, receiver) = watch::channel(leadership_of(&metrics.borrow_watched()));
-    tokio::spawn(async move {
+    spawn(async move {
         let mut logged = None;
         loop {
             // The core sends its server metrics before the complete ones, so the former decide.

@@ -8,6 +8,7 @@ use scribe_client::wire::{
 };
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::SystemKind;
+use scribe_store::internal::spawn;
 use tokio::time::Instant;
 
 use super::{AppendError, Feature, Node, ReadError};
@@ -97,7 +98,7 @@ impl Node {
         let epoch = appended.tree_size();
         // An auditor sees the change only below a checkpoint.
         let node = self.clone();
-        tokio::spawn(async move { node.publish(epoch).await.map(drop) });
+        spawn(async move { node.publish(epoch).await.map(drop) });
         // Copies for reading learn of the change only from the archive.
         if let Some(archive) = &self.inner.archiving.archive {
             archive.ask(epoch);

@@ -13,6 +13,7 @@ use scribe_client::wire::Public;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::{Leaf, SystemKind};
+use scribe_store::internal::spawn;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
@@ -179,7 +180,7 @@ impl Node {
         // Renewed early, so that the requests of a busy node never wait.
         if left < LEASE / 2 && !left.is_zero() && !admission.is_renewing.swap(true, AcqRel) {
             let node = self.clone();
-            tokio::spawn(async move {
+            spawn(async move {
                 let _ = tokio::time::timeout(LEASE, node.barrier()).await;
                 node.inner.admission.is_renewing.store(false, Release);
             });

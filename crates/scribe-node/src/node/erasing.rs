@@ -15,7 +15,7 @@ mod tombstones;
 
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::CompactErasures as _;
+use scribe_store::internal::{CompactErasures as _, spawn};
 
 use self::order::Scope;
 pub use self::order::{ErasureOrder, Order, OrderError, Ordered};
@@ -376,7 +376,7 @@ impl Node {
         // An auditor sees the entries only below a checkpoint, and a copy for reading only in the archive.
         if !self.inner.options.importing {
             let node = self.clone();
-            tokio::spawn(async move { node.publish(size).await.map(drop) });
+            spawn(async move { node.publish(size).await.map(drop) });
         }
         self.inner.archiving.archive.iter().for_each(|archive| archive.ask(size));
         // They are written, also if this node lags.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use prost::Message as _;
+use scribe_store::internal::spawn;
 use tokio::time::Instant;
 
 use super::status::status;
@@ -181,7 +182,7 @@ impl Node {
                 Leadership::Leading { .. } => {
                     let (node, request) = (self.clone(), request.clone());
                     // A task of its own finishes the change even if this caller gives up.
-                    let here = tokio::spawn(async move {
+                    let here = spawn(async move {
                         let own = node.inner.consensus.node_id();
                         node.administer_here(own, request).await
                     });

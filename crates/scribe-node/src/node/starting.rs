@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use scribe_proof::index::TreeSize;
 
@@ -78,6 +79,25 @@ impl Node {
 
     /// As [`Node::start`], with another disk and key index.
     pub async fn start_on(
+        options: NodeOptions,
+        disk: Arc<dyn Disk>,
+        index: IndexKind,
+    ) -> Result<Self, StartError> {
+        Self::start_boxed(options, disk, index).await
+    }
+
+    /// The code of an `async fn` is generated in each crate that awaits it. With this plain function between them, Raft's
+    /// core and all duties are compiled once, in this crate.
+    #[inline(never)]
+    fn start_boxed(
+        options: NodeOptions,
+        disk: Arc<dyn Disk>,
+        index: IndexKind,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(Self::open_and_run(options, disk, index))
+    }
+
+    async fn open_and_run(
         options: NodeOptions,
         disk: Arc<dyn Disk>,
         index: IndexKind,

@@ -10,6 +10,7 @@ use scribe_proof::cosignature;
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 use scribe_proof::note::Signature;
+use scribe_store::internal::spawn;
 use tokio::time::Instant;
 
 use super::agree::{self, Asked, Asks};
@@ -77,7 +78,7 @@ impl Shared {
         missing: Vec<NodeId>,
         due: Instant,
     ) {
-        let task = tokio::spawn(collect(Arc::clone(self), size, root, asked, missing, due));
+        let task = spawn(collect(Arc::clone(self), size, root, asked, missing, due));
         if let Some(former) = self.collecting.lock().replace(task.abort_handle()) {
             former.abort();
         }

@@ -47,6 +47,7 @@ use scribe_proof::key::{SigningKey, VerifierKey};
 use scribe_proof::note::Signature;
 use scribe_proof::rotation::LedgerKeys;
 use scribe_proof::witness::Cosignature;
+use scribe_store::internal::spawn;
 use shown::Witnessed;
 use signers::NOT_ANNOUNCED;
 use sorting::Sorting;
@@ -251,7 +252,7 @@ impl Publisher {
             shared: Arc::clone(&shared),
         };
         let witnesses = witnesses::start(&shared, &task.leadership);
-        let handle = tokio::spawn(async move {
+        let handle = spawn(async move {
             let shared = Arc::clone(&task.shared);
             // The witness tasks end with this task.
             let _witnesses = witnesses;
@@ -532,7 +533,7 @@ impl Shared {
         let message = parts(&CheckpointMessage { note: note.to_owned() });
         for id in self.consensus.other_members() {
             let (consensus, message) = (self.consensus.clone(), message.clone());
-            tokio::spawn(async move {
+            spawn(async move {
                 let wait = Wait::Deadline(APPLY_WAIT * 2);
                 let told = consensus.call(id, Lane::Control, kind::CHECKPOINT, message, wait).await;
                 if let Err(error) = told {

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use scribe_client::wire::{NotReady, NotReadyCause};
 use scribe_proof::index::TreeSize;
 use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, SystemKind};
+use scribe_store::internal::spawn;
 use tokio::time::Instant;
 
 use crate::limits;
@@ -224,7 +225,7 @@ impl Sorting {
     pub(crate) fn begin(self: &Arc<Self>, subject: &Subject) {
         if let Ok(sorting) = Arc::clone(&subject.work.sorting).try_lock_owned() {
             let (this, subject) = (Arc::clone(self), subject.clone());
-            tokio::spawn(async move { this.sort(&subject, None, sorting).await.map(drop) });
+            spawn(async move { this.sort(&subject, None, sorting).await.map(drop) });
         }
     }
 

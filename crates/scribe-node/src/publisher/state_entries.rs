@@ -15,6 +15,7 @@ use scribe_proof::hash::{Hash, sha256};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, Leaf, SystemKind};
 use scribe_proof::order::State;
+use scribe_store::internal::spawn;
 
 use super::agree::{Agreement, Asks};
 use super::error::PublishError;
@@ -109,7 +110,7 @@ impl Publisher {
     /// Makes the other voters sort, or build an index, while this node does, not after it.
     pub(crate) fn wake_voters(&self, subject: &Subject) {
         let (shared, asks) = (Arc::clone(&self.shared), Asks::State(subject.id()));
-        tokio::spawn(async move {
+        spawn(async move {
             let own = shared.consensus.node_id();
             let others = shared.consensus.voters().into_iter().filter(|id| *id != own);
             agree::ask(&shared.consensus, others, shared.store.applied_size(), asks).count().await

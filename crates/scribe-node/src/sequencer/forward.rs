@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message as _;
+use scribe_store::internal::spawn;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -98,7 +99,7 @@ impl Forwarder {
             wishes: Arc::default(),
         });
         let caller = Arc::clone(&link);
-        tokio::spawn(async move {
+        spawn(async move {
             let room = Arc::new(Semaphore::new(limits::FORWARDS_IN_FLIGHT_MAX));
             let distant_room = Arc::new(Semaphore::new(DISTANT_MESSAGES_MAX));
             let mut taken: Vec<Item> = Vec::new();
@@ -133,7 +134,7 @@ impl Forwarder {
                 }
                 let batch = std::mem::take(&mut taken);
                 let link = Arc::clone(&caller);
-                tokio::spawn(async move {
+                spawn(async move {
                     link.send(batch, Order::Each).await;
                     drop(permit);
                 });

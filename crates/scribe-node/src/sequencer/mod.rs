@@ -64,6 +64,7 @@ pub use crate::ledger::opening::ImportedEntry;
 #[doc(hidden)]
 pub use derived::SHARED_KEY_END;
 pub use room::DiskRoom;
+use scribe_store::internal::spawn;
 pub(crate) use submission::UnitAppended;
 pub use submission::{
     Appended, Condition, ErasureWrite, Operation, Transaction, TransactionAppended, Write,
@@ -151,7 +152,7 @@ impl Sequencer {
             written: Written::default(),
             stats: Arc::clone(&stats),
         };
-        let handle = tokio::spawn(task.run());
+        let handle = spawn(task.run());
         (Self { sender, admitted_bytes, stats, time_marks }, handle)
     }
 

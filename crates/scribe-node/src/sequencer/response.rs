@@ -7,6 +7,7 @@ use std::io;
 
 use scribe_proof::hash::Hash;
 use scribe_proof::index::LeafIndex;
+use scribe_store::internal::spawn;
 
 use super::error::AppendError;
 use super::submission::{Idempotency, Unit, UnitAppended, UnitOutcome};
@@ -108,7 +109,7 @@ pub(super) fn after_barrier(consensus: &ConsensusNode, term: u64, waiting: Vec<U
         return;
     }
     let consensus = consensus.clone();
-    tokio::spawn(async move {
+    spawn(async move {
         let barrier = consensus.leader_barrier(term).await;
         for Unconfirmed { unit, finding } in waiting {
             let outcome = match (&barrier, finding) {

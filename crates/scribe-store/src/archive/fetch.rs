@@ -138,10 +138,14 @@ impl Pieces {
         let ahead = ahead.clamp(2, limits::ARCHIVE_READ_AHEAD_MAX) as usize;
         let (sender, receiver) = mpsc::channel(1);
         let bucket = bucket.clone();
-        tokio::spawn(async move {
+        crate::world::task::spawn(async move {
             // A task for each piece: it must go on while this one waits for the reader.
             let reads = stream::iter(pieces).map(|(place, length)| {
-                AbortOnDropHandle::new(tokio::spawn(read(bucket.clone(), place, length)))
+                AbortOnDropHandle::new(crate::world::task::spawn(read(
+                    bucket.clone(),
+                    place,
+                    length,
+                )))
             });
             let mut reads = std::pin::pin!(reads.buffered(ahead));
             while let Some(read) = reads.next().await {

@@ -54,7 +54,7 @@ impl Background {
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, JoinError> {
-        AbortOnDropHandle::new(self.handle.spawn(work)).await
+        AbortOnDropHandle::new(super::task::spawn_on(&self.handle, work)).await
     }
 }
 

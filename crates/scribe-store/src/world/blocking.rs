@@ -13,7 +13,17 @@ use tokio::task::JoinError;
 pub async fn run<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, JoinError> {
-    tokio::task::spawn_blocking(work).await
+    let output = spawn_boxed(Box::new(move || Box::new(work()))).await?;
+    Ok(*output.downcast().expect("the box has the output of this work"))
+}
+
+#[cfg(not(feature = "simulation"))]
+type AnyOutput = Box<dyn std::any::Any + Send>;
+
+/// Not generic, so that tokio's code for a task is compiled once, and not for each caller.
+#[cfg(not(feature = "simulation"))]
+fn spawn_boxed(work: Box<dyn FnOnce() -> AnyOutput + Send>) -> tokio::task::JoinHandle<AnyOutput> {
+    tokio::task::spawn_blocking(work)
 }
 
 /// As [`run`], for file work: one error for file and thread.
@@ -46,7 +56,7 @@ pub(crate) fn wait<T: Send + 'static>(
     future: impl Future<Output = T> + Send + 'static,
 ) -> Option<T> {
     let (sender, receiver) = std::sync::mpsc::sync_channel(1);
-    runtime.spawn(async move {
+    super::task::spawn_on(runtime, async move {
         // The caller waits for it.
         let _ = sender.send(future.await);
     });

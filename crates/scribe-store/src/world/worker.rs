@@ -236,7 +236,7 @@ mod simulated {
             let steps: Arc<Steps> = Arc::new(Mutex::new(step));
             let weak = Arc::downgrade(&steps);
             let (disk, bell) = (Arc::clone(disk), bell.clone());
-            let task = tokio::spawn(async move {
+            let task = crate::world::task::spawn(async move {
                 loop {
                     sleep(disk.latency()).await;
                     let step = (steps.lock())();

@@ -14,6 +14,7 @@ use super::common::search::counted;
 use super::common::trust::{nothing_trusted, trusted_policy};
 use super::output::{Exit, Failure, Output, ProgressUnit, progress, say};
 use crate::observers::audit::{self, AuditError, AuditOptions, AuditReport, Finding};
+use crate::world::blocking;
 
 /// Check every entry and hash of a node, a data directory or a tile directory
 ///
@@ -242,7 +243,7 @@ fn teller(bar: &indicatif::ProgressBar) -> impl Fn(u64, u64) + use<> {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, AuditError> + Send + 'static,
 ) -> Result<T, AuditError> {
-    let outcome = tokio::task::spawn_blocking(work).await;
+    let outcome = blocking::run(work).await;
     outcome
         .unwrap_or_else(|error| Err(AuditError::Unexpected(format!("the audit stopped: {error}"))))
 }

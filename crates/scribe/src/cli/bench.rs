@@ -21,6 +21,7 @@ use super::args::{ClientArgs, read_certificates, resolve};
 use super::output::{Failure, Output, say};
 use super::settings::units;
 use crate::http::TlsTarget;
+use crate::world::blocking;
 
 /// Most connections of one run. Each needs a descriptor here and one at the server.
 const CONNECTIONS_MAX: usize = 10_000;
@@ -129,11 +130,12 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let seconds = in_range("--seconds", arguments.seconds, 1, 86_400)?;
     if arguments.operation == Operation::Fdatasync {
         let dir = arguments.data_dir.clone();
-        let measured = tokio::task::spawn_blocking(move || {
-            disk::measure(&dir, value_bytes, Duration::from_secs(seconds))
-        })
-        .await
-        .map_err(|error| Failure::unexpected(format!("the measurement stopped: {error}")))??;
+        let measured =
+            blocking::run(move || disk::measure(&dir, value_bytes, Duration::from_secs(seconds)))
+                .await
+                .map_err(|error| {
+                    Failure::unexpected(format!("the measurement stopped: {error}"))
+                })??;
         let target = arguments.data_dir.display().to_string();
         return print(output, target, arguments.operation, 1, value_bytes, measured, None);
     }

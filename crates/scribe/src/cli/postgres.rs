@@ -12,6 +12,7 @@ use scribe_postgres::{
     SetupOptions,
 };
 use scribe_proof::Policy;
+use scribe_store::internal::spawn;
 
 use super::args::{ClientArgs, KeyArgs, parse_duration};
 use super::common::signals::stop_signal;
@@ -344,7 +345,7 @@ async fn follow(arguments: Follow) -> Result<(), Failure> {
         })?;
         say(format_args!("metrics at http://{}/metrics", listener.local_addr()));
         let (metrics, name) = (options.metrics.clone(), name.clone());
-        tokio::spawn(http::serve_metrics(listener, move || metrics.render(&name)));
+        spawn(http::serve_metrics(listener, move || metrics.render(&name)));
     }
     tokio::select! {
         error = scribe_postgres::follow(&address, &client, &name, &options, &tell) => Err(error.into()),

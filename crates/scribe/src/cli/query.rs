@@ -13,6 +13,7 @@ use scribe_proof::field::FieldPath;
 use scribe_proof::filter::Field;
 use scribe_proof::query::Report;
 use scribe_proof::readable;
+use scribe_store::internal::spawn;
 
 use super::args::{ClientArgs, read_key};
 use super::common::filter::{ScanBar, ScopeArgs, note_rounded_size, parse_field, parse_filter};
@@ -221,7 +222,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
 )]
 fn stop_or_exit() -> Result<impl Future<Output = ()>, Failure> {
     let (stop, late) = (stop_signal()?, stop_signal()?);
-    tokio::spawn(async {
+    spawn(async {
         late.await;
         tokio::time::sleep(STOP_WAIT).await;
         Failure::unexpected(STOPPED).report();

@@ -17,6 +17,7 @@ use crate::keys::names::LEDGER_KEY_FILE;
 use crate::node::options::StartError;
 use crate::node::repair::{Repair, RepairOutcome, TrustError, Trusted, repair, trust_checkpoint};
 use crate::store::error::StoreError;
+use crate::world::blocking;
 
 /// Check or repair the data of a stopped node
 ///
@@ -117,14 +118,14 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             let origin = arguments.of.clone().map_or_else(|| origin_of(&config.key_dir), Ok)?;
             later::expect_of(&list, &origin, later::NAME_IT)?;
         }
-        let kept = tokio::task::spawn_blocking(move || keep_for_start(&options, &list, size));
+        let kept = blocking::run(move || keep_for_start(&options, &list, size));
         let owed = kept.await.map_err(stopped)?.map_err(later::refused)?;
         later::warn_of(&owed);
         let summary = format!("the next start repeats {}", later::describe(&owed));
         return show(&arguments, RepairOutcome { summary, damage: Vec::new() });
     }
     if arguments.new_keys {
-        let done = tokio::task::spawn_blocking(move || take_new_keys(&options));
+        let done = blocking::run(move || take_new_keys(&options));
         let (outcome, size, has_rules) =
             done.await.map_err(stopped)?.map_err(|error| refused(&error))?;
         later::warn_of_missing(size.get());
@@ -139,7 +140,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             true => None,
             false => Some(read_text(path, SMALL_FILE_LENGTH_MAX)?),
         };
-        let done = tokio::task::spawn_blocking(move || {
+        let done = blocking::run(move || {
             trust_checkpoint(&options, note.as_deref().map_or(Trusted::Nothing, Trusted::Note))
         })
         .await
@@ -153,7 +154,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             Err(TrustError::Start(error)) => Err(refused(&error)),
         };
     }
-    let report = tokio::task::spawn_blocking(move || {
+    let report = blocking::run(move || {
         let bar = progress(None, ProgressUnit::Bytes);
         let report = repair(&options, action, &mut |done, total| {
             bar.set_length(total);

@@ -25,6 +25,7 @@ use crate::node::restore::{
 };
 use crate::store::lock::DirLock;
 use crate::world::World;
+use crate::world::blocking;
 use crate::world::disk::real::RealDisk;
 
 /// Make a ledger again from its archive, when all its disks are lost
@@ -238,7 +239,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     drop(key_lock);
     if signs {
         let given = note.as_deref().and_then(|note| SignedCheckpoint::parse(note).ok());
-        let trusted = tokio::task::spawn_blocking(move || {
+        let trusted = blocking::run(move || {
             trust_checkpoint(&options, note.as_deref().map_or(Trusted::Data, Trusted::Note))
         });
         let trusted = trusted.await.map_err(|error| Failure::unexpected(error.to_string()))?;

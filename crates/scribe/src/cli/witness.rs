@@ -17,6 +17,7 @@ use crate::keys::KeyError;
 use crate::limits;
 use crate::observers::witness::{Witness, WitnessOptions, WitnessStartError, parse_logs};
 use crate::world::World;
+use crate::world::blocking;
 
 /// Run a witness: cosign the checkpoints of logs that only grow
 ///
@@ -102,7 +103,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             .hint("another one may be running; --http-addr 127.0.0.1:0 takes any free port")
     })?;
     let address = listener.local_addr();
-    let witness = tokio::task::spawn_blocking(move || Witness::open(options))
+    let witness = blocking::run(move || Witness::open(options))
         .await
         .map_err(|error| Failure::unexpected(format!("cannot open the directories: {error}")))?
         .map_err(refused)?;

@@ -13,6 +13,7 @@ use scribe_proof::erasure::Erasure;
 use scribe_proof::policy::Policy;
 use scribe_proof::tree::Frontier;
 use scribe_proof::{Hash, Leaf, LeafIndex, SignedCheckpoint, TreeSize, consistency};
+use scribe_store::internal::spawn;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -26,6 +27,7 @@ use crate::export::erasures::Later;
 use crate::ledger::erasures::Erasures;
 use crate::observers::later;
 use crate::observers::source::{Hashed, Page, SourceError, WrongEntry, opened, shows_no_values};
+use crate::world::blocking;
 
 const ENTRIES: &str = "/v1/entries";
 const CHECKPOINT: &str = "/checkpoint";
@@ -72,7 +74,7 @@ pub async fn audit(
     let checkpoint = signed.checkpoint();
     let lineage = std::mem::replace(&mut ledger.lineage, Lineage::new(None));
     let conclude = move || lineage.conclude(outcome, |_| ENTRIES.to_owned());
-    let outcome = tokio::task::spawn_blocking(conclude).await;
+    let outcome = blocking::run(conclude).await;
     let declared = match outcome.map_err(|error| AuditError::Unexpected(error.to_string()))? {
         Ok(((), declared)) => declared,
         Err(AuditError::Finding(finding)) if finding.place == CHECKPOINT => {
@@ -181,7 +183,7 @@ async fn compare_index_states(
     let (tree, has_values) = ((ledger.tree.size(), ledger.tree.root()), !ledger.without_values);
     let (client, runtime, (tell, mut told)) =
         (client.clone(), Handle::current(), watch::channel(0));
-    let compared = tokio::task::spawn_blocking(move || {
+    let compared = blocking::run(move || {
         let read = |entries: &mut Values<'_>| {
             entries.know(erasures.clone());
             values(&client, &runtime, policy.as_ref(), entries)
@@ -302,7 +304,7 @@ async fn read(
         if to < size.get() {
             coming = Some(fetch(client, to, size));
         }
-        let checked = tokio::task::spawn_blocking(move || {
+        let checked = blocking::run(move || {
             let outcome = ledger.page(page);
             (outcome, ledger)
         });
@@ -328,7 +330,7 @@ type Coming = tokio::task::JoinHandle<Result<Page, AuditError>>;
 
 fn fetch(client: &Client, from: u64, size: TreeSize) -> Coming {
     let client = client.clone();
-    tokio::spawn(async move {
+    spawn(async move {
         let page = Page::read(&client, TreeSize::new(from), size, shows_no_values).await;
         page.map_err(|error| match error {
             SourceError::Unanswered(error) => (*error).into(),

@@ -20,6 +20,7 @@ use crate::limits;
 use crate::observers::later;
 use crate::observers::source::{Hashed, Page, SourceError, has_no_api, leaves, shows_no_values};
 use crate::observers::states::States;
+use crate::world::blocking;
 
 /// Entries read to find a user's entry after a checkpoint. In 0.1.1, the few system entries of a cluster do not
 /// cause a checkpoint.
@@ -145,8 +146,7 @@ async fn read_after(
     // Only now it is certain that the ledger has this entry.
     if let Some((index, leaf, reason)) = false_state {
         let (reader, size) = (TileReader::new(client, new.size), new.size);
-        let proof =
-            tokio::task::spawn_blocking(move || inclusion::prove(&reader, index, size)).await;
+        let proof = blocking::run(move || inclusion::prove(&reader, index, size)).await;
         let failed = |error: &dyn std::fmt::Display| (Kind::Unproved, error.to_string());
         let proof = proof.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
         let checkpoint_note = signed.to_text();
@@ -241,7 +241,7 @@ fn unread(error: SourceError) -> (Kind, String) {
 
 async fn edge(client: &Client, old: TreeSize, new: TreeSize) -> Result<Frontier, (Kind, String)> {
     let reader = TileReader::new(client, new);
-    let read = tokio::task::spawn_blocking(move || Frontier::from_reader(&reader, old)).await;
+    let read = blocking::run(move || Frontier::from_reader(&reader, old)).await;
     match read {
         Ok(Ok(frontier)) => Ok(frontier),
         Ok(Err(error)) => Err((Kind::Unproved, error.to_string())),

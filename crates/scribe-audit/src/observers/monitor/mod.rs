@@ -22,6 +22,7 @@ use std::time::{Duration, Instant};
 use scribe_client::{Client, Error, PinStore};
 use scribe_proof::policy::{Policy, PolicyError};
 use scribe_proof::{CheckpointError, SignedCheckpoint, TreeSize};
+use scribe_store::internal::spawn;
 
 use self::entries::{Followed, Refused};
 pub use self::event::{Event, Kind, Severity};
@@ -138,7 +139,7 @@ impl Monitor {
             .iter()
             .map(|node| {
                 let (client, policy) = (node.client.clone(), self.policy.clone());
-                tokio::spawn(async move {
+                spawn(async move {
                     match policy {
                         Some(policy) => client.checkpoint_for(&policy).await,
                         None => client.checkpoint().await,

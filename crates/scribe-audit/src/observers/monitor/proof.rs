@@ -3,6 +3,7 @@
 use std::io;
 
 use crate::observers::source::has_no_api;
+use crate::world::blocking;
 use scribe_client::code::ErrorCode;
 use scribe_client::{Client, Error};
 use scribe_proof::tile::{Tile, TilePath};
@@ -111,7 +112,7 @@ async fn other_beginning(
         // If the older root is a node of the newer tree, the proof leaves it out. The tiles have it.
         _ => {
             let (reader, size) = (TileReader::new(client, new.size), old.size);
-            let read = tokio::task::spawn_blocking(move || root_at(&reader, size)).await;
+            let read = blocking::run(move || root_at(&reader, size)).await;
             read.ok()?.ok()?
         }
     };
@@ -125,7 +126,7 @@ async fn proof(client: &Client, old: &Checkpoint, new: &Checkpoint) -> Result<Ve
         Err(error) if has_no_api(&error) => {
             let reader = TileReader::new(client, new.size);
             let (old, new) = (old.size, new.size);
-            let proved = tokio::task::spawn_blocking(move || consistency::prove(&reader, old, new));
+            let proved = blocking::run(move || consistency::prove(&reader, old, new));
             match proved.await {
                 Ok(Ok(hashes)) => Ok(hashes),
                 Ok(Err(ProveError::Read(error))) => Err(NoProof::Unanswered(error.to_string())),

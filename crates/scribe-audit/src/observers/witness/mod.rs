@@ -42,6 +42,7 @@ use crate::limits;
 use crate::store::error::StoreError;
 use crate::store::lock::DirLock;
 use crate::world::World;
+use crate::world::blocking;
 use crate::world::disk::Disk;
 use crate::world::disk::real::RealDisk;
 
@@ -379,7 +380,7 @@ impl Witness {
         let inner = Arc::clone(&self.inner);
         // On a blocking thread, because it waits for the disk. It finishes even if the client goes away: the lock is
         // held until memory and disk agree.
-        let done = tokio::task::spawn_blocking(move || {
+        let done = blocking::run(move || {
             let mut last = last;
             let _room = room;
             inner.cosign(&followed, &mut last, &request, signatures)

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
+use scribe_store::internal::spawn;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -156,14 +157,14 @@ impl Connection {
         });
         let writing = outbox::write(writer, queue, activity, timeouts.clone(), closed);
         let over = Arc::clone(&shared);
-        tokio::spawn(async move {
+        spawn(async move {
             if let Err(error) = writing.await {
                 over.end(format!("cannot write: {error}"));
             }
         });
         open.fetch_add(1, Relaxed);
         let receiving = Arc::clone(&shared);
-        tokio::spawn(async move {
+        spawn(async move {
             let reason = receiving.read(reader).await;
             receiving.end(reason);
             open.fetch_sub(1, Relaxed);
@@ -286,7 +287,7 @@ impl Connection {
         }
         self.outbox.push(Outgoing::bare(Role::Ping, 1));
         let shared = Arc::clone(shared);
-        tokio::spawn(async move {
+        spawn(async move {
             sleep(Duration::from_millis(silent_max_ms)).await;
             if shared.activity.silent_for_ms() >= 2 * silent_max_ms {
                 shared.end("the other node no longer answers".to_owned());

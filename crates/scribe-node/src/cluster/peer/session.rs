@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
+use scribe_store::internal::spawn;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -111,7 +112,7 @@ impl Session {
         } = self;
         let (outbox, queue) = Outbox::new();
         let write = outbox::write(writer, queue, activity, timeouts.clone(), closed.clone());
-        let writing = tokio::spawn({
+        let writing = spawn({
             let closed = closed.clone();
             async move {
                 if let Err(error) = write.await {
@@ -169,7 +170,7 @@ impl Session {
                     // The shares of the jobs bound the queue.
                     Some(jobs) => drop(jobs.send(job)),
                     None => {
-                        tokio::spawn(answerer.clone().answer(job));
+                        spawn(answerer.clone().answer(job));
                     }
                 }
             }
@@ -229,7 +230,7 @@ impl Answerer {
     /// next one.
     fn one_by_one(self, closed: CancellationToken) -> mpsc::UnboundedSender<Job> {
         let (sender, mut jobs) = mpsc::unbounded_channel::<Job>();
-        tokio::spawn(async move {
+        spawn(async move {
             while let Some(job) = jobs.recv().await {
                 if closed.is_cancelled() {
                     return;
@@ -239,7 +240,7 @@ impl Answerer {
                 tokio::select! {
                     biased;
                     () = &mut answer => {}
-                    () = next_may_begin.notified() => drop(tokio::spawn(answer)),
+                    () = next_may_begin.notified() => drop(spawn(answer)),
                 }
             }
         });

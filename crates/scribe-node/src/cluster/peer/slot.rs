@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
+use scribe_store::internal::spawn;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -101,7 +102,7 @@ impl Slot {
         inner.state = State::Connecting(attempt.clone());
         drop(inner);
         let (slot, target, dial) = (Arc::clone(self), Arc::clone(target), dial());
-        tokio::spawn(async move {
+        spawn(async move {
             let made = Connection::dial(&dial, &target.totals, Arc::clone(&target.open)).await;
             slot.settle(made, &target, &dial);
             drop(done);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use scribe_proof::index::TreeSize;
-use scribe_store::internal::{ensure_summary, segment_bytes_max, stored_length};
+use scribe_store::internal::{ensure_summary, segment_bytes_max, spawn, stored_length};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -263,7 +263,7 @@ impl Evictor {
         work: impl Future<Output = T> + Send + 'static,
     ) -> Option<T> {
         let done = match is_late {
-            true => AbortOnDropHandle::new(tokio::spawn(work)).await,
+            true => AbortOnDropHandle::new(spawn(work)).await,
             false => self.archive.background.run(work).await,
         };
         done.map_err(resume_panic).ok()

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
+use scribe_store::internal::spawn;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinError, JoinHandle};
 
@@ -29,13 +30,13 @@ impl Tasks {
         name: &'static str,
         task: impl Future<Output = ()> + Send + 'static,
     ) {
-        self.adopt(name, tokio::spawn(task));
+        self.adopt(name, spawn(task));
     }
 
     /// Takes over a task that runs already.
     pub(crate) fn adopt(&self, name: &'static str, task: JoinHandle<()>) {
         let (abort, panic) = (task.abort_handle(), self.panic.clone());
-        let watcher = tokio::spawn(async move {
+        let watcher = spawn(async move {
             if let Err(error) = task.await
                 && error.is_panic()
             {

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use scribe_proof::erasure::Erasure;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::LeafKind;
+use scribe_store::internal::spawn;
 
 use super::order::OrderError;
 use crate::limits;
@@ -29,7 +30,7 @@ impl Node {
     ) -> Result<u64, OrderError> {
         let node = self.clone();
         // A task of its own goes on if the caller stops waiting.
-        let deleting = tokio::spawn(async move {
+        let deleting = spawn(async move {
             let mut deleted = 0;
             let outcome = node.delete_current(&covers, writer, &mut deleted).await;
             (deleted, outcome)
@@ -55,7 +56,7 @@ impl Node {
         };
         self.inner.archiving.archive.iter().for_each(|archive| archive.ask(size));
         let node = self.clone();
-        let _ = tokio::spawn(async move { node.publish(size).await.map(drop) }).await;
+        let _ = spawn(async move { node.publish(size).await.map(drop) }).await;
     }
 
     async fn delete_current(

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use scribe_proof::field_index::{Declaration, INDEXES_MAX, Rule};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::INDEX_SUBTYPE;
+use scribe_store::internal::spawn;
 use tokio::sync::oneshot;
 
 use crate::cluster::messages::{AdminAnswer, AdminRequest, admin};
@@ -153,7 +154,7 @@ impl Node {
         });
         // An auditor sees the change only below a checkpoint.
         let (node, size) = (self.clone(), TreeSize::new(declared.await?.index));
-        tokio::spawn(async move { node.publish(size).await.map(drop) });
+        spawn(async move { node.publish(size).await.map(drop) });
         Ok(())
     }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 use rand::Rng as _;
+use scribe_store::internal::spawn;
 use serde::Serialize;
 
 use super::connection::{Connection, Target};
@@ -72,7 +73,7 @@ pub(super) async fn run(load: Load) -> Result<Measured, Failure> {
     let begin = Instant::now() + load.warmup;
     let end = begin + load.duration;
     let workers: Vec<_> = (0..load.connections)
-        .map(|number| tokio::spawn(worker(Arc::clone(&load), number as u64, begin, end)))
+        .map(|number| spawn(worker(Arc::clone(&load), number as u64, begin, end)))
         .collect();
     let mut total = Measured {
         latency_us: histogram()?,
@@ -108,7 +109,7 @@ async fn fill(load: &Arc<Load>) -> Result<(), Failure> {
     let workers: Vec<_> = (0..load.connections as u64)
         .map(|first| {
             let (load, bar) = (Arc::clone(load), bar.clone());
-            tokio::spawn(async move {
+            spawn(async move {
                 let mut connection =
                     Connection::open(&load.target).await.map_err(|error| error.to_string())?;
                 let mut request = Requests::new(first);

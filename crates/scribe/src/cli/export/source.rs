@@ -15,6 +15,7 @@ use crate::limits;
 use crate::node::{FormatLevel, Node, Published};
 use crate::observers::later;
 use crate::observers::source::{self, Served, SourceError, has_no_api};
+use crate::world::blocking;
 
 /// An entry, and the erasure that the source names for it.
 pub(super) type Read = (ImportedEntry, Option<u64>);
@@ -63,7 +64,7 @@ impl Source {
             Source::Server(client) => Ok(client.tile(&path).await?),
             Source::Directory(node, published) => {
                 let (node, published) = (node.clone(), Arc::clone(published));
-                let read = tokio::task::spawn_blocking(move || node.tile(&path, &published)).await;
+                let read = blocking::run(move || node.tile(&path, &published)).await;
                 let tile = read
                     .map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?
                     .map_err(failed)?;
@@ -114,7 +115,7 @@ pub(super) async fn served_entries(
 pub(super) async fn stored_entries(node: &Node, from: u64, end: u64) -> Result<Vec<Read>, Failure> {
     let (node, limit) = (node.clone(), (end - from).min(limits::PAGE_LIMIT_MAX as u64) as usize);
     let read = move || node.entries(LeafIndex::new(from), limit, limits::PAGE_BYTES_MAX);
-    let entries = tokio::task::spawn_blocking(read)
+    let entries = blocking::run(read)
         .await
         .map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?
         .map_err(failed)?;

@@ -34,6 +34,7 @@ use scribe_client::wire::{
 };
 use scribe_node::internal::append_in_order;
 use scribe_proof::leaf::Metadata;
+use scribe_store::internal::spawn;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 
@@ -112,7 +113,7 @@ pub(crate) async fn upload(
         is_ok: reads_results(&parts.headers),
         first_refusal: None,
     };
-    tokio::spawn(async move {
+    spawn(async move {
         upload.run(connection).await;
         drop(stream_permit);
     });

@@ -28,6 +28,7 @@ use crate::http::request::operator::Operator;
 use crate::http::request::query;
 use crate::limits;
 use crate::node::{Change, MemberStatus};
+use crate::world::blocking;
 
 const MEMBERS_PREFIX: &str = "/v1/cluster/members/";
 
@@ -104,7 +105,7 @@ pub(crate) async fn token(State(app): State<App>, operator: Operator, request: R
     operator.confirm(&app).await?;
     let node = app.node.clone();
     // Waits for the disk: the token must be known after a restart.
-    let token = tokio::task::spawn_blocking(move || node.join_token(Duration::from_secs(seconds)))
+    let token = blocking::run(move || node.join_token(Duration::from_secs(seconds)))
         .await
         .map_err(ApiError::task_failed)??;
     let json = serde_json::to_vec(&ClusterToken {

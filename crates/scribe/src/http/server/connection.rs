@@ -30,6 +30,7 @@ use hyper::body::Incoming;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use scribe_store::internal::spawn;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
@@ -269,7 +270,7 @@ pub(crate) async fn serve(
                     let watch = connections.watch(Peer::Operator { uid });
                     let connection = drive(stream, server.clone(), watch, Arc::clone(&connections));
                     let alive = alive.clone();
-                    tokio::spawn(async move {
+                    spawn(async move {
                         connection.await;
                         drop(alive);
                     });
@@ -289,7 +290,7 @@ pub(crate) async fn serve(
                     let shared = Arc::clone(&connections);
                     let connection = serve_client(stream, server.clone(), watch, shared);
                     let alive = alive.clone();
-                    tokio::spawn(async move {
+                    spawn(async move {
                         connection.await;
                         drop((alive, permit, counted));
                     });
@@ -344,7 +345,7 @@ pub(crate) async fn serve_in_memory(
                     true => Peer::Operator { uid: 0 },
                     false => Peer::Address(std::net::Ipv4Addr::LOCALHOST.into()),
                 });
-                tokio::spawn(drive(stream, server.clone(), watch, Arc::clone(&connections)));
+                spawn(drive(stream, server.clone(), watch, Arc::clone(&connections)));
             }
         }
     }
