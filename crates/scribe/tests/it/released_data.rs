@@ -1,6 +1,7 @@
 //! What each release stored opens, whole. `tests/releases/data/` has one packed folder for each, written by its binary.
 
 mod from_level_4;
+mod from_level_6;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -24,11 +25,13 @@ use tempfile::TempDir;
 use self::from_level_4::{
     encrypted_archive, erasures_and_rules, field_indexes, followed_tables, unfinished_erasure,
 };
+use self::from_level_6::{
+    due_sweep, packed_archive, packed_directory, restored_before_first_start, row_histories,
+};
 use crate::processes::{command, ok};
 use crate::support::{Connection, TestServer, request};
 use crate::test_cluster::{eventually, free_address};
 use crate::test_ledger::{put, start_again};
-use crate::tidy::root;
 
 /// Declares the tests of each release. The list only grows.
 macro_rules! releases {
@@ -50,10 +53,15 @@ releases! {
         directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted,
         field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables
     ],
+    r9840f157 = "9840f157": [
+        directory_and_proofs, export_and_tiles, witness_state, cluster, answers_tokens_and_archive, evicted,
+        field_indexes, erasures_and_rules, encrypted_archive, unfinished_erasure, followed_tables,
+        packed_directory, packed_archive, due_sweep, restored_before_first_start, row_histories
+    ],
 }
 
 fn data() -> PathBuf {
-    root().join("tests/releases/data")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/releases/data")
 }
 
 #[test]
@@ -219,8 +227,12 @@ async fn directory_and_proofs(commit: &str) {
     assert!(client.checkpoint_verified().await.unwrap().size > pinned);
     drop(server);
     node.shutdown().await;
-    // From 0.1.1 on, a new ledger records its archive.
-    let released = if ["e80232d", "e116450"].contains(&commit) { "SCRMANI1" } else { "SCRMANI3" };
+    // From 0.1.1 on, a new ledger records its archive. From 0.1.2 on, it then starts at level 6.
+    let released = match commit {
+        "e80232d" | "e116450" => "SCRMANI1",
+        "5683db7" => "SCRMANI3",
+        _ => "SCRMANI6",
+    };
     assert_eq!([before, magic(home)], [released; 2], "an upgrade raises no level");
 }
 

@@ -29,16 +29,16 @@ const UNSTABLE: &[&str] = &[
     "tree_size",
 ];
 
-fn run(home: &Path, line: &str) -> String {
+pub fn run(home: &Path, line: &str) -> String {
     ok(&mut command(home, &line.split(' ').collect::<Vec<_>>()))
 }
 
-fn stored<T: serde::de::DeserializeOwned>(home: &Path, name: &str) -> T {
+pub fn stored<T: serde::de::DeserializeOwned>(home: &Path, name: &str) -> T {
     serde_json::from_str(&text(home, name)).unwrap()
 }
 
 /// Today's JSON may have more fields than the release's.
-fn assert_keeps(released: &Value, today: &Value, place: &str) {
+pub fn assert_keeps(released: &Value, today: &Value, place: &str) {
     match (released, today) {
         (Value::Object(fields), _) => {
             for (name, value) in
@@ -63,21 +63,21 @@ fn has_text(directory: &Path, wanted: &str) -> bool {
 }
 
 /// Today's node on a release's ledger. `home` has the files that the release wrote about it.
-struct Opened {
+pub struct Opened {
     home: PathBuf,
-    node: Node,
-    server: TestServer,
+    pub node: Node,
+    pub server: TestServer,
 }
 
 impl Opened {
-    async fn start(home: &Path, options: &NodeOptions) -> Self {
+    pub async fn start(home: &Path, options: &NodeOptions) -> Self {
         let node = start_again(options).await;
         let server = TestServer::over(&node).await;
         Self { home: home.to_owned(), node, server }
     }
 
     /// Starts a node, and compares its entries and responses with those of the release.
-    async fn compared(home: &Path, options: &NodeOptions, level: u32) -> Self {
+    pub async fn compared(home: &Path, options: &NodeOptions, level: u32) -> Self {
         let opened = Self::start(home, options).await;
         compare_entries(&opened.node, home).await;
         for (path, released) in stored::<BTreeMap<String, Value>>(home, "responses") {
@@ -89,15 +89,15 @@ impl Opened {
         opened
     }
 
-    fn run(&self, line: &str) -> String {
+    pub fn run(&self, line: &str) -> String {
         run(&self.home, &format!("{line} --server http://{}", self.server.addr))
     }
 
-    async fn order(&self, order: Value) -> Reply {
+    pub async fn order(&self, order: Value) -> Reply {
         self.server.post("/v1/erasures", &order).await
     }
 
-    async fn wait_done(&self, erasure: &Value) {
+    pub async fn wait_done(&self, erasure: &Value) {
         let path = format!("/v1/erasures/{erasure}");
         eventually("the erasure is done", async || {
             self.server.get(&path).await.json()["state"] == "done"
@@ -105,14 +105,14 @@ impl Opened {
         .await;
     }
 
-    async fn stop(self) {
+    pub async fn stop(self) {
         drop(self.server);
         self.node.shutdown().await;
     }
 }
 
 /// Checks the evidence files, each with its count of results, and the directory, the tiles and the export.
-async fn check_files(home: &Path, level: u32, evidence: &[(&str, usize)]) {
+pub async fn check_files(home: &Path, level: u32, evidence: &[(&str, usize)]) {
     assert_eq!(magic(home), format!("SCRMANI{level}"));
     for (name, results) in evidence {
         let said = run(
