@@ -5,7 +5,7 @@ from pathlib import Path
 
 from rig import Node
 
-from comparison.ledger import fill, packed_below, path_of, seal
+from comparison.ledger import fill, level_of, packed_below, path_of, seal
 from comparison.trial import Trial
 
 SOCKET = "unix:scribe-keys/operator.sock"
@@ -19,6 +19,7 @@ def compare(trial: Trial, work: Path) -> None:
     fill(node, "old")
     node.require("PUT", "/v1/keys/old?wait=archived", "1")
     node.stop()
+    level = level_of(node)
 
     node.start(new)
     fill(node, "new")
@@ -36,7 +37,13 @@ def compare(trial: Trial, work: Path) -> None:
     (node.directory / "checkpoint").write_bytes(node.publish())
     new.output("export", "--out", "export", "--server", SOCKET, cwd=node.directory)
     node.stop(signal.SIGKILL)
-    trial.expect("back: an upgrade alone packs no file and no piece", packed_below(work), [])
+    trial.expect("back: an upgrade alone raises no level", level_of(node), level)
+    # From 0.1.2 on, a new ledger with an archive has level 6.
+    if level < 6:
+        trial.expect("back: an upgrade alone packs no file and no piece", packed_below(work), [])
+    else:
+        pieces = packed_below(work / "archive/log/0000000001")
+        trial.expect("back: the old binary gets packed pieces to read", bool(pieces), True)
 
     audit = ("--vkey", "vkey", "--checkpoint", "checkpoint")
     for name, arguments in {

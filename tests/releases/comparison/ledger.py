@@ -52,6 +52,11 @@ def packed_below(folder: Path) -> list[Path]:
     return found
 
 
+def level_of(node: Node) -> int:
+    """The format level in the node's MANIFEST. Levels 1 and 2 both give 1."""
+    return int((node.directory / "scribe-data/MANIFEST").read_bytes()[7:8])
+
+
 def fill(node: Node, prefix: str) -> None:
     """Each write has an idempotency key, so a repetition after "try again" appends nothing."""
 

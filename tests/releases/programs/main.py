@@ -57,7 +57,7 @@ def edits(path: Path) -> Iterator[str]:
 
 def check(binary: Binary, work: Path) -> Iterator[str]:
     today = names(binary, ROOT / "clients", work)
-    releases = [path for path in sorted(HERE.iterdir()) if re.fullmatch("[0-9a-f]{7}", path.name)]
+    releases = [path for path in sorted(HERE.iterdir()) if re.fullmatch("[0-9a-f]{7,40}", path.name)]
     if not releases:
         yield f"{HERE} has no release"
     for release in releases:
