@@ -1,5 +1,6 @@
 //! Programs written against a release still compile. Together the files below use every public name of each release; a name or
-//! a signature that is gone is an error of the compiler. `tests/releases/README.md` says how the files are made.
+//! a signature that is gone is an error of the compiler, and so is a new member of a type that a program can build or match.
+//! `tests/releases/README.md` says how the files are made.
 
 #![expect(unused, clippy::all, reason = "generated code that is compiled and never run")]
 
@@ -13,4 +14,8 @@ mod e116450 {
 
 mod r5683db7 {
     include!("../../../tests/releases/rust/5683db7.rs");
+}
+
+mod r9840f157 {
+    include!("../../../tests/releases/rust/9840f157.rs");
 }
