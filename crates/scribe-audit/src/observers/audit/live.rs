@@ -191,10 +191,13 @@ async fn compare_index_states(
         let progress = |done, _| tell.send_modify(|told| *told = done);
         declared.compare(tree, has_values, &mut report, &progress, read).map(|()| report)
     });
-    while told.changed().await.is_ok() {
-        progress(*told.borrow(), tree.0.get());
-    }
-    compared.await.map_err(|error| AuditError::Unexpected(error.to_string()))?
+    let report_progress = async {
+        while told.changed().await.is_ok() {
+            progress(*told.borrow(), tree.0.get());
+        }
+    };
+    let (compared, ()) = tokio::join!(compared, report_progress);
+    compared.map_err(|error| AuditError::Unexpected(error.to_string()))?
 }
 
 /// Passes the entries of a node to `values`. It waits for the node, so it must not run on a worker of `runtime`.
