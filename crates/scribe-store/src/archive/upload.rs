@@ -271,7 +271,12 @@ impl<S: Source> Uploader<S> {
             let committed = source.committed(from.place.segment).length;
             let left = committed.saturating_sub(from.place.offset);
             let own = source.read(from.place.segment, from.place.offset, left.min(length))?;
-            Ok((own.len(), source.is_same(&from, &own, &theirs.slice(..own.len()))?))
+            let is_same = source.is_same(&from, &own, &theirs.slice(..own.len()))?;
+            if !is_same {
+                // Damage on this disk says nothing about the archive, so the own frames must pass their checksums.
+                read_piece(&source, from, committed, length, BytesMut::new())?;
+            }
+            Ok((own.len(), is_same))
         });
         let (own_length, is_same) = own.await?;
         let mut to = from;

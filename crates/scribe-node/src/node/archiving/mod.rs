@@ -36,7 +36,7 @@ pub(super) struct Archiving {
     was_restored: bool,
     /// The key of the newest objects, if this node lacked it when it last led.
     needed_key: Mutex<Option<KeyId>>,
-    unreadable: Mutex<upload::Unreadable>,
+    unreadable: Arc<Mutex<upload::Unreadable>>,
     /// When this node last had all of the archive that it follows.
     followed_at: Mutex<Instant>,
     /// How often readers have asked for a look at that archive before its time, and how many of these wishes are met.
@@ -58,7 +58,7 @@ impl Archiving {
             began_ledger: AtomicBool::new(began_ledger),
             was_restored,
             needed_key: Mutex::default(),
-            unreadable: Mutex::default(),
+            unreadable: Arc::default(),
             followed_at: Mutex::new(Instant::now()),
             looks_asked: watch::Sender::new(0),
             looks_done: watch::Sender::new(0),

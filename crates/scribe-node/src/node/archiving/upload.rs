@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use prost::Message as _;
 use scribe_proof::index::TreeSize;
 use tokio::time::Instant;
@@ -25,6 +26,8 @@ use crate::node::duties::tasks::resume_panic;
 use crate::store::Store;
 use crate::store::view::types::Applied;
 
+/// Pause after a first failure.
+const FIRST_PAUSE: Duration = Duration::from_secs(2);
 /// Longest pause after a failure.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// How often the leader looks whether a piece is full or has waited long enough.
@@ -33,7 +36,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const HURRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a node notes its tree size, for the age of the entries that wait.
 const NOTE_INTERVAL: Duration = Duration::from_secs(1);
-/// Pause after a gap could not be filled. Each attempt lists the whole archive.
+/// Pause after a gap could not be filled. Each attempt lists the whole archive. After a failed read of the own log, the
+/// pauses begin shorter: a repair or another leader may soon end that failure.
 const GAP_PAUSE: Duration = Duration::from_secs(10 * 60);
 /// After a failed upload, the leader lists the whole archive again, but not more often than this.
 const LIST_INTERVAL: Duration = Duration::from_secs(60 * 60);
@@ -62,11 +66,31 @@ pub(super) struct Unreadable {
     archived: TreeSize,
 }
 
+impl Unreadable {
+    fn failures_at(&self, archived: TreeSize) -> u32 {
+        if archived == self.archived { self.failures } else { 0 }
+    }
+}
+
 impl Node {
     pub(in crate::node) fn failures_to_upload(&self) -> u32 {
         let unreadable = self.inner.archiving.unreadable.lock();
-        if self.archived_size() == Some(unreadable.archived) { unreadable.failures } else { 0 }
+        self.archived_size().map_or(0, |archived| unreadable.failures_at(archived))
     }
+}
+
+/// Acts on a failed read of the log, for a new piece or for a gap. This node fetches the evicted segments that the store
+/// has lost. Any other cause is a fault of its own disk, for which a leader steps down. Returns whether it is such a fault.
+async fn note_unreadable(archive: &Archive, store: &Store, unreadable: &Mutex<Unreadable>) -> bool {
+    find_lacking(archive, store).await;
+    if !archive.lacking.lock().is_empty() {
+        return false;
+    }
+    let (mut unreadable, archived) = (unreadable.lock(), archive.size());
+    *unreadable = Unreadable { failures: unreadable.failures_at(archived) + 1, archived };
+    // Released programs may wait for this signal.
+    archive.unreadable.notify_waiters();
+    true
 }
 
 pub(crate) struct Upload {
@@ -84,11 +108,12 @@ impl Upload {
 
 impl Duty for Upload {
     const NAME: &'static str = "archive";
-    const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), PAUSE_MAX);
+    const BACKOFF: Backoff = Backoff::new(FIRST_PAUSE, PAUSE_MAX);
 
     async fn step(&mut self, node: &Node) -> Step {
         let Upload { archive, owner, before } = self;
         let (store, consensus) = (&node.inner.store, &node.inner.consensus);
+        let unreadable = &node.inner.archiving.unreadable;
         let mut leadership = consensus.leadership();
         let now = *leadership.borrow_and_update();
         if before.replace(now) != Some(now) {
@@ -114,7 +139,7 @@ impl Duty for Upload {
                         // The duty `ChooseKey` picks a key that every member has.
                         keys.wait_for_choice().await;
                     }
-                    let lead = lead(Arc::clone(archive), store.clone());
+                    let lead = lead(Arc::clone(archive), store.clone(), Arc::clone(unreadable));
                     let led = archive.background.run(lead).await.map_err(resume_panic);
                     led.map_err(std::io::Error::other)?
                 }
@@ -140,14 +165,7 @@ impl Duty for Upload {
             *archive.listed.lock() = None;
         }
         if let UploadError::Local(_) = error {
-            find_lacking(archive, store).await;
-            // What the store has lost, this node fetches from the others.
-            if archive.lacking.lock().is_empty() {
-                let (failures, archived) = (node.failures_to_upload() + 1, archive.size());
-                *node.inner.archiving.unreadable.lock() = Unreadable { failures, archived };
-                // Released programs may wait for this signal.
-                archive.unreadable.notify_waiters();
-            }
+            note_unreadable(archive, store, unreadable).await;
         }
         Err(error.into())
     }
@@ -160,10 +178,24 @@ impl Duty for Upload {
     fn log(_: &str) {}
 }
 
+/// Finds where the archive goes on with this log.
+pub(in crate::node) async fn find_end(
+    store: &Store,
+    bucket: Bucket,
+) -> Result<Uploader<Store>, UploadError> {
+    // A full segment offers no bytes until it is sealed. The archive would then seem to hold more than this log.
+    store.all_sealed().await;
+    Uploader::find(store.clone(), bucket).await
+}
+
 /// Appends to the archive, and creates again what the store has lost. Returns only errors.
-async fn lead(archive: Arc<Archive>, store: Store) -> Result<(), UploadError> {
+async fn lead(
+    archive: Arc<Archive>,
+    store: Store,
+    unreadable: Arc<Mutex<Unreadable>>,
+) -> Result<(), UploadError> {
     let bucket = &archive.options.bucket;
-    let uploader = Uploader::find(store.clone(), bucket.clone()).await?;
+    let uploader = find_end(&store, bucket.clone()).await?;
     let end = uploader.archived().place;
     let fill_gaps = async {
         let listed = *archive.listed.lock();
@@ -172,16 +204,25 @@ async fn lead(archive: Arc<Archive>, store: Store) -> Result<(), UploadError> {
         } else {
             table::load(&store, bucket).await;
         }
+        let (mut backoff, mut was_unreadable) = (Backoff::new(FIRST_PAUSE, GAP_PAUSE), false);
         while let Err(error) = Uploader::fill_gaps(store.clone(), bucket.clone(), end).await {
             let problem = format!("older objects cannot be listed or created again: {error}");
             tracing::error!(hint = "`scribe archive check` names a missing object", "{problem}");
+            let mut pause = GAP_PAUSE;
             if matches!(&error, UploadError::Bucket(error) if !error.is_damage()) {
                 *archive.list_problem.lock() = Some(problem);
             } else {
                 archive.set_gap(Some(problem));
-                find_lacking(&archive, &store).await;
+                if !matches!(error, UploadError::Local(_)) {
+                    find_lacking(&archive, &store).await;
+                } else if note_unreadable(&archive, &store, &unreadable).await {
+                    (pause, was_unreadable) = (backoff.next_pause(), true);
+                }
             }
-            let _ = tokio::time::timeout(GAP_PAUSE, archive.fetched.notified()).await;
+            let _ = tokio::time::timeout(pause, archive.fetched.notified()).await;
+        }
+        if was_unreadable {
+            *unreadable.lock() = Unreadable::default();
         }
         archive.set_gap(None);
         let lacking = lacking_key(bucket).await;

@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use crate::archive::bucket::Owner;
-use crate::archive::upload::{UploadError, Uploader};
+use crate::archive::upload::UploadError;
 use crate::consensus::ConsensusNode;
 use crate::keys::{Keys, parent_of, put_private};
 use crate::limits;
 use crate::node::RECOVERY_TIMEOUT;
+use crate::node::archiving::upload::find_end;
 use crate::node::options::{NodeOptions, StartError};
 use crate::publisher::announced::node_keys;
 use crate::store::Store;
@@ -118,7 +119,7 @@ pub(in crate::node) async fn take_over_archive(
     };
     let bucket = archive.bucket.clone();
     bucket.claim(owner).await.map_err(|error| failed(error.into()))?;
-    let mut uploader = Uploader::find(store.clone(), bucket).await.map_err(failed)?;
+    let mut uploader = find_end(store, bucket).await.map_err(failed)?;
     // An empty place has no other writer to keep out.
     while uploader.archived().last.is_some_and(|(last, _)| last.index < begins) {
         uploader.step(true).await.map_err(failed)?;
