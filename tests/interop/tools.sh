@@ -78,7 +78,7 @@ python() { "$venv/bin/python" -B "$@"; }
 # forge_evidence FILE: writes a thousand files of the forger for `tests/interop/differ --forged FILE`.
 forge_evidence() {
   (cd "$root" && SCRIBE_FORGE_EXPORT=$1 SCRIBE_FORGE_CASES=${SCRIBE_FORGE_CASES:-50000} \
-    cargo test --quiet --locked --workspace --test forge -- --exact evidence >&2)
+    cargo test --quiet --locked --workspace --test proof -- --exact forge::evidence >&2)
   [[ -s $1 ]] || fail "the forger wrote no file"
 }
 

@@ -7,11 +7,6 @@
 //! Not simulated: TLS, the index database, and power cuts of the key directories and of restored
 //! directories, which are real files.
 
-#[cfg(not(tokio_unstable))]
-compile_error!(
-    "RUSTFLAGS in the environment replaces the flags of tests/sim/.cargo/config.toml: unset it"
-);
-
 mod archive;
 mod chance;
 mod clients;
@@ -29,6 +24,7 @@ mod operator;
 mod options;
 mod outsiders;
 mod packing;
+mod panics;
 mod planted;
 mod probes;
 mod real_time;
@@ -44,6 +40,9 @@ use std::process::ExitCode;
 use clap::{Args, Parser, Subcommand};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::floor::Happened;
 use crate::many::Finished;
@@ -216,13 +215,11 @@ impl Shape {
 
 fn run_one(args: &RunArgs) -> Outcome {
     let options = args.shape.options(args.seed)?;
-    if std::env::var_os("RUST_LOG").is_some() {
-        tracing_subscriber::fmt()
-            .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
-            .with_writer(std::io::stderr)
-            .without_time()
-            .init();
+    if let Ok(filter) = std::env::var("RUST_LOG") {
+        let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr).without_time();
+        tracing_subscriber::registry().with(lines).with(filter.parse::<Targets>()?).init();
     }
+    panics::watch();
     let home = tempfile::Builder::new().prefix("scribe-sim-").tempdir_in(memory_dir())?;
     let trace = Trace::new(args.trace.as_deref(), args.show, home.path())?;
     let began = RealTime::now();

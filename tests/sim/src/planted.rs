@@ -298,8 +298,6 @@ fn try_test(
             .current_dir(root)
             .args(arguments.split(' '))
             .arg(test)
-            // The test is in another workspace than this program.
-            .env_remove("CARGO_TARGET_DIR")
             .env("SCRIBE_PLANTED", awake)
             .output()
     };

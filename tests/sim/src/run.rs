@@ -170,7 +170,9 @@ impl World {
     }
 
     fn step(&mut self, sim: &mut Sim<'_>) -> Result<(), Box<dyn std::error::Error>> {
-        sim.step()?;
+        let stepped = sim.step();
+        crate::panics::pass_on();
+        stepped?;
         let now = sim.elapsed().as_millis() as u64;
         self.now.store(now, Relaxed);
         self.trace.set_now(now);

@@ -53,7 +53,7 @@ const PLACES: u64 = 5;
     after_help = "Exit codes: 0 held, 1 a floor was missed or a fault could not be injected, 2 the harness failed, 3 a promise was broken
 
 Example: what a release must survive, in a quarter of an hour
-  $ cargo build --release -p scribe-ledger -p scribe-torture
+  $ cargo build --release --workspace --bin scribe --bin scribe-torture
   $ sudo target/release/scribe-torture run --lane short
 
 Example: whether the harness would notice (nodes that do not sync must lose writes)

@@ -16,7 +16,7 @@ use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::Leaf;
 use serde_json::json;
 
-use crate::clock::{MINUTE, Off, world};
+use crate::clocks::{MINUTE, Off, world};
 use crate::support::{Reply, TestServer, request};
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, put};

@@ -11,7 +11,7 @@ use scribe_client::wire::{AccessChange, Principal};
 use serde_json::json;
 
 use crate::access::{admit, below_orders, change, named, send};
-use crate::archive::{archive, store};
+use crate::archive_support::{archive, store};
 use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, append_all, options, put};

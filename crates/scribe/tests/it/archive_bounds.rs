@@ -14,9 +14,7 @@ use scribe::node::restore::follow;
 use scribe::node::{Change, Node};
 use scribe_proof::index::LeafIndex;
 
-use crate::archive::{archive, fill, store};
-use crate::archive_facts::{in_folder, url_of};
-use crate::archive_signing::archived;
+use crate::archive_support::{archive, archived, fill, in_folder, store, url_of};
 use crate::processes::{command, outcome};
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, check_log, options, put};

@@ -14,7 +14,7 @@ use scribe::archive::progress::ArchiveOptions;
 use scribe::world::World;
 use tempfile::TempDir;
 
-use crate::archive::{archive, store};
+use crate::archive_support::{archive, store};
 use crate::files::copy_dir;
 use crate::processes::{command, outcome};
 use crate::test_cluster::TestCluster;

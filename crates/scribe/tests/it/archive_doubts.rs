@@ -10,8 +10,8 @@ use scribe::node::options::FollowOptions;
 use scribe::node::restore::follow;
 use scribe_proof::LeafIndex;
 
-use crate::archive::{archive, fill, store};
-use crate::archive_erasure::{SECRET, archive_all, erase};
+use crate::archive_erasure_support::{SECRET, archive_all, erase};
+use crate::archive_support::{archive, fill, store};
 use crate::cli_erase::{run, says};
 use crate::cli_node::Served;
 use crate::support::TestServer;

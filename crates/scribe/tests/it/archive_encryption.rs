@@ -12,8 +12,10 @@ use scribe::node::restore::{RestoreError, Until, restore};
 use scribe::node::{Feature, Node};
 use scribe::world::World;
 
-use crate::archive::{archive, fill, store};
-use crate::archive_erasure::{NEIGHBOUR, SECRET, archive_all, checked, erase, has, holds, pieces};
+use crate::archive_erasure_support::{
+    NEIGHBOUR, SECRET, archive_all, checked, erase, has, holds, pieces,
+};
+use crate::archive_support::{archive, fill, store};
 use crate::files::{contents, files};
 use crate::processes::{NodeProcess, command, get, outcome, ready, signal};
 use crate::test_cluster::{TestCluster, eventually};

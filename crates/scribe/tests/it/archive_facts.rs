@@ -1,26 +1,12 @@
 //! The archive's place and `archive_first` are facts of the ledger, not settings of each node.
 
-use std::path::Path;
-
-use scribe::archive::Bucket;
-use scribe::archive::progress::ArchiveOptions;
 use scribe::node::repair::{Repair, repair};
 use scribe::node::{Change, FormatLevel, Node};
-use scribe::world::World;
 
-use crate::archive::{archive, fill, store};
+use crate::archive_support::{archive, fill, in_folder, store, url_of};
 use crate::processes::{command, outcome};
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, publish, put};
-
-pub fn in_folder(folder: &Path, first: bool) -> Option<ArchiveOptions> {
-    let bucket = Bucket::open(&url_of(folder), None, &World::real()).unwrap();
-    archive(&store()).map(|archive| ArchiveOptions { bucket, first, ..archive })
-}
-
-pub fn url_of(folder: &Path) -> String {
-    format!("file://{}", folder.display())
-}
 
 fn facts(node: &Node) -> Option<(String, bool)> {
     node.archive_facts().map(|facts| (facts.url.clone(), facts.first))

@@ -10,8 +10,8 @@ use scribe_proof::erasure::Keys;
 use scribe_proof::{LeafIndex, TreeSize};
 use scribe_store::internal::with_packing;
 
-use crate::archive::{archive, store};
-use crate::archive_erasure::{archive_all, erase};
+use crate::archive_erasure_support::{archive_all, erase};
+use crate::archive_support::{archive, store};
 use crate::search::{add_index, event, of_user};
 use crate::test_cluster::eventually;
 use crate::test_ledger::{TestLedger, append_all, delete, put};

@@ -9,9 +9,9 @@ use scribe::node::{AppendError, At, Change, Condition, Node, Write};
 use scribe_client::Client;
 use scribe_client::wire::WatchEvent;
 
-use crate::clock::{MINUTE, Off, world};
-use crate::cluster::on_demand;
+use crate::clocks::{MINUTE, Off, world};
 use crate::peer_support::{Link, Proxy};
+use crate::publishing::on_demand;
 use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually, free_address};
 use crate::test_ledger::{TestLedger, publish, put};

@@ -13,9 +13,9 @@ use scribe_proof::policy::Policy;
 use scribe_proof::{SignedCheckpoint, cosignature};
 
 use crate::checkpoints::{Checkpoints, ledger_at, ledger_of};
-use crate::cluster::{check_publishes, damage_tree_of, on_demand};
 use crate::files::copy_dir;
 use crate::processes::{NodeProcess, Processes, command, ok, patient, signal};
+use crate::publishing::{check_publishes, damage_tree_of, on_demand};
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::put;
 

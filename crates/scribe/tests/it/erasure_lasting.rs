@@ -8,9 +8,9 @@ use scribe::node::{ErasureOrder, Node, Order, OrderError, ReadError, Write, Writ
 use scribe_node::internal::{raise_level, retention_problem};
 use scribe_proof::erasure::{Action, Keys};
 
-use crate::archive::{archive, store};
-use crate::archive_erasure::{SECRET, archive_all, holds, pieces, start_copy};
-use crate::erasure::{Ahead, DAY_MS, move_clock, with_clock};
+use crate::archive_erasure_support::{SECRET, archive_all, holds, pieces, start_copy};
+use crate::archive_support::{archive, store};
+use crate::clocks::{Ahead, DAY_MS, move_clock, with_clock};
 use crate::erasure_support::*;
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, options, put};

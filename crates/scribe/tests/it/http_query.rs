@@ -11,8 +11,8 @@ use scribe_store::internal::with_packing;
 use serde_json::json;
 
 use crate::access::{admit, named, send};
-use crate::archive::{archive, store};
-use crate::archive_erasure::{archive_all, erase};
+use crate::archive_erasure_support::{archive_all, erase};
+use crate::archive_support::{archive, store};
 use crate::support::TestServer;
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, append_all, delete, put};

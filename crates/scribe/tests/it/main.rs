@@ -1,23 +1,16 @@
-//! The one integration-test binary.
+//! Tests that need HTTP, a command or the public library. Those of nodes alone are in `tests/nodes/`.
 
 mod access;
 mod access_current;
 mod access_limits;
 mod access_rights;
 mod answers;
-mod append;
-mod archive;
 mod archive_bounds;
 mod archive_commands;
 mod archive_doubts;
 mod archive_encryption;
-mod archive_erasure;
 mod archive_facts;
-mod archive_losses;
-mod archive_packing;
 mod archive_reads;
-mod archive_signing;
-mod arrows;
 mod audit;
 mod audit_erasures;
 mod audit_flips;
@@ -47,34 +40,19 @@ mod cli_query;
 mod cli_search;
 mod cli_verify_filter;
 mod cli_ways_back;
-mod clock;
-mod cluster;
-mod cluster_checkpoint;
-mod cluster_damage;
 mod cluster_distant;
-#[cfg(target_os = "linux")]
-mod cluster_full_disk;
 mod cluster_late;
 #[cfg(target_os = "linux")]
 mod cluster_network;
 mod cluster_now;
 mod cluster_process;
-mod cluster_removed;
-mod cluster_repair;
-mod cluster_resync;
 mod cluster_segments;
-mod cluster_stop;
 mod consensus_alone;
-mod crash;
-mod damage;
 mod descriptors;
 mod embedded;
 mod equivocation;
-mod erasure;
 mod erasure_lasting;
-mod erasure_support;
 mod export_erasures;
-mod files;
 mod format_later;
 mod format_level;
 mod http_bulk;
@@ -98,33 +76,27 @@ mod kill;
 mod member;
 mod missing_value;
 mod monitor;
-#[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has namespaces"))]
-mod namespaces;
 mod next_year;
-mod one_place;
 mod packing;
-mod peer_calls;
-mod peer_hostile;
-mod peer_join;
-mod peer_support;
 mod process_load;
 mod processes;
 mod recovery;
 mod released_data;
 mod restore;
 mod retries;
-mod rotation;
 mod search;
 mod search_erasure;
 mod secrets;
 mod support;
-mod test_cluster;
-mod test_ledger;
 mod test_witness;
-mod tidy;
 mod verified;
 mod verified_erasures;
 mod witness_cluster;
 mod witness_process;
 mod witness_proofs;
 mod witness_server;
+
+use scribe_nodes::{
+    archive_erasure_support, archive_support, clocks, erasure_support, files, namespaces,
+    peer_support, publishing, test_cluster, test_ledger,
+};

@@ -12,9 +12,9 @@ use scribe_proof::rotation::ROTATION_OVERLAP_MS;
 use scribe_proof::{SignedCheckpoint, SigningKey};
 
 use crate::audit::grow;
+use crate::clocks::Later;
 use crate::files::copy_dir;
 use crate::processes::{command, outcome};
-use crate::rotation::Later;
 use crate::support::TestServer;
 use crate::test_ledger::{TestLedger, options, policy, start_again};
 

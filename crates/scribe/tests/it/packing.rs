@@ -10,7 +10,7 @@ use scribe_node::internal::raise_level;
 use scribe_oracle::packed::is_packed;
 use scribe_proof::sha256;
 
-use crate::archive::{archive, store};
+use crate::archive_support::{archive, store};
 use crate::audit_erasures::audit;
 use crate::erasure_support::{erase, files_with, read_plain, wait_done};
 use crate::files::{flip, segment_files, wait_for_closed_index};

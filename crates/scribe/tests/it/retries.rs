@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::access::{admit, below_orders};
 use crate::cli_files::{expect, versions};
 use crate::cli_node::Served;
-use crate::clock::{MINUTE, Off, world};
+use crate::clocks::{MINUTE, Off, world};
 use crate::erasure_support::{erase, files_with, wait_done};
 use crate::http_erasures::order;
 use crate::processes::{command, outcome};

@@ -1,0 +1,18 @@
+//! The one integration-test binary.
+
+mod common;
+mod corpora;
+mod events;
+mod field;
+mod forge;
+mod leaf;
+mod limits;
+mod notes;
+mod policy_update;
+mod receipts;
+mod rotation;
+mod shown;
+mod tiles;
+mod tree;
+mod vectors;
+mod witness;

@@ -1,0 +1,169 @@
+//! `filter.json`, whose outcomes follow from the rules and not from this crate; and the sentences of a summary.
+
+use scribe_proof::Metadata;
+use scribe_proof::filter::{Content, Field, Filter, Version, parse_moment, quoted};
+use scribe_proof::query::{GROUPS_MAX, Groups, Judge, Outcome, Query, Report};
+use serde_json::Value;
+
+pub fn name_of(outcome: Outcome) -> &'static str {
+    match outcome {
+        Outcome::Result => "result",
+        Outcome::Undecided(reason) => reason.name(),
+        _ => "left_out",
+    }
+}
+
+#[test]
+fn filter_vectors_hold() {
+    let file: Value =
+        serde_json::from_slice(&std::fs::read(crate::vectors::path("filter")).unwrap()).unwrap();
+    for case in file["cases"].as_array().unwrap() {
+        let (text, name) = (|member: &str| case[member].as_str(), &case["name"]);
+        let filter = Filter::parse(text("filter").unwrap());
+        if case["valid"] == false {
+            let error = filter.expect_err(text("name").unwrap());
+            assert_eq!(serde_json::json!([error.at.start, error.at.end]), case["at"], "{name}");
+            assert!(error.rule.contains(text("error").unwrap()), "{name}: {error}");
+            assert!(error.hint.contains(text("hint").unwrap()), "{name}: {}", error.hint);
+            continue;
+        }
+        let mut query = Query::new(filter.unwrap_or_else(|error| panic!("{name}: {error}")));
+        query.time = text("time").map(|name| Field::parse(name).unwrap());
+        [query.from_ms, query.until_ms] =
+            ["from", "until"].map(|end| text(end).map(|time| parse_moment(time, 0).unwrap()));
+        let pairs = case["metadata"].as_object().into_iter().flatten();
+        let pairs = pairs.map(|(name, text)| (name.clone(), text.as_str().unwrap().to_owned()));
+        let metadata = Metadata::new("", pairs.collect()).unwrap();
+        let content = match text("kind") {
+            Some("delete") => Content::Delete,
+            Some("erased") => Content::Erased,
+            Some("lost") => Content::Lost,
+            _ => Content::Value(text("value").unwrap().as_bytes(), &metadata),
+        };
+        let judged = Judge::new(&query).judge(&Version::new(b"k", b"p41", 1_000, content));
+        assert_eq!(Some(name_of(judged.outcome)), text("outcome"), "{name}");
+    }
+}
+
+fn summary(query: &Query, values: &[&str]) -> Vec<String> {
+    let (mut judge, metadata) = (Judge::new(query), Metadata::default());
+    for value in values {
+        judge.judge(&Version::new(b"t/a", b"", 0, Content::Value(value.as_bytes(), &metadata)));
+    }
+    judge.judge(&Version::new(b"t/a", b"", 0, Content::Erased));
+    let mut report = Report::new(Some("t/".into()), query.clone());
+    report.tally.add(judge.tally());
+    report.sentences("--undecided")
+}
+
+#[test]
+fn word_that_is_only_in_metadata_is_counted() {
+    let metadata = Metadata::new("", vec![("user".into(), "ann@example.com".into())]).unwrap();
+    for (word, count) in [("ann@example.com", 1), ("bob@example.com", 0)] {
+        let mut judge = Judge::new(&Query::new(Filter::parse(word).unwrap()));
+        judge.judge(&Version::new(b"k", b"", 0, Content::Value(br#"{"eur":1}"#, &metadata)));
+        assert_eq!((judge.tally().results, judge.tally().in_names), (0, count), "{word}");
+    }
+}
+
+#[test]
+fn summary_counts_what_is_open_and_names_a_mistyped_field() {
+    let values = [
+        r#"{"user":"ann","at":"2026-03-02 10:00:00","org":{"id":1}}"#,
+        r#"{"user":"ann"}"#,
+        r#"{"at":1772323200}"#,
+        r#"{"usr":"ann","at":"2026-04-02"}"#,
+    ];
+    let mut query = Query::new(Filter::parse("user:ann").unwrap());
+    query.time = Some(Field::parse("at").unwrap());
+    [query.from_ms, query.until_ms] =
+        ["2026-03-01", "2026-04-01"].map(|day| parse_moment(day, 0).ok());
+    let expected = [
+        "1 event below t/ matches «user:ann», with «at» in March 2026 UTC.",
+        "2 more could match: 1 erased, 1 without a readable time. --undecided lists them.",
+        "«user» is in 2 of the period's 3 events.",
+        "«at» is in 2 of the period's 3 events.",
+        "Times without a zone count as UTC.",
+    ];
+    assert_eq!(summary(&query, &values), expected);
+    query.filter = Filter::parse("user:\"özil\"").unwrap();
+    assert!(summary(&query, &values).iter().any(|line| line.contains("Ö and ö differ")));
+    for (word, is_in_names) in
+        [("org", true), (r#""\"id\":1""#, true), ("ann", false), ("usr", false)]
+    {
+        query.filter = Filter::parse(word).unwrap();
+        assert_eq!(
+            summary(&query, &values).iter().any(|line| line.contains("only at values")),
+            is_in_names,
+            "{word}"
+        );
+    }
+    assert!(
+        summary(&query, &[r#"{"at":"2026-02-28 23:30:00"}"#])
+            .last()
+            .unwrap()
+            .contains("count as UTC")
+    );
+    query.filter = Filter::parse("usr:ann OR org:1").unwrap();
+    let found = summary(&query, &values);
+    assert_eq!(found[2], "No event of this period has «usr». Names respect letter case.");
+    assert!(found[3].contains("«org». In 1 event it is an object"), "{found:?}");
+}
+
+#[test]
+fn filter_says_where_it_may_not_mean_what_it_seems_to() {
+    for (doubtful, words, plain) in [
+        (r#"a:"*\\x""#, "only a star", r#"a:*"\\x" a="*" a:"\u002a""#),
+        (r#""x*""#, "only a star", "x"),
+        (r#"a="C:\\x\temp""#, "\\t is a control", r#"a="C:\\temp" a="\u0009\"""#),
+        ("ip:192.0.2.0/24", "not as a network", r#"ip:"192.0.2.0/24" a:1.2/3"#),
+        ("ip=(x OR 2001:db8::/32)", "not as a network", "a:x::y/1"),
+        ("-user=bob OR ann", "For a list", "-bob OR ann"),
+        (r#"a:""*"#, "fits every text", r#"a:"""#),
+        ("a:/svc-.+/", "no regular expressions", "a:/var/log/"),
+        ("user=bob OR ann", "For a list", r#"user=bob OR "ann" OR cy"#),
+    ] {
+        let doubts = Filter::parse(doubtful).unwrap().doubts().to_vec();
+        assert!(doubts.len() == 1 && doubts[0].contains(words), "{doubtful}: {doubts:?}");
+        assert_eq!(Filter::parse(plain).unwrap().notes(), [""; 0], "{plain}");
+    }
+    let spaced = Filter::parse("name:Homer Simpson a:1 AND word").unwrap();
+    assert!(
+        spaced.doubts().is_empty()
+            && matches!(&spaced.notes()[..], [one] if one.contains("«Simpson»"))
+    );
+    assert_eq!(quoted("\\n\n"), r#""\\n\u000a""#);
+}
+
+#[test]
+fn error_points_at_the_mistake_also_in_a_long_filter() {
+    let pointer = |text: &str| Filter::parse(text).unwrap_err().pointer(text);
+    assert_eq!(pointer("\"é\":1 b>soon c"), "\"é\":1 b>soon c\n        ^^^^");
+    let long = pointer(&format!("{}a!{}", "word ".repeat(50), "\u{1b}".repeat(3_000)));
+    assert!(long.len() < 600 && !long.contains('\u{1b}'), "{long}");
+}
+
+#[test]
+fn ages_count_back_and_odd_names_read_back() {
+    let moments = ["90s", "2w", "999999999999w", "24", "-1h", "+1h", "1H", "h"];
+    let found = moments.map(|text| parse_moment(text, 2_000_000_000).ok());
+    assert_eq!(found[..3], [Some(1_999_910_000), Some(790_400_000), Some(0)]);
+    assert_eq!(found[3..], [None; 5]);
+    for name in ["@key", "@meta.", "-a", "or", "a b", "\"", "a.b", "null"] {
+        let field = Field::Path(name.into());
+        assert_eq!(Field::parse(&field.to_string()).as_ref(), Ok(&field));
+        assert_eq!(Filter::parse(&format!("{field}={}", quoted(name))).unwrap().fields(), [field]);
+    }
+}
+
+#[test]
+fn groups_count_a_text_once_for_each_result_and_have_a_bound() {
+    let mut groups = Groups::default();
+    for texts in [&["b", "a", "b"][..], &[], &["b"]] {
+        groups.count(texts.iter().map(|text| (*text).to_owned()).collect()).unwrap();
+    }
+    assert_eq!((groups.sorted(), groups.without), (vec![("b", 2), ("a", 1)], 1));
+    assert!(groups.add("x".repeat(4 << 20), 1).is_err());
+    (2..GROUPS_MAX).for_each(|n| groups.add(n.to_string(), 1).unwrap());
+    assert!(groups.add("a".into(), 1).is_ok() && groups.add("c".into(), 1).is_err());
+}

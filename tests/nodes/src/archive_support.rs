@@ -1,0 +1,51 @@
+//! Archives for tests, in memory or in a folder.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use object_store::ObjectStore;
+use object_store::memory::InMemory;
+use scribe_store::archive::Bucket;
+use scribe_store::archive::progress::ArchiveOptions;
+use scribe_store::world::World;
+
+use crate::test_ledger::TestLedger;
+
+pub fn archive(store: &Arc<dyn ObjectStore>) -> Option<ArchiveOptions> {
+    let bucket = Bucket::in_store(Arc::clone(store));
+    // Tests ask for what they need.
+    Some(ArchiveOptions {
+        bucket,
+        interval_ms: 3_600_000,
+        keep_bytes: None,
+        tiles: false,
+        first: false,
+    })
+}
+
+pub fn store() -> Arc<dyn ObjectStore> {
+    Arc::new(InMemory::new())
+}
+
+pub async fn fill(ledger: &TestLedger, keys: std::ops::Range<u32>) {
+    for key in keys {
+        ledger.put(&format!("key/{key}"), &"v".repeat(1_000)).await;
+    }
+}
+
+/// A running ledger with this many entries after its first three, all archived.
+pub async fn archived(store: &Arc<dyn ObjectStore>, entries: u32) -> TestLedger {
+    let ledger = TestLedger::start_with(|options| options.archive = archive(store)).await;
+    fill(&ledger, 0..entries).await;
+    ledger.node.wait_archived(ledger.node.applied_size()).await.unwrap();
+    ledger
+}
+
+pub fn in_folder(folder: &Path, first: bool) -> Option<ArchiveOptions> {
+    let bucket = Bucket::open(&url_of(folder), None, &World::real()).unwrap();
+    archive(&store()).map(|archive| ArchiveOptions { bucket, first, ..archive })
+}
+
+pub fn url_of(folder: &Path) -> String {
+    format!("file://{}", folder.display())
+}

@@ -1,0 +1,72 @@
+//! Clocks that a test sets.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+
+use scribe_node::node::options::NodeOptions;
+use scribe_store::world::{Clock, SystemClock, SystemEntropy, World};
+
+use crate::test_ledger::TestLedger;
+
+pub const MINUTE: i64 = 60_000;
+
+/// A wall clock with an error.
+#[derive(Debug, Default)]
+pub struct Off(AtomicI64);
+
+impl Clock for Off {
+    fn now_ms(&self) -> u64 {
+        SystemClock.now_ms().saturating_add_signed(self.0.load(Ordering::Relaxed))
+    }
+}
+
+impl Off {
+    pub fn set(&self, ms: i64) {
+        self.0.store(ms, Ordering::Relaxed);
+    }
+}
+
+pub fn world(clock: &Arc<Off>) -> World {
+    World::new(clock.clone(), Arc::new(SystemEntropy))
+}
+
+/// The system's clock, plus an offset.
+#[derive(Debug, Default)]
+pub struct Later(pub AtomicU64);
+
+impl Clock for Later {
+    fn now_ms(&self) -> u64 {
+        SystemClock.now_ms() + self.0.load(Ordering::Relaxed)
+    }
+
+    fn steady_ms(&self) -> u64 {
+        SystemClock.steady_ms() + self.0.load(Ordering::Relaxed)
+    }
+}
+
+pub const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+
+/// A clock that is so many milliseconds ahead.
+#[derive(Debug)]
+pub struct Ahead(pub Arc<AtomicU64>);
+
+impl scribe_store::world::Clock for Ahead {
+    fn now_ms(&self) -> u64 {
+        scribe_store::world::World::real().now_ms() + self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// A ledger whose clock the test moves ahead.
+pub async fn with_clock() -> (TestLedger, Arc<AtomicU64>) {
+    let ahead = Arc::new(AtomicU64::new(0));
+    let set = |options: &mut NodeOptions| {
+        options.world = options.world.with_clock(Arc::new(Ahead(Arc::clone(&ahead))));
+        options.clock_is_right = true;
+    };
+    (TestLedger::start_with(set).await, ahead)
+}
+
+pub async fn move_clock(ledger: &mut TestLedger, ahead: &AtomicU64, days: u64) {
+    ahead.fetch_add(days * DAY_MS, Ordering::Relaxed);
+    ledger.restart().await;
+}

@@ -1,0 +1,30 @@
+//! Stopping members: leadership goes to a voter that stays, without a wait for nodes that do not.
+
+use scribe_node::node::HandedOver;
+
+use crate::test_cluster::{TestCluster, eventually};
+use crate::test_ledger::put;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leadership_is_handed_to_a_voter_that_stays() {
+    let mut cluster = TestCluster::new(3).await;
+    let leader = cluster.leader().await;
+    let others = cluster.all_but(leader);
+    let (leaving, staying) = (others[0], others[1]);
+    assert_eq!(cluster.node(staying).hand_over().await, HandedOver::NotLeading);
+    // The node still answers, but is about to stop.
+    cluster.node(leaving).leave().await;
+    assert_eq!(cluster.node(leader).hand_over().await, HandedOver::To(staying));
+    eventually("the voter that stays leads", async || cluster.node(staying).health().is_leader)
+        .await;
+    // A new leader serves only after its first entry is applied.
+    cluster.node(staying).append(put("k", "v")).await.unwrap();
+    // The other two leave at once.
+    cluster.node(leader).leave().await;
+    assert_eq!(cluster.node(staying).hand_over().await, HandedOver::NoVoter);
+    // A stopped voter that answered a moment ago causes no wait either.
+    cluster.stop(leaving).await;
+    cluster.stop(leader).await;
+    assert_eq!(cluster.node(staying).hand_over().await, HandedOver::NoVoter);
+    assert!(cluster.node(staying).health().is_leader);
+}

@@ -1,0 +1,30 @@
+//! Tests of whole nodes that need neither HTTP nor a command.
+
+mod append;
+mod archive;
+mod archive_erasure;
+mod archive_losses;
+mod archive_packing;
+mod archive_signing;
+mod clock;
+mod cluster;
+mod cluster_checkpoint;
+mod cluster_damage;
+#[cfg(target_os = "linux")]
+mod cluster_full_disk;
+mod cluster_removed;
+mod cluster_repair;
+mod cluster_resync;
+mod cluster_stop;
+mod crash;
+mod damage;
+mod erasure;
+mod peer_calls;
+mod peer_hostile;
+mod peer_join;
+mod rotation;
+
+use scribe_nodes::{
+    archive_erasure_support, archive_support, clocks, erasure_support, files, namespaces,
+    peer_support, publishing, test_cluster, test_ledger,
+};
