@@ -11,7 +11,7 @@ run *arguments:
 
 # Everything a change must pass; changes nothing
 [group("check")]
-check: ci (ci "sim")
+check: ci
 
 # Some steps of CI, or all; `.ci/run --help` names them
 [group("check")]
@@ -32,7 +32,7 @@ test *filter:
 # The rules of the source tree only, in seconds
 [group("check")]
 tidy:
-    cargo test --workspace --test it tidy
+    cargo test -p scribe-tidy
 
 # Measure the program with one benchmark; without a name, list them
 [group("measure")]
@@ -55,7 +55,7 @@ failover rounds="50":
 [group("faults")]
 forge cases="10000000" seed="random":
     SCRIBE_FORGE_CASES={{cases}} SCRIBE_FORGE_SEED={{seed}} \
-      cargo test --release -p scribe-ledger-proof --test forge -- --nocapture
+      cargo test --release -p scribe-ledger-proof --test proof forge:: -- --nocapture
 
 # The clients against a node that lies, then each without each of its rules (clients/liar/README.md)
 [group("faults")]
@@ -85,7 +85,8 @@ audit-flips flips="10000":
 # Whole clusters in a simulated world, each from one seed: faults, then none, and a judge (docs/testing.md)
 [group("faults")]
 sim *arguments="--seeds 1000":
-    cd tests/sim && cargo build --locked --config optimized.toml && target/debug/scribe-sim {{arguments}}
+    cargo build --locked -p scribe-sim --features simulation --config tests/sim/optimized.toml
+    target/debug/scribe-sim {{arguments}}
 
 # The bugs put in on purpose, woken one by one in the simulated world: each must be found
 [group("faults")]
@@ -95,14 +96,14 @@ planted *arguments="--seeds 60":
 # The real binary under kills, power cuts, partitions, full and failing disks, damage (root; tests/torture/README.md)
 [group("faults")]
 torture *arguments="run --lane short":
-    cargo build --release -p scribe-ledger -p scribe-torture
+    cargo build --release --workspace --bin scribe --bin scribe-torture
     target/release/scribe-torture {{arguments}} --bin target/release/scribe
 
 # Ledgers through whole lives: grown, archived, evicted, lost, restored (tests/life/README.md)
 [positional-arguments]
 [group("faults")]
 life *arguments="--lives=100":
-    cargo build --release -p scribe-ledger -p scribe-life
+    cargo build --release --workspace --bin scribe --bin scribe-life
     target/release/scribe-life "$@"
 
 # Documentation of the three crates, opened in a browser
@@ -186,6 +187,11 @@ pods *binary:
 [group("check")]
 releases:
     .ci/run releases
+
+# The program of docs/library.md, built outside the checkout with a new lock file (minutes)
+[group("check")]
+library:
+    scripts/library
 
 # Build the container image, and run it up to a first write (Docker)
 [group("package")]

@@ -24,6 +24,8 @@ jobs:
             run: just life --lives 100 --seed $((GITHUB_RUN_NUMBER * 1000))
           - name: migrations of PostgreSQL
             run: cargo build --release && just follow target/release/scribe migrations --seeds 300 --first $((GITHUB_RUN_NUMBER * 1000))
+          - name: a new program that uses the library
+            run: just library
           - name: planted bugs
             run: just planted
           - name: fuzzing

@@ -33,7 +33,6 @@ jobs:
             ~/.cargo/registry
             ~/.cargo/git
             target
-            tests/sim/target
             ~/.cache/scribe-interop
           key: ${{ matrix.name }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', '**/requirements.txt', 'clients/python/pyproject.toml') }}
       - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy && rustup default stable
