@@ -44,7 +44,7 @@ jobs:
         if: matrix.name == 'interop'
       - run: .ci/run lanes sim
         if: matrix.name == 'simulator'
-      - run: .ci/run unit large walk commands packaging
+      - run: .ci/run build unit large walk commands packaging
         if: matrix.name == 'tests'
       # These make network namespaces and mount small disks. They come last, because they leave files of root.
       - run: sudo -E env "PATH=$PATH" .ci/run test
