@@ -539,6 +539,8 @@ def rights(page: Page, scribe: str, directory: Path) -> None:
     page.go(address(prefix="app/", field="user", value="bob", all="true"))
     page.shows("This is not allowed here.")
     use("reader", "--read", "app/")
+    # The first page writes its own address when its events have arrived.
+    page.browser.wait("location.hash.startsWith('#/search?prefix=app%2F')")
     page.go(address(prefix="app/", filter="user=bob"))
     headline(page, "2 events match")
     hand_over(page, scribe, directory, "2 versions")
