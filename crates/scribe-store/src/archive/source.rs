@@ -29,8 +29,8 @@ pub trait Source: Clone + Send + Sync + 'static {
     /// The sealed segments, oldest first.
     fn sealed(&self) -> Arc<Vec<SealedSegment>>;
 
-    /// How much of a segment can be archived now. Only an erasure changes committed bytes. Nothing of a full segment until it is
-    /// sealed: then its footer belongs to it.
+    /// How much of a segment can be archived now. The length never shrinks, and only an erasure changes committed bytes.
+    /// The footer belongs to a segment once it is sealed.
     fn committed(&self, segment: u32) -> Committed;
 
     /// Bytes of a segment file.
@@ -66,16 +66,13 @@ impl Source for Store {
     }
 
     fn committed(&self, segment: u32) -> Committed {
-        if let Some(sealed) = self.log().sealed().get(segment as usize) {
-            return Committed { length: sealed.file_length, whole: true };
-        }
         // What is applied is committed.
-        let last = self.applied().last_log_id.and_then(|last| self.log().position(last.index));
-        match last {
-            Some(last) if last.segment == segment => {
-                Committed { length: u64::from(last.offset) + u64::from(last.length), whole: false }
-            }
-            _ => Committed::default(),
+        let applied = self.applied().last_log_id;
+        let unsealed = applied.and_then(|last| self.log().unsealed_end(segment, last.index));
+        // In this order, because the sealer may finish between the two looks.
+        match self.log().sealed().get(segment as usize) {
+            Some(sealed) => Committed { length: sealed.file_length, whole: true },
+            None => Committed { length: unsealed.map_or(0, u64::from), whole: false },
         }
     }
 

@@ -183,7 +183,7 @@ pub(in crate::node) async fn find_end(
     store: &Store,
     bucket: Bucket,
 ) -> Result<Uploader<Store>, UploadError> {
-    // A full segment offers no bytes until it is sealed. The archive would then seem to hold more than this log.
+    // The former leader may have archived the footer of a segment that is not sealed here yet.
     store.all_sealed().await;
     Uploader::find(store.clone(), bucket).await
 }

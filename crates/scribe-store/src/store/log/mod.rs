@@ -48,7 +48,7 @@ pub use self::options::{LogIdentity, LogOptions, LogStats, LogTail, RecoveredLog
 use self::queue::{Item, Queue, poisoned};
 use self::recovery::{Recovered, recover};
 use self::shared::{Counters, Order, Shared};
-use self::state::{LogState, at_most, show};
+use self::state::{FrameMeta, LogState, at_most, show};
 use self::threads::Threads;
 use self::writer::Writer;
 use super::damage::{Suspects, corrupt, invalid, is_damage};
@@ -425,6 +425,14 @@ impl Log {
             return Some(position);
         }
         self.inner.sealed_position(index).ok().flatten()
+    }
+
+    /// Where the frames up to `last` end in a segment that is not sealed; `None` if it has none of them.
+    pub(crate) fn unsealed_end(&self, segment: u32, last: LogIndex) -> Option<u32> {
+        let state = self.inner.state.lock();
+        let open = state.open_segment(segment)?;
+        let count = last.0.checked_sub(open.first.0)? + 1;
+        open.frames.iter().take(count as usize).next_back().map(FrameMeta::end)
     }
 
     /// The frame at a position from [`Log::position`], with all its CRCs checked.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use scribe_proof::index::LeafIndex;
 
 use super::model::*;
+use crate::archive::source::{Committed, Source as _};
 use crate::store::log::Flushed;
 use crate::store::paths::file_name;
 use crate::store::segment::format::SealedSegment;
@@ -233,6 +234,25 @@ fn apply_without_room(store: &Store, frames: &[Frame]) {
         let position = store.log().position(frame.log_id.index).unwrap();
         store.apply(frame, position, effects).unwrap();
     }
+}
+
+#[test]
+fn segment_that_waits_for_the_sealer_offers_its_applied_frames_to_the_archive() {
+    let (model, store) = (Model::of(&some_ops(45)), open_sim(&SimDisk::new()));
+    store.stop_sealing();
+    append(&store, &model.frames, 1).unwrap();
+    let mut ends = std::collections::BTreeMap::new();
+    for frame in &model.frames {
+        apply_without_room(&store, std::slice::from_ref(frame));
+        let at = store.log().position(frame.log_id.index).unwrap();
+        ends.insert(at.segment, u64::from(at.offset + at.length));
+        for (&segment, &length) in &ends {
+            assert_eq!(store.committed(segment), Committed { length, whole: false });
+        }
+        assert_eq!(store.committed(at.segment + 1), Committed::default());
+    }
+    assert!(ends.len() > 2, "{ends:?}");
+    store.shutdown();
 }
 
 #[test]
