@@ -241,8 +241,8 @@ impl ConsensusNode {
             install_snapshot_timeout: 60_000,
             max_payload_entries: 256,
             api_channel_size: Some(1_024),
-            // Ticks pile up here while the core waits for the state machine. With a full queue, each would wait for the
-            // other for ever. The queue takes memory only for what it holds.
+            // Ticks pile up here while the core waits for the state machine. A full queue would deadlock the two.
+            // The queue takes memory only for what it holds.
             notification_channel_size: Some(1 << 28),
             purge_batch_size: 256,
             enable_pre_vote: Some(true),
