@@ -46,27 +46,17 @@ impl Clock for Later {
 
 pub const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// A clock that is so many milliseconds ahead.
-#[derive(Debug)]
-pub struct Ahead(pub Arc<AtomicU64>);
-
-impl scribe_store::world::Clock for Ahead {
-    fn now_ms(&self) -> u64 {
-        scribe_store::world::World::real().now_ms() + self.0.load(Ordering::Relaxed)
-    }
-}
-
 /// A ledger whose clock the test moves ahead.
-pub async fn with_clock() -> (TestLedger, Arc<AtomicU64>) {
-    let ahead = Arc::new(AtomicU64::new(0));
+pub async fn with_clock() -> (TestLedger, Arc<Off>) {
+    let ahead = Arc::new(Off::default());
     let set = |options: &mut NodeOptions| {
-        options.world = options.world.with_clock(Arc::new(Ahead(Arc::clone(&ahead))));
+        options.world = options.world.with_clock(ahead.clone());
         options.clock_is_right = true;
     };
     (TestLedger::start_with(set).await, ahead)
 }
 
-pub async fn move_clock(ledger: &mut TestLedger, ahead: &AtomicU64, days: u64) {
-    ahead.fetch_add(days * DAY_MS, Ordering::Relaxed);
+pub async fn move_clock(ledger: &mut TestLedger, ahead: &Off, days: u64) {
+    ahead.0.fetch_add((days * DAY_MS).cast_signed(), Ordering::Relaxed);
     ledger.restart().await;
 }

@@ -1,7 +1,6 @@
 //! Erasure over the years: an archive that goes back or moves, the end of a hold, a full disk, and format level 6.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use scribe::archive::Bucket;
 use scribe::node::{ErasureOrder, Node, Order, OrderError, ReadError, Write, Writer};
@@ -10,7 +9,7 @@ use scribe_proof::erasure::{Action, Keys};
 
 use crate::archive_erasure_support::{SECRET, archive_all, holds, pieces, start_copy};
 use crate::archive_support::{archive, store};
-use crate::clocks::{Ahead, DAY_MS, move_clock, with_clock};
+use crate::clocks::{DAY_MS, Off, move_clock, with_clock};
 use crate::erasure_support::*;
 use crate::test_cluster::{TestCluster, eventually};
 use crate::test_ledger::{TestLedger, options, put};
@@ -165,9 +164,9 @@ async fn sweep_removes_the_key_hash_that_level_5_has_left_and_only_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_member_says_that_retention_has_stopped() {
-    let ahead = Arc::new(AtomicU64::new(0));
+    let ahead = Arc::new(Off::default());
     let mut cluster = TestCluster::with(3, |options| {
-        options.world = options.world.with_clock(Arc::new(Ahead(Arc::clone(&ahead))));
+        options.world = options.world.with_clock(ahead.clone());
         options.clock_is_right = true;
     })
     .await;
@@ -178,7 +177,7 @@ async fn each_member_says_that_retention_has_stopped() {
     for id in 1..=3 {
         cluster.stop(id).await;
     }
-    ahead.store(30 * DAY_MS, Ordering::Relaxed);
+    ahead.set(30 * DAY_MS.cast_signed());
     for id in 1..=3 {
         cluster.start(id).await;
     }
