@@ -374,28 +374,38 @@ impl World {
         if let Some(waiting) = self.court.erasing().waiting_for(&self.cluster) {
             return Some(waiting);
         }
-        let mut heads = BTreeMap::new();
+        let mut nodes = BTreeMap::new();
         for machine in self.cluster.machines.iter().filter(healthy) {
             let Some(node) = machine.node() else {
                 return Some(format!("{} is not up", machine.name));
             };
-            let size = node.applied_size();
-            let root = node.root_at(size).ok();
-            heads.insert(machine.id, (size, root));
+            nodes.insert(machine.id, node);
         }
+        let sizes: BTreeMap<_, _> =
+            nodes.iter().map(|(id, node)| (id, node.applied_size())).collect();
         // A damaged node may lead. What it has just acknowledged is on the disks of the others, but perhaps not
         // applied.
         let reached = self.court.reached();
-        if heads.values().any(|(size, _)| size.get() < reached) {
+        if sizes.values().any(|size| size.get() < reached) {
             return Some(format!(
-                "something acknowledged below tree size {reached} is not applied everywhere: {heads:?}"
+                "something acknowledged below tree size {reached} is not applied everywhere: {sizes:?}"
             ));
         }
-        let first = heads.values().next().copied();
-        if heads.values().any(|head| Some(*head) != first) {
-            return Some(format!("the nodes have different heads: {heads:?}"));
+        let size = *sizes.values().next()?;
+        if sizes.values().any(|other| *other != size) {
+            return Some(format!("the nodes have different sizes: {sizes:?}"));
         }
-        self.archive.as_ref()?.waiting_for(&self.cluster, first?.0)
+        let archive = self.archive.as_ref();
+        if let Some(waiting) = archive.and_then(|archive| archive.waiting_for(&self.cluster, size))
+        {
+            return Some(waiting);
+        }
+        // Last, because each tick asks, and a root costs hundreds of hashes.
+        let roots: BTreeMap<_, _> =
+            nodes.iter().map(|(id, node)| (id, node.root_at(size).ok())).collect();
+        let first = roots.values().next()?;
+        let differ = roots.values().any(|root| root != first);
+        differ.then(|| format!("the nodes have different roots at tree size {size}: {roots:?}"))
     }
 
     /// Compares the whole ledger of every node with what clients were told and nodes showed.
