@@ -14,6 +14,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_store::archive::cursor::Place;
 use scribe_store::archive::progress::ArchiveOptions;
 use scribe_store::archive::{Bucket, copy};
+use scribe_store::keys::names::LAST_SIGNED_FILE;
 use scribe_store::store::segment::format::SEGMENT_HEADER_LENGTH;
 use scribe_store::store::segment::frame;
 use scribe_store::world::disk::real::RealDisk;
@@ -189,6 +190,35 @@ async fn restore_to_a_point_brings_no_erased_value_back() {
         assert_eq!(node.entry(index.unwrap()).unwrap().unwrap().value(), "anew");
         node.shutdown().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_to_the_end_keeps_an_erasure_that_is_uploaded_meanwhile() {
+    let (erased, home) = (Erased::new().await, tempfile::tempdir().unwrap());
+    let mut late = pieces(&erased.bucket).await;
+    late.retain(|place, _| !erased.before.contains_key(place));
+    erased.lose(|place| late.contains_key(place)).await;
+    // The first call comes after the restore has listed the pieces.
+    let upload = |_, _| {
+        for (place, piece) in std::mem::take(&mut late) {
+            let name = place.name().as_str().into();
+            let put = erased.store.put(&name, piece.into());
+            tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(put))
+                .unwrap();
+        }
+    };
+    let new = options(home.path());
+    let restore =
+        restore_with_erasures(&new, &erased.bucket, None, Until::END, TreeSize::EMPTY, upload);
+    let (restored, carried) = restore.await.unwrap();
+    assert_eq!((restored.size, restored.cut), (erased.size_before, false));
+    assert_eq!((carried.erasures, carried.lost), (1, Vec::new()));
+
+    // These keys may not write, so the node cannot repeat the erasure.
+    copy_dir(&erased.ledger.options.key_dir, &new.key_dir);
+    std::fs::remove_file(new.key_dir.join(LAST_SIGNED_FILE)).unwrap();
+    let refused = Node::start(new).await.unwrap_err().to_string();
+    assert!(refused.contains("was restored without 1 later erasures"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

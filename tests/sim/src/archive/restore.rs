@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use scribe::keys::LastSigned;
 use scribe::keys::names::{LAST_SIGNED_FILE, LEDGER_KEY_FILE};
 use scribe::node::repair::{TrustError, Trusted, trust_checkpoint};
-use scribe::node::restore::{RestoreError, Restored, Until, restore};
+use scribe::node::restore::{RestoreError, Restored, Until, restore_with_erasures};
 use scribe::node::{Node, NodeOptions, Published, Writer};
 use scribe::store::view::index::IndexKind;
 use scribe::store::view::index::memory::MemoryIndex;
@@ -151,7 +151,8 @@ impl Restorer {
     }
 
     /// Repeats the restore until it succeeds. If it names the size that is whole, the next one asks for that size.
-    async fn fetch(&self, machine: u64) -> Result<Restored, String> {
+    /// Also returns how many erasures the restore has found after its entries.
+    async fn fetch(&self, machine: u64) -> Result<(Restored, usize), String> {
         let mut until = Until::END;
         loop {
             let (options, bucket) =
@@ -160,18 +161,20 @@ impl Restorer {
             let (called, damages) = (self.store.called(), self.damages());
             let failed = self.store.counted("store_requests_failed");
             self.fetching.store(true, Relaxed);
-            let restored = restore(&options, &bucket, until, |_, _| {}).await;
+            let restored =
+                restore_with_erasures(&options, &bucket, None, until, TreeSize::EMPTY, |_, _| {})
+                    .await;
             self.fetching.store(false, Relaxed);
             let is_whole = was_whole && damages == self.damages();
             let answered = failed == self.store.counted("store_requests_failed");
             match restored {
-                Ok(restored) if is_whole && restored.size < called.min(until.size) => {
+                Ok((restored, _)) if is_whole && restored.size < called.min(until.size) => {
                     let size = restored.size;
                     return Err(format!("it gives {size} entries, {called} were called archived"));
                 }
-                Ok(restored) => {
+                Ok((restored, carried)) => {
                     self.trace.line(format_args!("restore: {restored:?}"));
-                    return Ok(restored);
+                    return Ok((restored, carried.erasures));
                 }
                 Err(RestoreError::NoArchive { .. }) if called == TreeSize::EMPTY => {}
                 Err(error) if is_whole && answered => {
@@ -193,23 +196,27 @@ impl Restorer {
     }
 
     async fn drill(&self) -> Result<(), String> {
-        let restored = self.fetch(DRILL).await?;
+        let (restored, later_erasures) = self.fetch(DRILL).await?;
         self.store.count(if restored.cut { "drills_up_to_damage" } else { "drills" });
-        self.serve_reads(&restored).await
+        self.serve_reads(&restored, later_erasures).await
     }
 
     /// Starts a node that has the ledger's key and no trusted checkpoint. It must neither write nor sign.
-    async fn serve_reads(&self, restored: &Restored) -> Result<(), String> {
+    async fn serve_reads(&self, restored: &Restored, later_erasures: usize) -> Result<(), String> {
         let mut options = self.options_of(DRILL);
         options.key_dir.set_extension("reading");
         let of_ledger = |name: &str| [LEDGER_KEY_FILE, LAST_SIGNED_FILE].contains(&name);
         copy_keys(&self.backup, &options.key_dir, of_ledger).map_err(|error| error.to_string())?;
         let node = match self.start(&options, restored).await {
-            // It cannot append the erasures that were cut off, so it must not serve their values.
+            // It cannot append the later erasures, so it must not serve. A restore to the end may find some, too: the
+            // ledger has uploaded them after the restore listed the pieces.
             Err(refusal)
-                if restored.cut && refusal.contains("later erasures, and serves no value") =>
+                if refusal.contains(&format!("without {later_erasures} later erasures")) =>
             {
                 return Ok(());
+            }
+            Ok(_) if later_erasures > 0 => {
+                return Err(format!("a node serves without {later_erasures} later erasures"));
             }
             node => node?,
         };
@@ -232,7 +239,7 @@ impl Restorer {
 
     /// The old keys must go on if the store has all that they signed, and only then.
     async fn go_on(&self, newest: Option<Arc<Published>>) -> Result<(), String> {
-        let restored = self.fetch(HEIR).await?;
+        let (restored, later_erasures) = self.fetch(HEIR).await?;
         self.store.count("restores");
         let options = self.options_of(HEIR);
         copy_keys(&self.backup, &options.key_dir, |_| true).map_err(|error| error.to_string())?;
@@ -242,7 +249,7 @@ impl Restorer {
             (Ok(_), true) => {}
             (Err(TrustError::Refused(_)), false) => {
                 self.store.count("restores_without_signed_entries");
-                return self.serve_reads(&restored).await;
+                return self.serve_reads(&restored, later_erasures).await;
             }
             (Ok(_), false) => {
                 let size = restored.size;
