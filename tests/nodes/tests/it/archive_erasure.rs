@@ -207,7 +207,7 @@ async fn restore_to_the_end_keeps_an_erasure_that_is_uploaded_meanwhile() {
                 .unwrap();
         }
     };
-    let new = options(home.path());
+    let new = NodeOptions { archive: archive(&erased.store), ..options(home.path()) };
     let restore =
         restore_with_erasures(&new, &erased.bucket, None, Until::END, TreeSize::EMPTY, upload);
     let (restored, carried) = restore.await.unwrap();
