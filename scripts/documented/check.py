@@ -61,6 +61,9 @@ def script_fault(script: Path) -> str | None:
 
 
 def step_fault(steps: tuple[str, ...]) -> str | None:
+    # One word, such as `quick`, may stand for several steps.
+    if f"[[ $* == {' '.join(steps)} ]]" in (ROOT / ".ci/run").read_text():
+        return None
     unknown = [step for step in steps if re.fullmatch("[a-z]+", step) and step not in ci_steps()]
     return f"there is no step `{unknown[0]}`" if unknown else None
 
