@@ -13,6 +13,7 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use scribe_client::wire::WatchEvent;
 use scribe_client::{Client, ErrorCode};
+use scribe_oracle::{Read, Request, Seen, Write};
 use scribe_proof::VerifierKey;
 use tokio::task::JoinHandle;
 
@@ -221,6 +222,7 @@ async fn write(shared: Arc<Shared>, writer: u32) {
         };
         let value = operation.value(filler);
         let idempotency_key = format!("{}-{writer}-{n}", shared.name);
+        let id = shared.record.invoked(writer, Request::Write(Write::put(&*key, value.as_bytes())));
         let began = Instant::now();
         for attempt in u64::from(writer).. {
             if shared.stopped() {
@@ -232,7 +234,7 @@ async fn write(shared: Arc<Shared>, writer: u32) {
             let put = client.put(&key, value.clone()).idempotency_key(idempotency_key.clone());
             match put.send().await {
                 Ok(appended) => {
-                    shared.record.promised(operation, filler, &appended);
+                    shared.record.promised(id, operation, &appended);
                     break;
                 }
                 Err(error) => {
@@ -266,30 +268,19 @@ async fn read(shared: Arc<Shared>, reader: u32) {
         tokio::time::sleep(READ_EVERY).await;
         let (writer, slot) =
             (rng.random_range(0..shared.record.writers()), rng.random_range(0..SLOTS));
-        let Some(newest) = shared.record.newest(writer, slot) else {
-            continue;
-        };
         let urls = shared.urls();
         let url = urls[rng.random_range(0..urls.len())].clone();
         let key = Operation { writer, n: slot }.key();
         let client = shared.client(&url);
+        let id =
+            shared.record.invoked(shared.record.writers() + reader, Request::Read(Read::of(&*key)));
         match client.get(&key).send().await {
-            Ok(Some(read)) => {
+            Ok(read) => {
                 shared.reads.fetch_add(1, Ordering::Relaxed);
-                let value = String::from_utf8_lossy(&read.bytes);
-                let wrote = Operation::of_value(&value);
-                let holds = wrote.is_some_and(|wrote| wrote.key() == key && wrote.n >= newest.n)
-                    && read.head.index >= newest.index;
-                if !holds {
-                    shared.record.violated(format!(
-                        "{url} reads `{key}` as {wrote:?} at leaf index {}, though {newest:?} was acknowledged before",
-                        read.head.index
-                    ));
-                }
+                shared
+                    .record
+                    .answered(id, vec![read.map(|it| Seen::value(it.head.index, &it.bytes))]);
             }
-            Ok(None) => shared.record.violated(format!(
-                "{url} has no `{key}`, though {newest:?} was acknowledged before"
-            )),
             Err(error) => {
                 let counter = match error.code() {
                     Some(ErrorCode::Damaged) => &shared.reads_damaged,

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use scribe_client::wire::{EntryView, Kind};
+use scribe_client::wire::EntryView;
 use scribe_oracle::mix::{Ledger, Mix, Request, Response, Row};
-use scribe_proof::{LeafKind, VerifierKey};
+use scribe_proof::VerifierKey;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::RwLock;
@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::load::Shared;
-use crate::record::lock;
+use crate::record::{kind_of, lock};
 use crate::trouble::{Result, Trouble};
 
 /// Pause between two new requests. None waits for another, so a leader that is cut off keeps getting its share.
@@ -45,11 +45,7 @@ impl MixedLoad {
             return;
         }
         ledger.push(Row {
-            kind: match entry.kind {
-                Kind::Put => LeafKind::Put,
-                Kind::Delete => LeafKind::Delete,
-                _ => LeafKind::System,
-            },
+            kind: kind_of(entry),
             key: entry.key.clone().unwrap_or_default(),
             timestamp_ms: entry.timestamp_ms,
             leaf_hash: entry.leaf_hash.into(),

@@ -1,18 +1,20 @@
-//! Records what clients were promised, and compares the ledger with it.
+//! Tells the oracle's [`Judge`] what clients were promised, and what the nodes give.
 //!
-//! Each writer sends one write after the other under its own idempotency keys, and settles every unknown outcome before
-//! the next. The ledger must therefore have a writer's operations once each, in order, at the acknowledged indexes. One
-//! pass over the ledger finds every write that is lost, doubled, changed or swapped.
+//! Each writer settles every unknown outcome before its next write. So the judge knows the place of each write, and finds
+//! one that is lost, doubled, changed or swapped as soon as a node shows the entry.
 
-use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use scribe_client::wire::{Appended, EntryView, HexHash, Kind};
+use scribe_client::wire::{self, EntryView, Kind};
+use scribe_oracle::{
+    Answer, Appended, ClientId, Entry, Filter, Judge, Moment, NodeId, OperationId, Outcome,
+    Request, Seen, Violation, WatchId,
+};
 use scribe_proof::tree::Frontier;
-use scribe_proof::{Hash, SignedCheckpoint, VerifierKey};
+use scribe_proof::{LeafIndex, LeafKind, SignedCheckpoint, VerifierKey, sha256};
 
 use crate::trouble::{Result, violation};
 
@@ -57,29 +59,6 @@ impl Operation {
         value.extend(std::iter::repeat_n(filler, length));
         value
     }
-
-    /// The operation that wrote this value; `None` if a byte is wrong.
-    pub fn of_value(value: &str) -> Option<Operation> {
-        let mut words = value.splitn(3, ' ');
-        let operation =
-            Operation { writer: words.next()?.parse().ok()?, n: words.next()?.parse().ok()? };
-        let filler = words.next()?.len();
-        (operation.value(filler) == value).then_some(operation)
-    }
-}
-
-/// An acknowledged write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Promise {
-    operation: Operation,
-    filler: u32,
-    leaf_hash: HexHash,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Newest {
-    pub index: u64,
-    pub n: u64,
 }
 
 /// The longest time without an acknowledgement.
@@ -91,28 +70,38 @@ struct Silence {
 
 #[derive(Debug)]
 pub struct Record {
-    /// By leaf index.
-    promises: Mutex<Vec<Option<Promise>>>,
-    /// Fingerprints of the entries that a watch gave, by leaf index.
-    watched: Mutex<Vec<u64>>,
-    /// By writer and slot.
-    newest: Vec<Mutex<Vec<Option<Newest>>>>,
+    /// With the number of its events, which is its clock.
+    judge: Mutex<(Judge, u64)>,
+    watch: WatchId,
+    /// Leaf indexes of the acknowledged versions, oldest first; by writer and slot.
+    versions: Vec<Mutex<Vec<Vec<u64>>>>,
     acknowledged: AtomicU64,
+    reached: AtomicU64,
     silence: Mutex<Silence>,
-    /// Root hash by tree size, of every checkpoint seen.
-    roots: Mutex<BTreeMap<u64, Hash>>,
-    /// Size and text of the largest one.
-    newest_note: Mutex<(u64, String)>,
+    /// The sizes of all checkpoints seen, and the text of the largest one.
+    notes: Mutex<(BTreeSet<u64>, String)>,
     violations: Mutex<Vec<String>>,
 }
 
-/// Hash of the fields that both watches and pages give. A watch leaves out long values.
-fn fingerprint(entry: &EntryView) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    let value = entry.value.as_deref();
-    let value = value.filter(|_| entry.value_length <= WATCHED_VALUE_MAX);
-    (&entry.key, entry.timestamp_ms, entry.leaf_hash.0, value).hash(&mut hasher);
-    hasher.finish()
+pub fn kind_of(entry: &EntryView) -> LeafKind {
+    match entry.kind {
+        Kind::Put => LeafKind::Put,
+        Kind::Delete => LeafKind::Delete,
+        _ => LeafKind::System,
+    }
+}
+
+/// Torture erases nothing, so a value up to `value_max` bytes that is missing counts as a wrong one.
+fn told(entry: &EntryView, value_max: u64) -> Entry {
+    let has_value = entry.value_length <= value_max;
+    Entry {
+        index: LeafIndex::new(entry.index),
+        kind: kind_of(entry),
+        key: entry.key_bytes().unwrap_or_default(),
+        value: has_value.then(|| sha256(&entry.value_bytes().unwrap_or_default())),
+        timestamp_ms: Some(entry.timestamp_ms),
+        leaf_hash: Some(entry.leaf_hash.into()),
+    }
 }
 
 /// After a panic in another task the record is still valid.
@@ -122,20 +111,21 @@ pub fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 
 impl Record {
     pub fn new(writers: u32) -> Record {
+        let mut judge = Judge::new();
         Record {
-            promises: Mutex::default(),
-            watched: Mutex::default(),
-            newest: (0..writers).map(|_| Mutex::new(vec![None; SLOTS as usize])).collect(),
+            watch: judge.watch_began(Moment(0), Filter::All, LeafIndex::new(0)),
+            judge: Mutex::new((judge, 0)),
+            versions: (0..writers).map(|_| Mutex::new(vec![Vec::new(); SLOTS as usize])).collect(),
             acknowledged: AtomicU64::new(0),
+            reached: AtomicU64::new(0),
             silence: Mutex::new(Silence { last: Instant::now(), longest: Duration::ZERO }),
-            roots: Mutex::default(),
-            newest_note: Mutex::default(),
+            notes: Mutex::default(),
             violations: Mutex::default(),
         }
     }
 
     pub fn writers(&self) -> u32 {
-        self.newest.len() as u32
+        self.versions.len() as u32
     }
 
     pub fn acknowledged(&self) -> u64 {
@@ -144,7 +134,7 @@ impl Record {
 
     /// The least tree size with all acknowledged writes.
     pub fn reached(&self) -> u64 {
-        lock(&self.promises).len() as u64
+        self.reached.load(Ordering::Relaxed)
     }
 
     pub fn violated(&self, text: String) {
@@ -169,55 +159,50 @@ impl Record {
         }
     }
 
-    pub fn promised(&self, operation: Operation, filler: usize, appended: &Appended) {
-        let promise = Promise { operation, filler: filler as u32, leaf_hash: appended.leaf_hash };
-        {
-            let mut promises = lock(&self.promises);
-            let place = appended.index as usize;
-            if promises.len() <= place {
-                promises.resize(place + 1, None);
-            }
-            if let Some(before) = promises[place].replace(promise) {
-                self.violated(format!(
-                    "leaf index {place} was acknowledged twice: to {:?} and to {operation:?}",
-                    before.operation
-                ));
-            }
+    fn with_judge<T>(&self, event: impl FnOnce(&mut Judge, Moment) -> T) -> T {
+        let (judge, events) = &mut *lock(&self.judge);
+        *events += 1;
+        event(judge, Moment(*events))
+    }
+
+    /// Tells the judge of an event, and keeps the violation that it finds.
+    fn tell(&self, event: impl FnOnce(&mut Judge, Moment) -> std::result::Result<(), Violation>) {
+        if let Err(found) = self.with_judge(event) {
+            self.violated(found.to_string());
         }
-        let newest = Newest { index: appended.index, n: operation.n };
+    }
+
+    /// Call this before a request leaves. All attempts of a write are one operation.
+    pub fn invoked(&self, client: u32, request: Request) -> OperationId {
+        self.with_judge(|judge, at| judge.invoked(at, ClientId(client.into()), None, request))
+    }
+
+    /// Takes the versions that a read saw, one for each of its keys.
+    pub fn answered(&self, id: OperationId, saw: Vec<Option<Seen>>) {
+        let answer = Outcome::Answered(Answer { tree_size: None, saw });
+        self.tell(|judge, at| judge.returned(at, id, answer));
+    }
+
+    pub fn promised(&self, id: OperationId, operation: Operation, appended: &wire::Appended) {
+        let entry = Appended {
+            index: LeafIndex::new(appended.index),
+            timestamp_ms: Some(appended.timestamp_ms),
+            leaf_hash: Some(appended.leaf_hash.into()),
+        };
+        self.tell(|judge, at| judge.returned(at, id, Outcome::Acknowledged(vec![entry])));
         let slot = (operation.n % SLOTS) as usize;
-        let mut slots = lock(&self.newest[operation.writer as usize]);
-        if let Some(before) = slots[slot].replace(newest)
-            && before.index >= newest.index
-        {
-            self.violated(format!(
-                "{operation:?} was acknowledged at leaf index {}, though the one before it has {}",
-                newest.index, before.index
-            ));
-        }
-        drop(slots);
+        lock(&self.versions[operation.writer as usize])[slot].push(appended.index);
+        self.reached.fetch_max(appended.index + 1, Ordering::Relaxed);
         self.acknowledged.fetch_add(1, Ordering::Relaxed);
         let mut silence = lock(&self.silence);
         silence.longest = silence.longest.max(silence.last.elapsed());
         silence.last = Instant::now();
     }
 
-    pub fn newest(&self, writer: u32, slot: u64) -> Option<Newest> {
-        lock(&self.newest[writer as usize])[slot as usize]
-    }
-
-    /// Leaf indexes below `end` of a writer's acknowledged versions, by slot, newest first.
-    pub fn versions(&self, writer: u32, end: u64) -> Vec<Vec<u64>> {
-        let mut slots = vec![Vec::new(); SLOTS as usize];
-        let promises = lock(&self.promises);
-        for (index, promise) in promises.iter().enumerate().take(end as usize).rev() {
-            if let Some(Promise { operation, .. }) = promise
-                && operation.writer == writer
-            {
-                slots[(operation.n % SLOTS) as usize].push(index as u64);
-            }
-        }
-        slots
+    /// Leaf indexes below `end` of a key's acknowledged versions, newest first.
+    pub fn versions(&self, writer: u32, slot: u64, end: u64) -> Vec<u64> {
+        let slots = lock(&self.versions[writer as usize]);
+        slots[slot as usize].iter().rev().copied().filter(|index| *index < end).collect()
     }
 
     /// Starts a new measurement of the longest silence.
@@ -243,173 +228,64 @@ impl Record {
                 return false;
             }
         };
-        {
-            let mut newest = lock(&self.newest_note);
-            if newest.0 < checkpoint.size.get() {
-                *newest = (checkpoint.size.get(), note.to_owned());
-            }
+        self.tell(|judge, at| judge.checkpoint_held(at, from, checkpoint.size, checkpoint.root));
+        let (sizes, largest) = &mut *lock(&self.notes);
+        if sizes.last().is_none_or(|size| *size < checkpoint.size.get()) {
+            note.clone_into(largest);
         }
-        let mut roots = lock(&self.roots);
-        match roots.insert(checkpoint.size.get(), checkpoint.root) {
-            None => true,
-            Some(before) if before == checkpoint.root => false,
-            Some(before) => {
-                let text = format!(
-                    "two signed checkpoints of size {} have different roots: {before}, and {} from {from}",
-                    checkpoint.size, checkpoint.root
-                );
-                drop(roots);
-                self.violated(text);
-                true
-            }
-        }
+        sizes.insert(checkpoint.size.get())
     }
 
     /// Text of the largest checkpoint; empty before the first.
     pub fn newest_note(&self) -> String {
-        lock(&self.newest_note).1.clone()
+        lock(&self.notes).1.clone()
     }
 
     pub fn checkpoints(&self) -> usize {
-        lock(&self.roots).len()
+        lock(&self.notes).0.len()
     }
 
-    /// Records an entry from a watch. Entries must come in order, from the first on.
+    /// Takes the next entry of the watch.
     pub fn watched(&self, entry: &EntryView) {
-        lock(&self.watched).push(fingerprint(entry));
+        let entry = told(entry, WATCHED_VALUE_MAX);
+        self.tell(|judge, at| judge.watch_event(at, self.watch, &entry));
     }
 
     pub fn watched_size(&self) -> u64 {
-        lock(&self.watched).len() as u64
+        self.with_judge(|judge, _| judge.watch_next(self.watch).get())
     }
 
-    /// Compares the next entry of the ledger with the promises and the watch. The load must be paused.
-    pub fn hold(&self, progress: &mut Progress, through: &str, entry: &EntryView) -> Result<()> {
-        let index = progress.next;
-        if entry.index != index {
-            return violation(format!(
-                "{through} gives entry {} where {index} is due",
-                entry.index
-            ));
+    /// Compares the next entry that a node gives with all that is known of it.
+    pub fn hold(&self, progress: &mut Progress, place: u64, entry: &EntryView) -> Result<()> {
+        let (found, due) = (entry.index, progress.next);
+        if found != due {
+            return violation(format!("node {place} gives entry {found} where {due} is due"));
         }
-        if entry.timestamp_ms < progress.timestamp_ms {
-            return violation(format!(
-                "{through}: entry {index} is of {} ms, the one before it of {} ms",
-                entry.timestamp_ms, progress.timestamp_ms
-            ));
-        }
-        let promise = lock(&self.promises).get(index as usize).copied().flatten();
-        if let Some(root) = lock(&self.roots).get(&index).copied()
-            && root != progress.frontier.root()
-        {
-            return violation(format!(
-                "{through}: the entries before {index} have the root {}, but a checkpoint signed {root}",
-                progress.frontier.root()
-            ));
-        }
-        self.hold_to(promise, progress, through, entry)?;
-        let watched = lock(&self.watched).get(index as usize).copied();
-        if watched.is_some_and(|watched| watched != fingerprint(entry)) {
-            return violation(format!(
-                "{through}: entry {index} (`{}`) is not what a watch gave in its place",
-                entry.key.as_deref().unwrap_or_default()
-            ));
-        }
+        let seen = told(entry, u64::MAX);
+        self.with_judge(|judge, at| judge.entry_seen(at, NodeId(place), &seen))
+            .or_else(|found| violation(format!("through node {place}: {found}")))?;
         progress.next += 1;
-        progress.timestamp_ms = entry.timestamp_ms;
         progress.frontier.append(entry.leaf_hash.into());
         Ok(())
     }
 
-    fn hold_to(
-        &self,
-        promise: Option<Promise>,
-        progress: &mut Progress,
-        through: &str,
-        entry: &EntryView,
-    ) -> Result<()> {
-        let index = entry.index;
-        let key = entry.key.as_deref().unwrap_or_default();
-        let Some(promise) = promise else {
-            return match key.starts_with(PREFIX) {
-                true => violation(format!(
-                    "{through}: entry {index} (`{key}`, {:?}) was never acknowledged, or is there twice",
-                    entry.value.as_deref().map(|value| value.chars().take(30).collect::<String>())
-                )),
-                false if entry.kind == Kind::System => Ok(()),
-                // The mix judges its own entries.
-                false if key.starts_with(scribe_oracle::mix::PREFIX) => Ok(()),
-                false => violation(format!(
-                    "{through}: entry {index} (`{key}`) was written by no client"
-                )),
-            };
-        };
-        let Operation { writer, n } = promise.operation;
-        if key != promise.operation.key()
-            || entry.value.as_deref()
-                != Some(promise.operation.value(promise.filler as usize).as_str())
-            || entry.leaf_hash != promise.leaf_hash
-        {
+    /// Checks that the compared entries include every acknowledged write. The load must be paused.
+    pub fn all_held(&self, progress: &Progress, place: u64) -> Result<()> {
+        let (end, reached) = (progress.next, self.reached());
+        if end < reached {
             return violation(format!(
-                "{through}: entry {index} was acknowledged as {:?} with leaf hash {}, but is `{key}` = {:?} with {}",
-                promise.operation,
-                promise.leaf_hash,
-                entry.value.as_deref().map(|value| value.chars().take(60).collect::<String>()),
-                entry.leaf_hash
+                "the ledger of node {place} ends at {end}, so acknowledged writes are lost: they need {reached} entries"
             ));
         }
-        let due = &mut progress.due[writer as usize];
-        if *due != n {
-            return violation(format!(
-                "{through}: entry {index} is operation {n} of writer {writer}, operation {due} is due: lost, doubled or \
-                 swapped"
-            ));
-        }
-        *due += 1;
-        progress.held += 1;
         Ok(())
-    }
-
-    /// Checks that the compared entries include every acknowledged write.
-    pub fn all_held(&self, progress: &Progress, through: &str) -> Result<()> {
-        let promises = lock(&self.promises);
-        let beyond = promises.iter().skip(progress.next as usize).flatten().count();
-        let first = promises.iter().skip(progress.next as usize).flatten().next();
-        if let Some(first) = first {
-            return violation(format!(
-                "{through}: the ledger ends at {}, {beyond} acknowledged writes are lost, the first is {:?}",
-                progress.next, first.operation
-            ));
-        }
-        let promised = promises.iter().flatten().count() as u64;
-        match progress.held == promised {
-            true => Ok(()),
-            false => violation(format!("{through}: {} of {promised} promises held", progress.held)),
-        }
     }
 }
 
 /// Progress of a comparison, entry by entry.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Progress {
     pub next: u64,
-    timestamp_ms: u64,
     pub frontier: Frontier,
-    /// Number of the next operation, by writer.
-    due: Vec<u64>,
-    held: u64,
-}
-
-impl Progress {
-    pub fn new(writers: u32) -> Progress {
-        Progress {
-            next: 0,
-            timestamp_ms: 0,
-            frontier: Frontier::default(),
-            due: vec![0; writers as usize],
-            held: 0,
-        }
-    }
 }
 
 #[cfg(test)]

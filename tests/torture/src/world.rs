@@ -62,7 +62,7 @@ impl World {
             rng: StdRng::seed_from_u64(seed),
             key,
             newest: directory.join("newest-checkpoint"),
-            verified: Progress::new(clients.writers),
+            verified: Progress::default(),
             abandoned: false,
         })
     }
@@ -118,8 +118,7 @@ impl World {
     pub async fn verify_all(&mut self) -> Result<u64> {
         self.load.pause().await?;
         self.cluster.ready().await?;
-        let from = Progress::new(self.record().writers());
-        let progress = self.compare(from).await?;
+        let progress = self.compare(Progress::default()).await?;
         let size = progress.next;
         self.verified = progress;
         Ok(size)
@@ -192,11 +191,11 @@ impl World {
                 ));
             }
             for entry in &page.entries {
-                self.record().hold(&mut progress, &name, entry)?;
+                self.record().hold(&mut progress, place, entry)?;
                 self.load.shared.mixed.learn(entry);
             }
         }
-        self.record().all_held(&progress, &name)?;
+        self.record().all_held(&progress, place)?;
         Ok(progress)
     }
 

@@ -7,8 +7,9 @@
 use std::time::{Duration, Instant};
 
 use rand::Rng as _;
-use scribe_client::wire::HexHash;
+use scribe_client::wire::{EntryView, HexHash};
 use scribe_client::{Client, Error, ErrorCode};
+use scribe_oracle::{Read, Request, Seen};
 use scribe_proof::TreeSize;
 
 use super::Outcome;
@@ -162,13 +163,13 @@ async fn fate(world: &mut World, place: u64) -> Result<Fate> {
 async fn serves(world: &mut World, place: u64) -> Result<Option<String>> {
     let name = format!("node {place}, damaged,");
     let client = world.cluster.node(place)?.client(&world.cluster.network)?;
-    let mut progress = Progress::new(world.record().writers());
+    let mut progress = Progress::default();
     while progress.next < world.verified.next {
         let limit = PAGE.min(world.verified.next - progress.next);
         match client.entries(progress.next).limit(limit).send().await {
             Ok(page) => {
                 for entry in &page.entries {
-                    world.record().hold(&mut progress, &name, entry)?;
+                    world.record().hold(&mut progress, place, entry)?;
                 }
             }
             Err(error) => return Ok(Some(error.to_string())),
@@ -180,31 +181,21 @@ async fn serves(world: &mut World, place: u64) -> Result<Option<String>> {
     }
     // Checks the newest version of every key, which comes from the index.
     for writer in 0..world.record().writers() {
-        let newest: Vec<_> = (0..SLOTS).map(|slot| world.record().newest(writer, slot)).collect();
-        let keys = (0..SLOTS).map(|n| Operation { writer, n }.key());
+        let keys: Vec<_> = (0..SLOTS).map(|n| Operation { writer, n }.key()).collect();
+        let id = world.record().invoked(writer, Request::Read(Read::many(keys.clone())));
         let read = match client.get_many(keys).send().await {
             Ok(read) => read,
             Err(error) => return Ok(Some(error.to_string())),
         };
-        for (slot, (entry, newest)) in read.entries.iter().zip(newest).enumerate() {
-            let found = entry.entry.as_ref();
-            let value = found.and_then(|entry| entry.value.as_deref());
-            let wrote = value.and_then(Operation::of_value);
-            let due = newest.map_or(0, |newest| newest.n);
-            let holds = wrote.is_some_and(|wrote| {
-                wrote.writer == writer && wrote.n % SLOTS == slot as u64 && wrote.n >= due
-            });
-            if newest.is_some() && !holds {
-                return violation(format!(
-                    "{name} reads key {slot} of writer {writer} as {wrote:?}, not {newest:?}"
-                ));
-            }
-        }
+        let seen = |it: &EntryView| Seen::value(it.index, &it.value_bytes().unwrap_or_default());
+        let saw = read.entries.iter().map(|key| key.entry.as_ref().map(seen));
+        world.record().answered(id, saw.collect());
+        world.record().check()?;
     }
     // Checks all versions of every key. They are in parts of the index that the newest version does not need.
     for writer in 0..world.record().writers() {
-        let due = world.record().versions(writer, world.verified.next);
-        for (n, due) in (0..).zip(due) {
+        for n in 0..SLOTS {
+            let due = world.record().versions(writer, n, world.verified.next);
             let key = Operation { writer, n }.key();
             let mut found = match versions(&client, &key).await {
                 Ok(found) => found,

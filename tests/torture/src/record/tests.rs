@@ -1,8 +1,11 @@
 //! A ledger that kept all promises passes. Each way to break one is found.
 
-use scribe_client::wire::PrevView;
+use std::collections::BTreeMap;
+
+use scribe_client::wire::{HexHash, PrevView};
+use scribe_oracle::{Read, Write};
 use scribe_proof::hash::leaf_hash;
-use scribe_proof::{Checkpoint, SignedCheckpoint, SigningKey, TreeSize};
+use scribe_proof::{Checkpoint, Hash, SignedCheckpoint, SigningKey, TreeSize};
 
 use super::*;
 use crate::trouble::Trouble;
@@ -43,14 +46,16 @@ fn entry(index: u64) -> EntryView {
 
 fn promise(record: &Record, index: u64, at: u64) {
     let operation = operation(index);
-    let appended = Appended {
+    let write = Write::put(operation.key(), operation.value(operation.filler()).as_bytes());
+    let id = record.invoked(operation.writer, Request::Write(write));
+    let appended = wire::Appended {
         index: at,
-        timestamp_ms: 1_000 + index,
+        timestamp_ms: 1_000 + at,
         leaf_hash: entry(index).leaf_hash,
         tree_size: at + 1,
         replayed: false,
     };
-    record.promised(operation, operation.filler(), &appended);
+    record.promised(id, operation, &appended);
 }
 
 fn record() -> Record {
@@ -64,11 +69,11 @@ fn record() -> Record {
 /// Compares this ledger with the record.
 fn hold(record: &Record, ledger: &[EntryView]) -> Result<()> {
     record.check()?;
-    let mut progress = Progress::new(WRITERS);
+    let mut progress = Progress::default();
     for entry in ledger {
-        record.hold(&mut progress, NODE, entry)?;
+        record.hold(&mut progress, 1, entry)?;
     }
-    record.all_held(&progress, NODE)
+    record.all_held(&progress, 1)
 }
 
 fn ledger() -> Vec<EntryView> {
@@ -94,8 +99,6 @@ fn is_found(record: &Record, ledger: &[EntryView], words: &str) {
 #[test]
 fn ledger_with_all_promises_passes() {
     assert_eq!(hold(&record(), &ledger()), Ok(()));
-    let filler = operation(7).filler();
-    assert_eq!(Operation::of_value(&operation(7).value(filler)), Some(operation(7)));
 }
 
 #[test]
@@ -103,24 +106,25 @@ fn entry_that_differs_from_the_watch_is_found() {
     let record = record();
     ledger().iter().for_each(|entry| record.watched(entry));
     assert_eq!(hold(&record, &ledger()), Ok(()));
-    let breaks: [fn(&mut EntryView); 4] = [
-        |entry| entry.value = Some(operation(8).value(operation(8).filler())),
-        |entry| entry.value = None,
-        |entry| entry.timestamp_ms += 1,
-        |entry| entry.leaf_hash = HexHash::from(leaf_hash(b"another")),
+    let value = "the value of the entry at index 7 differs";
+    let breaks: [(fn(&mut EntryView), _); 4] = [
+        (|entry| entry.value = Some(operation(8).value(operation(8).filler())), value),
+        (|entry| entry.value = None, value),
+        (|entry| entry.timestamp_ms += 1, "the entry at index 7 had time 1007 ms"),
+        (|entry| entry.leaf_hash = HexHash([7; 32]), "the leaf hash of the entry at index 7"),
     ];
-    for change in breaks {
+    for (change, words) in breaks {
         let record = self::record();
         let mut watched = ledger();
         change(&mut watched[7]);
         watched.iter().for_each(|entry| record.watched(entry));
-        is_found(&record, &ledger(), "entry 7 (`w/1/2`) is not what a watch gave");
+        is_found(&record, &ledger(), words);
     }
 }
 
 #[test]
 fn lost_end_is_found() {
-    is_found(&record(), &ledger()[..20], "10 acknowledged writes are lost");
+    is_found(&record(), &ledger()[..20], "ends at 20, so acknowledged writes are lost");
 }
 
 #[test]
@@ -128,7 +132,7 @@ fn missing_entry_is_found() {
     let mut missing = ledger();
     missing.remove(9);
     is_found(&record(), &missing, "where 9 is due");
-    is_found(&record(), &numbered(missing), "entry 9 was acknowledged as");
+    is_found(&record(), &numbered(missing), "the key of the entry at index 9 differs");
 }
 
 #[test]
@@ -137,52 +141,72 @@ fn changed_value_is_found() {
     let value = changed[11].value.as_mut().unwrap();
     let last = value.pop().unwrap();
     value.push(if last == 'x' { 'y' } else { 'x' });
-    is_found(&record(), &changed, "entry 11 was acknowledged as");
-    assert_eq!(Operation::of_value(changed[11].value.as_deref().unwrap()), None);
+    is_found(&record(), &changed, "the value of the entry at index 11 differs");
+    changed[11].value = None;
+    is_found(&record(), &changed, "the value of the entry at index 11 differs");
 }
 
 #[test]
 fn changed_leaf_hash_is_found() {
     let mut changed = ledger();
     changed[4].leaf_hash = HexHash([7; 32]);
-    is_found(&record(), &changed, "entry 4 was acknowledged as");
+    is_found(&record(), &changed, "the leaf hash of the entry at index 4 differs");
 }
 
 #[test]
 fn doubled_entry_is_found() {
     let mut doubled = ledger();
     doubled.push(entry(ENTRIES - 1));
-    is_found(&record(), &numbered(doubled), "was never acknowledged, or is there twice");
+    is_found(&record(), &numbered(doubled), "are there 2 times");
 }
 
 #[test]
 fn entry_without_a_write_is_found() {
     let mut strange = ledger();
     strange.push(EntryView { key: Some("other".into()), ..entry(ENTRIES) });
-    is_found(&record(), &strange, "was written by no client");
+    is_found(&record(), &strange, "no client wrote");
 }
 
 #[test]
 fn index_acknowledged_twice_is_found() {
     let record = record();
     promise(&record, ENTRIES, 5);
-    is_found(&record, &ledger(), "leaf index 5 was acknowledged twice");
+    is_found(&record, &ledger(), "index 5 was given to two writes");
 }
 
 #[test]
 fn swapped_operations_are_found() {
     let record = Record::new(WRITERS);
-    promise(&record, 3, 0);
     promise(&record, 0, 3);
-    let swapped = numbered(vec![entry(3)]);
-    is_found(&record, &swapped, "operation 0 is due");
+    promise(&record, 3, 0);
+    is_found(&record, &numbered(vec![entry(3)]), "is before it in the ledger");
+}
+
+#[test]
+fn read_that_is_stale_or_changed_is_found() {
+    let later = u64::from(WRITERS) * SLOTS;
+    let seen = |index: u64, of: u64| Some(Seen::value(index, entry(of).value.unwrap().as_bytes()));
+    let read = |saw: Option<Seen>| {
+        let record = Record::new(WRITERS);
+        (0..=later).for_each(|index| promise(&record, index, index));
+        let id = record.invoked(0, Request::Read(Read::of(operation(0).key())));
+        record.answered(id, vec![saw]);
+        record.violations().concat()
+    };
+    assert_eq!(read(seen(later, later)), "");
+    assert!(read(seen(0, 0)).contains("is before it in the ledger"));
+    assert!(read(None).contains("is before it in the ledger"));
+    assert!(read(seen(later, 0)).contains("the value of the entry at index 150 differs"));
 }
 
 #[test]
 fn timestamp_that_goes_back_is_found() {
     let mut back = ledger();
     back[8].timestamp_ms = 1;
-    is_found(&record(), &back, "the one before it of");
+    is_found(&record(), &back, "the entry at index 8 had time");
+    let mut back = ledger();
+    back.push(EntryView { kind: Kind::System, timestamp_ms: 1, ..entry(ENTRIES) });
+    is_found(&record(), &back, "time decreases");
 }
 
 #[test]
@@ -201,12 +225,12 @@ fn checkpoint_of_another_history_is_found() {
     assert!(!record.checkpoint(NODE, &note(10, frontier.root()), &verifier));
     assert_eq!(hold(&record, &ledger()), Ok(()));
     assert!(record.checkpoint(NODE, &note(12, Hash([9; 32])), &verifier));
-    is_found(&record, &ledger(), "the entries before 12 have the root");
+    is_found(&record, &ledger(), "at tree size 12; but the entries told of have root");
 
-    let record = self::record();
+    let record = Record::new(WRITERS);
     record.checkpoint(NODE, &note(10, frontier.root()), &verifier);
     record.checkpoint("node 2", &note(10, Hash([9; 32])), &verifier);
-    is_found(&record, &ledger(), "two signed checkpoints of size 10");
+    is_found(&record, &ledger(), "at tree size 10; but the checkpoint of node 1");
 
     let record = self::record();
     let forged = note(10, frontier.root()).replace("\n10\n", "\n11\n");
