@@ -33,7 +33,7 @@ pub mod later {
 pub mod query {
     pub use scribe_store::internal::Stretch;
 
-    pub use crate::node::querying::{
+    pub use crate::node::reading::query::{
         Bars, Counted, PageWanted, QueryError, giving_way, is_empty, leaves_of, page,
     };
 }
@@ -53,12 +53,12 @@ pub mod unsearched {
         paging: Paging,
         size: TreeSize,
     ) -> Result<Found, SearchError> {
-        node.unsearched(search, reason, paging, size).await
+        node.inner.proofs.unsearched(search, reason, paging, size).await
     }
 
     /// How many of a search's erased versions are lost, if the node can count them now.
     pub async fn lost(node: &Node, search: &Search, at: TreeSize) -> Option<u64> {
-        node.lost_versions(search, at).await.ok().flatten()
+        node.inner.proofs.lost_versions(search, at).await.ok().flatten()
     }
 }
 
@@ -68,7 +68,7 @@ pub async fn raise_level(node: &Node, level: u32, dry_run: bool) -> Result<(), A
     node.barrier().await.map_err(|error| AdminError::Unavailable(error.to_string()))?;
     match dry_run {
         _ if node.format_level() >= feature.level => Ok(()),
-        true => node.expect_all_know(feature).await,
+        true => node.inner.members.expect_all_know(feature).await,
         false => node.require_level(feature).await,
     }
 }
@@ -81,17 +81,17 @@ pub async fn order_erasure(
     order: ErasureOrder,
     scope: Scope,
 ) -> Result<Ordered, OrderError> {
-    node.order_within(order, scope).await
+    node.inner.erasing.order_within(order, scope).await
 }
 
 /// Why retention has stopped, by the leader's word.
 pub async fn retention_problem(node: &Node) -> Option<String> {
-    node.leaders_retention_problem().await
+    node.inner.erasing.leaders_retention_problem().await
 }
 
 /// How many requests one confirmation of the erasure entry at `index` carries out.
 pub fn requests_with(node: &Node, index: LeafIndex) -> usize {
-    node.requests_with(index).map_or(0, |requests| requests.len())
+    node.inner.erasing.requests_with(index).map_or(0, |requests| requests.len())
 }
 
 /// Whether the erase entry `by` records a loss, and no order to erase.
@@ -105,17 +105,17 @@ pub fn is_loss(node: &Node, by: LeafIndex) -> Result<bool, ReadError> {
 
 /// Why the node has not applied what was committed before this call, if so.
 pub async fn why_behind(node: &Node) -> Option<String> {
-    node.expect_caught_up().await.err()
+    node.inner.members.expect_caught_up().await.err()
 }
 
 /// The status of each member, and the ids of those that writes can count on.
 pub async fn dependable_members(node: &Node) -> (Vec<MemberStatus>, BTreeSet<NodeId>) {
-    node.dependable_members().await
+    node.inner.members.dependable_members().await
 }
 
 /// How far each member that answers is from this node, and how far it lags.
 pub async fn links(node: &Node, members: &[MemberStatus]) -> Vec<MemberLink> {
-    node.links(members).await
+    node.inner.members.links(members).await
 }
 
 /// Appends `count` transactions of a stream in order. Returns the outcomes of the first ones, of which only the last can
@@ -128,7 +128,7 @@ pub async fn append_stream_parts<E>(
     part: impl Fn(usize) -> Result<Transaction, E>,
     is_named: bool,
 ) -> Result<Vec<Result<TransactionAppended, AppendError>>, E> {
-    node.append_stream_parts(count, part, is_named).await
+    node.inner.writing.append_stream_parts(count, part, is_named).await
 }
 
 /// As [`Node::append_many`], but the leader appends no write behind a refused one.
@@ -136,12 +136,12 @@ pub async fn append_in_order(
     node: &Node,
     writes: Vec<Write>,
 ) -> Vec<Result<Appended, AppendError>> {
-    node.append_writes(writes, Order::Lines).await
+    node.inner.writing.append_writes(writes, Order::Lines).await
 }
 
 /// Keep the result during a write that will need a checkpoint. At a follower, that saves a round trip.
 pub fn wish_checkpoint(node: &Node) -> impl Send + Sync + use<> {
-    node.wish_checkpoint()
+    node.inner.writing.wish_checkpoint()
 }
 
 /// A checkpoint of at least `size` leaves, cosigned by each outside witness that is not away. `None` if the ledger has no
@@ -153,7 +153,7 @@ pub async fn witnessed_covering(
     node: &Node,
     size: TreeSize,
 ) -> Result<Option<Arc<Published>>, crate::node::PublishError> {
-    Box::pin(node.witnessed_covering(size)).await
+    Box::pin(node.inner.proofs.witnessed_covering(size)).await
 }
 
 /// As [`crate::node::repair::new_keys`]. Also returns the ledger's size, and whether retention is stopped.
@@ -167,22 +167,22 @@ pub fn take_new_keys(
     crate::node::repair::take_new_keys(options)
 }
 
-pub use crate::node::watching::WatchPages;
+pub use crate::node::api::watching::WatchPages;
 
 /// Brings the evicted ones of these entries into the cache together, before the caller reads them one by one. Blocks.
 ///
 /// # Errors
 /// The archive does not answer.
 pub fn read_ahead(node: &Node, indexes: impl Iterator<Item = LeafIndex>) -> Result<(), ReadError> {
-    node.read_ahead(indexes)
+    node.inner.reading.read_ahead(indexes)
 }
 
 /// Stored and plain bytes of the archive's log, if this node knows them.
 pub fn archive_bytes(node: &Node) -> Option<(u64, u64)> {
-    node.archive_bytes()
+    node.inner.archiving.archive_bytes()
 }
 
 /// Applies the erasures that may explain what looked like damage. Returns whether that worked.
 pub async fn learn_erasures(node: &Node) -> bool {
-    Box::pin(node.learn_erasures()).await
+    Box::pin(node.inner.archiving.learn_erasures()).await
 }

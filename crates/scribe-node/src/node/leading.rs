@@ -11,7 +11,7 @@ use futures::future::join_all;
 use tokio::time::Instant;
 
 use super::Node;
-use super::duties::duty::{Duty, Step, Wake};
+use super::base::duty::{Duty, Step, Wake};
 use crate::archive::keyring::KeyId;
 use crate::cluster::messages::StatusAnswer;
 use crate::consensus::{Leadership, NodeId};
@@ -106,13 +106,13 @@ pub(super) struct StepDown {
     faulty_since: Option<Instant>,
 }
 
-impl Duty for StepDown {
+impl Duty<Node> for StepDown {
     const NAME: &'static str = "step down";
 
     async fn step(&mut self, node: &Node) -> Step {
-        if !leads(&node.inner.leadership.borrow()) {
+        if !leads(&node.base().leadership.borrow()) {
             self.faulty_since = None;
-            return Ok(Wake::once(node.inner.leadership.clone(), leads));
+            return Ok(Wake::once(node.base().leadership.clone(), leads));
         }
         let faults = node.own_faults(FAILURES_MAX);
         if faults.is_empty() {
@@ -133,16 +133,16 @@ impl Duty for StepDown {
 /// Sends a leader's heartbeats. The Raft core's own timer is slower, so that it waits for distant followers.
 pub(super) struct Heartbeats;
 
-impl Duty for Heartbeats {
+impl Duty<Node> for Heartbeats {
     const NAME: &'static str = "heartbeats";
 
     async fn step(&mut self, node: &Node) -> Step {
         let inner = &node.inner;
-        if !leads(&inner.leadership.borrow()) {
-            return Ok(Wake::once(inner.leadership.clone(), leads));
+        if !leads(&inner.base.leadership.borrow()) {
+            return Ok(Wake::once(inner.base.leadership.clone(), leads));
         }
-        inner.consensus.send_heartbeats().await;
-        Ok(Wake::after(Duration::from_millis(inner.options.consensus.heartbeat_interval_ms)))
+        inner.base.consensus.send_heartbeats().await;
+        Ok(Wake::after(Duration::from_millis(inner.base.options.consensus.heartbeat_interval_ms)))
     }
 }
 
@@ -165,38 +165,45 @@ impl Node {
     fn own_faults(&self, failures: u32) -> Vec<Fault> {
         let inner = &self.inner;
         let found = [
-            (Fault::MustNotLead, self.disk_stalled() || inner.publisher.is_outvoted()),
-            (Fault::KeysWithheld, inner.keys.withheld().is_some()),
-            (Fault::NoKeyIndex, inner.store.index_is_incomplete()),
-            (Fault::CannotSign, inner.publisher.failures_to_sign() >= failures),
-            (Fault::OtherArchive, self.has_other_archive()),
-            (Fault::LacksArchiveKey, self.is_archive_key_missing(&self.archive_key_ids())),
-            (Fault::CannotUpload, self.failures_to_upload() >= failures),
-            (Fault::CannotSort, self.sorting().failures() >= failures),
-            (Fault::SlowDisk, inner.publisher.slow_records() >= failures),
+            (Fault::MustNotLead, self.disk_stalled() || inner.base.publisher.is_outvoted()),
+            (Fault::KeysWithheld, inner.base.keys.withheld().is_some()),
+            (Fault::NoKeyIndex, inner.base.store.index_is_incomplete()),
+            (Fault::CannotSign, inner.base.publisher.failures_to_sign() >= failures),
+            (Fault::OtherArchive, self.inner.archiving.has_other_archive()),
+            (
+                Fault::LacksArchiveKey,
+                self.inner.archiving.is_archive_key_missing(&self.archive_key_ids()),
+            ),
+            (Fault::CannotUpload, self.inner.archiving.failures_to_upload() >= failures),
+            (Fault::CannotSort, self.base().sorting().failures() >= failures),
+            (Fault::SlowDisk, inner.base.publisher.slow_records() >= failures),
         ];
         found.into_iter().filter_map(|(fault, is_there)| is_there.then_some(fault)).collect()
     }
 
     /// The other voters that answer.
     async fn candidates(&self) -> Vec<Candidate> {
-        let own = self.inner.consensus.node_id();
-        let members = self.inner.consensus.members().into_iter();
+        let own = self.base().consensus.node_id();
+        let members = self.base().consensus.members().into_iter();
         let others = members.filter(|member| member.voter && member.node_id != own);
         let asked = others.map(|member| async move {
-            let (id, status) = (member.node_id, self.ask_status(member.node_id).await.ok()?);
+            let (id, status) =
+                (member.node_id, self.inner.members.ask_status(member.node_id).await.ok()?);
             let keys: Vec<_> = status.archive_keys.iter().copied().map(KeyId).collect();
             // A member may find these two faults only when it leads.
             let faults = Faults::in_status(&status)
-                .and_if(self.member_has_other_archive(id, &status), Fault::OtherArchive)
-                .and_if(self.is_archive_key_missing(&keys), Fault::LacksArchiveKey);
+                .and_if(
+                    self.inner.archiving.member_has_other_archive(id, &status),
+                    Fault::OtherArchive,
+                )
+                .and_if(self.inner.archiving.is_archive_key_missing(&keys), Fault::LacksArchiveKey);
             Some(Candidate { id, faults, matched: member.matched.map_or(0, |index| index.0) })
         });
         join_all(asked).await.into_iter().flatten().collect()
     }
 
     async fn step_down(&self, own: Faults) -> HandedOver {
-        let consensus = &self.inner.consensus;
+        let consensus = &self.base().consensus;
         let mut leadership = consensus.leadership();
         if !leads(&leadership.borrow()) {
             return HandedOver::NotLeading;
@@ -229,7 +236,7 @@ impl Node {
     async fn stopped_answering(&self, id: NodeId) {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
-            let status = self.ask_status(id).await;
+            let status = self.inner.members.ask_status(id).await;
             if status.is_ok_and(|status| !status.leaving) {
                 continue;
             }

@@ -58,7 +58,7 @@ pub fn render(node: &Node) -> String {
     sealed_bytes(out, node);
     repairs(out, node);
     let head = "scribe_duty_failures_total Steps of a background task that failed, and are retried";
-    family(out, head, "duty", node.inner.tasks.failures());
+    family(out, head, "duty", node.base().tasks.failures());
     metric(
         out,
         "scribe_restoring 1 while this node resyncs the lost end of its log, and does not vote",
@@ -94,7 +94,7 @@ pub fn render(node: &Node) -> String {
 }
 
 fn sealed_bytes(out: &mut String, node: &Node) {
-    let (log, sealed) = (node.inner.store.log(), node.inner.store.log().sealed());
+    let (log, sealed) = (node.base().store.log(), node.base().store.log().sealed());
     let here = sealed.iter().filter(|segment| !log.is_evicted(segment.number));
     let plain: u64 = here.map(|segment| segment.file_length).sum();
     let stored = log.sealed_bytes_here();
@@ -111,7 +111,7 @@ fn erasures(out: &mut String, node: &Node) {
         ),
         (
             "scribe_erasure_interval_seconds The setting `erase_interval`",
-            node.inner.options.erase_interval_ms / 1_000,
+            node.base().options.erase_interval_ms / 1_000,
         ),
         (
             "scribe_erasure_rewritten_bytes_total Bytes of segments that erasures rewrote on this node",
@@ -178,7 +178,7 @@ fn archive(out: &mut String, node: &Node) {
         metric(
             out,
             "scribe_archive_setting_differs 1 while this node's `archive` is not the place that the ledger has recorded",
-            u64::from(node.differs_from_facts().is_some()),
+            u64::from(node.inner.archiving.differs_from_facts().is_some()),
         );
     }
     if let Some((evicted, reads)) = node.evicted() {
@@ -239,7 +239,7 @@ fn archive(out: &mut String, node: &Node) {
     ] {
         metric(out, head, value);
     }
-    if let Some((stored, plain)) = node.archive_bytes() {
+    if let Some((stored, plain)) = node.inner.archiving.archive_bytes() {
         metric(out, "scribe_archive_stored_bytes Bytes that the log takes in the archive", stored);
         metric(out, "scribe_archive_plain_bytes The same before packing and encryption", plain);
     }

@@ -11,13 +11,12 @@ use scribe_proof::index::TreeSize;
 use scribe_proof::rotation::LedgerKeys;
 
 use super::archiving::evicted_to;
-use super::beginning::expect_no_stranger;
-use super::opening::{OpenStore, log_options, open_stopped};
 use super::options::{NodeOptions, StartError};
 use super::restore::RESTORED_FILE;
 use super::restore::listed::pause_retention;
-use super::restriction::Restriction;
-use super::{check_keys, take_over};
+use super::start::beginning::{check_keys, expect_no_stranger, take_over};
+use super::start::opening::{OpenStore, log_options, open_stopped};
+use super::start::restriction::Restriction;
 use crate::cluster::files::{ClusterFiles, set_member_files_aside};
 use crate::consensus;
 use crate::keys::{KeyDir, KeyError, Keys, LastSigned, begin_record};

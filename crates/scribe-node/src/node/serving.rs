@@ -13,11 +13,14 @@ use scribe_proof::leaf::SystemKind;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use super::base::REQUEST_TIMEOUT;
+use super::members::OwnMember;
 use super::status::status;
-use super::{AdminError, Inner, Node, REQUEST_TIMEOUT};
+use super::{AdminError, Inner, Node};
 use crate::cluster::messages::{
-    AdminRequest, ArchiveMessage, CheckpointMessage, CosignAnswer, CosignRequest, JoinRequest,
-    LedgerKeysMessage, LinksAnswer, MalformedMessage, PublishRequest, code, kind, parts,
+    AdminAnswer, AdminRequest, ArchiveMessage, CheckpointMessage, CosignAnswer, CosignRequest,
+    JoinRequest, LedgerKeysMessage, LinksAnswer, MalformedMessage, PublishRequest, StatusAnswer,
+    code, kind, parts,
 };
 use crate::cluster::peer::{Handler, Lane, RefusalCode, RemoteError, Request, Response};
 use crate::consensus::{ConsensusNode, Leadership, NodeId};
@@ -43,7 +46,7 @@ impl Service {
     pub(super) fn new(node: &Node) -> Self {
         Self {
             node: Arc::downgrade(&node.inner),
-            consensus: node.inner.consensus.clone(),
+            consensus: node.base().consensus.clone(),
             joining: Arc::new(Semaphore::new(limits::JOINS_AT_ONCE_MAX)),
             tree_heads: Arc::new(Semaphore::new(TREE_HEADS_WAITING_MAX)),
         }
@@ -105,7 +108,7 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
             let size = TreeSize::new(request.size);
             if request.state {
                 let hash = node
-                    .inner
+                    .base()
                     .publisher
                     .state_hash_of(request.subject, size)
                     .await
@@ -114,8 +117,8 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
                 return Ok(reply(&CosignAnswer { root, signature: String::new() }));
             }
             let cosigned = async {
-                node.expect_archived_first(sender, size).await?;
-                node.inner.publisher.cosign(size).await
+                node.inner.archiving.expect_archived_first(sender, size).await?;
+                node.base().publisher.cosign(size).await
             };
             let (root, signature) = cosigned.await.map_err(|reason| {
                 tracing::warn!(
@@ -132,18 +135,20 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
         }
         kind::PUBLISH => {
             let request = PublishRequest::decode(body).map_err(|error| malformed(&error))?;
-            if !matches!(*node.inner.leadership.borrow(), Leadership::Leading { .. }) {
+            if !matches!(*node.base().leadership.borrow(), Leadership::Leading { .. }) {
                 return Err(unavailable("this node does not lead".to_owned()));
             }
             if request.state {
-                let subject = node.sorting().subject(request.subject).await.map_err(unavailable)?;
-                let made = node.make_state(&subject, TreeSize::new(request.size)).await;
+                let subject =
+                    node.base().sorting().subject(request.subject).await.map_err(unavailable)?;
+                let made =
+                    node.inner.proofs.make_state(&subject, TreeSize::new(request.size)).await;
                 let note = made.map_err(unavailable)?.note.clone();
                 return Ok(reply(&CheckpointMessage { note }));
             }
             let wait = Duration::from_millis(limits::PUBLISH_WAIT_MS);
             let published = node
-                .inner
+                .base()
                 .publisher
                 .wait(TreeSize::new(request.size), wait)
                 .await
@@ -152,22 +157,26 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
         }
         kind::ARCHIVE => {
             let request = ArchiveMessage::decode(body).map_err(|error| malformed(&error))?;
-            Ok(reply(&node.answer_archive(sender, request).await.map_err(unavailable)?))
+            Ok(reply(
+                &node.inner.archiving.answer_archive(sender, request).await.map_err(unavailable)?,
+            ))
         }
         kind::CHECKPOINT => {
             let message = CheckpointMessage::decode(body).map_err(|error| malformed(&error))?;
-            let taken = node.inner.publisher.take(&message.note).await;
+            let taken = node.base().publisher.take(&message.note).await;
             taken.map_err(unavailable)?;
             Ok(Response::default())
         }
         kind::LEDGER_KEYS => {
             let message = LedgerKeysMessage::read(body).map_err(|error| malformed(&error))?;
-            let answer = node.ledger_keys_message(message).await;
+            let answer = node.inner.rotation.ledger_keys_message(message).await;
             Ok(reply(&answer.map_err(|reason| refused(&reason))?))
         }
         kind::STATUS => Ok(reply(&status(node).await)),
-        kind::LINKS => Ok(reply(&LinksAnswer { unreachable: node.unreachable_voters().await })),
-        kind::DISK => match node.disk_problem().await {
+        kind::LINKS => {
+            Ok(reply(&LinksAnswer { unreachable: node.inner.members.unreachable_voters().await }))
+        }
+        kind::DISK => match node.inner.members.disk_problem().await {
             Some(problem) => Err(unavailable(problem)),
             None => Ok(reply(&())),
         },
@@ -199,7 +208,7 @@ fn may_forward(sender: NodeId, job: &Job) -> Result<(), MalformedMessage> {
 /// Appends the writes of another node's clients, if this node leads.
 async fn forward(node: &Node, sender: NodeId, body: Bytes) -> Result<Response, RemoteError> {
     let request = ForwardRequest::read(body).map_err(|error| malformed(&error))?;
-    let steady_ms = || node.inner.options.world.steady_ms();
+    let steady_ms = || node.base().options.world.steady_ms();
     if request.has_expired(steady_ms()) {
         return Ok(reply(&ForwardAnswer {
             outcomes: Vec::new(),
@@ -217,9 +226,11 @@ async fn forward(node: &Node, sender: NodeId, body: Bytes) -> Result<Response, R
         })
         .collect::<Result<Vec<_>, MalformedMessage>>()
         .map_err(|error| malformed(&error))?;
-    let leads = matches!(*node.inner.leadership.borrow(), Leadership::Leading { .. });
+    let leads = matches!(*node.base().leadership.borrow(), Leadership::Leading { .. });
     let outcomes = if leads {
-        node.append_here(jobs, Order::from_code(request.order), Instant::now() + REQUEST_TIMEOUT)
+        node.inner
+            .writing
+            .append_here(jobs, Order::from_code(request.order), Instant::now() + REQUEST_TIMEOUT)
             .await
     } else {
         // Forwarded once only: the sender looks for the leader again.
@@ -228,7 +239,7 @@ async fn forward(node: &Node, sender: NodeId, body: Bytes) -> Result<Response, R
     if request.publish
         && let Some(size) = outcomes.iter().flatten().map(UnitAppended::tree_size).max()
     {
-        node.inner.publisher.want(size);
+        node.base().publisher.want(size);
     }
     let outcomes = outcomes.iter().map(OutcomeMessage::new).collect();
     Ok(reply(&ForwardAnswer { outcomes, steady_ms: steady_ms(), expired: false }))
@@ -236,7 +247,7 @@ async fn forward(node: &Node, sender: NodeId, body: Bytes) -> Result<Response, R
 
 async fn join(node: &Node, body: Bytes) -> Result<Response, RemoteError> {
     let request = JoinRequest::decode(body).map_err(|error| malformed(&error))?;
-    match node.answer_join(request).await {
+    match node.inner.members.answer_join(request).await {
         Ok(answer) => Ok(reply(&answer)),
         // The token can be used again.
         Err(error @ AdminError::Unavailable(_)) => Err(unavailable(error.to_string())),
@@ -258,4 +269,19 @@ fn unavailable(text: String) -> RemoteError {
 
 fn refused(text: &str) -> RemoteError {
     RemoteError { code: code::REFUSED, text: text.to_owned() }
+}
+
+impl OwnMember for Inner {
+    fn is_ready(self: Arc<Self>) -> bool {
+        Node { inner: self }.ready().is_ok()
+    }
+
+    fn status(self: Arc<Self>) -> BoxFuture<'static, StatusAnswer> {
+        Box::pin(async { status(&Node { inner: self }).await })
+    }
+
+    fn administer(self: Arc<Self>, request: AdminRequest) -> BoxFuture<'static, AdminAnswer> {
+        let own = self.base.consensus.node_id();
+        Box::pin(async move { Node { inner: self }.administer_here(own, request).await })
+    }
 }

@@ -11,16 +11,16 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::Archiving;
 use crate::archive::fetch::FetchError;
 use crate::archive::progress::Archive;
 use crate::archive::remote::Remote;
 use crate::consensus::{ConsensusNode, DiskBound, Leadership};
 use crate::ledger::level::Feature;
 use crate::limits;
-use crate::node::Node;
 use crate::node::archiving::evicted_to;
-use crate::node::duties::duty::{Backoff, Duty, Step, Wake};
-use crate::node::duties::tasks::resume_panic;
+use crate::node::base::duty::{Backoff, Duty, Step, Wake};
+use crate::node::base::tasks::resume_panic;
 use crate::publisher::sorting::Sorting;
 use crate::store::segment::format::SealedSegment;
 use crate::store::{Missing, Repair, Store};
@@ -70,17 +70,17 @@ pub(crate) struct Evict(Arc<Eviction>);
 
 impl Evict {
     /// With `archive_keep`, the eviction also bounds each catch-up.
-    pub(crate) fn new(node: &Node, archive: Arc<Archive>, remote: Arc<Remote>) -> Evict {
+    pub(crate) fn new(archiving: &Archiving, archive: Arc<Archive>, remote: Arc<Remote>) -> Evict {
         let is_bounded = archive.options.keep_bytes.is_some();
-        let segment_bytes = segment_bytes_max(node.inner.store.log());
+        let segment_bytes = segment_bytes_max(archiving.base.store.log());
         let eviction = Arc::new(Eviction(Mutex::new(Evictor {
             archive,
             remote,
-            store: node.inner.store.clone(),
-            consensus: node.inner.consensus.clone(),
-            sorting: Arc::clone(node.sorting()),
+            store: archiving.base.store.clone(),
+            consensus: archiving.base.consensus.clone(),
+            sorting: Arc::clone(archiving.base.sorting()),
             unindexed_bytes_max: segment_bytes.saturating_mul(UNINDEXED_SEGMENTS),
-            reserve_bytes: node.inner.options.disk_reserve_bytes,
+            reserve_bytes: archiving.base.options.disk_reserve_bytes,
             damaged: BTreeMap::new(),
             just_read: BTreeMap::new(),
             failed: None,
@@ -88,28 +88,28 @@ impl Evict {
             fetch_backoff: Backoff::new(2 * INTERVAL, PAUSE),
         })));
         if is_bounded {
-            node.inner.consensus.catch_up().bound_by(Arc::<Eviction>::downgrade(&eviction));
+            archiving.base.consensus.catch_up().bound_by(Arc::<Eviction>::downgrade(&eviction));
         }
         Evict(eviction)
     }
 }
 
-impl Duty for Evict {
+impl Duty<Archiving> for Evict {
     const NAME: &'static str = "evict";
 
-    fn first(&self, node: &Node) -> Wake {
-        let Some(remote) = node.inner.archiving.remote.clone() else { return Wake::never() };
+    fn first(&self, archiving: &Archiving) -> Wake {
+        let Some(remote) = archiving.state.remote.clone() else { return Wake::never() };
         Wake::after(INTERVAL).or(Wake::when(async move { remote.asked.notified().await }))
     }
 
-    async fn step(&mut self, node: &Node) -> Step {
+    async fn step(&mut self, archiving: &Archiving) -> Step {
         let mut evictor = self.0.0.lock().await;
         evictor.damaged.retain(|_, found| found.elapsed() < DAMAGED_PAUSE);
         evictor.just_read.retain(|_, read| read.elapsed() < JUST_READ);
         evictor.fetch_lacking().await;
         evictor.make_room(0).await;
         evictor.fetch_one().await;
-        Ok(self.first(node))
+        Ok(self.first(archiving))
     }
 }
 

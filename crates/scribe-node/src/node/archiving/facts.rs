@@ -10,11 +10,12 @@ use std::time::Duration;
 
 use scribe_store::internal::SWEEPS;
 
+use super::Archiving;
 use crate::archive::settings::Settings;
 use crate::cluster::messages::{AdminAnswer, AdminRequest, admin};
 use crate::consensus::{Leadership, Proposal, ProposalResult};
-use crate::node::duties::duty::{Duty, Step, Wake};
-use crate::node::{AdminError, ArchiveFacts, Feature, MemberStatus, Node};
+use crate::node::base::duty::{Duty, Step, Wake};
+use crate::node::{AdminError, ArchiveFacts, Feature, MemberStatus};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const SAME_HINT: &str = "give each member the same `archive` and `archive_first`, and restart it";
@@ -25,18 +26,18 @@ pub(crate) struct KeepFacts {
     said: Option<String>,
 }
 
-impl Duty for KeepFacts {
+impl Duty<Archiving> for KeepFacts {
     const NAME: &'static str = "archive facts";
 
-    fn first(&self, _: &Node) -> Wake {
+    fn first(&self, _: &Archiving) -> Wake {
         Wake::after(INTERVAL)
     }
 
-    async fn step(&mut self, node: &Node) -> Step {
-        node.notice_older_members().await;
-        node.keep_archive_facts().await;
+    async fn step(&mut self, archiving: &Archiving) -> Step {
+        archiving.notice_older_members().await;
+        archiving.keep_archive_facts().await;
         // A node that catches up passes facts of the past.
-        let differs = node.differs_from_facts().filter(|_| node.ready().is_ok());
+        let differs = archiving.differs_from_facts().filter(|_| archiving.members.is_ready());
         if let Some(problem) = differs.as_ref().filter(|_| differs != self.said) {
             tracing::error!("{problem}");
         }
@@ -89,35 +90,29 @@ fn common_settings(members: &[MemberStatus]) -> Result<Settings, AdminError> {
     }
 }
 
-impl Node {
-    /// What the ledger has recorded about its archive, as of the last frame that this node has applied.
-    pub fn archive_facts(&self) -> Option<Arc<ArchiveFacts>> {
-        self.inner.store.applied().archive
+impl Archiving {
+    pub(crate) fn archive_facts(&self) -> Option<Arc<ArchiveFacts>> {
+        self.base.store.applied().archive
     }
 
-    /// Records the voters' `archive` and `archive_first` as facts of the ledger; `None` if they have no archive. Raises the
-    /// format level to 3.
-    ///
-    /// # Errors
-    /// The voters' settings differ, a member does not know the level, or there is no leader.
-    pub async fn record_archive(&self) -> Result<Option<Arc<ArchiveFacts>>, AdminError> {
+    pub(crate) async fn record_archive(&self) -> Result<Option<Arc<ArchiveFacts>>, AdminError> {
         let unavailable = |error: &dyn ToString| AdminError::Unavailable(error.to_string());
-        self.barrier().await.map_err(|error| unavailable(&error))?;
+        self.base.barrier().await.map_err(|error| unavailable(&error))?;
         // Before the level rises: it never falls.
-        let settings = common_settings(&self.cluster_status().await)?;
+        let settings = common_settings(&self.members.cluster_status().await)?;
         if settings == Settings::NONE && self.archive_facts().is_none() {
             return Ok(None);
         }
-        self.require_level(Feature::ARCHIVE_FACTS).await?;
+        self.members.require_level(Feature::ARCHIVE_FACTS).await?;
         let request = AdminRequest { action: admin::RECORD_ARCHIVE, ..AdminRequest::default() };
-        self.ask_leader(request).await?;
-        self.barrier().await.map_err(|error| unavailable(&error))?;
+        self.members.ask_leader(request).await?;
+        self.base.barrier().await.map_err(|error| unavailable(&error))?;
         Ok(self.archive_facts())
     }
 
-    /// As leader, carries out an operator's [`Node::record_archive`].
-    pub(in crate::node) async fn record_archive_here(&self) -> AdminAnswer {
-        match common_settings(&self.cluster_status().await) {
+    /// As leader, carries out an operator's [`Self::record_archive`].
+    pub(crate) async fn record_archive_here(&self) -> AdminAnswer {
+        match common_settings(&self.members.cluster_status().await) {
             Ok(settings) => self.propose_facts(settings.first).await,
             Err(error) => AdminAnswer {
                 hint: error.hint().map(str::to_owned),
@@ -128,18 +123,18 @@ impl Node {
 
     /// Records this node's own place.
     async fn propose_facts(&self, first: bool) -> AdminAnswer {
-        let Leadership::Leading { term } = *self.inner.leadership.borrow() else {
+        let Leadership::Leading { term } = *self.base.leadership.borrow() else {
             return AdminAnswer::unavailable("this node does not lead".to_owned());
         };
-        if self.format_level() < Feature::ARCHIVE_FACTS.level {
+        if self.base.format_level() < Feature::ARCHIVE_FACTS.level {
             return AdminAnswer::unavailable("the format level has not risen yet".to_owned());
         }
-        let url = self.inner.archiving.archive.as_ref().map(|archive| archive.options.bucket.url());
+        let url = self.state.archive.as_ref().map(|archive| archive.options.bucket.url());
         let facts = url.map(|url| ArchiveFacts::new(url, first));
         if facts.as_ref() == self.archive_facts().as_deref() {
             return AdminAnswer::default();
         }
-        let mut pending = self.inner.consensus.propose(Proposal::Archive(facts), term).await;
+        let mut pending = self.base.consensus.propose(Proposal::Archive(facts), term).await;
         match pending.result().await {
             ProposalResult::Applied(_) => {
                 tracing::info!(archive = url, first, "the ledger has recorded its archive");
@@ -151,29 +146,28 @@ impl Node {
 
     /// In a new ledger: notes a member that is too old for the facts. Its later upgrade must not raise the level.
     async fn notice_older_members(&self) {
-        let began_ledger = &self.inner.archiving.began_ledger;
-        let may_raise =
-            self.inner.archiving.archive.is_some() && !self.format_level().is_recorded();
+        let began_ledger = &self.state.began_ledger;
+        let may_raise = self.state.archive.is_some() && !self.base.format_level().is_recorded();
         if !may_raise || !began_ledger.load(Ordering::Relaxed) {
             return;
         }
-        let mut answers = self.cluster_status().await.into_iter().flat_map(|member| member.status);
+        let mut answers =
+            self.members.cluster_status().await.into_iter().flat_map(|member| member.status);
         if answers.any(|said| said.level_known() < Feature::ARCHIVE_FACTS.level) {
             began_ledger.store(false, Ordering::Relaxed);
         }
     }
 
     /// As leader: records what is due.
-    pub(in crate::node) async fn keep_archive_facts(&self) {
-        let inner = &self.inner;
-        let leads = matches!(*inner.leadership.borrow(), Leadership::Leading { .. });
-        if !leads || inner.options.importing || inner.keys.withheld().is_some() {
+    pub(crate) async fn keep_archive_facts(&self) {
+        let leads = matches!(*self.base.leadership.borrow(), Leadership::Leading { .. });
+        if !leads || self.base.options.importing || self.base.keys.withheld().is_some() {
             return;
         }
         let own = self.archive_settings();
         let recorded = self.archive_facts().as_deref().map(Settings::recorded);
-        let may_record = self.format_level().is_recorded()
-            || inner.archiving.began_ledger.load(Ordering::Relaxed);
+        let may_record = self.base.format_level().is_recorded()
+            || self.state.began_ledger.load(Ordering::Relaxed);
         let is_settled = match recorded {
             Some(recorded) => own.place == recorded.place && (recorded.first || !own.first),
             None => own == Settings::NONE || !may_record,
@@ -181,29 +175,29 @@ impl Node {
         if is_settled {
             return;
         }
-        let members = self.cluster_status().await;
+        let members = self.members.cluster_status().await;
         let voters = || members.iter().filter(|member| member.member.voter);
         if let Some(first) = due(
             recorded,
             own,
             &voters().map(settings_of).collect::<Vec<_>>(),
-            inner.archiving.was_restored,
+            self.state.was_restored,
         ) {
             // A new ledger has no older program to go back to. If a member knows less, it starts lower.
-            if recorded.is_none() && inner.archiving.began_ledger.load(Ordering::Relaxed) {
-                let _ = self.require_level(SWEEPS).await;
+            if recorded.is_none() && self.state.began_ledger.load(Ordering::Relaxed) {
+                let _ = self.members.require_level(SWEEPS).await;
             }
             // After a failure, the next round is the next attempt.
-            if self.require_level(Feature::ARCHIVE_FACTS).await.is_ok() {
+            if self.members.require_level(Feature::ARCHIVE_FACTS).await.is_ok() {
                 self.propose_facts(first).await;
             }
         }
     }
 
     /// Why this member does not keep the archive that the ledger has recorded, if so.
-    pub(in crate::node) fn differs_from_facts(&self) -> Option<String> {
-        let facts = self.archive_facts().filter(|_| !self.follows_archive())?;
-        let own = self.inner.options.bucket().map(|bucket| bucket.url());
+    pub(crate) fn differs_from_facts(&self) -> Option<String> {
+        let facts = self.archive_facts().filter(|_| !self.base.follows_archive())?;
+        let own = self.base.options.bucket().map(|bucket| bucket.url());
         (own != Some(&facts.url)).then(|| {
             let signs = if facts.first { ", and signs nothing new" } else { "" };
             format!(
@@ -214,10 +208,9 @@ impl Node {
         })
     }
 
-    /// Warnings about members whose archive settings are not the recorded ones, or else not the leader's.
-    pub fn archive_warnings(&self, members: &[MemberStatus]) -> Vec<String> {
-        let facts = self.archive_facts().filter(|_| !self.follows_archive());
-        let leader = self.health().current_leader;
+    pub(crate) fn archive_warnings(&self, members: &[MemberStatus]) -> Vec<String> {
+        let facts = self.archive_facts().filter(|_| !self.base.follows_archive());
+        let leader = self.base.consensus.health_check().current_leader;
         let leaders = members.iter().find(|member| Some(member.member.node_id) == leader);
         let warning = |member: &MemberStatus| {
             let (id, own) = (member.member.node_id, settings_of(member)?);

@@ -7,11 +7,12 @@ use bytes::Bytes;
 use scribe_store::internal::places;
 use tokio::time::Instant;
 
+use super::Archiving;
 use crate::archive::bucket::{BucketError, CHECKPOINT};
 use crate::archive::cursor::{LOG_PREFIX, Place, Unit};
 use crate::archive::fetch::FetchError;
-use crate::node::Node;
-use crate::node::duties::duty::{Duty, Step, Wake};
+use crate::node::base::FOLLOW;
+use crate::node::base::duty::{Duty, Step, Wake};
 use crate::node::options::FollowOptions;
 use crate::store::segment::format::SEGMENT_HEADER_LENGTH;
 use crate::store::segment::frame::Frame;
@@ -56,32 +57,33 @@ async fn has_last_piece(Follow(follow, last): &mut Follow) -> Result<bool, Bucke
     Ok(last.is_some())
 }
 
-impl Duty for Follow {
-    const NAME: &'static str = "follow";
+impl Duty<Archiving> for Follow {
+    const NAME: &'static str = FOLLOW;
 
-    async fn step(&mut self, node: &Node) -> Step {
+    async fn step(&mut self, archiving: &Archiving) -> Step {
         // In one step: the last problem counts until the replica has all of the archive.
-        let (mut took, asked) = (Ok(true), *node.inner.archiving.looks_asked.borrow());
+        let (mut took, asked) = (Ok(true), *archiving.state.looks_asked.borrow());
         while took == Ok(true) {
-            took = node.take_next(self).await;
+            took = archiving.take_next(self).await;
         }
         if took.is_ok() {
-            *node.inner.archiving.followed_at.lock() = Instant::now();
+            *archiving.state.followed_at.lock() = Instant::now();
         }
         // A new problem is reported first: this request may hang, too.
-        if (took.is_ok() || node.follow_problem().is_some())
+        if (took.is_ok() || archiving.base.follow_problem().is_some())
             && let Ok(Some(note)) = self.0.bucket.read(CHECKPOINT).await
-            && let Err(reason) = node.inner.publisher.take(&String::from_utf8_lossy(&note)).await
+            && let Err(reason) =
+                archiving.base.publisher.take(&String::from_utf8_lossy(&note)).await
         {
             tracing::debug!(reason, "the archive's checkpoint is not shown");
         }
         took?;
-        node.inner.archiving.looks_done.send_replace(asked);
-        let wishes = node.inner.archiving.looks_asked.subscribe();
-        Ok(self.retry(node).or(Wake::once(wishes, move |now| *now > asked)))
+        archiving.state.looks_done.send_replace(asked);
+        let wishes = archiving.state.looks_asked.subscribe();
+        Ok(self.retry(archiving).or(Wake::once(wishes, move |now| *now > asked)))
     }
 
-    fn retry(&self, _: &Node) -> Wake {
+    fn retry(&self, _: &Archiving) -> Wake {
         Wake::after(Duration::from_millis(self.0.interval_ms))
     }
 
@@ -107,21 +109,21 @@ async fn sign_of_loss(follow: &FollowOptions) -> Result<Option<String>, BucketEr
     Ok(had_more.then(|| FetchError::missing(cursor.place).to_string()))
 }
 
-impl Node {
+impl Archiving {
     /// Applies what explains the marks that this node has just read: the archive has them before a node that lags has
     /// their erase entry. Returns whether that worked.
     pub(crate) async fn learn_erasures(&self) -> bool {
-        if !self.follows_archive() {
-            return self.barrier().await.is_ok();
+        if !self.base.follows_archive() {
+            return self.base.barrier().await.is_ok();
         }
-        let archiving = &self.inner.archiving;
+        let archiving = &self.state;
         let before = *archiving.looks_asked.borrow();
         archiving.looks_asked.send_modify(|asked| *asked += 1);
         let mut done = archiving.looks_done.subscribe();
         let is_applied = async {
             let has_looked = done.wait_for(|done| *done > before).await.is_ok();
             let (last, mut applied) =
-                (self.inner.store.log().last(), self.inner.store.watch_applied());
+                (self.base.store.log().last(), self.base.store.watch_applied());
             has_looked && applied.wait_for(|applied| applied.last_log_id >= last).await.is_ok()
         };
         tokio::time::timeout(LOOK_WAIT, is_applied).await.unwrap_or(false)
@@ -146,7 +148,7 @@ impl Node {
     /// Takes the next piece. `false` if there is none yet.
     async fn take_piece(&self, Follow(follow, last): &mut Follow) -> Result<bool, String> {
         let text = |error: &dyn std::fmt::Display| error.to_string();
-        let consensus = &self.inner.consensus;
+        let consensus = &self.base.consensus;
         let name = follow.cursor.place.name();
         let Some(piece) = follow.bucket.read(&name).await.map_err(|error| text(&error))? else {
             // Applies what the start has fetched.
@@ -169,18 +171,7 @@ impl Node {
         Ok(true)
     }
 
-    /// Why the archive that this node follows does not go on, if so.
-    pub(in crate::node) fn follow_problem(&self) -> Option<String> {
-        self.inner.tasks.problem(Follow::NAME)
-    }
-
-    /// How long ago a copy for reading last had all of its archive; `None` on other nodes.
-    pub fn follow_age(&self) -> Option<Duration> {
-        self.follows_archive().then(|| self.inner.archiving.followed_at.lock().elapsed())
-    }
-
-    /// Whether this node follows an archive: it takes no writes, and answers each read as of what it has.
-    pub fn follows_archive(&self) -> bool {
-        self.inner.options.follow.is_some()
+    pub(crate) fn follow_age(&self) -> Option<Duration> {
+        self.base.follows_archive().then(|| self.state.followed_at.lock().elapsed())
     }
 }

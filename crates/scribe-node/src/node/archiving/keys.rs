@@ -3,11 +3,12 @@
 
 use std::time::Duration;
 
+use super::Archiving;
 use crate::archive::keyring::{KeyId, Keyring, show_ids};
 use crate::archive::{Bucket, BucketError};
 use crate::consensus::Leadership;
-use crate::node::duties::duty::{Duty, Step, Wake};
-use crate::node::{Feature, MemberStatus, Node};
+use crate::node::base::duty::{Duty, Step, Wake};
+use crate::node::{Feature, MemberStatus};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// An attempt may list the whole archive.
@@ -16,18 +17,18 @@ const SAME_HINT: &str = "give each member the same `archive_key_file`, and send 
 
 pub(crate) struct ChooseKey;
 
-impl Duty for ChooseKey {
+impl Duty<Archiving> for ChooseKey {
     const NAME: &'static str = "archive key";
 
-    async fn step(&mut self, node: &Node) -> Step {
-        let Some(archive) = &node.inner.archiving.archive else { return Ok(Wake::never()) };
+    async fn step(&mut self, archiving: &Archiving) -> Step {
+        let Some(archive) = &archiving.state.archive else { return Ok(Wake::never()) };
         let bucket = &archive.options.bucket;
         let Some(keys) = bucket.keys() else { return Ok(Wake::never()) };
-        let (mut pause, new_leadership) = (INTERVAL, node.new_leadership());
-        if !matches!(*node.inner.leadership.borrow(), Leadership::Leading { .. }) {
+        let (mut pause, new_leadership) = (INTERVAL, archiving.base.new_leadership());
+        if !matches!(*archiving.base.leadership.borrow(), Leadership::Leading { .. }) {
             // Other leaders may go on to a newer key.
             keys.choose(None);
-        } else if let Err(error) = node.choose_archive_key(bucket, keys).await {
+        } else if let Err(error) = archiving.choose_archive_key(bucket, keys).await {
             if error.hint == Some(SAME_HINT) {
                 pause = RETRY_PAUSE;
             }
@@ -51,15 +52,14 @@ fn ids_of(member: &MemberStatus) -> Option<Vec<KeyId>> {
     Some(member.status.as_ref().ok()?.archive_keys.iter().copied().map(KeyId).collect())
 }
 
-impl Node {
-    /// The ids of the keys that this node has for the archive, the newest first.
-    pub fn archive_key_ids(&self) -> Vec<KeyId> {
-        self.inner.options.bucket().and_then(Bucket::keys).map(Keyring::ids).unwrap_or_default()
+impl Archiving {
+    pub(crate) fn archive_key_ids(&self) -> Vec<KeyId> {
+        self.base.options.bucket().and_then(Bucket::keys).map(Keyring::ids).unwrap_or_default()
     }
 
     /// Whether this node, as leader, has missed a key that is not among `ids` either.
-    pub(in crate::node) fn is_archive_key_missing(&self, ids: &[KeyId]) -> bool {
-        self.inner.archiving.needed_key.lock().is_some_and(|needed| !ids.contains(&needed))
+    pub(crate) fn is_archive_key_missing(&self, ids: &[KeyId]) -> bool {
+        self.state.needed_key.lock().is_some_and(|needed| !ids.contains(&needed))
     }
 
     async fn choose_archive_key(&self, bucket: &Bucket, keys: &Keyring) -> Result<(), BucketError> {
@@ -67,13 +67,13 @@ impl Node {
         if before == own.first().copied() || self.differs_from_facts().is_some() {
             return Ok(());
         }
-        if self.format_level() < Feature::ARCHIVE_ENCRYPTION.level {
+        if self.base.format_level() < Feature::ARCHIVE_ENCRYPTION.level {
             // First: a key that is set for a plain archive by mistake must not raise the level.
             bucket.owner().await?;
-            let raised = self.require_level(Feature::ARCHIVE_ENCRYPTION).await;
+            let raised = self.members.require_level(Feature::ARCHIVE_ENCRYPTION).await;
             raised.map_err(|error| BucketError { message: error.to_string(), hint: None })?;
         }
-        let members: Vec<_> = self.cluster_status().await.iter().map(ids_of).collect();
+        let members: Vec<_> = self.members.cluster_status().await.iter().map(ids_of).collect();
         let all_have_first =
             members.iter().all(|ids| ids.as_ref().is_some_and(|ids| ids.contains(&own[0])));
         let in_use = match before {
@@ -81,7 +81,7 @@ impl Node {
             known => known,
         };
         let chosen = choose(&own, in_use, &members);
-        *self.inner.archiving.needed_key.lock() = in_use.filter(|_| chosen.is_none());
+        *self.state.needed_key.lock() = in_use.filter(|_| chosen.is_none());
         let chosen = chosen.ok_or_else(|| BucketError {
             message: format!(
                 "new objects need a key that {}, and this node has only {}",
@@ -100,7 +100,7 @@ impl Node {
     }
 
     /// Warnings about members that lack a key which another member has.
-    pub(in crate::node) fn archive_key_warnings(&self, members: &[MemberStatus]) -> Vec<String> {
+    pub(crate) fn archive_key_warnings(&self, members: &[MemberStatus]) -> Vec<String> {
         let all: std::collections::BTreeSet<_> =
             members.iter().filter_map(ids_of).flatten().collect();
         let warning = |member: &MemberStatus| {

@@ -15,11 +15,12 @@ use scribe_proof::index::TreeSize;
 use scribe_proof::tile::{Tile, TilePath};
 use tokio::time::{Instant, sleep_until};
 
+use super::Archiving;
 use crate::archive::bucket::{CHECKPOINT, PublicFile};
 use crate::archive::progress::Archive;
 use crate::consensus::Leadership;
-use crate::node::duties::duty::{Backoff, Duty, Step, Wake};
-use crate::node::{Node, Published};
+use crate::node::Published;
+use crate::node::base::duty::{Backoff, Duty, Step, Wake};
 use crate::world::blocking;
 
 /// The checkpoint is replaced once in so many intervals of the archive: each one costs a few partial tiles.
@@ -67,10 +68,10 @@ impl SendTiles {
         Wake::when(sleep_until(self.round_began + self.interval))
     }
 
-    async fn round(&mut self, node: &Node, published: &Arc<Published>) -> Step {
+    async fn round(&mut self, archiving: &Archiving, published: &Arc<Published>) -> Step {
         // After a failure, the next round looks again what the archive has.
         let known = self.sent.take();
-        let Some(mirror) = Mirror::of(node, published, self.interval).await? else {
+        let Some(mirror) = Mirror::of(archiving, published, self.interval).await? else {
             return Ok(self.next_round());
         };
         let mut sent = match known {
@@ -89,23 +90,24 @@ impl SendTiles {
     }
 }
 
-impl Duty for SendTiles {
+impl Duty<Archiving> for SendTiles {
     const NAME: &'static str = "tiles";
     /// A round may send many requests again, so the next one seldom comes before its usual time.
     const BACKOFF: Backoff = Backoff::new(Duration::from_secs(60), Duration::from_secs(60 * 60));
 
-    fn first(&self, _: &Node) -> Wake {
+    fn first(&self, _: &Archiving) -> Wake {
         self.next_round()
     }
 
-    async fn step(&mut self, node: &Node) -> Step {
+    async fn step(&mut self, archiving: &Archiving) -> Step {
         self.round_began = Instant::now();
-        if !matches!(*node.inner.leadership.borrow(), Leadership::Leading { .. }) {
+        if !matches!(*archiving.base.leadership.borrow(), Leadership::Leading { .. }) {
             self.sent = None;
             *self.archive.public_problem.lock() = None;
-        } else if let Some(published) = node.checkpoint().filter(|newest| newest.size > self.shown)
+        } else if let Some(published) =
+            archiving.base.publisher.newest().filter(|newest| newest.size > self.shown)
         {
-            let round = self.round(node, &published).await;
+            let round = self.round(archiving, &published).await;
             let round =
                 round.map_err(|error| format!("cannot upload tiles or checkpoint: {error}"));
             *self.archive.public_problem.lock() = round.as_ref().err().cloned();
@@ -114,7 +116,7 @@ impl Duty for SendTiles {
         Ok(self.next_round())
     }
 
-    fn retry(&self, _: &Node) -> Wake {
+    fn retry(&self, _: &Archiving) -> Wake {
         self.next_round()
     }
 
@@ -125,7 +127,7 @@ impl Duty for SendTiles {
 
 /// One round of work on the public half.
 struct Mirror<'a> {
-    node: &'a Node,
+    archiving: &'a Archiving,
     archive: &'a Archive,
     published: &'a Arc<Published>,
     /// What the ledger made public when the round began.
@@ -138,21 +140,27 @@ fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
-async fn public_of(node: &Node) -> Result<Public, String> {
-    let rules = node.access().await.map_err(text)?;
+async fn public_of(archiving: &Archiving) -> Result<Public, String> {
+    let rules = archiving.base.access().await.map_err(text)?;
     Ok(if rules.is_closed() { rules.public() } else { Public::Names })
 }
 
 impl<'a> Mirror<'a> {
     /// `None` if the ledger makes nothing public.
     async fn of(
-        node: &'a Node,
+        archiving: &'a Archiving,
         published: &'a Arc<Published>,
         spread: Duration,
     ) -> Result<Option<Self>, String> {
-        let archive = node.inner.archiving.archive.as_ref().ok_or("there is no archive")?;
-        let public = public_of(node).await?;
-        Ok((public != Public::Nothing).then_some(Self { node, archive, published, public, spread }))
+        let archive = archiving.state.archive.as_ref().ok_or("there is no archive")?;
+        let public = public_of(archiving).await?;
+        Ok((public != Public::Nothing).then_some(Self {
+            archiving,
+            archive,
+            published,
+            public,
+            spread,
+        }))
     }
 
     fn with_bundles(&self) -> bool {
@@ -168,8 +176,10 @@ impl<'a> Mirror<'a> {
     /// The size of the archive's checkpoint.
     async fn shown(&self) -> Result<TreeSize, String> {
         let note = self.archive.options.bucket.read(CHECKPOINT).await.map_err(text)?;
-        let (Some(note), node) = (note, self.node.clone()) else { return Ok(TreeSize::EMPTY) };
-        blocking::run(move || node.extends(&note)).await.map_err(text)?
+        let (Some(note), archiving) = (note, self.archiving.clone()) else {
+            return Ok(TreeSize::EMPTY);
+        };
+        blocking::run(move || archiving.extends(&note)).await.map_err(text)?
     }
 
     /// What earlier leaders have sent. The archive's checkpoint has all its tiles. It has all its bundles if it has the
@@ -210,7 +220,7 @@ impl<'a> Mirror<'a> {
     /// Creates what the checkpoint still lacks, then shows it, unless the archive shows a larger one.
     async fn show(&self, sent: &mut Sent) -> Result<(), String> {
         let size = self.published.size;
-        self.node.wait_archived(size).await.map_err(text)?;
+        self.archiving.wait_archived(size).await.map_err(text)?;
         let shown = self.shown().await?;
         if shown >= size {
             return Ok(());
@@ -246,13 +256,13 @@ impl<'a> Mirror<'a> {
 
     async fn send_file(&self, path: TilePath) -> Result<(), String> {
         // The first round of a large ledger takes hours.
-        if public_of(self.node).await? != self.public {
+        if public_of(self.archiving).await? != self.public {
             return Err(
                 "the ledger has changed what is public: the next round follows that".to_owned()
             );
         }
         let (store, size, root) =
-            (self.node.inner.store.clone(), self.published.size, self.published.root);
+            (self.archiving.base.store.clone(), self.published.size, self.published.root);
         let tile = blocking::io(move || store.read_tile(&path, size, &root)).await.map_err(text)?;
         let bucket = &self.archive.options.bucket;
         bucket.publish(&path.to_string(), tile.bytes, PublicFile::Tile).await.map_err(text)
@@ -267,14 +277,8 @@ fn last_bundle(size: TreeSize) -> Option<TilePath> {
     bundles(Tile::new_since(TreeSize::new(size.last_index()?.get()), size)).next()
 }
 
-impl Node {
-    /// Makes the public half of the archive show this checkpoint now. Does nothing if it shows a larger one, or if the
-    /// ledger makes nothing public.
-    ///
-    /// # Errors
-    /// There is no archive, it does not hold the entries yet or does not answer, or it shows a checkpoint that this ledger
-    /// does not extend.
-    pub async fn mirror(&self, published: &Arc<Published>) -> Result<(), String> {
+impl Archiving {
+    pub(crate) async fn mirror(&self, published: &Arc<Published>) -> Result<(), String> {
         match Mirror::of(self, published, Duration::ZERO).await? {
             Some(mirror) => mirror.show(&mut mirror.find_sent().await?).await,
             None => Ok(()),
@@ -286,7 +290,7 @@ impl Node {
         let note = std::str::from_utf8(note).map_err(text)?;
         let signed = SignedCheckpoint::parse(note).map_err(text)?;
         let shown = signed.checkpoint();
-        match self.root_at(shown.size) {
+        match self.base.root_at(shown.size) {
             Ok(root) if root != shown.root => Err(format!(
                 "its checkpoint has root hash {} at tree size {}, this ledger has {root}: keep both as evidence",
                 shown.root, shown.size

@@ -15,19 +15,28 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use parking_lot::Mutex;
+use scribe_proof::index::TreeSize;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::base::Base;
+use super::members::Members;
 use crate::archive::keyring::KeyId;
 use crate::archive::progress::Archive;
 use crate::archive::remote::Remote;
 
+#[derive(Debug, Clone)]
+pub(crate) struct Archiving {
+    base: Arc<Base>,
+    members: Members,
+    state: Arc<State>,
+}
+
 #[derive(Debug)]
-pub(super) struct Archiving {
-    /// The archive that this node writes to when it leads.
-    pub(super) archive: Option<Arc<Archive>>,
+struct State {
+    archive: Option<Arc<Archive>>,
     /// Reads evicted segments.
-    pub(super) remote: Option<Arc<Remote>>,
+    remote: Option<Arc<Remote>>,
     /// The archive settings that other members have told this node while it led.
     told_settings: settings::Told,
     /// Whether this process began the ledger, and no member is too old for the archive's facts.
@@ -45,13 +54,15 @@ pub(super) struct Archiving {
 }
 
 impl Archiving {
-    pub(super) fn new(
+    pub(crate) fn new(
+        base: Arc<Base>,
+        members: Members,
         archive: Option<Arc<Archive>>,
         remote: Option<Arc<Remote>>,
         began_ledger: bool,
         was_restored: bool,
     ) -> Archiving {
-        Archiving {
+        let state = State {
             archive,
             remote,
             told_settings: Mutex::default(),
@@ -62,6 +73,26 @@ impl Archiving {
             followed_at: Mutex::new(Instant::now()),
             looks_asked: watch::Sender::new(0),
             looks_done: watch::Sender::new(0),
-        }
+        };
+        Archiving { base, members, state: Arc::new(state) }
+    }
+
+    /// The archive that this node writes to when it leads.
+    pub(crate) fn archive(&self) -> Option<&Archive> {
+        self.state.archive.as_deref()
+    }
+
+    pub(crate) fn remote(&self) -> Option<Arc<Remote>> {
+        self.state.remote.clone()
+    }
+
+    /// Has the archive take the first `size` leaves before its usual time.
+    pub(crate) fn ask_for(&self, size: TreeSize) {
+        self.state.archive.iter().for_each(|archive| archive.ask(size));
+    }
+
+    /// Whether the settings or the ledger name an archive. This node may not keep it now.
+    pub(crate) fn has_archive(&self) -> bool {
+        self.base.options.archive.is_some() || self.base.store.applied().archive.is_some()
     }
 }

@@ -11,15 +11,15 @@ use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use prost::Message as _;
 use scribe_proof::index::TreeSize;
 
+use super::Archiving;
 use crate::archive::settings::Settings;
 use crate::cluster::messages::{ArchiveMessage, StatusAnswer, kind, parts};
 use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::{Leadership, NodeId};
 use crate::limits;
-use crate::node::Node;
 
 /// A term, and the settings that each member has told last in it. An older member tells only that it has an archive.
-pub(in crate::node) type Told = Mutex<(u64, BTreeMap<NodeId, Option<Settings>>)>;
+pub(super) type Told = Mutex<(u64, BTreeMap<NodeId, Option<Settings>>)>;
 
 /// Whether a leader must leave leadership to a voter with an archive and these settings, which `alike` of all `voters`
 /// have. A leader without an archive does not wait for a majority: it cannot tell a member that is away from one like itself.
@@ -27,14 +27,10 @@ fn must_hand_over(own: Settings, theirs: Option<Settings>, alike: usize, voters:
     own == Settings::NONE || theirs.is_some_and(|theirs| theirs != own && alike > voters / 2)
 }
 
-impl Node {
+impl Archiving {
     /// This node's own settings.
-    pub(in crate::node) fn archive_settings(&self) -> Settings {
-        self.inner
-            .archiving
-            .archive
-            .as_ref()
-            .map_or(Settings::NONE, |archive| Settings::of(&archive.options))
+    pub(crate) fn archive_settings(&self) -> Settings {
+        self.archive().map_or(Settings::NONE, |archive| Settings::of(&archive.options))
     }
 
     fn settings_in_force(&self) -> Settings {
@@ -42,12 +38,12 @@ impl Node {
     }
 
     /// As the leader: tells a follower how far the archive is.
-    pub(in crate::node) async fn answer_archive(
+    pub(crate) async fn answer_archive(
         &self,
         sender: NodeId,
         request: ArchiveMessage,
     ) -> Result<ArchiveMessage, String> {
-        if !matches!(*self.inner.leadership.borrow(), Leadership::Leading { .. }) {
+        if !matches!(*self.base.leadership.borrow(), Leadership::Leading { .. }) {
             return Err("this node does not keep the archive now".to_owned());
         }
         let theirs = request.place.map(|place| Settings { place, first: request.first });
@@ -58,7 +54,7 @@ impl Node {
             first: own.first,
             ..ArchiveMessage::default()
         };
-        if let Some(archive) = &self.inner.archiving.archive {
+        if let Some(archive) = &self.state.archive {
             // Late: the answer says how far it is.
             let wait = Duration::from_millis(limits::ARCHIVE_WAIT_MS / 2);
             let _ = archive.wait(TreeSize::new(request.size), wait).await;
@@ -70,8 +66,8 @@ impl Node {
 
     /// What members have told this node in the current term.
     fn told(&self) -> MappedMutexGuard<'_, BTreeMap<NodeId, Option<Settings>>> {
-        let term = self.health().current_term;
-        MutexGuard::map(self.inner.archiving.told_settings.lock(), |(told_in, told)| {
+        let term = self.base.consensus.health_check().current_term;
+        MutexGuard::map(self.state.told_settings.lock(), |(told_in, told)| {
             if std::mem::replace(told_in, term) != term {
                 told.clear();
             }
@@ -81,7 +77,7 @@ impl Node {
 
     /// While no archive is recorded: the voters whose settings go before this leader's.
     fn voters_with_the_archive(&self) -> Vec<NodeId> {
-        let (voters, own) = (self.inner.consensus.voters(), self.archive_settings());
+        let (voters, own) = (self.base.consensus.voters(), self.archive_settings());
         let mut told = self.told();
         told.retain(|id, _| voters.contains(id));
         let goes_before = |theirs: &Option<Settings>| {
@@ -92,7 +88,7 @@ impl Node {
     }
 
     /// Whether this node, as leader, would not keep the ledger's archive.
-    pub(in crate::node) fn has_other_archive(&self) -> bool {
+    pub(crate) fn has_other_archive(&self) -> bool {
         match self.archive_facts() {
             Some(facts) => Settings::recorded(&facts).place != self.archive_settings().place,
             None => !self.voters_with_the_archive().is_empty(),
@@ -100,11 +96,7 @@ impl Node {
     }
 
     /// The same for another member, as far as this leader knows.
-    pub(in crate::node) fn member_has_other_archive(
-        &self,
-        id: NodeId,
-        said: &StatusAnswer,
-    ) -> bool {
+    pub(crate) fn member_has_other_archive(&self, id: NodeId, said: &StatusAnswer) -> bool {
         if let Some(facts) = self.archive_facts() {
             return said.archive_place != Some(Settings::recorded(&facts).place);
         }
@@ -118,12 +110,12 @@ impl Node {
     }
 
     /// Before a cosignature: with `archive_first`, checks that the archive holds `size` leaves.
-    pub(in crate::node) async fn expect_archived_first(
+    pub(crate) async fn expect_archived_first(
         &self,
         leader: NodeId,
         size: TreeSize,
     ) -> Result<(), String> {
-        let (archive, own) = (self.inner.archiving.archive.as_ref(), self.settings_in_force());
+        let (archive, own) = (self.state.archive.as_ref(), self.settings_in_force());
         let Some(archive) = archive.filter(|archive| own.first && archive.size() < size) else {
             return Ok(());
         };
@@ -135,7 +127,7 @@ impl Node {
         };
         let wait = Wait::Deadline(Duration::from_millis(limits::ARCHIVE_WAIT_MS));
         let answer =
-            self.inner.consensus.call(leader, Lane::Control, kind::ARCHIVE, parts(&request), wait);
+            self.base.consensus.call(leader, Lane::Control, kind::ARCHIVE, parts(&request), wait);
         let mut held = archive.size();
         if let Ok(Ok(answer)) = answer.await.map(ArchiveMessage::decode) {
             let (place, size) = (answer.place.unwrap_or(own.place), TreeSize::new(answer.size));

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use scribe_proof::index::TreeSize;
 
+use super::Archiving;
 use crate::archive::bucket::BucketStats;
 use crate::archive::progress::ArchiveError;
 use crate::archive::remote::RemoteStats;
 use crate::consensus::Leadership;
 use crate::limits;
-use crate::node::Node;
 
 /// The state of the archive as this node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,16 +28,14 @@ pub struct ArchiveStatus {
     pub incomplete: bool,
 }
 
-impl Node {
-    /// Leaves that the archive holds; `None` without an archive.
-    pub fn archived_size(&self) -> Option<TreeSize> {
-        Some(self.inner.archiving.archive.as_ref()?.size())
+impl Archiving {
+    pub(crate) fn archived_size(&self) -> Option<TreeSize> {
+        Some(self.state.archive.as_ref()?.size())
     }
 
-    /// The state of the archive; `None` without one.
-    pub fn archive_status(&self) -> Option<ArchiveStatus> {
+    pub(crate) fn archive_status(&self) -> Option<ArchiveStatus> {
         let differs = self.differs_from_facts();
-        let Some(archive) = &self.inner.archiving.archive else {
+        let Some(archive) = &self.state.archive else {
             return Some(ArchiveStatus {
                 url: self.archive_facts()?.url.clone(),
                 size: TreeSize::EMPTY,
@@ -60,7 +58,7 @@ impl Node {
 
     /// What reads of evicted segments have found, and no member could repair yet.
     fn damage_in_archive(&self) -> Option<String> {
-        let store = &self.inner.store;
+        let store = &self.base.store;
         let damaged = store.damaged_segments();
         let first = damaged.iter().find(|segment| store.log().is_evicted(segment.number))?;
         Some(format!(
@@ -71,32 +69,30 @@ impl Node {
 
     /// Stored and plain bytes of the archive's pieces. Only a leader that has listed them knows.
     pub(crate) fn archive_bytes(&self) -> Option<(u64, u64)> {
-        let archive = self.inner.archiving.archive.as_ref()?;
-        let leads = matches!(*self.inner.leadership.borrow(), Leadership::Leading { .. });
+        let archive = self.state.archive.as_ref()?;
+        let leads = matches!(*self.base.leadership.borrow(), Leadership::Leading { .. });
         let is_listed = archive.listed.lock().is_some();
         scribe_store::internal::known_bytes(&archive.options.bucket)
             .filter(|_| leads && is_listed && !archive.has_gap())
     }
 
-    /// Counters of this node's requests to the archive; `None` without one.
-    pub fn archive_stats(&self) -> Option<&BucketStats> {
-        Some(self.inner.archiving.archive.as_ref()?.options.bucket.stats())
+    pub(crate) fn archive_stats(&self) -> Option<&BucketStats> {
+        Some(self.state.archive.as_ref()?.options.bucket.stats())
     }
 
-    /// Segments whose frames are in the archive alone, and counters of their reads; `None` without an archive.
-    pub fn evicted(&self) -> Option<(usize, &RemoteStats)> {
-        let remote = self.inner.archiving.remote.as_ref()?;
-        Some((self.inner.store.log().evicted_segments(), &remote.stats))
+    pub(crate) fn evicted(&self) -> Option<(usize, &RemoteStats)> {
+        let remote = self.state.remote.as_ref()?;
+        Some((self.base.store.log().evicted_segments(), &remote.stats))
     }
 
     /// Before a stop: has the archive take the last entries, because this machine may never start again.
-    pub(in crate::node) async fn archive_the_rest(&self) {
-        let Some(archive) = &self.inner.archiving.archive else { return };
-        let mut leadership = self.inner.leadership.clone();
+    pub(crate) async fn archive_the_rest(&self) {
+        let Some(archive) = &self.state.archive else { return };
+        let mut leadership = self.base.leadership.clone();
         if *leadership.borrow() == Leadership::Stopped {
             return;
         }
-        let size = self.applied_size();
+        let size = self.base.applied_size();
         let wait_ms = if archive.is_stuck() || self.differs_from_facts().is_some() {
             0
         } else {
@@ -120,12 +116,8 @@ impl Node {
         }
     }
 
-    /// Waits until the archive holds the first `size` leaves.
-    ///
-    /// # Errors
-    /// There is no archive, or not in time.
-    pub async fn wait_archived(&self, size: TreeSize) -> Result<(), ArchiveError> {
-        let archive = self.inner.archiving.archive.as_ref().ok_or(ArchiveError::None)?;
+    pub(crate) async fn wait_archived(&self, size: TreeSize) -> Result<(), ArchiveError> {
+        let archive = self.state.archive.as_ref().ok_or(ArchiveError::None)?;
         let waited = archive.wait(size, Duration::from_millis(limits::ARCHIVE_WAIT_MS)).await;
         waited.map_err(|error| match self.differs_from_facts() {
             None => error,

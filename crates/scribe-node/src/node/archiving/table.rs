@@ -8,7 +8,7 @@ use scribe_store::internal::{complete_table, encode_table, known_bytes, load_tab
 use crate::archive::Bucket;
 use crate::keys::put_private;
 use crate::limits::MIB;
-use crate::node::duties::duty::Backoff;
+use crate::node::base::duty::Backoff;
 use crate::store::Store;
 use crate::world::blocking;
 

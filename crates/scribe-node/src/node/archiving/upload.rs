@@ -9,6 +9,7 @@ use prost::Message as _;
 use scribe_proof::index::TreeSize;
 use tokio::time::Instant;
 
+use super::Archiving;
 use crate::archive::bucket::{Bucket, Owner};
 use crate::archive::cursor::Place;
 use crate::archive::progress::Archive;
@@ -19,10 +20,9 @@ use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::{ConsensusNode, Leadership, NodeId};
 use crate::ledger::level::FormatLevel;
 use crate::limits;
-use crate::node::Node;
 use crate::node::archiving::{evicted_to, table};
-use crate::node::duties::duty::{Backoff, Duty, Step, Wake};
-use crate::node::duties::tasks::resume_panic;
+use crate::node::base::duty::{Backoff, Duty, Step, Wake};
+use crate::node::base::tasks::resume_panic;
 use crate::store::Store;
 use crate::store::view::types::Applied;
 
@@ -49,11 +49,11 @@ const CLAIM_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 /// Notes since when entries wait for the archive. That must show also while a request of [`Upload`] hangs.
 pub(crate) struct NoteWaits(pub(crate) Arc<Archive>);
 
-impl Duty for NoteWaits {
+impl Duty<Archiving> for NoteWaits {
     const NAME: &'static str = "archive lag";
 
-    async fn step(&mut self, node: &Node) -> Step {
-        self.0.note_applied(node.applied_size(), Instant::now());
+    async fn step(&mut self, archiving: &Archiving) -> Step {
+        self.0.note_applied(archiving.base.applied_size(), Instant::now());
         Ok(Wake::after(NOTE_INTERVAL))
     }
 }
@@ -72,9 +72,9 @@ impl Unreadable {
     }
 }
 
-impl Node {
-    pub(in crate::node) fn failures_to_upload(&self) -> u32 {
-        let unreadable = self.inner.archiving.unreadable.lock();
+impl Archiving {
+    pub(crate) fn failures_to_upload(&self) -> u32 {
+        let unreadable = self.state.unreadable.lock();
         self.archived_size().map_or(0, |archived| unreadable.failures_at(archived))
     }
 }
@@ -106,14 +106,14 @@ impl Upload {
     }
 }
 
-impl Duty for Upload {
+impl Duty<Archiving> for Upload {
     const NAME: &'static str = "archive";
     const BACKOFF: Backoff = Backoff::new(FIRST_PAUSE, PAUSE_MAX);
 
-    async fn step(&mut self, node: &Node) -> Step {
+    async fn step(&mut self, archiving: &Archiving) -> Step {
         let Upload { archive, owner, before } = self;
-        let (store, consensus) = (&node.inner.store, &node.inner.consensus);
-        let unreadable = &node.inner.archiving.unreadable;
+        let (store, consensus) = (&archiving.base.store, &archiving.base.consensus);
+        let unreadable = &archiving.state.unreadable;
         let mut leadership = consensus.leadership();
         let now = *leadership.borrow_and_update();
         if before.replace(now) != Some(now) {
@@ -170,8 +170,8 @@ impl Duty for Upload {
         Err(error.into())
     }
 
-    fn retry(&self, node: &Node) -> Wake {
-        node.new_leadership()
+    fn retry(&self, archiving: &Archiving) -> Wake {
+        archiving.base.new_leadership()
     }
 
     /// [`Archive::fails`] has logged it, with its hint.

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::limits;
 use crate::node::Node;
-use crate::node::duties::duty::{Duty, Step, Wake};
+use crate::node::base::duty::{Duty, Step, Wake};
 use crate::node::stats::ScrubStats;
 use crate::store::Store;
 use crate::store::check::scrub::{ScrubOptions, Scrubbed, Scrubber};
@@ -20,7 +20,7 @@ const SEAL_WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// Watches free space. Below the reserve, writes are refused until space returns.
 pub(crate) struct WatchSpace;
 
-impl Duty for WatchSpace {
+impl Duty<Node> for WatchSpace {
     const NAME: &'static str = "free space";
 
     async fn step(&mut self, node: &Node) -> Step {
@@ -63,7 +63,7 @@ impl WatchWrites {
     }
 }
 
-impl Duty for WatchWrites {
+impl Duty<Node> for WatchWrites {
     const NAME: &'static str = "watch writes";
 
     fn first(&self, _: &Node) -> Wake {
@@ -71,10 +71,10 @@ impl Duty for WatchWrites {
     }
 
     async fn step(&mut self, node: &Node) -> Step {
-        let log = node.inner.store.log();
+        let log = node.base().store.log();
         let stalled = self.0.is_stalled(log.last(), log.flushed(), Instant::now());
-        node.inner.consensus.stand_for_election(!stalled);
-        if node.inner.disk.is_stalled.swap(stalled, Ordering::Relaxed) != stalled {
+        node.base().consensus.stand_for_election(!stalled);
+        if node.inner.is_disk_stalled.swap(stalled, Ordering::Relaxed) != stalled {
             if stalled {
                 let seconds = limits::DISK_STALL_MS / 1_000;
                 tracing::error!("the disk has finished no write for {seconds} s");
@@ -125,11 +125,11 @@ pub(crate) struct Purge {
     warned: usize,
 }
 
-impl Duty for Purge {
+impl Duty<Node> for Purge {
     const NAME: &'static str = "purge";
 
     async fn step(&mut self, node: &Node) -> Step {
-        let (log, consensus) = (node.inner.store.log(), &node.inner.consensus);
+        let (log, consensus) = (node.base().store.log(), &node.base().consensus);
         if let Some(warning) = size_warning(log.sealed().len(), &mut self.warned) {
             tracing::warn!(hint = "begin another ledger: see docs/performance.md", "{warning}");
         }

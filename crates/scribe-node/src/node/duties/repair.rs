@@ -13,14 +13,14 @@ use tokio::time::Instant;
 
 use crate::archive::remote::Remote;
 use crate::consensus::ConsensusNode;
-use crate::node::duties::duty::{Backoff, Duty, Step, Wake};
+use crate::node::base::duty::{Backoff, Duty, Step, Wake};
 use crate::node::stats::RepairStats;
 use crate::node::{Inner, Node};
 use crate::store::{Store, Verdict};
 use crate::world::blocking;
 
 pub(crate) async fn resync(inner: Weak<Inner>) {
-    let Some(consensus) = inner.upgrade().map(|inner| inner.consensus.clone()) else {
+    let Some(consensus) = inner.upgrade().map(|inner| inner.base.consensus.clone()) else {
         return;
     };
     consensus.resync().await;
@@ -33,11 +33,11 @@ pub(crate) struct RepairSegments {
     trees: BTreeSet<u32>,
 }
 
-impl Duty for RepairSegments {
+impl Duty<Node> for RepairSegments {
     const NAME: &'static str = "repair";
 
     fn first(&self, node: &Node) -> Wake {
-        if let Err(error) = node.inner.store.suspect_half_repaired() {
+        if let Err(error) = node.base().store.suspect_half_repaired() {
             tracing::warn!(%error, "cannot list half-repaired segments");
         }
         Wake::now()
@@ -46,15 +46,15 @@ impl Duty for RepairSegments {
     async fn step(&mut self, node: &Node) -> Step {
         let (RepairSegments { damaged, trees }, inner) = (&mut *self, &node.inner);
         let repairer = Repairer {
-            store: inner.store.clone(),
-            consensus: inner.consensus.clone(),
-            archive: inner.archiving.remote.clone(),
+            store: inner.base.store.clone(),
+            consensus: inner.base.consensus.clone(),
+            archive: inner.archiving.remote(),
             stats: Arc::clone(&inner.repaired),
         };
         let (mut fetched, mut is_current) = (BTreeSet::new(), true);
         while let Some(number) = repairer.store.next_suspect() {
             if repairer.store.log().is_evicted(number) && fetched.insert(number) {
-                is_current = is_current && node.learn_erasures().await;
+                is_current = is_current && node.inner.archiving.learn_erasures().await;
                 repairer.fetch_evicted(number).await;
             }
             repairer.check(number, damaged, trees).await;
@@ -88,26 +88,26 @@ impl Duty for RepairSegments {
     }
 
     fn retry(&self, node: &Node) -> Wake {
-        Wake::once(node.inner.store.suspects(), |waiting| !waiting.is_empty())
+        Wake::once(node.base().store.suspects(), |waiting| !waiting.is_empty())
     }
 }
 
 /// Repairs the key index from the segments.
 pub(crate) struct RepairIndex;
 
-impl Duty for RepairIndex {
+impl Duty<Node> for RepairIndex {
     const NAME: &'static str = "repair key index";
     /// Short, because the damaged segments may be repaired at any time.
     const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(4));
 
     async fn step(&mut self, node: &Node) -> Step {
         if node.index_is_damaged() {
-            let store = node.inner.store.clone();
+            let store = node.base().store.clone();
             let segments = blocking::io(move || store.repair_index()).await?;
             node.inner.repaired.indexes_repaired.fetch_add(1, Ordering::Relaxed);
             tracing::info!(segments, "key index repaired");
         }
-        Ok(Wake::once(node.inner.store.index_trouble(), |trouble| *trouble))
+        Ok(Wake::once(node.base().store.index_trouble(), |trouble| *trouble))
     }
 
     fn log(error: &str) {

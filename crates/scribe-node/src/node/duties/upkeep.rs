@@ -15,9 +15,9 @@ use crate::cluster::messages::{AdminAnswer, AdminRequest, StatusAnswer, admin, k
 use crate::cluster::peer::{Lane, Wait};
 use crate::consensus::{Leadership, NodeId, PeerAddress};
 use crate::ledger::system::key_body;
-use crate::node::beginning::FirstEntries;
-use crate::node::duties::duty::{Backoff, Duty, Step, Wake};
+use crate::node::base::duty::{Backoff, Duty, Step, Wake};
 use crate::node::options::StartError;
+use crate::node::start::beginning::FirstEntries;
 use crate::node::{Inner, Node};
 use crate::publisher::announced;
 use crate::sequencer::job::Job;
@@ -33,12 +33,12 @@ const PROMOTE_CALL: Wait = Wait::Deadline(Duration::from_secs(5));
 /// Does what this node's role needs, anew after each change of leader.
 pub(crate) struct Upkeep;
 
-impl Duty for Upkeep {
+impl Duty<Node> for Upkeep {
     const NAME: &'static str = "upkeep";
     const BACKOFF: Backoff = Backoff::new(POLL_INTERVAL, POLL_INTERVAL);
 
     async fn step(&mut self, node: &Node) -> Step {
-        let mut leadership = node.inner.leadership.clone();
+        let mut leadership = node.base().leadership.clone();
         let now = *leadership.borrow_and_update();
         let work = async {
             match now {
@@ -63,7 +63,7 @@ impl Duty for Upkeep {
 
 /// Closes the connections of each removed node, in both directions, as soon as this node sees the committed change.
 pub(crate) async fn close_removed_peers(inner: Weak<Inner>) {
-    let Some(consensus) = inner.upgrade().map(|inner| inner.consensus.clone()) else {
+    let Some(consensus) = inner.upgrade().map(|inner| inner.base.consensus.clone()) else {
         return;
     };
     let left = |id| {
@@ -71,7 +71,7 @@ pub(crate) async fn close_removed_peers(inner: Weak<Inner>) {
         if let Some(server) = &*inner.raft_server.lock() {
             server.let_go(id);
         }
-        inner.consensus.close_peer(id);
+        inner.base.consensus.close_peer(id);
         tracing::info!(node = id, "removed node: connections closed");
     };
     consensus.follow_departures(left).await;
@@ -81,30 +81,30 @@ pub(crate) async fn close_removed_peers(inner: Weak<Inner>) {
 pub(crate) async fn lead(node: &Node) -> Result<(), StartError> {
     let inner = &node.inner;
     let own = own_address(node);
-    let node_id = inner.consensus.node_id();
-    inner.consensus.finish_change().await?;
-    if inner.consensus.peer_address(node_id).is_some_and(|known| known != own) {
-        inner.consensus.set_address(node_id, own).await?;
+    let node_id = inner.base.consensus.node_id();
+    inner.base.consensus.finish_change().await?;
+    if inner.base.consensus.peer_address(node_id).is_some_and(|known| known != own) {
+        inner.base.consensus.set_address(node_id, own).await?;
     }
-    if inner.keys.withheld().is_some() {
+    if inner.base.keys.withheld().is_some() {
         return Ok(());
     }
     // Conditions and idempotency keys need the key index.
-    while !node.is_alone() && inner.store.index_is_incomplete() {
+    while !node.is_alone() && inner.base.store.index_is_incomplete() {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     let first_entries = FirstEntries {
-        store: &inner.store,
-        sequencer: &inner.sequencer,
-        preparer: &inner.preparer,
+        store: &inner.base.store,
+        sequencer: &inner.base.sequencer,
+        preparer: &inner.base.preparer,
     };
-    first_entries.write(&inner.options, node_id, &inner.keys).await
+    first_entries.write(&inner.base.options, node_id, &inner.base.keys).await
 }
 
 /// As follower: tells the leader this node's address and key, and asks for a vote once the log has caught up.
 async fn follow(node: &Node, leader: NodeId) {
     let inner = &node.inner;
-    let consensus = &inner.consensus;
+    let consensus = &inner.base.consensus;
     let node_id = consensus.node_id();
     loop {
         let own = own_address(node);
@@ -121,7 +121,7 @@ async fn follow(node: &Node, leader: NodeId) {
             continue;
         }
         match member {
-            Some(member) if member.voter || inner.options.stay_learner => {
+            Some(member) if member.voter || inner.base.options.stay_learner => {
                 *inner.no_vote_yet.lock() = None;
                 std::future::pending::<()>().await;
             }
@@ -152,7 +152,7 @@ impl TellAddresses {
     }
 }
 
-impl Duty for TellAddresses {
+impl Duty<Node> for TellAddresses {
     const NAME: &'static str = "tell addresses";
 
     fn first(&self, _: &Node) -> Wake {
@@ -160,15 +160,15 @@ impl Duty for TellAddresses {
     }
 
     async fn step(&mut self, node: &Node) -> Step {
-        let consensus = &node.inner.consensus;
+        let consensus = &node.base().consensus;
         let own = consensus.node_id();
         let mut moved = consensus.unreplicated_addresses();
-        let no_leader = *node.inner.leadership.borrow() == Leadership::Waiting { leader: None };
+        let no_leader = *node.base().leadership.borrow() == Leadership::Waiting { leader: None };
         if no_leader || consensus.in_touch().is_err() {
             moved.insert(own, own_address(node));
             // The simulation has no HTTP.
             if !cfg!(feature = "simulation") && self.next_search <= Instant::now() {
-                let others = node.other_members();
+                let others = node.inner.members.other_members();
                 join_all(others.iter().map(|id| search(node, *id))).await;
                 self.next_search = Instant::now() + SEARCH_INTERVAL;
             }
@@ -176,7 +176,7 @@ impl Duty for TellAddresses {
         if consensus.removed().is_some() || moved.is_empty() {
             return Ok(Wake::after(POLL_INTERVAL));
         }
-        let others = node.other_members();
+        let others = node.inner.members.other_members();
         let told = others.iter().flat_map(|to| {
             let moved = moved.iter().filter(move |(id, _)| *id != to);
             moved.map(|(id, address)| ask(node, *to, new_address(*id, address.clone())))
@@ -188,8 +188,8 @@ impl Duty for TellAddresses {
 
 /// Asks a silent member for its Raft address over HTTP. A false answer does no harm: TLS checks the certificate.
 async fn search(node: &Node, id: NodeId) -> Option<()> {
-    let known = node.inner.consensus.peer_address(id)?;
-    if node.ask_status(id).await.is_ok() {
+    let known = node.base().consensus.peer_address(id)?;
+    if node.inner.members.ask_status(id).await.is_ok() {
         return None;
     }
     let client = Client::new(format!("http://{}", known.http_addr)).ok()?;
@@ -197,8 +197,8 @@ async fn search(node: &Node, id: NodeId) -> Option<()> {
     let mut members = asked.ok()?.ok()?.into_iter();
     let raft_addr = members.find(|member| member.node_id == id)?.raft_addr;
     let address = PeerAddress { raft_addr, ..known };
-    let own = node.inner.consensus.node_id();
-    node.update_address(own, id, address).await.ok()
+    let own = node.base().consensus.node_id();
+    node.inner.members.update_address(own, id, address).await.ok()
 }
 
 fn new_address(node_id: NodeId, address: PeerAddress) -> AdminRequest {
@@ -214,7 +214,8 @@ fn new_address(node_id: NodeId, address: PeerAddress) -> AdminRequest {
 /// Asks another node for a change. Returns why it was not made.
 async fn ask(node: &Node, other: NodeId, request: AdminRequest) -> Option<String> {
     let wait = if request.action == admin::PROMOTE { PROMOTE_CALL } else { CALL };
-    let asked = node.inner.consensus.call(other, Lane::Forward, kind::ADMIN, parts(&request), wait);
+    let asked =
+        node.base().consensus.call(other, Lane::Forward, kind::ADMIN, parts(&request), wait);
     let reason = match asked.await.map(AdminAnswer::decode) {
         Ok(Ok(answer)) if answer.outcome == admin::DONE => return None,
         Ok(Ok(answer)) => answer.text,
@@ -229,13 +230,13 @@ async fn ask(node: &Node, other: NodeId, request: AdminRequest) -> Option<String
 /// Whether this node's cosigning key is announced. Announces it if not.
 async fn announce_key(node: &Node) -> bool {
     let inner = &node.inner;
-    let key = inner.keys.node.verifier_key();
-    let node_id = inner.consensus.node_id();
+    let key = inner.base.keys.node.verifier_key();
+    let node_id = inner.base.consensus.node_id();
     // The log may announce the key in an entry that is not applied here yet.
-    if inner.consensus.read_barrier().await.is_err() {
+    if inner.base.consensus.read_barrier().await.is_err() {
         return false;
     }
-    let known = announced::node_keys(&inner.store, &inner.keys.origin);
+    let known = announced::node_keys(&inner.base.store, &inner.base.keys.origin);
     match known {
         Ok(known) if known.get(&node_id) == Some(key) => return true,
         Ok(_) => {}
@@ -246,8 +247,11 @@ async fn announce_key(node: &Node) -> bool {
         }
     }
     let body = key_body(Some(node_id), 0x04, &key.public_key());
-    let announced =
-        node.append_job(Job::System { subtype: SystemKind::NodeKey as u16, body }).await;
+    let announced = node
+        .inner
+        .writing
+        .append_job(Job::System { subtype: SystemKind::NodeKey as u16, body })
+        .await;
     if let Err(error) = &announced {
         tracing::debug!(%error, "this node's key is not announced yet");
     }
@@ -256,8 +260,8 @@ async fn announce_key(node: &Node) -> bool {
 
 fn own_address(node: &Node) -> PeerAddress {
     PeerAddress {
-        raft_addr: node.inner.options.raft_addr.clone(),
-        http_addr: node.inner.options.http_addr.clone(),
+        raft_addr: node.base().options.raft_addr.clone(),
+        http_addr: node.base().options.http_addr.clone(),
     }
 }
 
@@ -265,7 +269,7 @@ fn own_address(node: &Node) -> PeerAddress {
 /// proposes it when every other voter has answered that its log is empty. So a cluster never begins twice.
 pub(crate) struct Bootstrap;
 
-impl Duty for Bootstrap {
+impl Duty<Node> for Bootstrap {
     const NAME: &'static str = "bootstrap";
     const BACKOFF: Backoff = Backoff::new(SEED_INTERVAL, SEED_INTERVAL);
 
@@ -281,8 +285,8 @@ impl Duty for Bootstrap {
 /// Tries once. Returns whether nothing is left to do.
 async fn try_bootstrap(node: &Node) -> Result<bool, StartError> {
     let inner = &node.inner;
-    let consensus = &inner.consensus;
-    let Some(files) = &inner.files else {
+    let consensus = &inner.base.consensus;
+    let Some(files) = inner.members.files() else {
         return Ok(true);
     };
     if files.joined || consensus.is_initialized().await? {

@@ -18,18 +18,17 @@ use scribe_proof::index::TreeSize;
 use scribe_store::internal::{ErasedNote, Pass};
 use tokio::time::Instant;
 
+use super::Erasing;
+use super::progress::{IN_ARCHIVE, IN_FILES};
+use super::{ArchiveState, Finished};
 use crate::archive::BucketError;
 use crate::archive::cursor::Cursor;
 use crate::archive::erase::{Eraser, erase_segment};
 use crate::archive::fetch::FetchError;
 use crate::archive::progress::Archive;
 use crate::archive::source::Source as _;
-use crate::consensus::Leadership;
-use crate::node::Node;
-use crate::node::duties::duty::{Backoff, Duty, Step, Wake};
-use crate::node::erasing::progress::{ArchiveState, Finished, IN_ARCHIVE, IN_FILES};
+use crate::node::base::duty::{Backoff, Duty, Step, Wake};
 use crate::store::segment::format::SealedSegment;
-use crate::world::blocking;
 
 /// How often a duty looks while it has nothing to do.
 pub(super) const IDLE_PAUSE: Duration = Duration::from_millis(250);
@@ -44,8 +43,8 @@ pub(super) fn text(error: impl ToString) -> String {
     error.to_string()
 }
 
-pub(super) fn first_erasure(node: &Node) -> Wake {
-    let store = node.inner.store.clone();
+pub(super) fn first_erasure(erasing: &Erasing) -> Wake {
+    let store = erasing.base.store.clone();
     Wake::when(async move {
         let mut changes = store.watch_erasures();
         while store.with_erasures(|all| all.newest_erase().is_none()).unwrap_or(false) {
@@ -58,16 +57,16 @@ pub(super) fn first_erasure(node: &Node) -> Wake {
 /// The pass over this node's files.
 pub(crate) struct EraseInFiles;
 
-impl Duty for EraseInFiles {
+impl Duty<Erasing> for EraseInFiles {
     const NAME: &'static str = IN_FILES;
     const BACKOFF: Backoff = BACKOFF;
 
-    fn first(&self, node: &Node) -> Wake {
-        first_erasure(node)
+    fn first(&self, erasing: &Erasing) -> Wake {
+        first_erasure(erasing)
     }
 
-    async fn step(&mut self, node: &Node) -> Step {
-        node.erase_in_files().await?;
+    async fn step(&mut self, erasing: &Erasing) -> Step {
+        erasing.erase_in_files().await?;
         Ok(Wake::after(IDLE_PAUSE))
     }
 
@@ -79,16 +78,16 @@ impl Duty for EraseInFiles {
 /// The leader's pass over the archive.
 pub(crate) struct EraseInArchive;
 
-impl Duty for EraseInArchive {
+impl Duty<Erasing> for EraseInArchive {
     const NAME: &'static str = IN_ARCHIVE;
     const BACKOFF: Backoff = BACKOFF;
 
-    fn first(&self, node: &Node) -> Wake {
-        first_erasure(node)
+    fn first(&self, erasing: &Erasing) -> Wake {
+        first_erasure(erasing)
     }
 
-    async fn step(&mut self, node: &Node) -> Step {
-        node.erase_in_archive().await?;
+    async fn step(&mut self, erasing: &Erasing) -> Step {
+        erasing.erase_in_archive().await?;
         Ok(Wake::after(IDLE_PAUSE))
     }
 
@@ -97,35 +96,35 @@ impl Duty for EraseInArchive {
     }
 }
 
-impl Node {
+impl Erasing {
     async fn erase_in_files(&self) -> io::Result<()> {
-        let (store, finished) = (&self.inner.store, &self.inner.erasing.in_files);
+        let (store, finished) = (&self.base.store, &self.state.in_files);
         let (below, (from, in_index)) = (store.sealed_erasures()?, store.carried_out());
         if from < below {
             if self.rest_after(finished).is_some() {
                 return Ok(());
             }
-            let rewritten = || self.inner.erasing.stats.rewritten_bytes.load(Ordering::Relaxed);
+            let rewritten = || self.state.stats.rewritten_bytes.load(Ordering::Relaxed);
             let before = rewritten();
-            let _copying = self.inner.erasing.copying.lock().await;
-            let pass = self.slowly(|node| Ok(Pass::of_files(&node.inner.store))).await?;
+            let _copying = self.packing.pause().await;
+            let pass = self.base.slowly(|store| Ok(Pass::of_files(store))).await?;
             let erase = |number| self.erase_on_disk(number, below);
             let note = |pass: Pass, _| async move {
                 // Without the record, a restart only reads more.
-                let _ = self.slowly(move |node| pass.save(&node.inner.store)).await;
+                let _ = self.base.slowly(move |store| pass.save(store)).await;
                 true
             };
             self.each_segment(finished, pass, below, erase, note)
                 .await
                 .map_err(io::Error::other)?;
-            self.erase_in_indexes(below).await?;
-            self.slowly(move |node| node.inner.store.files_erased(below)).await?;
+            self.proofs.erase_in_indexes(below).await?;
+            self.base.slowly(move |store| store.files_erased(below)).await?;
             // No done entry waits for a read replica, so it must not rest.
-            let ended = (rewritten() > before && !self.follows_archive()).then(Instant::now);
+            let ended = (rewritten() > before && !self.base.follows_archive()).then(Instant::now);
             *finished.lock() = Finished { ended, ..Finished::default() };
         }
         if in_index < below {
-            self.slowly(move |node| node.inner.store.erase_in_key_index(below)).await?;
+            self.base.slowly(move |store| store.erase_in_key_index(below)).await?;
             tracing::info!(%below, "erasures are carried out on this node");
         }
         Ok(())
@@ -133,12 +132,12 @@ impl Node {
 
     async fn erase_on_disk(&self, number: u32, below: TreeSize) -> Result<InArchive, String> {
         let began = Instant::now();
-        let erased = self.slowly(move |node| node.inner.store.erase_in_segment(number, below));
+        let erased = self.base.slowly(move |store| store.erase_in_segment(number, below));
         let (bytes, is_new) = erased.await.map_err(text)?;
         if is_new {
-            self.inner.erasing.stats.rewritten_bytes.fetch_add(bytes, Ordering::Relaxed);
+            self.state.stats.rewritten_bytes.fetch_add(bytes, Ordering::Relaxed);
         }
-        self.keep_pace(began, bytes).await;
+        self.base.keep_pace(began, bytes).await;
         Ok(InArchive::NoArchive)
     }
 
@@ -158,8 +157,7 @@ impl Node {
         if finished.lock().erasures != (pass.from, below) {
             *finished.lock() = Finished { erasures: (pass.from, below), ..Finished::default() };
         }
-        let left =
-            self.slowly(move |node| pass.left(&node.inner.store, below)).await.map_err(text)?;
+        let left = self.base.slowly(move |store| pass.left(store, below)).await.map_err(text)?;
         let outcome =
             || finished.lock().segments.values().copied().max().unwrap_or(InArchive::NoArchive);
         let mut problems = Vec::new();
@@ -184,56 +182,26 @@ impl Node {
         problems.into_iter().next().map_or(Ok(outcome()), Err)
     }
 
-    /// Runs work that waits for the disk, with less priority than requests.
-    pub(in crate::node) async fn slowly<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&Node) -> io::Result<T> + Send + 'static,
-    ) -> io::Result<T> {
-        let node = self.clone();
-        self.sorting()
-            .background
-            .run(blocking::io(move || work(&node)))
-            .await
-            .map_err(io::Error::other)?
-    }
-
-    pub(super) async fn keep_pace(&self, began: Instant, bytes: u64) {
-        let rate = self.inner.options.erase_bytes_per_second;
-        if rate > 0 {
-            tokio::time::sleep_until(began + Duration::from_secs_f64(bytes as f64 / rate as f64))
-                .await;
-        }
-    }
-
-    pub(super) fn leading_term(&self) -> Option<u64> {
-        match *self.inner.leadership.borrow() {
-            Leadership::Leading { term } => Some(term),
-            _ => None,
-        }
-    }
-
     async fn erase_in_archive(&self) -> Result<(), String> {
-        let (store, state) = (&self.inner.store, &self.inner.erasing.archive);
-        let Some(term) = self.leading_term().filter(|_| self.has_archive()) else {
+        let (store, state) = (&self.base.store, &self.state.archive);
+        let Some(term) = self.base.leading_term().filter(|_| self.archiving.has_archive()) else {
             *state.lock() = None;
             return Ok(());
         };
         let (below, sealed) = (store.sealed_erasures().map_err(text)?, store.log().sealed());
         let known = state.lock().filter(|known| known.term == term);
         // The upload lists the archive again when it finds that the store has lost something.
-        let listed =
-            self.inner.archiving.archive.as_ref().and_then(|archive| *archive.listed.lock());
+        let listed = self.archiving.archive().and_then(|archive| *archive.listed.lock());
         let is_fresh = |known: ArchiveState| {
             known.read_at.elapsed() < NOTE_INTERVAL && listed <= Some(known.read_at)
         };
         if below.is_empty()
-            || (known.is_some() && self.rest_after(&self.inner.erasing.in_archive).is_some())
+            || (known.is_some() && self.rest_after(&self.state.in_archive).is_some())
             || known.is_some_and(|known| known.note.pass.from >= below && is_fresh(known))
         {
             return Ok(());
         }
-        let archive =
-            self.inner.archiving.archive.as_ref().ok_or("this node does not keep the archive")?;
+        let archive = self.archiving.archive().ok_or("this node does not keep the archive")?;
         let needed = sealed.partition_point(|segment| segment.footer.start_size < below);
         if (archive.whole_segments.load(Ordering::Acquire) as usize) < needed {
             // A sweep, unlike an erasure, does not keep the upload awake.
@@ -255,13 +223,12 @@ impl Node {
             let may_keep_versions = kept_before || outcome == InArchive::MayKeepVersions;
             self.write_note(archive, term, ErasedNote { pass, may_keep_versions })
         };
-        let rewritten = || self.inner.erasing.stats.archive_rewritten_bytes.load(Ordering::Relaxed);
+        let rewritten = || self.state.stats.archive_rewritten_bytes.load(Ordering::Relaxed);
         let before = rewritten();
-        let outcome =
-            self.each_segment(&self.inner.erasing.in_archive, pass, below, erase, note).await?;
+        let outcome = self.each_segment(&self.state.in_archive, pass, below, erase, note).await?;
         if note(Pass::behind(below), outcome).await {
             // The first look at a new copy of the archive replaces nothing, and earns no rest.
-            self.inner.erasing.in_archive.lock().ended = (rewritten() > before).then(Instant::now);
+            self.state.in_archive.lock().ended = (rewritten() > before).then(Instant::now);
             tracing::info!(%below, "erasures are carried out in the archive");
         }
         Ok(())
@@ -270,7 +237,7 @@ impl Node {
     /// Reads how far the archive says it is. If that is not what this leader has left there, the archive's word counts.
     async fn read_note(&self, archive: &Archive, term: u64) -> Result<ArchiveState, BucketError> {
         let stored = ErasedNote::read(&archive.options.bucket).await?;
-        let (erasing, size) = (&self.inner.erasing, self.applied_size());
+        let (erasing, size) = (&self.state, self.base.applied_size());
         let mut state = erasing.archive.lock();
         let known = state.filter(|known| known.term == term);
         let note = match known {
@@ -292,13 +259,13 @@ impl Node {
 
     /// Records a step of the pass in the archive. Returns `false` if the archive has changed under the pass.
     async fn write_note(&self, archive: &Archive, term: u64, note: ErasedNote) -> bool {
-        let before = self.inner.erasing.archive.lock().map(|known| known.note);
+        let before = self.state.archive.lock().map(|known| known.note);
         // If it cannot be read now, the check before the done entry decides.
         if self.read_note(archive, term).await.is_ok_and(|found| Some(found.note) != before) {
             return false;
         }
         let written = note.write(&archive.options.bucket).await;
-        if let Some(known) = self.inner.erasing.archive.lock().as_mut() {
+        if let Some(known) = self.state.archive.lock().as_mut() {
             known.note = note;
             match written {
                 Ok(()) => known.stored = note,
@@ -313,21 +280,21 @@ impl Node {
     /// As leader: how far erasures are carried out in the archive, and what the store does with old objects.
     pub(super) fn erased_in_archive(&self) -> Option<(TreeSize, InArchive)> {
         let known =
-            self.inner.erasing.archive.lock().filter(|it| Some(it.term) == self.leading_term())?;
+            self.state.archive.lock().filter(|it| Some(it.term) == self.base.leading_term())?;
         Some((known.note.pass.from, known.note.outcome()))
     }
 
     /// Whether the archive, if there is one, still says what this leader has left there.
     pub(super) async fn is_archive_as_left(&self) -> io::Result<bool> {
-        let known = *self.inner.erasing.archive.lock();
-        let (Some(archive), Some(known)) = (&self.inner.archiving.archive, known) else {
-            return Ok(!self.has_archive());
+        let known = *self.state.archive.lock();
+        let (Some(archive), Some(known)) = (self.archiving.archive(), known) else {
+            return Ok(!self.archiving.has_archive());
         };
         let stored = ErasedNote::read(&archive.options.bucket).await.map_err(io::Error::other)?;
         let is_as_left = stored.pass.from >= known.stored.pass.from;
         if !is_as_left {
             // The pass reads the note again.
-            *self.inner.erasing.archive.lock() = None;
+            *self.state.archive.lock() = None;
         }
         Ok(is_as_left)
     }
@@ -338,9 +305,9 @@ impl Node {
         previous: Option<SealedSegment>,
         term: u64,
     ) -> Result<InArchive, String> {
-        let (bucket, cluster_id) = (archive.options.bucket.clone(), self.inner.store.cluster_id());
+        let (bucket, cluster_id) = (archive.options.bucket.clone(), self.base.store.cluster_id());
         let leader =
-            Leader { node: self.clone(), term, began: Arc::new(Mutex::new(Instant::now())) };
+            Leader { erasing: self.clone(), term, began: Arc::new(Mutex::new(Instant::now())) };
         let erase =
             async move { erase_segment(&bucket, previous.as_ref(), cluster_id, &leader).await };
         archive.background.run(erase).await.map_err(text)?.map_err(|error| match error {
@@ -355,7 +322,7 @@ impl Node {
 /// The leader of one term, as it replaces pieces.
 #[derive(Clone)]
 struct Leader {
-    node: Node,
+    erasing: Erasing,
     term: u64,
     /// When it began with the current piece.
     began: Arc<Mutex<Instant>>,
@@ -363,24 +330,19 @@ struct Leader {
 
 impl Eraser for Leader {
     fn filter(&self, from: &Cursor, piece: &Bytes) -> io::Result<Option<Bytes>> {
-        self.node.inner.store.filter(from, piece)
+        self.erasing.base.store.filter(from, piece)
     }
 
     async fn may_replace(&self) -> Result<(), String> {
-        self.node.inner.consensus.leader_barrier(self.term).await.map_err(text)
+        self.erasing.base.consensus.leader_barrier(self.term).await.map_err(text)
     }
 
     async fn passed(&self, length: u64, replaced: bool) {
         if replaced {
-            self.node
-                .inner
-                .erasing
-                .stats
-                .archive_rewritten_bytes
-                .fetch_add(length, Ordering::Relaxed);
+            self.erasing.state.stats.archive_rewritten_bytes.fetch_add(length, Ordering::Relaxed);
         }
         let began = *self.began.lock();
-        self.node.keep_pace(began, length).await;
+        self.erasing.base.keep_pace(began, length).await;
         *self.began.lock() = Instant::now();
     }
 }

@@ -7,24 +7,24 @@ use scribe_proof::erasure::{Action, Erasure, InArchive, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_store::internal::{CompactErasures as _, SWEEPS, is_sweep_due};
 
+use super::Erasing;
 use super::erase::{BACKOFF, IDLE_PAUSE, first_erasure, text};
 use crate::consensus::Proposal;
-use crate::node::Node;
-use crate::node::duties::duty::{Backoff, Duty, Step, Wake};
+use crate::node::base::duty::{Backoff, Duty, Step, Wake};
 
 pub(crate) struct FinishErasures;
 
-impl Duty for FinishErasures {
+impl Duty<Erasing> for FinishErasures {
     const NAME: &'static str = "finish erasures";
     const BACKOFF: Backoff = BACKOFF;
 
-    fn first(&self, node: &Node) -> Wake {
-        first_erasure(node)
+    fn first(&self, erasing: &Erasing) -> Wake {
+        first_erasure(erasing)
     }
 
-    async fn step(&mut self, node: &Node) -> Step {
-        if let Some(term) = node.leading_term() {
-            node.lead_erasures(term).await?;
+    async fn step(&mut self, erasing: &Erasing) -> Step {
+        if let Some(term) = erasing.base.leading_term() {
+            erasing.lead_erasures(term).await?;
         }
         Ok(Wake::after(IDLE_PAUSE))
     }
@@ -34,24 +34,24 @@ impl Duty for FinishErasures {
     }
 }
 
-impl Node {
+impl Erasing {
     async fn lead_erasures(&self, term: u64) -> io::Result<()> {
-        let store = &self.inner.store;
+        let store = &self.base.store;
         let (done, pending, sweep) = store.with_erasures(|all| {
             (all.done(), all.oldest_pending().map(|it| it.index), all.newest_sweep())
         })?;
         let is_pending = pending.is_some();
         let is_open = |sweep: LeafIndex| !store.open_segment_start().contains(sweep);
-        let has_sweep = self.format_level() >= SWEEPS.level && sweep.is_some_and(is_open);
+        let has_sweep = self.base.format_level() >= SWEEPS.level && sweep.is_some_and(is_open);
         if has_sweep || self.roll_wait()? == Some(Duration::ZERO) {
             // A second roll, after an unknown outcome, only costs a short segment.
-            self.inner.consensus.propose(Proposal::Roll, term).await.result().await;
+            self.base.consensus.propose(Proposal::Roll, term).await.result().await;
         }
-        let is_time_sure = self.inner.time.unsure().is_none();
-        if !(is_pending || is_time_sure && is_sweep_due(store, self.ledger_time_ms())?) {
+        let is_time_sure = self.base.time.unsure().is_none();
+        if !(is_pending || is_time_sure && is_sweep_due(store, self.base.ledger_time_ms())?) {
             return Ok(());
         }
-        let own = match self.has_archive() {
+        let own = match self.archiving.has_archive() {
             true => self.erased_in_archive(),
             false => Some((TreeSize::new(u64::MAX), InArchive::NoArchive)),
         };
@@ -64,7 +64,7 @@ impl Node {
             return Ok(());
         };
         // After the archive: a member that has rebuilt its index from old objects says so now.
-        for member in self.cluster_status().await {
+        for member in self.members.cluster_status().await {
             let id = member.member.node_id;
             let unreached = |error| io::Error::other(format!("node {id} does not answer: {error}"));
             below = below.min(TreeSize::new(member.status.map_err(unreached)?.erased));

@@ -8,11 +8,11 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
 use scribe_store::internal::CompactErasures as _;
 
+use super::Erasing;
 use super::order::{Kept, OrderError, Scope};
 use super::survey::{Erased, Survey, Versions, counts_lost, key_of_put, size_at_age};
 use crate::ledger::erasures::Erasures;
 use crate::limits;
-use crate::node::Node;
 use crate::node::error::ReadError;
 use crate::sequencer::error::AppendError;
 use crate::store::Store;
@@ -88,7 +88,7 @@ fn holds_since(all: &Erasures, keys: &Keys, since: Option<TreeSize>) -> Erasures
     holds
 }
 
-impl Node {
+impl Erasing {
     /// The entries that erase what is left of `whole` among the first `below` entries, or of some of its versions.
     pub(super) async fn plan_erasure(
         &self,
@@ -102,7 +102,7 @@ impl Node {
         {
             return Err(refused(format!("1 to {most} versions are erased at once, found {found}")));
         }
-        let around = self.with_erasures(|all| match scope.except_held {
+        let around = self.base.with_erasures(|all| match scope.except_held {
             true => holds_since(all, &whole.keys, is_counted.then_some(below)),
             false => Erasures::default(),
         })?;
@@ -110,10 +110,10 @@ impl Node {
         let now_ms = match below.last_index().filter(|_| is_counted && has_ages) {
             // The earliest time that the dry run can have had.
             Some(last) => self.time_of(last).await?,
-            None => self.ledger_time_ms(),
+            None => self.base.ledger_time_ms(),
         };
-        let is_request = self.with_erasures(|all| all.needs_request(&whole))?;
-        let (store, (plan, held)) = (self.inner.store.clone(), Default::default());
+        let is_request = self.base.with_erasures(|all| all.needs_request(&whole))?;
+        let (store, (plan, held)) = (self.base.store.clone(), Default::default());
         let planner =
             Planner { store, whole, below, around, now_ms, is_request, tombstones, plan, held };
         let planned = blocking::io(move || planner.run(indexes, scope.all_versions));

@@ -7,9 +7,10 @@ use scribe_proof::erasure::Keys;
 use scribe_proof::index::LeafIndex;
 use tokio::time::Instant;
 
+use super::Erasing;
 use crate::consensus::Leadership;
-use crate::node::duties::duty::{Duty, Step, Wake};
-use crate::node::{Node, OrderError, Writer};
+use crate::node::base::duty::{Duty, Step, Wake};
+use crate::node::{OrderError, Writer};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// A value that is overdue for longer stops its rule. So a clock that jumps further ahead erases nothing.
@@ -29,19 +30,19 @@ struct Run {
 #[derive(Default)]
 pub(crate) struct Retain(BTreeMap<LeafIndex, Run>);
 
-impl Duty for Retain {
+impl Duty<Erasing> for Retain {
     const NAME: &'static str = "retain";
 
-    async fn step(&mut self, node: &Node) -> Step {
-        let (store, runs) = (&node.inner.store, &mut self.0);
+    async fn step(&mut self, erasing: &Erasing) -> Step {
+        let (store, runs) = (&erasing.base.store, &mut self.0);
         let mut changes = store.watch_erasures();
         changes.mark_unchanged();
-        let rules = node.retention_rules().unwrap_or_default();
-        let leads = matches!(*node.inner.leadership.borrow(), Leadership::Leading { .. });
+        let rules = erasing.retention_rules().unwrap_or_default();
+        let leads = matches!(*erasing.base.leadership.borrow(), Leadership::Leading { .. });
         runs.retain(|index, _| leads && rules.iter().any(|(rule, ..)| rule == index));
         // Without a majority of clocks, the ledger's time is only this machine's.
         for (rule, keys, age_ms) in
-            rules.iter().filter(|_| leads && node.inner.time.unsure().is_none())
+            rules.iter().filter(|_| leads && erasing.base.time.unsure().is_none())
         {
             let after = store.with_erasures(|all| all.newest_erase()).unwrap_or_default();
             let waits = |run: &Run| {
@@ -50,7 +51,7 @@ impl Duty for Retain {
             if runs.get(rule).is_some_and(waits) {
                 continue;
             }
-            let problem = node
+            let problem = erasing
                 .retain(*rule, keys, *age_ms)
                 .await
                 .unwrap_or_else(|error| Some(error.to_string()));
@@ -61,8 +62,7 @@ impl Duty for Retain {
             }
             runs.insert(*rule, Run { next: Instant::now() + pause, problem, after });
         }
-        *node.inner.erasing.retention_problem.lock() =
-            runs.values().find_map(|run| run.problem.clone());
+        *erasing.state.retention_problem.lock() = runs.values().find_map(|run| run.problem.clone());
         Ok(match rules.is_empty() {
             // The store keeps the sender.
             true => Wake::when(async move { changes.changed().await.unwrap_or(()) }),
@@ -71,7 +71,7 @@ impl Duty for Retain {
     }
 }
 
-impl Node {
+impl Erasing {
     /// Runs one rule. Returns why it erases nothing, if values are overdue.
     async fn retain(
         &self,
@@ -79,15 +79,15 @@ impl Node {
         keys: &Keys,
         age_ms: u64,
     ) -> Result<Option<String>, OrderError> {
-        let _running = self.inner.erasing.retaining.lock().await;
-        self.barrier().await?;
+        let _running = self.state.retaining.lock().await;
+        self.base.barrier().await?;
         let (due, _) = self.due(keys, age_ms).await?;
         for part in &due {
             // What a hold has kept is due from the end of that hold on.
-            let since_ms = self.ledger_time_ms().saturating_sub(OVERDUE_MAX_MS);
+            let since_ms = self.base.ledger_time_ms().saturating_sub(OVERDUE_MAX_MS);
             let Some(oldest) = self.oldest_unkept(part, since_ms).await? else { continue };
             let due_ms = self.time_of(oldest).await?.saturating_add(part.age_ms);
-            let overdue_ms = self.ledger_time_ms().saturating_sub(due_ms);
+            let overdue_ms = self.base.ledger_time_ms().saturating_sub(due_ms);
             if overdue_ms > OVERDUE_MAX_MS {
                 return Ok(Some(format!(
                     "by rule {rule}, entry {oldest} is overdue for {} days, allowed are {}; if the clocks are right, run `scribe retention run`",

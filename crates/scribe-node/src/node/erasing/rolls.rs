@@ -7,8 +7,8 @@ use scribe_proof::erasure::{Action, Ground};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_store::internal::CompactErasures as _;
 
+use super::Erasing;
 use crate::ledger::erasures::Logged;
-use crate::node::Node;
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 /// Each roll costs a segment, and a ledger has at most 200,000. After so many in 24 hours, only an operator's erasure
@@ -33,10 +33,10 @@ fn roll_wait_ms(mut rolled_ms: impl Iterator<Item = u64>, now_ms: u64) -> u64 {
     left(rolled_ms.next(), HOUR_MS).min(left(rolled_ms.nth(ROLLS_A_DAY - 2), 24 * HOUR_MS))
 }
 
-impl Node {
+impl Erasing {
     /// How long the erasures in the segment that takes new frames still wait for a roll; `None` if it has none.
     pub(super) fn roll_wait(&self) -> io::Result<Option<Duration>> {
-        let (store, now_ms) = (&self.inner.store, self.ledger_time_ms());
+        let (store, now_ms) = (&self.base.store, self.base.ledger_time_ms());
         let (open_from, sealed) = (store.open_segment_start(), store.log().sealed());
         store.with_erasures(|all| {
             let waiting = all.orders_from(open_from.next_index()).iter();

@@ -8,9 +8,9 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 use scribe_store::internal::{CompactErasures as _, Put, fold_puts};
 
+use super::Erasing;
 use super::order::Ordered;
 use crate::limits;
-use crate::node::Node;
 use crate::node::error::ReadError;
 use crate::store::Store;
 use crate::world::blocking;
@@ -23,7 +23,7 @@ pub(super) type Versions = Vec<(Vec<u8>, LeafIndex)>;
 
 /// The values of some keys that are not erased yet.
 #[derive(Debug, Default)]
-pub(in crate::node) struct Survey {
+pub(super) struct Survey {
     pub(super) values: u64,
     keys: u64,
     current: u64,
@@ -60,7 +60,7 @@ pub(super) fn counts_lost(erasure: &Erasure) -> bool {
 
 /// A part of a rule's range with values that are due.
 #[derive(Debug)]
-pub(in crate::node) struct Due {
+pub(super) struct Due {
     pub(super) keys: Keys,
     pub(super) below: TreeSize,
     pub(super) oldest: LeafIndex,
@@ -184,10 +184,10 @@ pub(super) fn size_at_age(store: &Store, age_ms: u64, now_ms: u64) -> io::Result
     now_ms.checked_sub(age_ms).map_or(Ok(TreeSize::EMPTY), |until_ms| store.size_at_time(until_ms))
 }
 
-impl Node {
+impl Erasing {
     /// What the entries of one order erase, protect, or stop protecting.
     pub(super) async fn survey_entries(&self, entries: Vec<Erasure>) -> Result<Survey, ReadError> {
-        let (store, now_ms) = (self.inner.store.clone(), self.ledger_time_ms());
+        let (store, now_ms) = (self.base.store.clone(), self.base.ledger_time_ms());
         let found = blocking::io(move || {
             let (mut total, mut versions, mut has_lost) = (Survey::default(), Vec::new(), false);
             let mut has_range = false;
@@ -233,12 +233,13 @@ impl Node {
     }
 
     /// What a rule of retention for these keys makes due now.
-    pub(in crate::node) async fn due(
+    pub(super) async fn due(
         &self,
         keys: &Keys,
         age_ms: u64,
     ) -> Result<(Vec<Due>, Survey), ReadError> {
-        let (store, keys, now_ms) = (self.inner.store.clone(), keys.clone(), self.ledger_time_ms());
+        let (store, keys, now_ms) =
+            (self.base.store.clone(), keys.clone(), self.base.ledger_time_ms());
         Ok(blocking::io(move || due(&store, &keys, age_ms, now_ms)).await?)
     }
 
@@ -248,11 +249,11 @@ impl Node {
         part: &Due,
         since_ms: u64,
     ) -> Result<Option<LeafIndex>, ReadError> {
-        let parts = self.with_erasures(|all| all.unkept_since(&part.keys, since_ms))?;
+        let parts = self.base.with_erasures(|all| all.unkept_since(&part.keys, since_ms))?;
         if parts == [part.keys.clone()] {
             return Ok(Some(part.oldest));
         }
-        let (store, leaves) = (self.inner.store.clone(), (TreeSize::EMPTY, part.below));
+        let (store, leaves) = (self.base.store.clone(), (TreeSize::EMPTY, part.below));
         let oldest = blocking::io(move || {
             let oldest = |keys| Ok(Survey::of_range(&store, keys, leaves, Erased::Skip)?.span);
             let spans = parts.iter().map(oldest).collect::<io::Result<Vec<_>>>()?;

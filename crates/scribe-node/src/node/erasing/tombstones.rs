@@ -10,16 +10,17 @@ use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::LeafKind;
 use scribe_store::internal::spawn;
 
+use super::Erasing;
 use super::order::OrderError;
 use crate::limits;
-use crate::node::{AppendError, Condition, Node, Operation, ReadError, Transaction, Writer};
+use crate::node::{AppendError, Condition, Operation, ReadError, Transaction, Writer};
 use crate::store::ScanRange;
 use crate::world::blocking;
 
 /// The keys are deleted also if no checkpoint comes, so the response waits no longer for one.
 const CHECKPOINT_WAIT: Duration = Duration::from_secs(5);
 
-impl Node {
+impl Erasing {
     /// Deletes each key whose newest version is among what `covers` names, and returns how many. The erasure `entry` has
     /// taken those values.
     pub(super) async fn delete_erased(
@@ -28,11 +29,11 @@ impl Node {
         entry: LeafIndex,
         writer: Writer,
     ) -> Result<u64, OrderError> {
-        let node = self.clone();
+        let erasing = self.clone();
         // A task of its own goes on if the caller stops waiting.
         let deleting = spawn(async move {
             let mut deleted = 0;
-            let outcome = node.delete_current(&covers, writer, &mut deleted).await;
+            let outcome = erasing.delete_current(&covers, writer, &mut deleted).await;
             (deleted, outcome)
         });
         let stopped = |error| (0, Err(AppendError::Unavailable(format!("{error}")).into()));
@@ -51,12 +52,12 @@ impl Node {
 
     /// Puts all that is committed below a checkpoint, and into the archive.
     async fn announce(&self) {
-        let Some(size) = self.barrier().await.ok().filter(|_| !self.inner.options.importing) else {
+        let Some(size) = self.base.barrier().await.ok().filter(|_| !self.base.options.importing)
+        else {
             return;
         };
-        self.inner.archiving.archive.iter().for_each(|archive| archive.ask(size));
-        let node = self.clone();
-        let _ = spawn(async move { node.publish(size).await.map(drop) }).await;
+        self.archiving.ask_for(size);
+        let _ = self.base.publish_soon(size).await;
     }
 
     async fn delete_current(
@@ -70,7 +71,7 @@ impl Node {
             let mut start = Some(erasure.keys.start.clone());
             while let Some(from) = start {
                 let (store, range) = (
-                    self.inner.store.clone(),
+                    self.base.store.clone(),
                     ScanRange { start: from, end: erasure.keys.end.clone() },
                 );
                 let most = limits::ERASURES_AT_ONCE_MAX;
@@ -105,8 +106,11 @@ impl Node {
                 Operation::delete(key.clone()).only_if(Condition::Version(*index))
             };
             let (operations, idempotency_key) =
-                (versions.iter().map(delete).collect(), Some(self.random_key()));
-            match self.append_transaction(Transaction { operations, idempotency_key, writer }).await
+                (versions.iter().map(delete).collect(), Some(self.base.random_key()));
+            match self
+                .writing
+                .append_transaction(Transaction { operations, idempotency_key, writer })
+                .await
             {
                 Ok(_) => break,
                 Err(AppendError::ConditionFailed { operation, .. })
@@ -114,7 +118,7 @@ impl Node {
                 {
                     versions.remove(operation);
                     // A repetition of the order may have deleted all the others, too.
-                    let store = self.inner.store.clone();
+                    let store = self.base.store.clone();
                     let unchanged = blocking::io(move || {
                         let (size, mut unchanged) = (store.applied_size(), Vec::new());
                         for (key, index) in versions {

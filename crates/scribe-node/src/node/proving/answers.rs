@@ -14,13 +14,16 @@ use scribe_proof::{Answer, AsOf, Claim, Question, Receipt, SignedCheckpoint};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::Proofs;
 use crate::consensus::Leadership;
 use crate::limits;
-use crate::node::{Feature, Node, PublishError, Published, ReadError, outcome};
+use crate::node::base::outcome;
+use crate::node::{Feature, PublishError, Published, ReadError};
 use crate::publisher::announced;
-use crate::publisher::sorting::{Sorting, Subject};
+use crate::publisher::sorting::Subject;
 use crate::publisher::state_entries::{state_in, subject_of};
 use crate::sequencer::Reply;
+use crate::store::ScanRange;
 use crate::store::order::Sorted;
 
 /// Longest wait of a batch of writes for the sorter, and the pause between two looks.
@@ -99,14 +102,8 @@ pub struct Answered {
     pub found: AsOf<Found>,
 }
 
-impl Node {
-    /// Answers a question as of the first `at` leaves; without `at`, as of all that the newest state covers. That state
-    /// covers at least `covers` leaves. An answer has at most [`limits::PAGE_LIMIT_MAX`] versions or keys: a longer history
-    /// begins later, and a longer list ends earlier. The question in the answer says where.
-    ///
-    /// # Errors
-    /// No state was made in time, or the answer is too long.
-    pub async fn answer(
+impl Proofs {
+    pub(crate) async fn answer(
         &self,
         question: Question,
         at: Option<TreeSize>,
@@ -115,15 +112,16 @@ impl Node {
         let mut covers = at.unwrap_or(covers);
         // Behind what a state covers comes the state entry. It is no reason for another one.
         if at.is_none()
-            && self.inner.publisher.newest_state().is_some_and(|newest| newest.size == covers)
-            && let Ok(Some(state)) = self.proved_state(&self.sorting().keys, TreeSize::EMPTY).await
+            && self.base.publisher.newest_state().is_some_and(|newest| newest.size == covers)
+            && let Ok(Some(state)) =
+                self.proved_state(&self.base.sorting().keys, TreeSize::EMPTY).await
             && covers == state.sorted.state.covered.grown_by(1)
         {
             covers = state.sorted.state.covered;
         }
-        let deadline = Node::cosignature_deadline();
+        let deadline = Proofs::cosignature_deadline();
         twice(async || {
-            let state = self.state_covering(&self.sorting().keys, covers).await;
+            let state = self.state_covering(&self.base.sorting().keys, covers).await;
             let state = state.map_err(|error| ReadError::Unavailable(error.to_string()))?;
             let state = self.cosigned(state, deadline).await;
             // From warm caches, this answer takes less time than the way to another thread and back.
@@ -133,24 +131,22 @@ impl Node {
             {
                 return Ok(answered);
             }
-            let (node, asked, most) =
+            let (proofs, asked, most) =
                 (self.clone(), question.clone(), Proving::AtMost(limits::PAGE_LIMIT_MAX));
             let answered =
-                crate::world::blocking::run(move || node.prove_answer(&state, asked, at, most));
+                crate::world::blocking::run(move || proofs.prove_answer(&state, asked, at, most));
             answered.await.map_err(|error| ReadError::Unavailable(error.to_string()))?
         })
         .await
     }
 
-    /// How many state entries end the ledger, counted up to `most`. 0 unless the ledger has exactly `size` entries.
-    #[doc(hidden)]
-    pub async fn states_at_end(&self, size: TreeSize, most: u64) -> Result<u64, ReadError> {
-        if size != self.applied_size() {
+    pub(crate) async fn states_at_end(&self, size: TreeSize, most: u64) -> Result<u64, ReadError> {
+        if size != self.base.applied_size() {
             return Ok(0);
         }
         let mut count = 0;
         for index in (size.get().saturating_sub(most)..size.get()).rev().map(LeafIndex::new) {
-            let entry = self.read_entry(index).await?;
+            let entry = self.base.read_entry(index).await?;
             if entry.is_none_or(|entry| state_in(&entry.leaf, index).is_none()) {
                 break;
             }
@@ -166,7 +162,7 @@ impl Node {
         at: Option<TreeSize>,
         how: Proving,
     ) -> Result<Answered, ReadError> {
-        let (store, memory_only) = (&self.inner.store, how == Proving::FromMemory);
+        let (store, memory_only) = (&self.base.store, how == Proving::FromMemory);
         let not_in_memory = || ReadError::Unavailable("the answer needs the disk".to_owned());
         let failed = |error: &dyn std::fmt::Display| match memory_only {
             true => not_in_memory(),
@@ -185,7 +181,9 @@ impl Node {
                 }
             }
             Claim::List => {
-                let keys = self.scan(question.key(), question.end(), at, most + 1)?;
+                self.base.within(at)?;
+                let (start, end) = (question.key().to_vec(), question.end().map(<[u8]>::to_vec));
+                let keys = store.scan(&ScanRange { start, end }, at, most + 1)?;
                 if let Some((beyond, _)) = keys.get(most) {
                     question = Question::list(question.key(), Some(beyond));
                 }
@@ -201,11 +199,16 @@ impl Node {
         let version = match latest {
             Some(index) if memory_only => {
                 let entry = store.entry_in_memory(index).ok_or_else(not_in_memory)?;
-                Some(self.receipt_in_memory(&entry, &state.published)?.ok_or_else(not_in_memory)?)
+                Some(
+                    self.reading
+                        .receipt_in_memory(&entry, &state.published)?
+                        .ok_or_else(not_in_memory)?,
+                )
             }
             Some(index) => {
-                let entry = self.entry(index)?.ok_or_else(|| wrong("names a missing entry"))?;
-                let receipt = self.receipt(&entry, &state.published)?;
+                let entry =
+                    self.base.store.entry(index)?.ok_or_else(|| wrong("names a missing entry"))?;
+                let receipt = self.reading.receipt(&entry, &state.published)?;
                 Some(if how == Proving::Redacted { receipt.redacted() } else { receipt })
             }
             None => None,
@@ -224,22 +227,18 @@ impl Node {
         Ok(Answered { text, found })
     }
 
-    pub(crate) fn sorting(&self) -> &Arc<Sorting> {
-        self.inner.publisher.sorting()
-    }
-
     /// Closes the runs of states that no answer will use. Their files are removed, and take disk space until then.
     pub(super) fn close_old_states(&self) {
-        self.inner.proofs.proved_states.lock().retain(|_, known| {
+        self.state.proved_states.lock().retain(|_, known| {
             !known.subject.is_dropped()
-                && known.covered() >= known.subject.sorter(&self.inner.store).kept_from()
+                && known.covered() >= known.subject.sorter(&self.base.store).kept_from()
         });
     }
 
     /// Forgets the sorted runs, because one of them is damaged.
     pub(super) fn sort_again(&self, subject: &Subject, reason: &str) -> ReadError {
-        self.inner.proofs.proved_states.lock().remove(&subject.id());
-        subject.forget(&self.inner.store);
+        self.state.proved_states.lock().remove(&subject.id());
+        subject.forget(&self.base.store);
         wrong(reason)
     }
 
@@ -249,16 +248,16 @@ impl Node {
         subject: &Subject,
         size: TreeSize,
     ) -> Result<Arc<ProvedState>, PublishError> {
-        if self.follows_archive() {
+        if self.base.follows_archive() {
             let reason =
                 "this node follows an archive, and writes no state entry: ask a node of the ledger";
             return Err(PublishError::Unavailable(reason.to_owned()));
         }
         let deadline = Instant::now() + Duration::from_millis(limits::STATE_WAIT_MS);
         loop {
-            let size = size.max(subject.sorter(&self.inner.store).kept_from());
+            let size = size.max(subject.sorter(&self.base.store).kept_from());
             let late = |_| match subject.is_sorting() {
-                true => PublishError::Unavailable(subject.progress(self.applied_size())),
+                true => PublishError::Unavailable(subject.progress(self.base.applied_size())),
                 false => PublishError::NotPublished,
             };
             // This sorts, too, if the node lacks the runs of a published state.
@@ -266,14 +265,14 @@ impl Node {
             let reason = match proved.await.map_err(late)? {
                 Ok(Some(state)) => return Ok(state),
                 Ok(None) => {
-                    let leadership = *self.inner.leadership.borrow();
+                    let leadership = *self.base.leadership.borrow();
                     let asked = async {
                         match leadership {
                             Leadership::Leading { .. } => {
                                 self.make_state(subject, size).await.map(drop)
                             }
                             Leadership::Waiting { leader: Some(leader) } => {
-                                self.inner.publisher.fetch_state_of(subject, leader, size).await
+                                self.base.publisher.fetch_state_of(subject, leader, size).await
                             }
                             _ => Err("there is no leader".to_owned()),
                         }
@@ -299,14 +298,14 @@ impl Node {
         subject: &Subject,
         size: TreeSize,
     ) -> Result<Option<Arc<ProvedState>>, String> {
-        let size = size.max(subject.sorter(&self.inner.store).kept_from());
+        let size = size.max(subject.sorter(&self.base.store).kept_from());
         let Some(published) =
-            self.inner.publisher.newest_state_of(subject).filter(|newest| newest.size > size)
+            self.base.publisher.newest_state_of(subject).filter(|newest| newest.size > size)
         else {
             return Ok(None);
         };
-        let rules_size = self.inner.store.rules_size();
-        let known = self.inner.proofs.proved_states.lock().get(&subject.id()).cloned();
+        let rules_size = self.base.store.rules_size();
+        let known = self.state.proved_states.lock().get(&subject.id()).cloned();
         let known = known.filter(|known| known.published.size == published.size);
         if known.as_ref().is_some_and(|known| {
             known.rules_size == rules_size && known.published.note == published.note
@@ -314,11 +313,13 @@ impl Node {
             return Ok(known.filter(|known| covers(known.covered(), size)));
         }
         let index = published.size.last_index().unwrap_or_default();
-        let Some(entry) = self.read_entry(index).await.map_err(|error| error.to_string())? else {
+        let Some(entry) = self.base.read_entry(index).await.map_err(|error| error.to_string())?
+        else {
             return Ok(None);
         };
         let leaf = entry.parsed().map_err(|error| error.to_string())?;
-        let said = subject_of(&leaf, index, &self.sorting().keys, std::slice::from_ref(subject));
+        let said =
+            subject_of(&leaf, index, &self.base.sorting().keys, std::slice::from_ref(subject));
         let Some((_, covered)) =
             said.filter(|(of, covered)| of.id() == subject.id() && covers(*covered, size))
         else {
@@ -326,7 +327,7 @@ impl Node {
         };
         let sorted = match known {
             Some(known) => known.sorted.clone(),
-            None => match self.sorting().state_at(subject, covered).await? {
+            None => match self.base.sorting().state_at(subject, covered).await? {
                 own if own.body == leaf.body => own.sorted,
                 _ => {
                     return Err(
@@ -335,14 +336,14 @@ impl Node {
                 }
             },
         };
-        let (node, subject) = (self.clone(), subject.clone());
+        let (proofs, subject) = (self.clone(), subject.clone());
         let proved = crate::world::blocking::run(move || {
-            let keys = announced::ledger_keys(&node.inner.store, &node.inner.keys.origin)?;
+            let keys = announced::ledger_keys(&proofs.base.store, &proofs.base.keys.origin)?;
             let (Some(keys), Ok(signed)) = (keys, SignedCheckpoint::parse(&published.note)) else {
                 return Ok(None);
             };
             let Ok(report) = keys.newest().evaluate(&signed) else { return Ok(None) };
-            let (receipt, id) = (node.receipt(&entry, &published)?, subject.id());
+            let (receipt, id) = (proofs.reading.receipt(&entry, &published)?, subject.id());
             let state = Arc::new(ProvedState {
                 subject,
                 published,
@@ -352,7 +353,7 @@ impl Node {
                 report,
                 rules_size,
             });
-            node.inner.proofs.proved_states.lock().insert(id, Arc::clone(&state));
+            proofs.state.proved_states.lock().insert(id, Arc::clone(&state));
             Ok::<_, ReadError>(Some(state))
         });
         proved.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
@@ -365,17 +366,20 @@ impl Node {
         subject: &Subject,
         size: TreeSize,
     ) -> Result<Arc<Published>, String> {
-        let inner = &self.inner;
         if subject.problem().is_some() && !subject.is_sorting() {
             // So their status says whether they fail, too.
-            inner.publisher.wake_voters(subject);
+            self.base.publisher.wake_voters(subject);
         }
         // Before the lock: the build of one index must not hold up all other states.
-        self.sorting().expect_near(subject, self.applied_size())?;
+        self.base.sorting().expect_near(subject, self.base.applied_size())?;
         if subject.field.is_some() {
-            self.sorting().sorted_covering(subject, size.min(self.applied_size())).await?;
-        } else if size > inner.store.sorter().sorted_size().grown_by(2 * limits::RUN_AHEAD_MIN) {
-            inner.publisher.wake_voters(subject);
+            self.base
+                .sorting()
+                .sorted_covering(subject, size.min(self.base.applied_size()))
+                .await?;
+        } else if size > self.base.store.sorter().sorted_size().grown_by(2 * limits::RUN_AHEAD_MIN)
+        {
+            self.base.publisher.wake_voters(subject);
         }
         let mut pace = self.turn_for_state(subject, size).await;
         if let Some(state) = self.proved_state(subject, size).await? {
@@ -385,25 +389,26 @@ impl Node {
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
         }
-        self.sorting().subject(subject.id()).await?;
-        self.expect_none_too_old(Feature::STATES).await.map_err(|error| error.to_string())?;
+        self.base.sorting().subject(subject.id()).await?;
+        self.members
+            .expect_none_too_old(Feature::STATES)
+            .await
+            .map_err(|error| error.to_string())?;
         let began = Instant::now();
-        let _making = inner.proofs.state_in_work.begin(began);
-        let state = inner.publisher.agree_on(subject).await?;
+        let _making = self.state.state_in_work.begin(began);
+        let state = self.base.publisher.agree_on(subject).await?;
         let (sorted, mut written) = (began.elapsed(), Duration::ZERO);
         pace.count(began, began + sorted);
         let write = self.write_state(subject, state.body).inspect(|_| written = began.elapsed());
-        let published = inner.publisher.publish_state_of(subject, write).await?;
+        let published = self.base.publisher.publish_state_of(subject, write).await?;
         tracing::debug!(?pause, ?sorted, ?written, published = ?began.elapsed(), size = %published.size, "made a state");
         Ok(published)
     }
 
-    /// Slows uploads while clients ask for answers: an upload can outrun the merges, or leave a state no processor.
-    #[doc(hidden)]
-    pub async fn let_sorter_keep_up(&self) {
-        let (store, began) = (&self.inner.store, Instant::now());
-        while self.sorting().keys.unused_for().is_some_and(|unused| unused < LATELY)
-            && (self.inner.proofs.state_in_work.is_slow(Instant::now())
+    pub(crate) async fn let_sorter_keep_up(&self) {
+        let (store, began) = (&self.base.store, Instant::now());
+        while self.base.sorting().keys.unused_for().is_some_and(|unused| unused < LATELY)
+            && (self.state.state_in_work.is_slow(Instant::now())
                 || store.sorter().is_outrun(store.applied_size()))
             && began.elapsed() < SORTER_WAIT_MAX
         {
@@ -414,8 +419,8 @@ impl Node {
     /// Appends a state entry. Returns the tree size behind it.
     async fn write_state(&self, subject: &Subject, body: Vec<u8>) -> Result<TreeSize, String> {
         let (sender, receiver) = oneshot::channel();
-        let unit = self.inner.preparer.system(subject.subtype(), body.into(), Reply::One(sender));
-        self.inner.sequencer.submit(unit);
+        let unit = self.base.preparer.system(subject.subtype(), body.into(), Reply::One(sender));
+        self.base.sequencer.submit(unit);
         let appended = outcome(receiver).await.map_err(|error| error.to_string())?;
         Ok(appended.first.tree_size())
     }

@@ -8,10 +8,11 @@ use scribe_proof::index::TreeSize;
 use tokio::sync::MutexGuard;
 use tokio::time::Instant;
 
+use super::Proofs;
 use super::answers::ProvedState;
 use super::state_pace::StatePace;
 use crate::ledger::erasures::Erasures;
-use crate::node::{Node, PublishError, Published, ReadError};
+use crate::node::{PublishError, Published, ReadError};
 use crate::publisher::sorting::Subject;
 
 /// How long one request waits for cosignatures, in all. Clients give up after 12 s.
@@ -21,7 +22,7 @@ const TURN_WAIT: Duration = Duration::from_secs(4);
 /// Most states that one proof has made in place of those that can get no more cosignatures.
 const RENEWALS_MAX: usize = 3;
 
-impl Node {
+impl Proofs {
     /// Until when a request that begins now waits for cosignatures.
     pub(super) fn cosignature_deadline() -> Instant {
         Instant::now() + COSIGNATURE_WAIT
@@ -33,7 +34,7 @@ impl Node {
         mut state: Arc<ProvedState>,
         deadline: Instant,
     ) -> Arc<ProvedState> {
-        let publisher = &self.inner.publisher;
+        let publisher = &self.base.publisher;
         for renewals in 0..=RENEWALS_MAX {
             let published = publisher.wait_witnessed(&state.published, deadline).await;
             if published.note != state.published.note {
@@ -52,10 +53,10 @@ impl Node {
 
     /// The voters may be others than when the state was made. Each line of a shown checkpoint is verified.
     fn has_majority(&self, state: &ProvedState) -> bool {
-        let voters = self.inner.consensus.voters();
+        let voters = self.base.consensus.voters();
         let signers = state.signed.note().signatures.iter().filter_map(|line| {
             line.name
-                .strip_prefix(self.inner.keys.origin.as_str())?
+                .strip_prefix(self.base.keys.origin.as_str())?
                 .strip_prefix("/node/")?
                 .parse::<u64>()
                 .ok()
@@ -70,15 +71,16 @@ impl Node {
         size: TreeSize,
         deadline: Instant,
     ) -> Result<Arc<Published>, ReadError> {
-        let publisher = &self.inner.publisher;
+        let publisher = &self.base.publisher;
         let is_good = |found: &Arc<Published>| {
             !publisher.awaits_witness(found.size) && !publisher.is_passed_over(found)
         };
-        if let Some(found) = self.checkpoint_covering(size).filter(is_good) {
+        if let Some(found) = self.base.publisher.covering(size).filter(is_good) {
             return Ok(found);
         }
         if !publisher.has_witnesses() {
             return self
+                .base
                 .publish(size)
                 .await
                 .map_err(|error| ReadError::Unavailable(error.to_string()));
@@ -93,20 +95,21 @@ impl Node {
         &self,
         size: TreeSize,
     ) -> Result<Option<Arc<Published>>, PublishError> {
-        let (publisher, deadline) = (&self.inner.publisher, Self::cosignature_deadline());
+        let (publisher, deadline) = (&self.base.publisher, Self::cosignature_deadline());
         if !publisher.has_witnesses() {
             return Ok(None);
         }
         let witnessed = async {
-            self.publish(size).await.ok()?;
+            self.base.publish(size).await.ok()?;
             // Mostly the witnesses meet in a checkpoint by themselves, and no state is needed.
             publisher.wait_for_witnesses(size, deadline).await;
-            self.cosigned_covering(&self.sorting().keys, size, deadline).await.ok()
+            self.cosigned_covering(&self.base.sorting().keys, size, deadline).await.ok()
         };
         let found = tokio::time::timeout_at(deadline, witnessed).await.ok().flatten();
         // Without the cosignature, the caller would blame the witness or the ledger for this node's lost link.
-        if self.checkpoint_covering(size).is_some() && publisher.awaits_witness(size) {
-            let cause = self.connected().err().map_or_else(String::new, |why| format!(": {why}"));
+        if self.base.publisher.covering(size).is_some() && publisher.awaits_witness(size) {
+            let cause =
+                self.base.connected().err().map_or_else(String::new, |why| format!(": {why}"));
             let reason =
                 format!("the cosignatures of the witnesses have not reached this node yet{cause}");
             return Err(PublishError::Unavailable(reason));
@@ -121,7 +124,11 @@ impl Node {
         state: &Arc<Published>,
         deadline: Instant,
     ) -> Result<Arc<Published>, ReadError> {
-        match self.with_erasures(Erasures::newest_erase)?.filter(|by| !state.size.contains(*by)) {
+        match self
+            .base
+            .with_erasures(Erasures::newest_erase)?
+            .filter(|by| !state.size.contains(*by))
+        {
             Some(by) => self.cosigned_covering(subject, by.tree_size(), deadline).await,
             None => Ok(Arc::clone(state)),
         }
@@ -133,9 +140,9 @@ impl Node {
         subject: &Subject,
         size: TreeSize,
     ) -> MutexGuard<'_, StatePace> {
-        let (publisher, deadline) = (&self.inner.publisher, Instant::now() + TURN_WAIT);
+        let (publisher, deadline) = (&self.base.publisher, Instant::now() + TURN_WAIT);
         loop {
-            let pace = self.inner.proofs.state_pace.lock().await;
+            let pace = self.state.state_pace.lock().await;
             let waiting = publisher
                 .newest_state_of(subject)
                 .filter(|state| publisher.awaits_witness(state.size) && Instant::now() < deadline);

@@ -13,10 +13,11 @@ use scribe_proof::{Question, Search};
 use scribe_store::internal::read_many;
 use tokio::time::Instant;
 
+use super::Proofs;
 use super::answers::{ProvedState, Proving, twice};
 use super::search::{Loaded, PageBudget, SearchError, Searching};
 use crate::limits;
-use crate::node::{Entry, Node, Published, ReadError};
+use crate::node::{Entry, Published, ReadError};
 use crate::publisher::sorting::Subject;
 
 /// Most state entries in a row that a file shows: several of each index.
@@ -114,7 +115,7 @@ fn other_cursor() -> ReadError {
 
 /// One part, as it is written.
 struct Writer {
-    node: Node,
+    proofs: Proofs,
     text: String,
     cursor: Cursor,
     /// As a verifier counts it. Only the first part knows it.
@@ -136,9 +137,10 @@ impl Writer {
         if under.size != *current {
             let proof = match largest.is_empty() {
                 true => Vec::new(),
-                false => {
-                    self.node.consistency(under.size.min(*largest), under.size.max(*largest))?
-                }
+                false => self
+                    .proofs
+                    .reading
+                    .consistency(under.size.min(*largest), under.size.max(*largest))?,
             };
             Line::Checkpoint(under.note.as_str().into(), proof).write(&mut self.text);
             (*current, *largest) = (under.size, under.size.max(*largest));
@@ -163,7 +165,7 @@ impl Writer {
         if let Some(by) = entry.erased_by.filter(|_| with_value) {
             return self.erased(under, entry, by);
         }
-        let (receipt, value) = (self.node.receipt(entry, under)?, entry.value());
+        let (receipt, value) = (self.proofs.reading.receipt(entry, under)?, entry.value());
         let text = if with_value { receipt.to_text() } else { receipt.redacted().to_text() };
         self.write(
             under,
@@ -177,18 +179,20 @@ impl Writer {
         let under = if under.size.contains(by) {
             under
         } else {
-            newer = match self.node.inner.publisher.has_witnesses() {
+            newer = match self.proofs.base.publisher.has_witnesses() {
                 true => Some(Arc::clone(&self.newer)).filter(|newer| newer.size.contains(by)),
-                false => self.node.checkpoint_covering(by.tree_size()),
+                false => self.proofs.base.publisher.covering(by.tree_size()),
             };
             newer.as_deref().ok_or(ReadError::Erased { index: entry.index, by })?
         };
         let erasure = self
-            .node
+            .proofs
+            .base
+            .store
             .entry(by)?
             .ok_or_else(|| ReadError::Damaged(format!("entry {by} is missing")))?;
-        let put = self.node.receipt(entry, under)?.redacted().to_text();
-        let erasure = self.node.receipt(&erasure, under)?.to_text();
+        let put = self.proofs.reading.receipt(entry, under)?.redacted().to_text();
+        let erasure = self.proofs.reading.receipt(&erasure, under)?.to_text();
         self.go_under(under)?;
         write_erased(without_checkpoint(&put), without_checkpoint(&erasure), &mut self.text);
         Ok(())
@@ -203,14 +207,14 @@ impl Writer {
         loaded: Loaded,
     ) -> Result<Option<Vec<u8>>, ReadError> {
         let at = self.cursor.at;
-        let (text, proved) = self.node.prove_search(searching, state, loaded.page, at)?;
+        let (text, proved) = self.proofs.prove_search(searching, state, loaded.page, at)?;
         self.answer(state, &Line::Answer(without_checkpoint(&text).into()))?;
         for (_, entry) in &loaded.matches {
             let Some(keys) = keys else {
                 self.entry(&state.published, entry, true)?;
                 continue;
             };
-            let latest = self.node.prove_answer(
+            let latest = self.proofs.prove_answer(
                 keys,
                 Question::latest(entry.parsed()?.key),
                 Some(at),
@@ -240,7 +244,8 @@ impl Writer {
         };
         let mut most = limits::PAGE_LIMIT_MAX;
         let mut answered = loop {
-            match self.node.prove_answer(state, question.clone(), Some(at), Proving::AtMost(most)) {
+            match self.proofs.prove_answer(state, question.clone(), Some(at), Proving::AtMost(most))
+            {
                 // With long keys, an answer has room for fewer.
                 Err(ReadError::Invalid(_)) if most > 1 => most = most.div_ceil(4),
                 answered => break answered?,
@@ -250,15 +255,15 @@ impl Writer {
         if !is_list {
             versions.reverse();
         }
-        let (mut entries, mut budget) = (Vec::new(), PageBudget::new(&self.node));
+        let (mut entries, mut budget) = (Vec::new(), PageBudget::new(&self.proofs));
         versions.retain(|version| values && (!is_list || version.kind == LeafKind::Put));
-        let store = self.node.inner.store.clone();
+        let store = self.proofs.base.store.clone();
         let mut read = read_many(&store, versions.iter().map(|version| version.index).collect());
         for version in &versions {
             if budget.is_spent() {
                 question = narrowed(&question, version);
                 answered =
-                    self.node.prove_answer(state, question, Some(at), Proving::AtMost(most))?;
+                    self.proofs.prove_answer(state, question, Some(at), Proving::AtMost(most))?;
                 break;
             }
             let entry =
@@ -310,19 +315,18 @@ impl Writer {
     }
 }
 
-impl Node {
-    /// The first part of an evidence file, or the one at a cursor. The parts, joined, are the file.
-    ///
-    /// # Errors
-    /// As [`Node::search_answer`], or the cursor is of another question.
-    pub async fn evidence(&self, request: &EvidenceRequest) -> Result<EvidencePart, SearchError> {
+impl Proofs {
+    pub(crate) async fn evidence(
+        &self,
+        request: &EvidenceRequest,
+    ) -> Result<EvidencePart, SearchError> {
         let cursor = request
             .cursor
             .as_deref()
             .map(|bytes| Cursor::parse(bytes).ok_or_else(other_cursor))
             .transpose()?;
         if let Some(cursor) = &cursor {
-            self.within(cursor.largest)?;
+            self.base.within(cursor.largest)?;
         }
         let searching = match &request.asked {
             Asked::Find { search, .. } => {
@@ -334,7 +338,7 @@ impl Node {
             _ => None,
         };
         let subject =
-            searching.as_ref().map_or(&self.sorting().keys, |searching| &searching.subject);
+            searching.as_ref().map_or(&self.base.sorting().keys, |searching| &searching.subject);
         if cursor.as_ref().is_some_and(|cursor| cursor.subject != subject.id()) {
             return Err(other_cursor().into());
         }
@@ -345,7 +349,7 @@ impl Node {
             .into());
         }
         let unavailable = |reason: String| SearchError::Read(ReadError::Unavailable(reason));
-        let deadline = Node::cosignature_deadline();
+        let deadline = Proofs::cosignature_deadline();
         for _ in 0..ERASURE_WAITS_MAX {
             match twice(|| {
                 self.evidence_part(request, subject, searching.clone(), cursor.clone(), deadline)
@@ -353,7 +357,8 @@ impl Node {
             .await
             {
                 Err(ReadError::Erased { by, .. }) => {
-                    self.publish(by.tree_size())
+                    self.base
+                        .publish(by.tree_size())
                         .await
                         .map_err(|error| unavailable(error.to_string()))?;
                 }
@@ -379,13 +384,13 @@ impl Node {
             }
         };
         let wants_current = matches!(request.asked, Asked::Find { all: false, .. });
-        let keys = &self.sorting().keys;
-        if wants_current && cursor.is_none() && self.inner.publisher.has_witnesses() {
+        let keys = &self.base.sorting().keys;
+        if wants_current && cursor.is_none() && self.base.publisher.has_witnesses() {
             // Now, so that the witnesses get the two states in a row.
             self.field_state(keys, state.covered()).await?;
         }
         let state = self.cosigned(state, deadline).await;
-        let newer = match self.inner.publisher.has_witnesses() {
+        let newer = match self.base.publisher.has_witnesses() {
             true => self.cosigned_erasures(subject, &state.published, deadline).await?,
             false => Arc::clone(&state.published),
         };
@@ -395,8 +400,8 @@ impl Node {
             let at = if request.is_exact { request.size } else { state.covered() };
             Cursor { at, subject: subject.id(), ..Cursor::default() }
         });
-        let (node, at) = (self.clone(), cursor.at);
-        let mut writer = Writer { node: node.clone(), text, reach: at, cursor, newer };
+        let (proofs, at) = (self.clone(), cursor.at);
+        let mut writer = Writer { proofs: proofs.clone(), text, reach: at, cursor, newer };
         let (mut writer, next) = match searching {
             None => {
                 let asked = request.asked.clone();
@@ -413,7 +418,7 @@ impl Node {
                 self.on_disk(move || {
                     // A match takes a second proof then.
                     let limit = limits::PAGE_LIMIT_MAX / if wants_current { 4 } else { 1 };
-                    let loaded = node.load_matches(&searching, &state.sorted, at, limit)?;
+                    let loaded = proofs.load_matches(&searching, &state.sorted, at, limit)?;
                     writer
                         .search_page(&searching, &state, keys.as_deref(), loaded)
                         .map(|next| (writer, next))
@@ -428,7 +433,7 @@ impl Node {
                 .on_disk(move || {
                     let reach = writer.reach;
                     for entry in following.iter().filter(|entry| !reach.contains(entry.index)) {
-                        let text = writer.node.receipt(entry, &under)?.to_text();
+                        let text = writer.proofs.reading.receipt(entry, &under)?.to_text();
                         writer.write(&under, &Line::State(without_checkpoint(&text).into()))?;
                     }
                     Ok(writer)
@@ -469,7 +474,7 @@ impl Node {
 
     /// Whether the period of a search is over, and a new index state would show that.
     fn ends_too_early(&self, state: &ProvedState, search: &Search) -> bool {
-        let (index, now_ms) = (state.receipt.index, self.ledger_time_ms());
+        let (index, now_ms) = (state.receipt.index, self.base.ledger_time_ms());
         let Ok(leaf) = Leaf::parse(&state.receipt.leaf) else { return false };
         let until_ms = IndexState::parse(leaf.body, index)
             .map_or(0, |said| covered_until_ms(&said, index.get(), leaf.timestamp_ms));
@@ -483,7 +488,7 @@ impl Node {
         subject: &Subject,
         at: TreeSize,
     ) -> Result<TreeSize, ReadError> {
-        if self.inner.publisher.newest_state_of(subject).is_some_and(|state| state.size > at) {
+        if self.base.publisher.newest_state_of(subject).is_some_and(|state| state.size > at) {
             return Ok(at);
         }
         match self.before_states(at).await? {
@@ -507,9 +512,9 @@ impl Node {
         // Most ledgers end with an entry of a user, which may be large, or evicted.
         while let Some(index) = size
             .last_index()
-            .filter(|_| size <= self.inner.store.system_size() && states.len() < STATES_SHOWN_MAX)
+            .filter(|_| size <= self.base.store.system_size() && states.len() < STATES_SHOWN_MAX)
         {
-            match self.read_entry(index).await? {
+            match self.base.read_entry(index).await? {
                 Some(entry) if entry.parsed()?.is_state() => states.push(entry),
                 _ => break,
             }

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use scribe_proof::field_index::{Declaration, INDEXES_MAX, Rule};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::INDEX_SUBTYPE;
-use scribe_store::internal::spawn;
 use tokio::sync::oneshot;
 
+use super::Proofs;
 use crate::cluster::messages::{AdminAnswer, AdminRequest, admin};
 use crate::consensus::NodeId;
-use crate::node::{AdminError, Feature, Node, ReadError, Writer, outcome};
+use crate::node::base::outcome;
+use crate::node::{AdminError, Feature, ReadError, Writer};
 use crate::publisher::sorting::Subject;
 use crate::sequencer::Reply;
 use crate::store::fields::FieldIndex;
@@ -46,18 +47,12 @@ fn unavailable(error: impl std::fmt::Display) -> AdminError {
     AdminError::Unavailable(error.to_string())
 }
 
-impl Node {
-    /// The field indexes that the applied entries declare, oldest first.
-    ///
-    /// # Errors
-    /// A system entry cannot be read.
-    pub async fn indexes(&self) -> Result<Vec<IndexStatus>, ReadError> {
-        Ok(self.sorting().fields().await?.iter().filter_map(status).collect())
+impl Proofs {
+    pub(crate) async fn indexes(&self) -> Result<Vec<IndexStatus>, ReadError> {
+        Ok(self.base.sorting().fields().await?.iter().filter_map(status).collect())
     }
 
-    /// This node's runs of an index, for tests that make them wrong.
-    #[doc(hidden)]
-    pub async fn field_index(&self, prefix: &str, field: &str) -> Option<Arc<FieldIndex>> {
+    pub(crate) async fn field_index(&self, prefix: &str, field: &str) -> Option<Arc<FieldIndex>> {
         self.index_of(prefix, field).await.ok()??.field
     }
 
@@ -70,21 +65,16 @@ impl Node {
         let is_it = |subject: &Subject| {
             subject.field.as_ref().is_some_and(|index| index.rule.is_of(prefix, field))
         };
-        Ok(self.sorting().fields().await?.into_iter().find(is_it))
+        Ok(self.base.sorting().fields().await?.into_iter().find(is_it))
     }
 
-    /// Adds an index of `field` in the values below `prefix`, also of those that exist. Each node begins to build it.
-    /// Returns the index, and whether it is new. If it exists, this node goes on to build it.
-    ///
-    /// # Errors
-    /// The index breaks a rule, a member is too old for indexes, or there is no leader.
-    pub async fn add_index(
+    pub(crate) async fn add_index(
         &self,
         prefix: &str,
         field: &str,
         time_field: Option<&str>,
     ) -> Result<(IndexStatus, bool), AdminError> {
-        let rule = Rule::new(self.inner.options.world.random(), prefix, field, time_field);
+        let rule = Rule::new(self.base.options.world.random(), prefix, field, time_field);
         let rule =
             rule.map_err(|error| AdminError::Refused { rule: error.to_string(), hint: None })?;
         let before = self.current_index(prefix, field).await?;
@@ -93,11 +83,11 @@ impl Node {
             .and_then(status)
             .is_none_or(|known| known.rule.time_field != rule.time_field)
         {
-            self.require_level(Feature::FIELD_INDEXES).await?;
+            self.members.require_level(Feature::FIELD_INDEXES).await?;
             self.declare(&Declaration::Add(rule)).await?;
         }
         let added = self.current_index(prefix, field).await?;
-        added.iter().for_each(|subject| self.sorting().begin(subject));
+        added.iter().for_each(|subject| self.base.sorting().begin(subject));
         let added = added
             .as_ref()
             .and_then(status)
@@ -105,11 +95,7 @@ impl Node {
         Ok((added, before.is_none()))
     }
 
-    /// Drops an index, and returns it. `None` if there is none. Evidence files that rest on it stay valid.
-    ///
-    /// # Errors
-    /// There is no leader.
-    pub async fn drop_index(
+    pub(crate) async fn drop_index(
         &self,
         prefix: &str,
         field: &str,
@@ -123,8 +109,8 @@ impl Node {
     }
 
     /// Removes from the field indexes what the erase entries below `below` cover. Each run knows where it must begin.
-    pub(in crate::node) async fn erase_in_indexes(&self, below: TreeSize) -> std::io::Result<()> {
-        self.sorting().erase(below).await?;
+    pub(crate) async fn erase_in_indexes(&self, below: TreeSize) -> std::io::Result<()> {
+        self.base.sorting().erase(below).await?;
         self.close_old_states();
         Ok(())
     }
@@ -134,12 +120,12 @@ impl Node {
         prefix: &str,
         field: &str,
     ) -> Result<Option<Subject>, AdminError> {
-        self.barrier().await.map_err(unavailable)?;
+        self.base.barrier().await.map_err(unavailable)?;
         self.index_of(prefix, field).await.map_err(unavailable)
     }
 
     async fn declare(&self, declaration: &Declaration) -> Result<(), AdminError> {
-        if self.follows_archive() {
+        if self.base.follows_archive() {
             let rule = "this node follows an archive, and changes no index".to_owned();
             return Err(AdminError::Refused {
                 rule,
@@ -147,25 +133,22 @@ impl Node {
             });
         }
         let declaration = declaration.to_body().into();
-        let declared = self.ask_leader(AdminRequest {
+        let declared = self.members.ask_leader(AdminRequest {
             action: admin::DECLARE_INDEX,
             declaration,
             ..AdminRequest::default()
         });
         // An auditor sees the change only below a checkpoint.
-        let (node, size) = (self.clone(), TreeSize::new(declared.await?.index));
-        spawn(async move { node.publish(size).await.map(drop) });
+        self.base.publish_soon(TreeSize::new(declared.await?.index));
         Ok(())
     }
 
     /// As leader, writes a declaration for the operator of node `sender`. The answer has the tree size after it.
-    pub(in crate::node) async fn declare_here(
-        &self,
-        sender: NodeId,
-        request: &AdminRequest,
-    ) -> AdminAnswer {
+    pub(crate) async fn declare_here(&self, sender: NodeId, request: &AdminRequest) -> AdminAnswer {
         let declaration = match Declaration::parse(&request.declaration) {
-            Ok(declaration) if self.format_level() >= Feature::FIELD_INDEXES.level => declaration,
+            Ok(declaration) if self.base.format_level() >= Feature::FIELD_INDEXES.level => {
+                declaration
+            }
             Ok(_) => {
                 return AdminAnswer::refused(
                     "the ledger's format level has no field indexes".to_owned(),
@@ -174,7 +157,7 @@ impl Node {
             Err(error) => return AdminAnswer::refused(error.to_string()),
         };
         // One change at a time, and no state of an index after its drop.
-        let _no_state = self.inner.proofs.state_pace.lock().await;
+        let _no_state = self.state.state_pace.lock().await;
         let indexes = match self.indexes().await {
             Ok(indexes) => indexes,
             Err(error) => return AdminAnswer::unavailable(error.to_string()),
@@ -187,13 +170,13 @@ impl Node {
             }
         }
         let (answer, answered) = oneshot::channel();
-        let mut unit = self.inner.preparer.system(
+        let mut unit = self.base.preparer.system(
             INDEX_SUBTYPE,
             request.declaration.clone(),
             Reply::One(answer),
         );
         unit.writer = Writer::Operator(sender);
-        self.inner.sequencer.submit(unit);
+        self.base.sequencer.submit(unit);
         match outcome(answered).await {
             Ok(appended) => {
                 AdminAnswer { index: appended.first.tree_size().get(), ..AdminAnswer::default() }

@@ -15,10 +15,21 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
+use super::base::Base;
+use super::members::Members;
+use super::reading::Reading;
 use crate::limits;
 
+#[derive(Debug, Clone)]
+pub(crate) struct Proofs {
+    base: Arc<Base>,
+    members: Members,
+    reading: Reading,
+    state: Arc<State>,
+}
+
 #[derive(Debug)]
-pub(super) struct Proofs {
+struct State {
     /// The newest state of each subject, as answers use it.
     proved_states: Mutex<BTreeMap<u64, Arc<answers::ProvedState>>>,
     /// For the searches that read entries at once.
@@ -28,13 +39,14 @@ pub(super) struct Proofs {
     state_in_work: state_pace::StateInWork,
 }
 
-impl Default for Proofs {
-    fn default() -> Proofs {
-        Proofs {
+impl Proofs {
+    pub(crate) fn new(base: Arc<Base>, members: Members, reading: Reading) -> Self {
+        let state = State {
             proved_states: Mutex::default(),
             searches: Arc::new(Semaphore::new(limits::PAGE_READERS_MAX)),
             state_pace: tokio::sync::Mutex::default(),
             state_in_work: state_pace::StateInWork::default(),
-        }
+        };
+        Self { base, members, reading, state: Arc::new(state) }
     }
 }

@@ -12,9 +12,10 @@ use scribe_proof::search::{Matches, TEXT_LENGTH_MAX};
 use scribe_proof::{Search, SearchAnswer};
 use scribe_store::internal::read_many;
 
+use super::Proofs;
 use super::answers::{ProvedState, twice};
 use crate::limits;
-use crate::node::{Entry, Node, ReadError};
+use crate::node::{Entry, ReadError};
 use crate::publisher::sorting::Subject;
 use crate::store::fields::FieldIndex;
 use crate::store::order::Sorted;
@@ -111,14 +112,14 @@ pub(super) struct Loaded {
 
 /// Ends a page when it is large, or has taken long.
 pub(super) struct PageBudget<'a> {
-    node: &'a Node,
+    proofs: &'a Proofs,
     ends_ms: u64,
     bytes: usize,
 }
 
 impl<'a> PageBudget<'a> {
-    pub(super) fn new(node: &'a Node) -> Self {
-        Self { node, ends_ms: node.inner.options.world.steady_ms() + PAGE_TIME_MS, bytes: 0 }
+    pub(super) fn new(proofs: &'a Proofs) -> Self {
+        Self { proofs, ends_ms: proofs.base.options.world.steady_ms() + PAGE_TIME_MS, bytes: 0 }
     }
 
     pub(super) fn spend(&mut self, entry: &Entry) {
@@ -128,7 +129,7 @@ impl<'a> PageBudget<'a> {
     /// Never before the first entry.
     pub(super) fn is_spent(&self) -> bool {
         self.bytes >= limits::PAGE_BYTES_MAX
-            || (self.bytes > 0 && self.node.inner.options.world.steady_ms() >= self.ends_ms)
+            || (self.bytes > 0 && self.proofs.base.options.world.steady_ms() >= self.ends_ms)
     }
 }
 
@@ -155,13 +156,8 @@ impl Searching {
     }
 }
 
-impl Node {
-    /// One page of the versions whose field has a text. It sees at least `size` entries, which this node has applied, and
-    /// waits for no other node.
-    ///
-    /// # Errors
-    /// There is no such index, it is still being built, or an entry cannot be read.
-    pub async fn find(
+impl Proofs {
+    pub(crate) async fn find(
         &self,
         search: &Search,
         paging: Paging,
@@ -170,24 +166,19 @@ impl Node {
         let searching = self.searching(search, paging.after.map(|(place, _)| place)).await?;
         let at = paging.after.map(|(_, at)| at);
         searching.expect_own_cursor(at)?;
-        self.within(at.unwrap_or(size))?;
+        self.base.within(at.unwrap_or(size))?;
         Ok(twice(async || {
             let sorted = self.field_runs(&searching.subject, at.unwrap_or(size)).await?;
-            let (node, searching) = (self.clone(), searching.clone());
+            let (proofs, searching) = (self.clone(), searching.clone());
             self.on_disk(move || {
-                node.find_in(&searching, &sorted, paging, at.unwrap_or(sorted.state.covered))
+                proofs.find_in(&searching, &sorted, paging, at.unwrap_or(sorted.state.covered))
             })
             .await
         })
         .await?)
     }
 
-    /// One page of a search with the proof that it is complete, as text: as of the first `at` entries, or else of all that
-    /// the newest index state covers. That state covers each put among the first `size` entries.
-    ///
-    /// # Errors
-    /// As [`Node::find`], or no state was made in time.
-    pub async fn search_answer(
+    pub(crate) async fn search_answer(
         &self,
         search: &Search,
         start: Option<Place>,
@@ -195,8 +186,8 @@ impl Node {
         size: TreeSize,
     ) -> Result<(String, Matches), SearchError> {
         let searching = self.searching(search, start).await?;
-        let deadline = Node::cosignature_deadline();
-        self.within(at.unwrap_or(size))?;
+        let deadline = Proofs::cosignature_deadline();
+        self.base.within(at.unwrap_or(size))?;
         let covers = match at {
             Some(at) if at.is_empty() => {
                 return Err(ReadError::Invalid("at must be 1 or more, found 0".to_owned()).into());
@@ -207,12 +198,12 @@ impl Node {
         Ok(twice(async || {
             let state = self.field_state(&searching.subject, covers).await?;
             let state = self.cosigned(state, deadline).await;
-            let (node, searching, at) =
+            let (proofs, searching, at) =
                 (self.clone(), searching.clone(), at.unwrap_or(state.covered()));
             self.on_disk(move || {
                 let (_, page) =
-                    node.next_records(&searching, &state.sorted, at, limits::PAGE_LIMIT_MAX)?;
-                node.prove_search(&searching, &state, page, at)
+                    proofs.next_records(&searching, &state.sorted, at, limits::PAGE_LIMIT_MAX)?;
+                proofs.prove_search(&searching, &state, page, at)
             })
             .await
         })
@@ -257,9 +248,10 @@ impl Node {
         // The index may be newer than the read barrier. A cursor must not seem older than it.
         let size =
             subject.field.as_ref().map_or(size, |index| size.max(index.declared.tree_size()));
-        let size = subject.after_erasures(&self.inner.store, size)?;
+        let size = subject.after_erasures(&self.base.store, size)?;
         let sorted =
-            tokio::time::timeout(BUILD_WAIT, self.sorting().sorted_covering(subject, size)).await;
+            tokio::time::timeout(BUILD_WAIT, self.base.sorting().sorted_covering(subject, size))
+                .await;
         sorted.unwrap_or_else(|_| Err(subject.progress(size))).map_err(ReadError::Unavailable)
     }
 
@@ -269,10 +261,10 @@ impl Node {
         size: TreeSize,
     ) -> Result<Arc<ProvedState>, ReadError> {
         // An older state would show what the field of an erased value was.
-        let size = subject.after_erasures(&self.inner.store, size)?;
+        let size = subject.after_erasures(&self.base.store, size)?;
         // Else a build would take the time that the caller has for the state.
-        if self.sorting().expect_near(subject, size).is_err() {
-            self.inner.publisher.wake_voters(subject);
+        if self.base.sorting().expect_near(subject, size).is_err() {
+            self.base.publisher.wake_voters(subject);
             self.field_runs(subject, size).await?;
         }
         self.state_covering(subject, size)
@@ -285,7 +277,7 @@ impl Node {
         &self,
         read: impl FnOnce() -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, ReadError> {
-        let reading = Arc::clone(&self.inner.proofs.searches).acquire_owned().await;
+        let reading = Arc::clone(&self.state.searches).acquire_owned().await;
         // The read goes on if its client has left.
         let read = move || {
             let _reading = reading;
@@ -308,7 +300,7 @@ impl Node {
             if entry.erased_by.is_some() {
                 erased += 1;
             } else if paging.all
-                || self.find_version(entry.parsed()?.key, None, at)? == Some(entry.index)
+                || self.reading.find_version(entry.parsed()?.key, None, at)? == Some(entry.index)
             {
                 entries.push((entry, record.place.time_ms));
             }
@@ -355,7 +347,7 @@ impl Node {
         let (records, mut page) = self.next_records(searching, sorted, at, limit)?;
         let (mut matches, mut budget) = (Vec::with_capacity(records.len()), PageBudget::new(self));
         let mut entries =
-            read_many(&self.inner.store, records.iter().map(|record| record.place.index).collect());
+            read_many(&self.base.store, records.iter().map(|record| record.place.index).collect());
         for record in records {
             if budget.is_spent() {
                 page.end = record.place;

@@ -2,16 +2,16 @@
 
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use scribe_proof::index::{LeafIndex, TreeSize};
 
+use super::Proofs;
 use crate::limits;
-use crate::node::duties::duty::Backoff;
-use crate::node::{Inner, Node};
+use crate::node::base::duty::Backoff;
 use crate::publisher::sorting::Subject;
 use crate::store::order::{Erasing, Leaves, Merge, Sorter, Superseded, TakeLeaf};
 use crate::store::{Applied, Store};
@@ -82,20 +82,19 @@ impl Leaves for Limited<'_> {
     }
 }
 
-pub(crate) async fn run(inner: Weak<Inner>) {
-    let Some(store) = inner.upgrade().map(|inner| inner.store.clone()) else { return };
-    keep_all_up(inner, store).await;
-}
+/// Gives the room for a moment; `None` once the node has stopped.
+pub(crate) type WeakProofs = Arc<dyn Fn() -> Option<Proofs> + Send + Sync>;
 
 /// Keeps the keys up, and each field index from its declaration to its drop.
-async fn keep_all_up(inner: Weak<Inner>, store: Store) -> Option<()> {
+pub(crate) async fn run(proofs: WeakProofs) -> Option<()> {
+    let store = proofs()?.base.store.clone();
     let mut applied = store.watch_applied();
     let mut duties = FuturesUnordered::new();
-    duties.push(keep_up(inner.clone(), store.clone(), Node::of(&inner)?.sorting().keys.clone()));
+    duties.push(keep_up(Arc::clone(&proofs), store.clone(), proofs()?.base.sorting().keys.clone()));
     let mut newest = 0;
     loop {
         applied.mark_unchanged();
-        let sorting = Arc::clone(Node::of(&inner)?.sorting());
+        let sorting = Arc::clone(proofs()?.base.sorting());
         // A search reports an entry that cannot be read.
         for subject in sorting.fields().await.unwrap_or_default() {
             let Some(index) = subject.field.as_ref().filter(|_| subject.id() > newest) else {
@@ -106,10 +105,10 @@ async fn keep_all_up(inner: Weak<Inner>, store: Store) -> Option<()> {
                 sorting.begin(&subject);
             }
             newest = subject.id();
-            duties.push(keep_up(inner.clone(), store.clone(), subject));
+            duties.push(keep_up(Arc::clone(&proofs), store.clone(), subject));
         }
         drop(sorting);
-        Node::of(&inner)?.close_old_states();
+        proofs()?.close_old_states();
         tokio::select! {
             // First: a duty begins when it is polled.
             biased;
@@ -125,17 +124,13 @@ async fn grown(applied: &mut watch::Receiver<Applied>) {
     let _ = applied.changed().await;
 }
 
-async fn keep_up(inner: Weak<Inner>, store: Store, subject: Subject) -> Option<()> {
+async fn keep_up(proofs: WeakProofs, store: Store, subject: Subject) -> Option<()> {
     let mut applied = store.watch_applied();
     let mut merges = FuturesUnordered::new();
     let (mut backoff, mut next_try) = (BACKOFF, tokio::time::Instant::now());
     // Eviction waits until each field index has read a segment.
-    let evicts = inner
-        .upgrade()?
-        .options
-        .archive
-        .as_ref()
-        .is_some_and(|archive| archive.keep_bytes.is_some());
+    let evicts =
+        proofs()?.base.options.archive.as_ref().is_some_and(|archive| archive.keep_bytes.is_some());
     while !subject.is_dropped() {
         let size = applied.borrow_and_update().tree_size;
         let sorter = subject.sorter(&store);
@@ -150,7 +145,7 @@ async fn keep_up(inner: Weak<Inner>, store: Store, subject: Subject) -> Option<(
         });
         if (is_due || sorter.is_behind(size)) && next_try <= tokio::time::Instant::now() {
             // More than the reserve, where writes are refused.
-            let free_min = inner.upgrade()?.options.disk_reserve_bytes.saturating_mul(2);
+            let free_min = proofs()?.base.options.disk_reserve_bytes.saturating_mul(2);
             let unasked = Unasked { store: store.clone(), subject: subject.clone(), free_min };
             let work = unasked.clone();
             match blocking::io(move || work.run(|sorter, source| sorter.catch_up(size, source)))
@@ -158,7 +153,7 @@ async fn keep_up(inner: Weak<Inner>, store: Store, subject: Subject) -> Option<(
             {
                 Ok(found) => {
                     merges.extend(found.into_iter().map(|one| merge(unasked.clone(), one)));
-                    Node::of(&inner)?.close_old_states();
+                    proofs()?.close_old_states();
                     backoff.reset();
                 }
                 // The erase entry has made the ledger grow, so the next round follows.

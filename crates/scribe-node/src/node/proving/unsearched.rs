@@ -9,11 +9,12 @@ use scribe_proof::field_index::{ERASED, Place, TIME_END, UNREADABLE};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_store::internal::CompactErasures as _;
 
+use super::Proofs;
 use super::answers::twice;
 use super::search::{Found, Loaded, Paging, SearchError, Searching};
 use crate::ledger::erasures::Logged;
 use crate::limits;
-use crate::node::{Entry, Node, ReadError};
+use crate::node::{Entry, ReadError};
 use crate::store::order::Sorted;
 
 /// After this time, a search says that it does not know how many versions are lost.
@@ -35,8 +36,8 @@ impl Losses {
     }
 }
 
-impl Node {
-    /// As [`Node::find`], with the versions that were not searched for `reason` in place of the results.
+impl Proofs {
+    /// As [`Self::find`], with the versions that were not searched for `reason` in place of the results.
     pub(crate) async fn unsearched(
         &self,
         search: &Search,
@@ -51,8 +52,8 @@ impl Node {
         let losses = self.losses(&searching)?;
         let Loaded { matches, page } = twice(async || {
             let sorted = self.field_runs(&searching.subject, at).await?;
-            let (node, searching) = (self.clone(), searching.clone());
-            self.on_disk(move || node.load_matches(&searching, &sorted, at, paging.limit)).await
+            let (proofs, searching) = (self.clone(), searching.clone());
+            self.on_disk(move || proofs.load_matches(&searching, &sorted, at, paging.limit)).await
         })
         .await?;
         let entries = matches
@@ -78,8 +79,8 @@ impl Node {
         if losses.entries.is_empty() {
             return Ok(Some(0));
         }
-        let (node, sorted) = (self.clone(), self.field_runs(&searching.subject, at).await?);
-        Ok(self.on_disk(move || node.count_lost(searching, &sorted, &losses, at)).await?)
+        let (proofs, sorted) = (self.clone(), self.field_runs(&searching.subject, at).await?);
+        Ok(self.on_disk(move || proofs.count_lost(searching, &sorted, &losses, at)).await?)
     }
 
     async fn searching_for(
@@ -97,7 +98,7 @@ impl Node {
 
     fn losses(&self, searching: &Searching) -> Result<Losses, ReadError> {
         let keys = searching.index.rule.keys();
-        self.with_erasures(|erasures| {
+        self.base.with_erasures(|erasures| {
             let mut losses = Losses::default();
             let is_loss = |order: &&Logged| {
                 matches!(order.erasure.action, Action::Erase { ground: Ground::Lost, .. })
@@ -130,7 +131,7 @@ impl Node {
         losses: &Losses,
         at: TreeSize,
     ) -> Result<Option<u64>, ReadError> {
-        let world = &self.inner.options.world;
+        let world = &self.base.options.world;
         let (ends_ms, mut lost) = (world.steady_ms() + COUNT_TIME_MS, 0);
         while !searching.places.is_empty() {
             let (records, page) =
@@ -140,7 +141,9 @@ impl Node {
                     return Ok(None);
                 }
                 if losses.below.contains(index) || losses.named.contains(&index) {
-                    lost += u64::from(self.entry(index)?.is_some_and(|entry| losses.cover(&entry)));
+                    lost += u64::from(
+                        self.base.store.entry(index)?.is_some_and(|entry| losses.cover(&entry)),
+                    );
                 }
             }
             searching.places.start = page.end;

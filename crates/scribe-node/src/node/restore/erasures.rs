@@ -24,7 +24,8 @@ use crate::keys::put_private;
 use crate::ledger::batch::Batch;
 use crate::ledger::erasures::again;
 use crate::limits;
-use crate::node::duties::{clock, upkeep};
+use crate::node::clock;
+use crate::node::duties::upkeep;
 use crate::node::options::StartError;
 use crate::node::{Node, Operation, OrderError, Transaction, Writer};
 use crate::sequencer::Planned;
@@ -233,17 +234,17 @@ impl Node {
         files: &[&str],
         read: fn(&Store) -> io::Result<Due>,
     ) -> Result<(), StartError> {
-        let (inner, store) = (&self.inner, self.inner.store.clone());
-        let data_dir = &inner.options.data_dir;
+        let (inner, store) = (&self.inner, self.base().store.clone());
+        let data_dir = &inner.base.options.data_dir;
         if !files.iter().any(|name| data_dir.join(name).exists()) {
             return Ok(());
         }
-        inner.consensus.wait_leading(crate::node::RECOVERY_TIMEOUT).await?;
+        inner.base.consensus.wait_leading(crate::node::base::RECOVERY_TIMEOUT).await?;
         let Due { mut owed, lost, deletes } = blocking::io(move || read(&store))
             .await
             .context("read the later erasures in", data_dir)?;
         let erasures = owed.erasures.len();
-        if inner.options.importing || inner.keys.withheld().is_some() {
+        if inner.base.options.importing || inner.base.keys.withheld().is_some() {
             if erasures == 0 {
                 return Ok(());
             }
@@ -255,7 +256,7 @@ impl Node {
                 hint: "give it keys that may sign (`scribe repair --new-keys`), then start it once with `scribe serve`".to_owned(),
             });
         }
-        clock::update(self).await;
+        clock::update(&self.inner.clock).await;
         upkeep::lead(self).await?;
         let (losses, holds, rules) = (lost.len(), owed.holds.len(), owed.rules.len());
         owed.erasures.extend(lost);
@@ -283,10 +284,10 @@ impl Node {
     pub(super) async fn append_owed(&self, owed: &Owed) -> Result<(), OrderError> {
         self.append_as_ledger([&owed.erasures[..], &owed.holds].concat()).await?;
         // An operator has named the list that has them.
-        let operator = Writer::Operator(self.inner.consensus.node_id());
+        let operator = Writer::Operator(self.base().consensus.node_id());
         for rule in &owed.rules {
             let planned = Planned { erasure: rule.clone(), newest_ms: 0 };
-            self.append_erasures(vec![planned], operator, None).await?;
+            self.inner.erasing.append_erasures(vec![planned], operator, None).await?;
         }
         Ok(())
     }

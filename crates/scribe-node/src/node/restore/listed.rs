@@ -13,8 +13,8 @@ use super::kept::{LATER_FILE, in_force, of_lines, read_if_there, to_lines};
 use super::owed::{LaterEntries, Owed, is_stop, pauses};
 use crate::consensus;
 use crate::keys::put_private;
-use crate::node::opening::open_stopped;
 use crate::node::options::{NodeOptions, StartError};
+use crate::node::start::opening::open_stopped;
 use crate::node::{Node, OrderError};
 use crate::store::Store;
 use crate::store::error::IoContext as _;
@@ -150,7 +150,7 @@ fn with_known(
 /// # Errors
 /// See [`ListError`]. A repetition appends what is missing.
 pub async fn repeat_now(node: &Node, list: List, size: TreeSize) -> Result<Owed, ListError> {
-    let store = node.inner.store.clone();
+    let store = node.base().store.clone();
     let planning = blocking::run(move || planned(&store, &list, size));
     let owed = planning.await.map_err(io::Error::other)??;
     node.append_owed(&owed).await?;

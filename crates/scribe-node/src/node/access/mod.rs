@@ -1,0 +1,163 @@
+//! Changes of who may do what. The leader judges them; this module makes the entries, and tells who follows them.
+
+pub(super) mod admission;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use scribe_client::wire::{
+    ACCESS_VERSION, AccessChange, AccessChanged, AccessLogEntry, AccessRecord, AccessRequest,
+};
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::SystemKind;
+use tokio::sync::OnceCell;
+use tokio::time::Instant;
+
+use super::archiving::Archiving;
+use super::base::Base;
+use super::base::lease::LEASE;
+use super::members::Members;
+use super::writing::Writing;
+use super::{AppendError, Feature, ReadError};
+use crate::access::rules::{Writer, encode, parse};
+use crate::limits;
+use crate::sequencer::job::Job;
+use crate::store::system_entries::system_entries;
+
+/// How long an answered change waits for the other members to follow it. Longer than their lease on the old rules.
+const IN_FORCE_TIMEOUT: Duration = LEASE.saturating_add(Duration::from_secs(1));
+const IN_FORCE_POLL: Duration = Duration::from_millis(50);
+
+/// Why the access rules were not changed.
+#[derive(Debug, thiserror::Error)]
+pub enum AccessError {
+    /// A member's version would stop at an access entry.
+    #[error("{0}")]
+    OldMember(String),
+    /// The change was not appended.
+    #[error(transparent)]
+    Append(#[from] AppendError),
+    /// The rules cannot be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Access {
+    base: Arc<Base>,
+    members: Members,
+    writing: Writing,
+    archiving: Archiving,
+    state: Arc<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// Whether a task renews the lease now.
+    is_renewing: AtomicBool,
+    /// Whether the frames that the start left unapplied have no access entry.
+    tail_is_plain: OnceCell<bool>,
+}
+
+impl Access {
+    pub(crate) fn new(
+        base: Arc<Base>,
+        members: Members,
+        writing: Writing,
+        archiving: Archiving,
+    ) -> Self {
+        Self { base, members, writing, archiving, state: Arc::default() }
+    }
+
+    pub(crate) async fn change_access(
+        &self,
+        request: AccessRequest,
+        uid: u32,
+    ) -> Result<AccessChanged, AccessError> {
+        let invalid = |rule: String| AppendError::Invalid { rule, hint: None };
+        let AccessRequest { if_epoch, mut changes, keep_open } = request;
+        let asked = changes.len();
+        // One place is left for the change that closes the ledger.
+        let most = limits::ACCESS_CHANGES_MAX - 1;
+        if asked == 0 || asked > most {
+            let rule = format!("1 to {most} changes are made at once, found {asked}");
+            return Err(invalid(rule).into());
+        }
+        self.base.barrier().await?;
+        let rules = self.base.access().await?;
+        let adds = changes.iter().any(|change| matches!(change, AccessChange::Add(_)));
+        let says = changes.iter().any(|change| matches!(change, AccessChange::Ledger { .. }));
+        if adds && !says && !keep_open && !rules.is_closed() {
+            let public = rules.to_wire().public;
+            changes.push(AccessChange::Ledger { closed: true, public });
+        }
+        if rules.epoch() == TreeSize::EMPTY {
+            let known = self.members.require_level(Feature::ACCESS).await;
+            known.map_err(|error| AccessError::OldMember(error.to_string()))?;
+        }
+        let node = self.base.consensus.health_check().node_id;
+        let records = changes
+            .into_iter()
+            .map(|change| encode(&AccessRecord { version: ACCESS_VERSION, node, uid, change }))
+            .collect::<Result<Vec<_>, String>>()
+            .map_err(invalid)?;
+        let if_epoch = TreeSize::new(if_epoch);
+        let job = Job::Access { records, if_epoch, writer: Writer::Operator(node) };
+        let appended = self.writing.append_job(job).await?;
+        let epoch = appended.tree_size();
+        // An auditor sees the change only below a checkpoint.
+        self.base.publish_soon(epoch);
+        // Copies for reading learn of the change only from the archive.
+        self.archiving.ask_for(epoch);
+        let (in_force, unsure) = self.followers_of(epoch).await;
+        // A removed member is not asked, and may still have its lease on the old rules.
+        if let Some(departure) = self.base.consensus.last_departure() {
+            tokio::time::sleep_until(departure + IN_FORCE_TIMEOUT).await;
+        }
+        let first = appended.first.get();
+        Ok(AccessChanged {
+            indexes: (first..).take(asked).collect(),
+            epoch: epoch.get(),
+            in_force,
+            unsure,
+        })
+    }
+
+    /// The members that have applied `size` entries, and those that have not within [`IN_FORCE_TIMEOUT`].
+    async fn followers_of(&self, size: TreeSize) -> (Vec<u64>, Vec<u64>) {
+        let deadline = Instant::now() + IN_FORCE_TIMEOUT;
+        loop {
+            let statuses = self.members.cluster_status().await;
+            let (there, missing): (Vec<_>, Vec<_>) = statuses.iter().partition(|member| {
+                member.status.as_ref().is_ok_and(|said| said.tree_size >= size.get())
+            });
+            if missing.is_empty() || Instant::now() + IN_FORCE_POLL > deadline {
+                let ids = |members: Vec<&super::MemberStatus>| {
+                    members.into_iter().map(|member| member.member.node_id).collect()
+                };
+                return (ids(there), ids(missing));
+            }
+            tokio::time::sleep(IN_FORCE_POLL).await;
+        }
+    }
+
+    pub(crate) async fn access_log(&self) -> Result<Vec<AccessLogEntry>, ReadError> {
+        let store = self.base.store.clone();
+        let read = crate::world::blocking::io(move || {
+            let mut changes = Vec::new();
+            system_entries(&store, LeafIndex::FIRST, |entry| {
+                if entry.subtype == SystemKind::Access as u16 {
+                    changes.push(AccessLogEntry {
+                        index: entry.index.get(),
+                        timestamp_ms: entry.timestamp_ms,
+                        record: parse(entry.body),
+                    });
+                }
+                false
+            })?;
+            Ok(changes)
+        });
+        Ok(read.await?)
+    }
+}

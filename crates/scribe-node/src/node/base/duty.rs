@@ -1,0 +1,106 @@
+//! Background work. A duty is a name and a step, which says when to run it again. Each step is given one room.
+
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use futures::future::{self, BoxFuture};
+use tokio::sync::watch;
+
+/// When to run the next step, or why this one failed.
+pub(crate) type Step = Result<Wake, Box<dyn std::error::Error + Send + Sync>>;
+
+pub(crate) trait Duty<Room>: Send + 'static {
+    /// Its name in the log, and in `scribe_duty_failures_total`.
+    const NAME: &'static str;
+    const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
+
+    fn step(&mut self, room: &Room) -> impl Future<Output = Step> + Send;
+
+    /// When to run the first step.
+    fn first(&self, _: &Room) -> Wake {
+        Wake::now()
+    }
+
+    /// When to try again after a failure, if that is before the backoff ends.
+    fn retry(&self, _: &Room) -> Wake {
+        Wake::never()
+    }
+
+    /// Logs a problem that differs from the one before.
+    fn log(problem: &str) {
+        tracing::warn!(duty = Self::NAME, problem, "a background task has failed, will retry");
+    }
+}
+
+/// What a duty waits for between two steps. It must not hold the node, which could then never be dropped.
+pub(crate) struct Wake(pub(crate) BoxFuture<'static, ()>);
+
+impl Wake {
+    pub(crate) fn when(event: impl Future<Output = ()> + Send + 'static) -> Wake {
+        Wake(event.boxed())
+    }
+
+    pub(crate) fn now() -> Wake {
+        Wake::when(future::ready(()))
+    }
+
+    pub(crate) fn never() -> Wake {
+        Wake::when(future::pending())
+    }
+
+    pub(crate) fn after(pause: Duration) -> Wake {
+        Wake::when(tokio::time::sleep(pause))
+    }
+
+    /// As soon as the watched value passes the test, which may be now.
+    pub(crate) fn once<T: Send + Sync + 'static>(
+        mut watched: watch::Receiver<T>,
+        test: impl FnMut(&T) -> bool + Send + 'static,
+    ) -> Wake {
+        Wake::when(async move {
+            if watched.wait_for(test).await.is_err() {
+                future::pending().await
+            }
+        })
+    }
+
+    pub(crate) fn or(self, other: Wake) -> Wake {
+        Wake::when(future::select(self.0, other.0).map(drop))
+    }
+}
+
+/// Pauses that double with each failure in a row.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Backoff {
+    first: Duration,
+    next: Duration,
+    longest: Duration,
+}
+
+impl Backoff {
+    pub(crate) const fn new(first: Duration, longest: Duration) -> Backoff {
+        Backoff { first, next: first, longest }
+    }
+
+    pub(crate) fn next_pause(&mut self) -> Duration {
+        let doubled = (self.next * 2).min(self.longest);
+        std::mem::replace(&mut self.next, doubled)
+    }
+
+    pub(crate) fn reset(&mut self) {
+        self.next = self.first;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pauses_double_up_to_the_longest() {
+        let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5));
+        assert_eq!([(); 5].map(|()| backoff.next_pause().as_secs()), [1, 2, 4, 5, 5]);
+        backoff.reset();
+        assert_eq!(backoff.next_pause().as_secs(), 1);
+    }
+}

@@ -1,0 +1,98 @@
+//! Erasures: `orders.rs` writes their entries, `erase.rs` and `finish.rs` carry them out, and `retain.rs` orders those of
+//! retention.
+
+pub(super) mod erase;
+pub(super) mod finish;
+pub(crate) mod order;
+mod orders;
+mod plan;
+pub(super) mod progress;
+pub(super) mod retain;
+mod rolls;
+mod survey;
+mod tombstones;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use parking_lot::Mutex;
+use scribe_proof::erasure::InArchive;
+use scribe_proof::index::TreeSize;
+use scribe_store::internal::ErasedNote;
+use tokio::time::Instant;
+
+use super::archiving::Archiving;
+use super::base::Base;
+use super::members::Members;
+use super::packing::Packing;
+use super::proving::Proofs;
+use super::writing::Writing;
+
+#[derive(Debug, Clone)]
+pub(crate) struct Erasing {
+    base: Arc<Base>,
+    members: Members,
+    writing: Writing,
+    archiving: Archiving,
+    proofs: Proofs,
+    packing: Packing,
+    state: Arc<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    stats: ErasureStats,
+    /// Only while this node leads.
+    archive: Mutex<Option<ArchiveState>>,
+    in_files: Mutex<Finished>,
+    in_archive: Mutex<Finished>,
+    retention_problem: Mutex<Option<String>>,
+    /// Held while a rule of retention runs on this node.
+    retaining: tokio::sync::Mutex<()>,
+}
+
+impl Erasing {
+    pub(crate) fn new(
+        base: Arc<Base>,
+        members: Members,
+        writing: Writing,
+        archiving: Archiving,
+        proofs: Proofs,
+        packing: Packing,
+    ) -> Self {
+        Self { base, members, writing, archiving, proofs, packing, state: Arc::default() }
+    }
+}
+
+/// What the leader of a term knows about erasures in the archive.
+#[derive(Debug, Clone, Copy)]
+struct ArchiveState {
+    term: u64,
+    note: ErasedNote,
+    /// What the archive has. It is older if the leader may not overwrite it.
+    stored: ErasedNote,
+    read_at: Instant,
+}
+
+/// The segments that a pass has finished, so that its next attempt does not read them again.
+#[derive(Debug, Default)]
+struct Finished {
+    /// The tree sizes between which its erasures are.
+    erasures: (TreeSize, TreeSize),
+    segments: BTreeMap<u32, InArchive>,
+    /// How many segments the running attempt still has to read.
+    left: usize,
+    /// When the pass ended, if `erase_interval` counts from then.
+    ended: Option<Instant>,
+}
+
+/// Counters since the start.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct ErasureStats {
+    /// Bytes of the segment files that this node has replaced.
+    pub rewritten_bytes: AtomicU64,
+    /// Bytes of the archive's objects that it has replaced.
+    pub archive_rewritten_bytes: AtomicU64,
+}

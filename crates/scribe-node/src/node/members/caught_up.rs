@@ -1,0 +1,96 @@
+//! The one rule for "caught up": a member has applied all that was committed when the question began.
+//!
+//! A count of log entries cannot say that, because one log entry may have a few bytes or many megabytes. Status, readiness
+//! and changes of the membership all ask here.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::{MemberStatus, Members};
+use crate::consensus::NodeId;
+use crate::limits;
+
+/// How long the question waits for a member. In a busy cluster each follower is a moment behind.
+pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(limits::READY_BARRIER_MS);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+impl Members {
+    /// Checks that this node has caught up. For one node, that is a read barrier.
+    ///
+    /// # Errors
+    /// The node lags, or no majority says what is committed.
+    pub(crate) async fn expect_caught_up(&self) -> Result<(), String> {
+        match timeout(CATCH_UP_TIMEOUT, self.base.barrier()).await {
+            Ok(confirmed) => confirmed.map(drop).map_err(|error| error.to_string()),
+            Err(_) => Err(format!(
+                "a majority did not answer within {} ms, or this node has not caught up with it",
+                CATCH_UP_TIMEOUT.as_millis()
+            )),
+        }
+    }
+
+    /// As [`Self::cluster_status`], with the ids of the members that have caught up. No other member counts as ready.
+    pub(crate) async fn caught_up_members(&self) -> (Vec<MemberStatus>, BTreeSet<NodeId>) {
+        let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+        let (committed, mut members) =
+            tokio::join!(self.committed_index(deadline), self.cluster_status());
+        let lags = |member: &MemberStatus| {
+            let applied = member.status.as_ref().map(|said| said.last_applied.unwrap_or(0));
+            matches!((applied, &committed), (Ok(applied), Ok(committed)) if applied < *committed)
+        };
+        while members.iter().any(lags) && Instant::now() < deadline {
+            sleep(POLL_INTERVAL).await;
+            let mut asked = Vec::new();
+            for member in &mut members {
+                if lags(member) {
+                    asked.push(async {
+                        member.status = self.status_of(member.member.node_id).await
+                    });
+                }
+            }
+            let _ = timeout_at(deadline, join_all(asked)).await;
+        }
+        let mut caught_up = BTreeSet::new();
+        for member in &mut members {
+            let is_behind = lags(member);
+            let Ok(said) = &mut member.status else { continue };
+            let reason = match &committed {
+                Err(reason) => format!("it may lack entries: {reason}"),
+                Ok(committed) if is_behind => format!(
+                    "it has not caught up: it has applied log index {}, and {committed} is committed",
+                    said.last_applied.unwrap_or(0)
+                ),
+                Ok(_) => {
+                    caught_up.insert(member.member.node_id);
+                    continue;
+                }
+            };
+            said.not_ready.get_or_insert(reason);
+        }
+        (members, caught_up)
+    }
+
+    /// The log index up to which all is committed now, as a majority confirms.
+    async fn committed_index(&self, deadline: Instant) -> Result<u64, String> {
+        if self.base.is_alone || self.base.follows_archive() {
+            // No other member can be ahead.
+            return Ok(0);
+        }
+        let asked = async {
+            // A node that knows that it is cut off must still show its status at once.
+            while self.base.connected().is_ok() {
+                match self.base.consensus.committed_now().await {
+                    Ok(committed) => return Some(committed.index.0),
+                    Err(_) => sleep(POLL_INTERVAL).await,
+                }
+            }
+            None
+        };
+        let own = self.base.consensus.node_id();
+        let committed = timeout_at(deadline, asked).await.ok().flatten();
+        committed.ok_or_else(|| format!("no majority tells node {own} what is committed"))
+    }
+}

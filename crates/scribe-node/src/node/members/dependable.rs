@@ -1,0 +1,165 @@
+//! Which members an operator can count on before another one stops.
+//!
+//! To have caught up is not enough. The others must be able to elect a leader among themselves, and to write.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::future::join_all;
+use prost::Message as _;
+use scribe_client::wire::MemberLink;
+use tokio::time::Instant;
+
+use super::caught_up::{CATCH_UP_TIMEOUT, POLL_INTERVAL};
+use super::{MemberStatus, Members};
+use crate::cluster::messages::{LinksAnswer, StatusAnswer, code, kind};
+use crate::cluster::peer::{CallError, Lane, Wait};
+use crate::consensus::NodeId;
+
+impl Members {
+    /// As [`Self::cluster_status`], with the ids of the members that writes can count on. No other member is shown as ready.
+    pub(crate) async fn dependable_members(&self) -> (Vec<MemberStatus>, BTreeSet<NodeId>) {
+        let (mut members, caught_up) = self.caught_up_members().await;
+        let mut others = self.other_voters();
+        others.retain(|id| caught_up.contains(id));
+        // This node has just tried its own links.
+        if others.len() == 1 {
+            others.clear();
+        }
+        let links = others.into_iter().map(|id| async move { (id, self.ask_links(id).await) });
+        let mut disks = Vec::new();
+        for MemberStatus { member, status, .. } in &mut members {
+            if let Ok(said) = status
+                && caught_up.contains(&member.node_id)
+            {
+                disks.push(self.check_disk(member.node_id, said));
+            }
+        }
+        let (unreachable, _) = tokio::join!(join_all(links), join_all(disks));
+        let mut dependable =
+            dependable(&mut members, &caught_up, &BTreeMap::from_iter(unreachable));
+        for member in &mut members {
+            if dependable.contains(&member.member.node_id)
+                && let Ok(said) = &mut member.status
+                && self.is_stuck_leader(member.member.node_id, said).await
+            {
+                let reason = "entries wait in its log, and no majority takes them: check disks, links and their MTU";
+                said.not_ready.get_or_insert_with(|| reason.to_owned());
+                dependable.clear();
+            }
+        }
+        (members, dependable)
+    }
+
+    /// Links that pass heartbeats may still drop long packets. Then all have caught up, because nothing is committed.
+    async fn is_stuck_leader(&self, id: NodeId, said: &StatusAnswer) -> bool {
+        let moves = async {
+            while !self.status_of(id).await.is_ok_and(|now| now.last_applied != said.last_applied) {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        };
+        said.state == "leader"
+            && said.last_log_index > said.last_applied
+            && tokio::time::timeout(CATCH_UP_TIMEOUT, moves).await.is_err()
+    }
+
+    /// Calls the members again that have answered: the first call may have had to open a connection.
+    pub(crate) async fn links(&self, members: &[MemberStatus]) -> Vec<MemberLink> {
+        let own = self.base.consensus.node_id();
+        let applied = |member: &MemberStatus| member.status.as_ref().ok()?.applied_bytes;
+        let (leader, mut asked) = (self.base.consensus.health_check().current_leader, Vec::new());
+        let leaders =
+            members.iter().find(|one| Some(one.member.node_id) == leader).and_then(applied);
+        for member in members.iter().filter(|member| member.status.is_ok()) {
+            let id = member.member.node_id;
+            let lag = leaders.zip(applied(member)).map(|(all, has)| all.saturating_sub(has));
+            asked.push(async move {
+                let began = Instant::now();
+                let has_answered = id != own && self.ask_status(id).await.is_ok();
+                MemberLink::new(id, has_answered.then(|| began.elapsed().as_micros() as u64), lag)
+            });
+        }
+        join_all(asked).await
+    }
+
+    /// Calls each other voter, and returns those that do not answer.
+    pub(crate) async fn unreachable_voters(&self) -> Vec<NodeId> {
+        let asked = self.other_voters().into_iter().map(|id| async move {
+            self.base.consensus.retry_now(id);
+            self.ask_status(id).await.is_err().then_some(id)
+        });
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    pub(crate) fn other_voters(&self) -> BTreeSet<NodeId> {
+        let mut voters = self.base.consensus.voters();
+        voters.remove(&self.base.consensus.node_id());
+        voters
+    }
+
+    /// Notes in a member's status if writes cannot count on its disk.
+    async fn check_disk(&self, id: NodeId, said: &mut StatusAnswer) {
+        let (consensus, wait) = (&self.base.consensus, Wait::Deadline(2 * CATCH_UP_TIMEOUT));
+        let problem = if id == consensus.node_id() {
+            self.disk_problem().await
+        } else {
+            match consensus.call(id, Lane::Control, kind::DISK, Vec::new(), wait).await {
+                // Up to 0.1.1, a member does not know the question.
+                Ok(_) | Err(CallError::Remote { code: code::MALFORMED, .. }) => None,
+                Err(CallError::Remote { text, .. }) => Some(text),
+                Err(error) => Some(format!("it does not say whether its disk works: {error}")),
+            }
+        };
+        said.leaving |= problem.is_some();
+        said.not_ready = said.not_ready.take().or(problem);
+    }
+
+    /// The voters that a member cannot reach; `None` if it does not answer.
+    async fn ask_links(&self, id: NodeId) -> Option<Vec<NodeId>> {
+        // The member first waits for each silent voter.
+        let wait = Wait::Deadline(2 * CATCH_UP_TIMEOUT);
+        match self.base.consensus.call(id, Lane::Control, kind::LINKS, Vec::new(), wait).await {
+            Ok(body) => Some(LinksAnswer::decode(body).ok()?.unreachable),
+            // Up to 0.1.1, a member does not know the question. The other end of each link is asked, too.
+            Err(CallError::Remote { code: code::MALFORMED, .. }) => Some(Vec::new()),
+            Err(_) => None,
+        }
+    }
+}
+
+/// The members that writes can count on. Gives each other member, and a leader that can commit nothing, a reason.
+fn dependable(
+    members: &mut [MemberStatus],
+    caught_up: &BTreeSet<NodeId>,
+    unreachable: &BTreeMap<NodeId, Option<Vec<NodeId>>>,
+) -> BTreeSet<NodeId> {
+    let takes_entries = |member: &MemberStatus| {
+        caught_up.contains(&member.member.node_id)
+            && member.status.as_ref().is_ok_and(|said| !said.leaving)
+    };
+    let voters = || members.iter().filter(|member| member.member.voter);
+    let (all, writing) = (voters().count(), voters().filter(|voter| takes_entries(voter)).count());
+    let (mut dependable, mut is_writable) = (BTreeSet::new(), true);
+    for member in members {
+        let (id, takes_entries) = (member.member.node_id, takes_entries(member));
+        let Ok(said) = &mut member.status else { continue };
+        let links = unreachable.get(&id);
+        let cut = links.into_iter().flatten().flatten().find(|id| caught_up.contains(id));
+        let leads = said.state == "leader" && caught_up.contains(&id);
+        let problem = if leads && said.disk_full {
+            is_writable = false;
+            Some("its disk is nearly full: free space, or run `scribe cluster transfer`".to_owned())
+        } else if leads && writing * 2 <= all {
+            Some(format!("only {writing} of {all} voters have caught up and take new entries"))
+        } else if links == Some(&None) {
+            Some("it does not say whether it reaches the other voters".to_owned())
+        } else {
+            cut.map(|other| format!("it cannot reach node {other}"))
+        };
+        if takes_entries && problem.is_none() {
+            dependable.insert(id);
+        }
+        said.not_ready = said.not_ready.take().or(problem);
+    }
+    dependable.retain(|_| is_writable);
+    dependable
+}

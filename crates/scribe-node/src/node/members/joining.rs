@@ -1,0 +1,156 @@
+//! Join tokens, and what a member gives to a new node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::changes::check_address;
+use super::{AdminError, Members};
+use crate::cluster::files::{CERTIFICATE_VALIDITY, ClusterFiles, FilesError};
+use crate::cluster::messages::{AdminRequest, JoinAnswer, JoinRequest, admin};
+use crate::cluster::peer::{JoinToken, Redeem, TokenBook};
+use crate::consensus::PeerAddress;
+use crate::keys::LastSigned;
+use crate::publisher::announced;
+
+impl Members {
+    /// This member's files, if it may admit nodes. A member without a record of what was signed must not hand out the
+    /// ledger's key: the new node could sign a second history.
+    fn may_admit(&self) -> Result<&ClusterFiles, AdminError> {
+        if let Some(reason) = self.base.keys.withheld() {
+            return Err(AdminError::Unavailable(reason.to_owned()));
+        }
+        self.state.files.as_ref().ok_or_else(alone)
+    }
+
+    pub(crate) fn join_token(&self, validity: Duration) -> Result<JoinToken, AdminError> {
+        let files = self.may_admit()?;
+        let fingerprint = match &self.state.tls {
+            Some(_) => files.ca()?.fingerprint(),
+            None => [0; 32],
+        };
+        let token = TokenBook::new(files.dir()).issue(
+            vec![self.base.options.raft_addr.clone()],
+            fingerprint,
+            validity.as_millis() as u64,
+            &self.base.options.world,
+        )?;
+        Ok(token)
+    }
+
+    /// Admits a node with a valid token: gives it an id, a certificate and the keys of a member.
+    ///
+    /// # Errors
+    /// The token is unknown, used or expired, or there is no leader.
+    pub(crate) async fn answer_join(&self, request: JoinRequest) -> Result<JoinAnswer, AdminError> {
+        let files = self.may_admit()?;
+        // Checked before the token is used up.
+        if self.base.consensus.current_leader().await.is_none() {
+            return Err(AdminError::Unavailable(
+                "a node cannot join without a leader; the token stays good, try again".to_owned(),
+            ));
+        }
+        check_address(&PeerAddress {
+            raft_addr: request.raft_addr.clone(),
+            http_addr: request.http_addr.clone(),
+        })?;
+        // A leader that lost its majority does not know it yet.
+        if let Err(error) = self.base.barrier().await {
+            return Err(AdminError::Unavailable(format!(
+                "a node cannot join now: {error}; the token stays good, try again"
+            )));
+        }
+        self.expect_may_join(request.level_max)?;
+        let secret = request.secret.as_ref().try_into().map_err(|_| {
+            token_refused(&format!("a secret is 32 bytes, found {}", request.secret.len()))
+        })?;
+        let (book, now_ms) = (TokenBook::new(files.dir()), self.base.options.world.now_ms());
+        // Crash here: the token is used up, and the node may not have joined. It needs a new token.
+        let redeemed = crate::world::blocking::run(move || book.redeem(&secret, now_ms))
+            .await
+            .map_err(|error| AdminError::Unavailable(error.to_string()))??;
+        match redeemed {
+            Redeem::Ok => {}
+            Redeem::Expired => return Err(token_refused("the token has expired")),
+            Redeem::Used => {
+                return Err(token_refused("the token was used before: each lets one node in"));
+            }
+            Redeem::Unknown => {
+                return Err(token_refused("the token was not given out by this member"));
+            }
+        }
+        let admitted = self
+            .ask_leader(AdminRequest {
+                action: admin::ADMIT,
+                level: request.level_max,
+                raft_addr: request.raft_addr.clone(),
+                http_addr: request.http_addr.clone(),
+                ..AdminRequest::default()
+            })
+            .await
+            .map_err(|error| token_refused(&format!("{error}; the token is used up")))?;
+        let certificate = files
+            .ca()?
+            .issue(
+                admitted.node_id,
+                &request.certificate_request,
+                // The other members would refuse a certificate that a fast clock has dated.
+                &self.base.options.world.with_clock(Arc::new(self.base.time.clone())),
+                CERTIFICATE_VALIDITY,
+            )
+            .map_err(FilesError::from)?;
+        let (ca_certificate, ca_key) = files.ca_texts()?;
+        let mut ledger_keys = self.signing_texts().into_iter();
+        let recorded = LastSigned::load(files.dir()).map_err(FilesError::from)?;
+        Ok(JoinAnswer {
+            cluster_id: Bytes::copy_from_slice(&files.cluster_id),
+            node_id: admitted.node_id,
+            certificate,
+            ca_certificate,
+            ca_key,
+            ledger_key: ledger_keys.next().unwrap_or_default(),
+            more_ledger_keys: ledger_keys.collect(),
+            recorded: recorded.map_or_else(String::new, |last| last.to_text()),
+        })
+    }
+
+    pub(crate) fn reload_certificates(&self) -> Result<(), FilesError> {
+        match (&self.state.files, &self.state.tls) {
+            (Some(files), Some(identity)) => files.reload(identity),
+            _ => Ok(()),
+        }
+    }
+
+    /// The text of the keys that sign now, newest first. For a node that joins.
+    fn signing_texts(&self) -> Vec<String> {
+        let (store, keys) = (&self.base.store, &self.base.keys);
+        let named = announced::ledger_keys(store, &keys.origin).ok().flatten();
+        let now_ms = store.applied().last_timestamp_ms;
+        let held = named.iter().flat_map(|named| named.signing(now_ms));
+        let mut texts: Vec<String> =
+            held.filter_map(|key| Some(keys.ledger.find(key)?.to_text())).collect();
+        if texts.is_empty()
+            && let Some(first) = keys.ledger.find(keys.ledger.first())
+        {
+            texts.push(first.to_text());
+        }
+        texts
+    }
+}
+
+fn token_refused(rule: &str) -> AdminError {
+    AdminError::Refused {
+        rule: rule.to_owned(),
+        hint: Some("make a new one with `scribe cluster token`".to_owned()),
+    }
+}
+
+fn alone() -> AdminError {
+    AdminError::Refused {
+        rule: "this node runs alone: no other node can join it".to_owned(),
+        hint: Some(
+            "stop it, run `scribe cluster init` with the same --data-dir and --key-dir, and start it again".to_owned(),
+        ),
+    }
+}

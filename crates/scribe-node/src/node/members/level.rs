@@ -1,0 +1,200 @@
+//! The gate of the format level: a feature may be used only if every member knows its level.
+//!
+//! The leader raises the level with a frame in the log. It admits no node meanwhile, and afterwards none that knows less.
+
+use std::collections::BTreeMap;
+
+use futures::future::join_all;
+use parking_lot::Mutex;
+use scribe_store::internal::PACKING;
+
+use super::{AdminError, Members};
+use crate::cluster::messages::{AdminAnswer, AdminRequest, StatusAnswer, admin};
+use crate::consensus::{ConsensusError, Leadership, NodeId, Proposal, ProposalResult};
+use crate::ledger::level::{Feature, FormatLevel};
+use crate::limits;
+use crate::sequencer::error::AppendError;
+
+const UPGRADE_HINT: &str =
+    "`scribe cluster status` shows each version; docs/upgrading.md has the steps";
+
+/// What a node keeps for the gate.
+#[derive(Debug, Default)]
+pub(super) struct Gate {
+    /// Held by the leader while it raises the level or admits a node.
+    pub(super) changing: tokio::sync::Mutex<()>,
+    /// The highest level of each member, as it said last. `None`: it was asked, and has never answered.
+    heard: Mutex<BTreeMap<NodeId, Option<FormatLevel>>>,
+    /// The last leader that said that it knows streams, and its term.
+    streams_leader: Mutex<Option<(NodeId, u64)>>,
+}
+
+impl Gate {
+    pub(super) fn hear(&self, id: NodeId, status: Option<&StatusAnswer>) {
+        let mut heard = self.heard.lock();
+        let last = heard.entry(id).or_default();
+        *last = status.map(StatusAnswer::level_known).or(*last);
+    }
+}
+
+impl Members {
+    pub(crate) async fn require_level(&self, feature: Feature<'_>) -> Result<(), AdminError> {
+        if self.base.format_level().is_recorded() && self.base.format_level() >= feature.level {
+            return Ok(());
+        }
+        // Here and on the leader: an older leader does not know the request, and cannot say what is missing.
+        self.expect_all_know(feature).await?;
+        if !feature.level.is_recorded() {
+            return Ok(());
+        }
+        let request = AdminRequest {
+            action: admin::RAISE_LEVEL,
+            level: feature.level.get(),
+            feature: feature.name.to_owned(),
+            ..AdminRequest::default()
+        };
+        self.ask_leader(request).await?;
+        // The caller goes on at once, and this node may not have applied the frame yet.
+        self.base
+            .barrier()
+            .await
+            .map(drop)
+            .map_err(|error| AdminError::Unavailable(error.to_string()))
+    }
+
+    /// As leader, raises the ledger's level.
+    pub(crate) async fn raise_here(&self, request: &AdminRequest) -> AdminAnswer {
+        let feature = Feature::new(&request.feature, FormatLevel::new(request.level));
+        let _changing = self.state.gate.changing.lock().await;
+        // Before the members are asked: the leader of a later term may admit others.
+        let Leadership::Leading { term } = *self.base.leadership.borrow() else {
+            return AdminAnswer::unavailable("this node does not lead".to_owned());
+        };
+        if self.base.format_level() >= feature.level {
+            return AdminAnswer::default();
+        }
+        if let Err(error) = self.expect_all_know(feature).await {
+            let hint = error.hint().map(str::to_owned);
+            return AdminAnswer { hint, ..AdminAnswer::refused(error.to_string()) };
+        }
+        let mut pending = self.base.consensus.propose(Proposal::Level(feature.level), term).await;
+        match pending.result().await {
+            ProposalResult::Applied(_) => {
+                tracing::info!(
+                    level = request.level,
+                    feature = feature.name,
+                    "format level raised"
+                );
+                // A joining node learns from a footer that it may pack. If this roll is lost, the next seal says it.
+                if feature.level == PACKING.level
+                    && self.base.store.log().sealed().len() > limits::SEGMENTS_KEPT_AS_LOG
+                {
+                    self.base.consensus.propose(Proposal::Roll, term).await.result().await;
+                }
+                AdminAnswer::default()
+            }
+            // A second frame of the same level does no harm, so the caller may ask again.
+            _ => AdminAnswer::unavailable("leadership moved while the level rose".to_owned()),
+        }
+    }
+
+    pub(crate) async fn expect_all_know(&self, feature: Feature<'_>) -> Result<(), AdminError> {
+        let members = self.cluster_status().await;
+        let obstacles = members.iter().filter_map(|member| {
+            let id = member.member.node_id;
+            match &member.status {
+                Ok(said) => too_old(id, said, feature),
+                Err(error) => {
+                    Some(format!("node {id} does not answer ({error}): start or remove it"))
+                }
+            }
+        });
+        refuse(feature, obstacles.collect())
+    }
+
+    /// As [`Node::require_level`] for a feature of an unrecorded level that must work while a minority is down. So only
+    /// a member that has said that it knows less stands in the way.
+    pub(crate) async fn expect_none_too_old(&self, feature: Feature<'_>) -> Result<(), AdminError> {
+        let heard = self.state.gate.heard.lock().clone();
+        let heard = |id: NodeId| heard.get(&id).copied();
+        let was_old = |id: NodeId| heard(id).flatten().is_some_and(|level| level < feature.level);
+        let own = self.base.consensus.node_id();
+        let others = self
+            .base
+            .consensus
+            .members()
+            .into_iter()
+            .map(|member| member.node_id)
+            .filter(|id| *id != own);
+        let asked = others.filter(|id| heard(*id).is_none() || was_old(*id)).map(async |id| {
+            match self.ask_status(id).await {
+                Ok(said) => too_old(id, &said, feature),
+                Err(_) => {
+                    was_old(id).then(|| format!("node {id} is down, and was too old: upgrade it"))
+                }
+            }
+        });
+        refuse(feature, join_all(asked).await.into_iter().flatten().collect())
+    }
+
+    /// Refuses a stream's part under a leader of version 0.1.0, which would take a retry for another request.
+    pub(crate) async fn expect_leader_knows_streams(
+        &self,
+        leader: NodeId,
+    ) -> Result<(), AppendError> {
+        // Streams came with the same release as recorded levels.
+        if self.base.format_level().is_recorded() {
+            return Ok(());
+        }
+        // Asked again in each term: the member may have gone back to its old version.
+        let (gate, current) =
+            (&self.state.gate, Some((leader, self.base.consensus.health_check().current_term)));
+        let heard = gate.heard.lock().get(&leader).copied().flatten();
+        if heard.is_some_and(FormatLevel::is_recorded) && *gate.streams_leader.lock() == current {
+            return Ok(());
+        }
+        let said = self.ask_status(leader).await.map_err(|error| {
+            AppendError::Unavailable(format!("leader {leader} was not reached: {error}"))
+        })?;
+        if !said.level_known().is_recorded() {
+            let rule = format!(
+                "streams need a leader of version 0.1.1 or later, found {} on node {leader}",
+                said.version
+            );
+            return Err(AppendError::Invalid { rule, hint: Some(UPGRADE_HINT.to_owned()) });
+        }
+        *gate.streams_leader.lock() = current;
+        Ok(())
+    }
+
+    /// Refuses a new node that does not know the ledger's level. `level_max` is 0 if the node does not say.
+    pub(crate) fn expect_may_join(&self, level_max: u32) -> Result<(), ConsensusError> {
+        let (level, known) =
+            (self.base.format_level(), FormatLevel::new(level_max).max(FormatLevel::BASE));
+        if known >= level {
+            return Ok(());
+        }
+        Err(ConsensusError::Refused(format!(
+            "the new node needs a newer version of scribe: the ledger has format level {level}, the node knows up to \
+             {known}; install version {} or a later one",
+            env!("CARGO_PKG_VERSION")
+        )))
+    }
+}
+
+fn too_old(id: NodeId, said: &StatusAnswer, feature: Feature<'_>) -> Option<String> {
+    let (known, version) = (said.level_known(), &said.version);
+    (known < feature.level)
+        .then(|| format!("node {id} runs version {version}, which knows up to {known}: upgrade it"))
+}
+
+fn refuse(feature: Feature<'_>, obstacles: Vec<String>) -> Result<(), AdminError> {
+    if obstacles.is_empty() {
+        return Ok(());
+    }
+    let (Feature { name, level, .. }, obstacles) = (feature, obstacles.join("; "));
+    Err(AdminError::Refused {
+        rule: format!("{name} needs format level {level} on every member, but {obstacles}"),
+        hint: Some(UPGRADE_HINT.to_owned()),
+    })
+}

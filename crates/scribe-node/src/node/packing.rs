@@ -1,0 +1,155 @@
+//! Packs sealed segments and sorted runs. It copies a segment as an erasure does, and takes turns with it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use scribe_store::internal::{
+    PACKING, has_run_to_pack, is_tight, next_to_pack, pack_ahead, pack_run, pack_segment,
+};
+use tokio::sync::{Mutex, MutexGuard};
+use tokio::time::Instant;
+
+use super::archiving::Archiving;
+use super::base::Base;
+use crate::consensus::DiskBound;
+use crate::node::base::duty::{Duty, Step, Wake};
+use crate::store::segment::format::SealedSegment;
+use crate::store::{Missing, Store};
+use crate::world::blocking;
+
+const IDLE_PAUSE: Duration = Duration::from_secs(1);
+
+pub(crate) struct PackSegments {
+    /// The catch-up has only a weak handle.
+    _ahead: Option<Arc<PackAhead>>,
+}
+
+impl PackSegments {
+    /// Also bounds each catch-up, unless the eviction does that already.
+    pub(crate) fn new(packing: &Packing) -> Self {
+        let (store, copying) = (packing.base.store.clone(), Arc::clone(&packing.copying));
+        let free_min = packing.base.options.packs_ahead_below();
+        let ahead = free_min.map(|free_min| Arc::new(PackAhead { store, copying, free_min }));
+        if let Some(ahead) = &ahead {
+            packing.base.consensus.catch_up().bound_by(Arc::<PackAhead>::downgrade(ahead));
+        }
+        Self { _ahead: ahead }
+    }
+}
+
+/// Lets a node catch up on a disk that has room only for packed segments.
+struct PackAhead {
+    store: Store,
+    copying: Arc<Mutex<()>>,
+    free_min: u64,
+}
+
+#[async_trait::async_trait]
+impl DiskBound for PackAhead {
+    fn applies(&self, bytes: u64, last: &SealedSegment) -> bool {
+        last.footer.level >= PACKING.level && is_tight(&self.store, bytes, self.free_min)
+    }
+
+    async fn fetch(&self, _: &Missing) -> bool {
+        false
+    }
+
+    async fn free_space(&self) {
+        let (store, copying) = (self.store.clone(), Arc::clone(&self.copying).lock_owned().await);
+        let packed = blocking::io(move || {
+            // The copy goes on if the leader hangs up, so it keeps the lock itself.
+            let _copying = copying;
+            pack_ahead(&store)
+        });
+        if let Err(error) = packed.await {
+            PackSegments::log(&error.to_string());
+        }
+    }
+}
+
+impl Duty<Packing> for PackSegments {
+    const NAME: &'static str = "pack";
+
+    async fn step(&mut self, packing: &Packing) -> Step {
+        let copying = packing.copying.lock().await;
+        let Some(number) = next_to_pack(&packing.base.store, packing.packable_segments()) else {
+            return Ok(Wake::after(IDLE_PAUSE));
+        };
+        let began = Instant::now();
+        let read = packing.base.slowly(move |store| pack_segment(store, number)).await?;
+        drop(copying);
+        packing.base.keep_pace(began, read).await;
+        Ok(Wake::now())
+    }
+
+    fn log(problem: &str) {
+        tracing::warn!(problem, "cannot pack a segment now, will retry; its file stays as it is");
+    }
+}
+
+/// Runs are derived, so they need no second copy.
+pub(crate) struct PackRuns;
+
+impl Duty<Packing> for PackRuns {
+    const NAME: &'static str = "pack runs";
+
+    async fn step(&mut self, packing: &Packing) -> Step {
+        let (store, options) = (&packing.base.store, &packing.base.options);
+        if options.pack_files == Some(false) || store.applied().level < PACKING.level {
+            return Ok(Wake::after(IDLE_PAUSE));
+        }
+        // More than the reserve, where writes are refused.
+        let free_min = options.disk_reserve_bytes.saturating_mul(2);
+        let mut subjects = packing.base.sorting().fields_in_memory().unwrap_or_default();
+        subjects.push(packing.base.sorting().keys.clone());
+        subjects.retain(|subject| has_run_to_pack(subject.sorter(store)));
+        for subject in subjects {
+            let began = Instant::now();
+            let read = packing.base.slowly(move |store| {
+                subject.with_source(store, |from| pack_run(subject.sorter(store), from, free_min))
+            });
+            packing.base.keep_pace(began, read.await?).await;
+        }
+        Ok(Wake::after(IDLE_PAUSE))
+    }
+
+    fn log(problem: &str) {
+        tracing::warn!(problem, "cannot pack a sorted run now, will retry; it stays as it is");
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Packing {
+    base: Arc<Base>,
+    archiving: Archiving,
+    /// Held while a segment is packed, and for a whole pass of an erasure: a copy from before an erasure must not replace
+    /// the erased file.
+    copying: Arc<Mutex<()>>,
+}
+
+impl Packing {
+    pub(crate) fn new(base: Arc<Base>, archiving: Archiving) -> Self {
+        Self { base, archiving, copying: Arc::default() }
+    }
+
+    /// No segment is packed until the guard is dropped.
+    pub(crate) async fn pause(&self) -> MutexGuard<'_, ()> {
+        self.copying.lock().await
+    }
+
+    /// How many of the first segments may be packed. One bad bit ruins a whole block, so by default only those that
+    /// have a second copy.
+    fn packable_segments(&self) -> usize {
+        let has_others = || self.base.consensus.members().len() > 1 || self.base.follows_archive();
+        match (self.base.options.pack_files, self.archiving.archive()) {
+            (Some(false), _) => 0,
+            (Some(true), _) => usize::MAX,
+            (None, _) if has_others() => usize::MAX,
+            (None, Some(archive)) if !archive.has_gap() && !archive.is_taken() => {
+                archive.whole_segments.load(Ordering::Acquire) as usize
+            }
+            (None, _) => 0,
+        }
+    }
+}

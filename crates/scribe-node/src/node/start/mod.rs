@@ -1,0 +1,525 @@
+//! Starts and stops a node.
+//!
+//! A node that runs alone leads before [`Node::start`] returns. A member only listens to its peers then, because its
+//! first leader may need a majority ([`super::duties::upkeep`]).
+
+pub(super) mod beginning;
+pub(super) mod opening;
+pub(super) mod restriction;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use scribe_proof::index::TreeSize;
+
+use self::beginning::{check_keys, check_not_older, identity, open_keys, refuse_unfinished_import};
+use self::opening::{OpenStore, open_store};
+use super::access::{Access, admission};
+use super::archiving::{Archiving, evict, evicted_to, facts, follow, keys, mirror, upload};
+use super::base::duty::Duty as _;
+use super::base::lease::Lease;
+use super::base::tasks::Tasks;
+use super::base::{Base, RECOVERY_TIMEOUT};
+use super::duties::background::{self, start_scrubber};
+use super::duties::{repair, run, upkeep, waiting};
+use super::erasing::{Erasing, erase, finish, retain};
+use super::members::Members;
+use super::options::{NodeOptions, StartError};
+use super::packing::{self, Packing};
+use super::proving::{Proofs, sort};
+use super::reading::Reading;
+use super::serving::Service;
+use super::writing::Writing;
+use super::{Inner, Node, clock, leading, restore, rotation};
+use crate::archive::bucket::Owner;
+use crate::archive::progress::Archive;
+use crate::archive::remote::Remote;
+use crate::cluster::files::ClusterFiles;
+use crate::cluster::peer::{PeerOptions, Pool, Security, Server};
+use crate::consensus::barrier::ReadBarrier;
+use crate::consensus::{
+    ConsensusError, ConsensusNode, NodeId, PeerAddress, Transport, others_can_lead,
+};
+use crate::keys::{Keys, LastSigned};
+use crate::publisher::Publisher;
+use crate::publisher::archive_rule::ArchiveRule;
+use crate::publisher::sorting::Sorting;
+use crate::sequencer::clock::LedgerTime;
+use crate::sequencer::current_rules::CurrentRules;
+use crate::sequencer::{DiskRoom, Preparer, Sequencer};
+use crate::store::lock::DirLock;
+use crate::store::view::index::IndexKind;
+use crate::store::view::options::OpenReport;
+use crate::store::{RestoreRule, Store};
+use crate::world::background::Background;
+use crate::world::disk::Disk;
+use crate::world::disk::real::RealDisk;
+use crate::world::net::TcpListener;
+
+struct Opened {
+    remote: Option<Arc<Remote>>,
+    store: Store,
+    open_report: OpenReport,
+    node_id: NodeId,
+    keys: Arc<Keys>,
+    key_lock: DirLock,
+    files: Option<ClusterFiles>,
+}
+
+/// The Raft port, bound and not served yet.
+struct RaftPort {
+    listener: TcpListener,
+    options: PeerOptions,
+}
+
+impl Node {
+    /// Starts a node. If it runs alone, it then leads and has written the first entries. A member then listens to its
+    /// peers.
+    pub async fn start(options: NodeOptions) -> Result<Self, StartError> {
+        Self::start_on(options, Arc::new(RealDisk), IndexKind::Fjall).await
+    }
+
+    /// As [`Node::start`], with another disk and key index.
+    pub async fn start_on(
+        options: NodeOptions,
+        disk: Arc<dyn Disk>,
+        index: IndexKind,
+    ) -> Result<Self, StartError> {
+        Self::start_boxed(options, disk, index).await
+    }
+
+    /// The code of an `async fn` is generated in each crate that awaits it. With this plain function between them, Raft's
+    /// core and all duties are compiled once, in this crate.
+    #[inline(never)]
+    fn start_boxed(
+        options: NodeOptions,
+        disk: Arc<dyn Disk>,
+        index: IndexKind,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(Self::open_and_run(options, disk, index))
+    }
+
+    async fn open_and_run(
+        options: NodeOptions,
+        disk: Arc<dyn Disk>,
+        index: IndexKind,
+    ) -> Result<Self, StartError> {
+        refuse_unfinished_import(&options)?;
+        restore::refuse_unfinished(&options)?;
+        let mut options = options;
+        let files = ClusterFiles::load(&options.key_dir)?;
+        let port = match &files {
+            Some(files) => Some(open_port(&mut options, files).await?),
+            None => None,
+        };
+        let opened = open(&options, disk, index, files).await?;
+        let store = opened.store.clone();
+        let pool = port.as_ref().map(|port| Pool::new(port.options.clone()));
+        let transport = Transport::new(pool, options.raft_addr.clone());
+        let consensus =
+            ConsensusNode::start(opened.node_id, store.clone(), options.consensus, transport).await;
+        let consensus = match consensus {
+            Ok(consensus) => consensus,
+            Err(error) => {
+                store.shutdown();
+                return Err(error.into());
+            }
+        };
+        let started = Self::run(options, opened, consensus.clone(), port).await;
+        if started.is_err() {
+            let _ = consensus.shutdown().await;
+            store.shutdown();
+        }
+        started
+    }
+
+    async fn run(
+        options: NodeOptions,
+        opened: Opened,
+        consensus: ConsensusNode,
+        port: Option<RaftPort>,
+    ) -> Result<Self, StartError> {
+        let Opened { remote, store, open_report, node_id, keys, key_lock, files } = opened;
+        let own_address = PeerAddress {
+            raft_addr: options.raft_addr.clone(),
+            http_addr: options.http_addr.clone(),
+        };
+        let alone = files.is_none();
+        let owner =
+            Owner { origin: keys.origin.clone(), cluster_id: store.log().identity().cluster_id };
+        let follow = options.follow.clone();
+        let is_new = store.log().last().is_none() && store.applied().last_log_id.is_none();
+        let was_restored = restore::is_pending(&options);
+        let began_ledger = is_new && files.as_ref().is_none_or(|files| !files.joined);
+        if alone && follow.is_none() {
+            if !consensus.is_initialized().await? {
+                let members = BTreeMap::from([(node_id, own_address.clone())]);
+                consensus.initialize(members).await?;
+            }
+            let voters = consensus.voters();
+            // Empty in a new group.
+            if voters.iter().any(|id| *id != node_id) {
+                return Err(StartError::Identity {
+                    rule: format!(
+                        "`{}` holds the data of node {node_id} of a cluster with the voters {voters:?}, but `{}` is not \
+                         that node's key directory",
+                        options.data_dir.display(),
+                        options.key_dir.display()
+                    ),
+                    hint: "a copy of a member's data is no node: join with empty directories and a token, or begin a new \
+                           ledger with it (`scribe export`, then `scribe import`)"
+                        .to_owned(),
+                });
+            }
+            // A leader that has applied an entry of its own term has applied everything before.
+            consensus.wait_leading(RECOVERY_TIMEOUT).await?;
+            // An import is checked at its end.
+            if !options.importing && !check_keys(&options, &store, &keys)? {
+                keys.withhold_without_record(&options.key_dir);
+            }
+        }
+        restore::take_over_archive(&options, &store, &consensus, &keys, &owner).await?;
+        let disk_room = Arc::new(DiskRoom::new(options.disk_reserve_bytes));
+        let time = LedgerTime::new(options.world.clone());
+        let rules = CurrentRules::new(store.clone());
+        let (sequencer, sequencer_task) = Sequencer::start(
+            consensus.clone(),
+            store.clone(),
+            time.clone(),
+            Arc::clone(&disk_room),
+            rules.clone(),
+        );
+        let preparer = Preparer::new(options.world.clone(), options.value_length_max);
+        let background = Arc::new(Background::start().map_err(StartError::Thread)?);
+        let new_archive = |options| Arc::new(Archive::new(options, Arc::clone(&background)));
+        // An offline command, and a restored node that may not write yet, only read the archive.
+        let keeps_archive = |_: &_| !options.importing && !restore::is_pending(&options);
+        let archive = options.archive.clone().filter(keeps_archive).map(new_archive);
+        // A copy for reading evicts, too. All that it has came from the archive.
+        let followed = follow.as_ref().and_then(|follow| options.archive_at(&follow.bucket));
+        let followed = followed.cloned().map(new_archive);
+        followed.iter().for_each(|archive| archive.reached(TreeSize::new(u64::MAX)));
+        let (publisher, publisher_task) = Publisher::start(
+            consensus.clone(),
+            store.clone(),
+            Arc::clone(&keys),
+            options.key_dir.clone(),
+            options.world.with_clock(Arc::new(time.clone())),
+            Duration::from_millis(options.publish_interval_ms),
+            options.witnesses.clone(),
+            LastSigned::load(&options.key_dir)?.map_or(TreeSize::EMPTY, |last| last.size),
+            ArchiveRule::new(archive.clone(), options.importing),
+            Sorting::new(store.clone(), background, options.disk_reserve_bytes),
+        );
+        let tasks = Tasks::default();
+        tasks.adopt("sequencer", sequencer_task);
+        tasks.adopt("publisher", publisher_task);
+        let tls = port.as_ref().and_then(|port| match &port.options.security {
+            Security::Tls(identity) => Some(Arc::clone(identity)),
+            Security::Plain => None,
+        });
+        let base = Arc::new(Base {
+            barrier: ReadBarrier::start(consensus.clone()),
+            leadership: consensus.leadership(),
+            store,
+            consensus,
+            sequencer,
+            preparer,
+            publisher,
+            rules,
+            lease: Lease::new(),
+            keys,
+            time,
+            tasks,
+            options,
+            is_alone: alone,
+        });
+        let inner = Arc::new_cyclic(|own: &Weak<Inner>| {
+            let base = || Arc::clone(&base);
+            let members = Members::new(base(), Weak::<Inner>::clone(own), files, tls);
+            let reading = Reading::new(base(), members.clone());
+            let archiving = Archiving::new(
+                base(),
+                members.clone(),
+                archive.clone(),
+                remote.clone(),
+                began_ledger,
+                was_restored,
+            );
+            let proofs = Proofs::new(base(), members.clone(), reading.clone());
+            let writing = Writing::new(base(), members.clone());
+            let packing = Packing::new(base(), archiving.clone());
+            Inner {
+                access: Access::new(base(), members.clone(), writing.clone(), archiving.clone()),
+                erasing: Erasing::new(
+                    base(),
+                    members.clone(),
+                    writing.clone(),
+                    archiving.clone(),
+                    proofs.clone(),
+                    packing.clone(),
+                ),
+                clock: clock::Clock::new(base(), members.clone()),
+                rotation: rotation::KeyRotation::new(base(), members.clone()),
+                base: base(),
+                members,
+                reading,
+                archiving,
+                proofs,
+                writing,
+                packing,
+                key_lock: Mutex::new(Some(key_lock)),
+                open_report,
+                disk_room,
+                is_disk_stalled: AtomicBool::new(false),
+                leaving: AtomicBool::new(false),
+                no_vote_yet: Mutex::default(),
+                scrub: Arc::default(),
+                scrubber: Mutex::default(),
+                repaired: Arc::default(),
+                raft_server: Mutex::new(None),
+            }
+        });
+        let node = Self { inner };
+        node.start_duty(background::WatchSpace);
+        node.start_duty(background::Purge::default());
+        if let Some(archive) = &archive {
+            node.start_in(|node| &node.inner.archiving, upload::NoteWaits(Arc::clone(archive)));
+            node.start_in(
+                |node| &node.inner.archiving,
+                upload::Upload::new(Arc::clone(archive), owner),
+            );
+        }
+        if let (Some(archive), Some(remote)) = (archive.clone().or(followed), remote) {
+            node.start_in(
+                |node| &node.inner.archiving,
+                evict::Evict::new(&node.inner.archiving, archive, remote),
+            );
+        }
+        if !node.base().options.importing {
+            // After the eviction, and before a leader can offer a snapshot.
+            node.start_in(
+                |node| &node.inner.packing,
+                packing::PackSegments::new(&node.inner.packing),
+            );
+        }
+        if let Err(error) = node.repeat_erasures().await {
+            node.base().tasks.stop().await;
+            return Err(error);
+        }
+        // Not earlier: a restored directory has marks whose erasures were only now repeated.
+        let (rate, stats) = (node.base().options.scrub_bytes_per_second, &node.inner.scrub);
+        *node.inner.scrubber.lock() = start_scrubber(&node.base().store, rate, Arc::clone(stats));
+        if let Some(port) = port {
+            let service = Arc::new(Service::new(&node));
+            let server = Server::start(port.listener, port.options, service)
+                .await
+                .map_err(|error| listen_error(&node.base().options.raft_addr, &error))?;
+            *node.inner.raft_server.lock() = Some(server);
+            node.believe_told_addresses().await?;
+            node.start_duty(upkeep::Bootstrap);
+            node.start_duty(upkeep::TellAddresses::new());
+            node.start_duty(waiting::Report::default());
+            node.start_in(|node| &node.inner.rotation, rotation::FetchKeys::default());
+            node.start_duty(leading::StepDown::default());
+            node.start_duty(leading::Heartbeats);
+            node.spawn("close removed peers", upkeep::close_removed_peers);
+        } else if follow.is_none() {
+            clock::update(&node.inner.clock).await;
+            upkeep::lead(&node).await?;
+            node.inner.archiving.keep_archive_facts().await;
+        }
+        match follow {
+            Some(options) => {
+                node.start_in(|node| &node.inner.archiving, follow::Follow::new(options))
+            }
+            None => node.start_duty(upkeep::Upkeep),
+        }
+        if let Some(archive) = archive.filter(|archive| archive.options.tiles) {
+            let tiles = mirror::SendTiles::new(archive);
+            node.spawn_at_low_priority(mirror::SendTiles::NAME, |inner| {
+                run::run(inner, |node| &node.inner.archiving, tiles)
+            });
+        }
+        node.start_in(|node| &node.inner.access, admission::CatchUp);
+        node.start_in(|node| &node.inner.archiving, facts::KeepFacts::default());
+        node.start_in(|node| &node.inner.archiving, keys::ChooseKey);
+        node.start_in(|node| &node.inner.clock, clock::SetClock);
+        node.start_duty(background::WatchWrites::new());
+        node.spawn_at_low_priority("sort", async |inner| {
+            sort::run(Arc::new(move || Some(inner.upgrade()?.proofs.clone()))).await;
+        });
+        node.start_duty(repair::RepairSegments::default());
+        node.start_duty(repair::RepairIndex);
+        node.spawn("resync", repair::resync);
+        if !node.base().options.importing {
+            node.start_in(|node| &node.inner.erasing, erase::EraseInFiles);
+            node.start_in(|node| &node.inner.erasing, erase::EraseInArchive);
+            node.start_in(|node| &node.inner.erasing, finish::FinishErasures);
+            node.start_in(|node| &node.inner.packing, packing::PackRuns);
+            node.start_in(|node| &node.inner.erasing, retain::Retain::default());
+        }
+        Ok(node)
+    }
+
+    /// Sets the addresses of peers from the cluster's files and from the operator.
+    async fn believe_told_addresses(&self) -> Result<(), ConsensusError> {
+        let Base { consensus, options, .. } = self.base();
+        let own = consensus.node_id();
+        // Also makes sure that the core has read the membership, because these addresses count only without it.
+        let begun = consensus.is_initialized().await?;
+        if let (false, Some(files)) = (begun, self.inner.members.files()) {
+            for (id, address) in &files.members {
+                consensus.learn_address(*id, address.clone());
+            }
+        }
+        for (id, raft_addr) in options.peers.iter().filter(|(id, _)| **id != own) {
+            let known = consensus.peer_address(*id).unwrap_or_default();
+            let raft_addr = raft_addr.clone();
+            consensus.learn_address(*id, PeerAddress { raft_addr, ..known });
+        }
+        Ok(())
+    }
+
+    /// Prepares a stop: this node hands leadership over, but still serves until [`Node::shutdown`].
+    pub async fn leave(&self) {
+        self.inner.leaving.store(true, Ordering::Relaxed);
+        self.hand_over().await;
+    }
+
+    /// Stops the node: hands leadership over, refuses new writes, settles proposed ones, stops the Raft core, closes
+    /// the store. A kill at any point loses no acknowledged entry.
+    pub async fn shutdown(&self) {
+        self.leave().await;
+        self.inner.archiving.archive_the_rest().await;
+        drop(self.inner.scrubber.lock().take());
+        let server = self.inner.raft_server.lock().take();
+        if let Err(error) = self.base().consensus.shutdown().await {
+            tracing::warn!(%error, "the Raft core did not stop cleanly");
+        }
+        if let Some(server) = server {
+            server.shutdown().await;
+        }
+        self.base().tasks.stop().await;
+        drop(self.inner.key_lock.lock().take());
+        let store = self.base().store.clone();
+        let _ = crate::world::blocking::run(move || store.shutdown()).await;
+    }
+}
+
+/// Binds the Raft port of a member. Puts the chosen port into the member's address.
+async fn open_port(
+    options: &mut NodeOptions,
+    files: &ClusterFiles,
+) -> Result<RaftPort, StartError> {
+    let wanted = match options.raft_listen.as_str() {
+        "" => options.raft_addr.clone(),
+        listen => listen.to_owned(),
+    };
+    let listener =
+        TcpListener::bind(&wanted).await.map_err(|error| listen_error(&wanted, &error))?;
+    let bound = listener.local_addr().map_err(|error| listen_error(&wanted, &error))?;
+    if let Some(host) = options.raft_addr.strip_suffix(":0") {
+        options.raft_addr = format!("{host}:{}", bound.port());
+    }
+    let security = if options.raft_plaintext {
+        tracing::warn!("nodes talk in plain text: everybody who reaches the Raft port is trusted");
+        Security::Plain
+    } else {
+        Security::Tls(files.tls_identity()?)
+    };
+    let peer_options = PeerOptions {
+        cluster_id: files.cluster_id,
+        node_id: files.node_id,
+        security,
+        timeouts: options.peer_timeouts.clone(),
+        forward_connections: FORWARD_CONNECTIONS,
+    };
+    Ok(RaftPort { listener, options: peer_options })
+}
+
+const FORWARD_CONNECTIONS: usize = 4;
+
+fn listen_error(address: &str, error: &std::io::Error) -> StartError {
+    let rule = format!("cannot listen on {address} for other nodes: {error}");
+    let hint = "--raft-addr is the address others use, --raft-listen the one to bind if it differs"
+        .to_owned();
+    match crate::world::net::bind_may_pass(error) {
+        true => StartError::NotNow { rule, hint },
+        false => StartError::Identity { rule, hint },
+    }
+}
+
+async fn open(
+    options: &NodeOptions,
+    disk: Arc<dyn Disk>,
+    index: IndexKind,
+    files: Option<ClusterFiles>,
+) -> Result<Opened, StartError> {
+    let identity = identity(options, &*disk, files.as_ref())?;
+    let signed = match &files {
+        Some(files) => files.signed_here()?,
+        None => None,
+    };
+    let resync = files.is_some().then(|| {
+        let signed = signed.as_ref().map_or(TreeSize::EMPTY, |last| last.size);
+        RestoreRule { signed, others_can_lead }
+    });
+    let stopped = |error| options.disk_error("open", std::io::Error::other(error));
+    let moved = options.clone();
+    // Recovery reads files and may check a segment or two, so it may not run on an async task.
+    let OpenStore { store, report: open_report, remote } =
+        crate::world::blocking::run(move || open_store(&moved, disk, index, identity, resync))
+            .await
+            .map_err(stopped)??;
+    if let Err(error) = evicted_to::expect_same(options, &store).await {
+        store.shutdown();
+        return Err(error);
+    }
+    let incomplete = open_report.index_incomplete.as_ref();
+    if let (None, Some(reason)) = (&files, incomplete) {
+        // A node that runs alone has no peer to fetch the missing segment from.
+        store.shutdown();
+        return Err(StartError::Identity {
+            rule: format!("the key index cannot be made: {reason}"),
+            hint: "put a good copy of the segment in its place".to_owned(),
+        });
+    }
+    // A node that runs alone is checked later, when all of its log is applied.
+    let checked = if let Some(signed) = signed {
+        let store = store.clone();
+        crate::world::blocking::run(move || check_not_older(&store, &signed))
+            .await
+            .map_err(stopped)
+            .and_then(|checked| checked)
+    } else {
+        Ok(())
+    };
+    let keys = checked.and_then(|()| open_keys(options, identity.node_id, &store, files.is_some()));
+    let keys = keys.and_then(|keys| {
+        // Crash here: the data directory lacks the mark. The next start sets it before the node promises anything.
+        if let Some(files) = &files {
+            files.mark_started()?;
+        }
+        Ok(keys)
+    });
+    match keys {
+        Ok((keys, key_lock)) => Ok(Opened {
+            remote,
+            store,
+            open_report,
+            node_id: identity.node_id,
+            keys,
+            key_lock,
+            files,
+        }),
+        Err(error) => {
+            store.shutdown();
+            Err(error)
+        }
+    }
+}

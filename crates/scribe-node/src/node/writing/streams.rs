@@ -1,0 +1,83 @@
+//! Appends parts of a stream's request, and recognizes a retry after an erasure.
+//!
+//! The leader refuses such a retry, because the fingerprint is gone. But after a refusal a shipper drops its batch, with
+//! the parts that are still missing. So the node that took the request compares the events that are left. That may read
+//! the archive, which the sequencer must not wait for.
+
+use std::io;
+
+use scribe_proof::hash::leaf_hash;
+
+use super::Writing;
+use crate::access::rules::Writer;
+use crate::node::base::REQUEST_TIMEOUT;
+use crate::sequencer::error::AppendError;
+use crate::sequencer::job::Job;
+use crate::sequencer::order::Order;
+use crate::sequencer::{
+    Operation, Transaction, TransactionAppended, UnitAppended, UnitOutcome, WriteKind, key_hash,
+};
+use crate::store::{Entry, Store};
+use crate::world::blocking;
+
+impl Writing {
+    /// See [`crate::internal::append_stream_parts`].
+    pub(crate) async fn append_stream_parts<E>(
+        &self,
+        count: usize,
+        part: impl Fn(usize) -> Result<Transaction, E>,
+        is_named: bool,
+    ) -> Result<Vec<Result<TransactionAppended, AppendError>>, E> {
+        let job = |place| Ok(Job::StreamPart { transaction: part(place)?, is_named });
+        let jobs = (0..count).map(job).collect::<Result<_, E>>()?;
+        let mut outcomes = self.append_jobs(jobs, Order::Parts).await;
+        if let Some(failed) = outcomes.iter().position(Result::is_err) {
+            outcomes.truncate(failed + 1);
+            if outcomes[failed] == Err(AppendError::Erased) {
+                let compared =
+                    tokio::time::timeout(REQUEST_TIMEOUT, self.replay_erased(part(failed)?));
+                outcomes[failed] = compared.await.unwrap_or(Err(AppendError::UnknownOutcome));
+            }
+        }
+        Ok(outcomes.into_iter().map(|one| one.map(UnitAppended::into_transaction)).collect())
+    }
+
+    async fn replay_erased(&self, part: Transaction) -> UnitOutcome {
+        // This node must know the erasure: else it would compare an erased event, and confirm a guess.
+        self.base.barrier().await.map_err(|error| AppendError::Unavailable(error.to_string()))?;
+        let key = part.idempotency_key.as_deref().unwrap_or_default();
+        // The first attempt may have come before the ledger was closed.
+        let hashes = [key_hash(key, &part.writer)?, key_hash(key, &Writer::Anyone)?];
+        let store = self.base.store.clone();
+        let compared = blocking::io(move || compare(&store, &hashes, &part.operations)).await;
+        compared.map_err(|error| AppendError::Unavailable(error.to_string()))?
+    }
+}
+
+fn compare(store: &Store, hashes: &[[u8; 16]], events: &[Operation]) -> io::Result<UnitOutcome> {
+    let earlier = hashes.iter().find_map(|hash| store.idempotent(hash).transpose());
+    let Some(earlier) = earlier.transpose()? else { return Ok(Err(AppendError::Erased)) };
+    if usize::from(earlier.count) != events.len() {
+        return Ok(Err(AppendError::IdempotencyMismatch));
+    }
+    let entries = store.entries(earlier.first, events.len(), usize::MAX)?;
+    let leaf_hashes = entries.iter().map(|entry| leaf_hash(&entry.leaf)).collect();
+    for (entry, event) in entries.into_iter().zip(events) {
+        if !may_be_same(&entry.with_value()?, event)? {
+            return Ok(Err(AppendError::IdempotencyMismatch));
+        }
+    }
+    let (first, timestamp_ms) = (earlier.first, earlier.timestamp_ms);
+    Ok(Ok(UnitAppended { first, timestamp_ms, leaf_hashes, replayed: true }))
+}
+
+/// An erased entry matches each event of its stream.
+fn may_be_same(entry: &Entry, event: &Operation) -> io::Result<bool> {
+    let Operation::Write { key, kind: WriteKind::Put { metadata, value }, .. } = event else {
+        return Ok(false);
+    };
+    let is_same = entry.private.as_ref().map_or(entry.erased_by.is_some(), |stored| {
+        stored.value == value && metadata.encode().is_ok_and(|sent| stored.metadata == sent)
+    });
+    Ok(is_same && entry.parsed()?.key == &key[..])
+}
