@@ -6,19 +6,42 @@ use std::sync::Arc;
 use scribe_client::wire::MemberLink;
 use scribe_proof::erasure::{Action, Ground};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::CompactErasures as _;
 
 use crate::consensus::NodeId;
 use crate::ledger::level::{Feature, FormatLevel};
 use crate::node::{
     AdminError, AppendError, Appended, ErasureOrder, MemberStatus, Node, OrderError, Ordered,
-    Published, ReadError, Transaction, TransactionAppended, Write,
+    Published, ReadError, Write,
 };
 use crate::sequencer::order::Order;
 
+/// Memory that clients can make the node use.
+pub mod budget {
+    pub use crate::node::base::budget::{
+        Account, BUDGET_UNIT, Budget, NoMemory, Permits, Portion, shrink,
+    };
+}
+
+/// The events of a stream.
+pub mod stream {
+    use futures::future::BoxFuture;
+    use scribe_client::wire::StreamAppended;
+
+    use crate::node::Node;
+    pub use crate::node::writing::stream::{EventList, StreamError, StreamRequest};
+
+    /// Appends the events of a request, once and in order. Returns what is in the ledger, also beside an error.
+    pub fn append<'a>(
+        node: &'a Node,
+        request: &'a StreamRequest<'a>,
+    ) -> BoxFuture<'a, (StreamAppended, Result<(), StreamError>)> {
+        Box::pin(node.inner.writing.append_stream(request))
+    }
+}
+
 /// Idempotency keys that are derived from values.
 pub mod derived {
-    pub use crate::sequencer::derived::{import_line, import_line_after, import_mark, stream_part};
+    pub use crate::sequencer::derived::{import_line, import_line_after, import_mark};
 }
 
 /// The erasures, holds and rules that came after an older copy of the ledger.
@@ -29,13 +52,29 @@ pub mod later {
     pub use crate::node::restore::owed::{LaterEntries, Numbered, Owed, is_guard, is_stop};
 }
 
+/// Which versions an erasure by content takes.
+pub mod rows {
+    pub use crate::node::erasing::owners::{Owner, divide};
+    pub use crate::node::erasing::pieces::{Pieces, Version};
+}
+
 /// The pages of a query.
 pub mod query {
-    pub use scribe_store::internal::Stretch;
+    use futures::future::BoxFuture;
 
-    pub use crate::node::reading::query::{
-        Bars, Counted, PageWanted, QueryError, giving_way, is_empty, leaves_of, page,
-    };
+    use crate::node::Node;
+    pub use crate::node::reading::query::{Bars, Page, PageWanted, QueryError, Start};
+
+    /// Reads one page. `turn` is kept as long as the work lasts, also if the caller has gone. Damage is an error, never a
+    /// count.
+    pub fn page(
+        node: &Node,
+        wanted: PageWanted,
+        start: Start,
+        turn: Box<dyn Send>,
+    ) -> BoxFuture<'_, Result<Page, QueryError>> {
+        Box::pin(node.inner.reading.query(wanted, start, turn))
+    }
 }
 
 /// What a search could not look at.
@@ -73,6 +112,8 @@ pub async fn raise_level(node: &Node, level: u32, dry_run: bool) -> Result<(), A
     }
 }
 
+pub use scribe_store::internal::{CompactErasures, spawn};
+
 pub use crate::node::erasing::order::Scope;
 
 /// As [`Node::order_erasure`], around holds or for all versions of some keys.
@@ -103,6 +144,16 @@ pub fn is_loss(node: &Node, by: LeafIndex) -> Result<bool, ReadError> {
     Ok(matches!(action, Some(Action::Erase { ground: Ground::Lost, .. })))
 }
 
+/// Why this node is no member any more, if so.
+pub fn removed(node: &Node) -> Option<String> {
+    node.consensus().removed()
+}
+
+/// The address at which a member takes clients.
+pub fn http_addr(node: &Node, id: NodeId) -> Option<String> {
+    node.consensus().peer_address(id).map(|address| address.http_addr)
+}
+
 /// Why the node has not applied what was committed before this call, if so.
 pub async fn why_behind(node: &Node) -> Option<String> {
     node.inner.members.expect_caught_up().await.err()
@@ -116,19 +167,6 @@ pub async fn dependable_members(node: &Node) -> (Vec<MemberStatus>, BTreeSet<Nod
 /// How far each member that answers is from this node, and how far it lags.
 pub async fn links(node: &Node, members: &[MemberStatus]) -> Vec<MemberLink> {
     node.inner.members.links(members).await
-}
-
-/// Appends `count` transactions of a stream in order. Returns the outcomes of the first ones, of which only the last can
-/// be an error. `is_named`: the idempotency keys are not derived from the events.
-///
-/// `part` builds a transaction. It is called again only after an erasure, so other requests pay for no copy.
-pub async fn append_stream_parts<E>(
-    node: &Node,
-    count: usize,
-    part: impl Fn(usize) -> Result<Transaction, E>,
-    is_named: bool,
-) -> Result<Vec<Result<TransactionAppended, AppendError>>, E> {
-    node.inner.writing.append_stream_parts(count, part, is_named).await
 }
 
 /// As [`Node::append_many`], but the leader appends no write behind a refused one.

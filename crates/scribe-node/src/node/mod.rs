@@ -7,7 +7,7 @@ mod access;
 mod administering;
 pub(crate) mod api;
 mod archiving;
-mod base;
+pub(crate) mod base;
 mod clock;
 pub mod duties;
 pub(crate) mod erasing;

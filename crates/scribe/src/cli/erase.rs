@@ -4,7 +4,6 @@ mod again;
 mod commands;
 mod filtered;
 mod found;
-mod pieces;
 mod spellings;
 
 use std::collections::BTreeMap;

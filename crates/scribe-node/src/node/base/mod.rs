@@ -2,6 +2,7 @@
 //!
 //! A method without a comment is described at the method of `Node` that has its name. The same goes for the rooms.
 
+pub(crate) mod budget;
 pub(crate) mod duty;
 pub(crate) mod lease;
 pub(crate) mod tasks;

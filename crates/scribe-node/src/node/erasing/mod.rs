@@ -5,6 +5,8 @@ pub(super) mod erase;
 pub(super) mod finish;
 pub(crate) mod order;
 mod orders;
+pub(crate) mod owners;
+pub(crate) mod pieces;
 mod plan;
 pub(super) mod progress;
 pub(super) mod retain;

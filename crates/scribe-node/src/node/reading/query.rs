@@ -14,9 +14,11 @@ use scribe_proof::query::{Groups, Judge, Judged, Outcome, Query, Tally, TooManyV
 use scribe_store::internal::{CompactErasures as _, Selected, Selection, Stretch, select};
 use tokio::time::Instant;
 
+use super::Reading;
+use crate::ledger::batch::PrivateRecord;
 use crate::limits;
-use crate::node::{Entry, Node, ReadError};
-use crate::store::ScanRange;
+use crate::node::{Entry, ReadError};
+use crate::store::{ScanRange, Store};
 
 /// The lengths of a chart's bars. Each divides the next, so a client can add pages with different ones.
 const STEPS_MS: [u64; 6] = [1_000, 10_000, 60_000, 600_000, 3_600_000, DAY_MS];
@@ -38,6 +40,8 @@ pub struct PageWanted {
     pub lists_undecided: bool,
     /// Whether it counts the results by time.
     pub has_chart: bool,
+    /// The order of the versions.
+    pub newest_first: bool,
 }
 
 impl PageWanted {
@@ -71,15 +75,37 @@ impl PageWanted {
     }
 }
 
-/// What a page has counted.
+/// Where a page begins.
+#[derive(Debug, Clone)]
+pub enum Start {
+    /// At the first page, which narrows the leaves by the ledger's time.
+    First {
+        /// The leaves of the whole query.
+        leaves: Range<u64>,
+        /// Leaves out the entries that were appended earlier.
+        appended_since_ms: Option<u64>,
+    },
+    /// At [`Page::left`] of the page before.
+    Later(Range<u64>),
+}
+
+/// What a page has found and counted.
 #[derive(Debug, Default)]
-pub struct Counted {
+pub struct Page {
+    /// The versions that it lists.
+    pub listed: Vec<(Entry, Judged)>,
     /// Results and undecided versions.
     pub tally: Tally,
     /// The results by the field `count_by`.
     pub groups: Groups,
     /// The results by time.
     pub bars: Bars,
+    /// Of a first page: whether the prefix has no version at all.
+    pub is_empty: bool,
+    /// The number of leaves that were left before this page.
+    pub leaves_before: u64,
+    /// The leaves that are left after it.
+    pub left: Range<u64>,
 }
 
 /// Numbers of results over time.
@@ -119,18 +145,39 @@ pub enum QueryError {
     TooManyValues(#[from] TooManyValues),
 }
 
+impl Reading {
+    /// Reads with less priority than writers. A low priority alone leaves a scan most of a core, so it also rests
+    /// afterwards, the longer the more was written meanwhile.
+    pub(crate) async fn query(
+        &self,
+        wanted: PageWanted,
+        start: Start,
+        turn: Box<dyn Send>,
+    ) -> Result<Page, QueryError> {
+        let (began, size) = (Instant::now(), self.base.applied_size());
+        let read = self.base.slowly(move |store| {
+            let _turn = turn;
+            Ok(page(store, &wanted, start))
+        });
+        let read = read.await;
+        let written = self.base.applied_size().get().saturating_sub(size.get());
+        let rest = rest_after(began.elapsed(), written);
+        if !rest.is_zero() {
+            tokio::time::sleep(rest).await;
+        }
+        read.map_err(|error| ReadError::Unavailable(error.to_string()))?
+    }
+}
+
 /// Those of these leaves that can have a result, by the ledger's time. Blocks.
-///
-/// # Errors
-/// An entry cannot be read.
-pub fn leaves_of(
-    node: &Node,
+fn leaves_of(
+    store: &Store,
     query: &Query,
     mut leaves: Range<u64>,
     appended_since_ms: Option<u64>,
 ) -> Result<Range<u64>, ReadError> {
     let before = |ms: u64| match ms.checked_sub(1) {
-        Some(last_ms) => node.size_at_time(last_ms).map(TreeSize::get),
+        Some(last_ms) => store.size_at_time(last_ms).map(TreeSize::get),
         None => Ok(0),
     };
     // An event may arrive at any time, so the ledger's time says nothing of a time field.
@@ -144,29 +191,21 @@ pub fn leaves_of(
     Ok(leaves.start.min(leaves.end)..leaves.end)
 }
 
-/// Whether the prefix has no version at all. Blocks.
-///
-/// # Errors
-/// The key index cannot be read.
-pub fn is_empty(node: &Node, wanted: &PageWanted) -> Result<bool, ReadError> {
-    let Keys { start, end, .. } = wanted.keys();
-    Ok(node.base().store.scan(&ScanRange { start, end }, node.applied_size(), 1)?.is_empty())
-}
-
-/// Reads one page from the front of `left`, and takes its leaves off. `list` gets each version that the page lists, and
-/// must copy what it keeps: an entry holds its neighbours in memory. Blocks.
-///
-/// # Errors
-/// Damage is an error, never a count.
-pub fn page(
-    node: &Node,
-    wanted: &PageWanted,
-    left: &mut Stretch,
-    list: &mut dyn FnMut(&Entry, Judged),
-) -> Result<Counted, QueryError> {
-    let (store, query) = (&node.base().store, &wanted.query);
-    let (mut judge, mut counted, mut refusal) = (Judge::new(query), Counted::default(), None);
-    let (mut listed, mut listed_bytes) = (0, 0);
+/// Blocks.
+fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<Page, QueryError> {
+    let (query, mut page) = (&wanted.query, Page::default());
+    let leaves = match start {
+        Start::Later(leaves) => leaves,
+        Start::First { leaves, appended_since_ms } => {
+            let Keys { start, end, .. } = wanted.keys();
+            let first = store.scan(&ScanRange { start, end }, store.applied_size(), 1);
+            page.is_empty = first.map_err(ReadError::from)?.is_empty();
+            if page.is_empty { 0..0 } else { leaves_of(store, query, leaves, appended_since_ms)? }
+        }
+    };
+    page.leaves_before = leaves.end - leaves.start;
+    let mut left = Stretch { leaves, newest_first: wanted.newest_first };
+    let (mut judge, mut refusal, mut listed_bytes) = (Judge::new(query), None, 0);
     // The events of a stream mostly have the same metadata.
     let mut metadata = (Bytes::new(), Metadata::default());
     let gone = |by: LeafIndex| {
@@ -196,43 +235,37 @@ pub fn page(
         let version = Version::of(&leaf, content);
         let judged = judge.judge(&version);
         if judged.outcome == Outcome::Result {
-            let count = |field: &Field| counted.groups.count(field.texts(&version)).err();
+            let count = |field: &Field| page.groups.count(field.texts(&version)).err();
             refusal = query.count_by.as_ref().and_then(count);
             if let Some(event_ms) = judged.event_ms.filter(|_| wanted.has_chart) {
-                counted.bars.add(event_ms, 1);
+                page.bars.add(event_ms, 1);
             }
         }
         if wanted.lists(judged.outcome) {
-            list(&entry, judged);
-            (listed, listed_bytes) = (listed + 1, listed_bytes + entry.byte_length());
+            page.listed.push((copy_of(&entry), judged));
+            listed_bytes += entry.byte_length();
         }
-        let is_full = listed >= wanted.limit.max(1) || listed_bytes >= limits::PAGE_BYTES_MAX;
+        let is_full =
+            page.listed.len() >= wanted.limit.max(1) || listed_bytes >= limits::PAGE_BYTES_MAX;
         Ok(!is_full && refusal.is_none())
     };
     let expected = if wanted.limit == 0 { usize::MAX } else { wanted.limit };
     let selection =
         Selection { keys: &wanted.keys(), query, expected, reads_erased: wanted.reads_erased() };
-    select(store, &selection, left, &mut visit).map_err(ReadError::from)?;
-    counted.tally = judge.tally().clone();
-    refusal.map_or(Ok(counted), |refusal| Err(refusal.into()))
+    select(store, &selection, &mut left, &mut visit).map_err(ReadError::from)?;
+    page.tally = judge.tally().clone();
+    page.left = left.leaves;
+    refusal.map_or(Ok(page), |refusal| Err(refusal.into()))
 }
 
-/// Runs work that waits for the disk, with less priority than writers. A low priority alone leaves it most of a core, so
-/// it also rests afterwards, the longer the more was written meanwhile.
-///
-/// # Errors
-/// The work has panicked, or the node stops.
-pub async fn giving_way<T: Send + 'static>(
-    node: &Node,
-    work: impl FnOnce(&Node) -> T + Send + 'static,
-) -> Result<T, ReadError> {
-    let (began, size, moved) = (Instant::now(), node.applied_size(), node.clone());
-    let done = node.base().slowly(move |_| Ok(work(&moved))).await;
-    let rest = rest_after(began.elapsed(), node.applied_size().get().saturating_sub(size.get()));
-    if !rest.is_zero() {
-        tokio::time::sleep(rest).await;
-    }
-    done.map_err(|error| ReadError::Unavailable(error.to_string()))
+/// An entry from the store holds its neighbours in memory, and a copy does not.
+fn copy_of(entry: &Entry) -> Entry {
+    let private = entry.private.as_ref().map(|private| PrivateRecord {
+        salt: private.salt,
+        metadata: Bytes::copy_from_slice(&private.metadata),
+        value: Bytes::copy_from_slice(&private.value),
+    });
+    Entry { leaf: Bytes::copy_from_slice(&entry.leaf), private, ..*entry }
 }
 
 fn rest_after(work: Duration, written: u64) -> Duration {

@@ -251,7 +251,7 @@ impl Node {
                 was_restored,
             );
             let proofs = Proofs::new(base(), members.clone(), reading.clone());
-            let writing = Writing::new(base(), members.clone());
+            let writing = Writing::new(base(), members.clone(), proofs.clone());
             let packing = Packing::new(base(), archiving.clone());
             Inner {
                 access: Access::new(base(), members.clone(), writing.clone(), archiving.clone()),

@@ -4,7 +4,8 @@
 //! request's deadline. So clients do not notice short elections. A write with an unknown outcome is retried only with
 //! an idempotency key. Writes from another node are never forwarded again.
 
-mod streams;
+mod replay;
+pub(crate) mod stream;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -19,6 +20,7 @@ use tokio::time::Instant;
 
 use super::base::{Base, REQUEST_TIMEOUT, outcome};
 use super::members::Members;
+use super::proving::Proofs;
 use super::{Appended, ImportedEntry, Transaction, TransactionAppended, Write};
 use crate::consensus::Leadership;
 use crate::limits;
@@ -42,6 +44,7 @@ const READS_IN_FLIGHT: usize = 16;
 pub(crate) struct Writing {
     base: Arc<Base>,
     members: Members,
+    proofs: Proofs,
     state: Arc<State>,
 }
 
@@ -53,10 +56,10 @@ struct State {
 }
 
 impl Writing {
-    pub(crate) fn new(base: Arc<Base>, members: Members) -> Self {
+    pub(crate) fn new(base: Arc<Base>, members: Members, proofs: Proofs) -> Self {
         let forwarder = Forwarder::start(base.consensus.clone());
         let state = State { forwarder, begun: AtomicBool::new(false) };
-        Self { base, members, state: Arc::new(state) }
+        Self { base, members, proofs, state: Arc::new(state) }
     }
 
     pub(crate) async fn append_writes(

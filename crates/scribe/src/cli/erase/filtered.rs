@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use scribe_client::wire::{At, ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest, QueryEntry};
 use scribe_client::{Client, Keys, QueryRequest};
+use scribe_node::internal::rows::{self, Pieces};
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::query::{Judge, Outcome, Report};
 use scribe_proof::{Metadata, readable};
@@ -11,7 +12,6 @@ use scribe_proof::{Metadata, readable};
 use super::Arguments;
 use super::commands::{erase_command, query_command};
 use super::found::{Found, in_requests};
-use super::pieces::{self, Pieces};
 use super::spellings::Spellings;
 use crate::access::reach::keys_of;
 use crate::cli::common::covers::{count, show_keys};

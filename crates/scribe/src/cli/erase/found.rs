@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use scribe_client::wire::{ERASURE_INDEXES_MAX, EntryView, ErasureRequest, Kind, Unsearched};
 use scribe_client::{Client, Keys};
+use scribe_node::internal::rows::{Owner, Pieces, Version, divide};
 use scribe_proof::Search;
 use scribe_proof::field::{self, FieldPath};
 
 use super::Arguments;
-use super::pieces::{Pieces, Version};
 use crate::access::reach::keys_of;
 use crate::cli::common::advice::unsearched_command;
 use crate::cli::common::covers::{count, show_keys};
@@ -85,19 +85,6 @@ struct Left {
     alike: BTreeSet<u64>,
 }
 
-/// What a version of a row says about whose it is.
-#[derive(Clone, Copy, PartialEq)]
-enum Owner {
-    Sought,
-    Other,
-    /// The field is null, or has another name.
-    Unknown,
-    /// It may have named any owner.
-    Erased,
-    /// A tombstone: the next version is another row.
-    Nobody,
-}
-
 /// The versions of a key, the oldest first. `found` are those that match, ascending.
 async fn owners(
     client: &Client,
@@ -117,12 +104,9 @@ async fn owners(
             } else {
                 let entry = client.entry(version.index).with_erasures().send().await?;
                 let value = entry.version.value_bytes().unwrap_or_default();
-                match field::read(&value, path, None).map(|found| found.text.into_owned()) {
-                    _ if entry.erased_by.is_some() => Owner::Erased,
-                    Some(text) if text == search.value => Owner::Sought,
-                    Some(text) if text != "null" => Owner::Other,
-                    _ => Owner::Unknown,
-                }
+                entry
+                    .erased_by
+                    .map_or_else(|| Owner::of(&value, path, &search.value), |_| Owner::Erased)
             };
             owners.push((version.index, owner));
         }
@@ -131,30 +115,6 @@ async fn owners(
     }
     owners.reverse();
     Ok(owners)
-}
-
-/// The versions to erase, and those that stay. One that names no owner goes with the last one that does, or else with the
-/// first. But a row that still exists keeps its newest versions, if they name no owner.
-fn divide(owners: &[(u64, Owner)]) -> (Vec<u64>, Vec<u64>) {
-    let (mut taken, mut kept) = (Vec::new(), Vec::new());
-    let is_named = |owner: &Owner| !matches!(owner, Owner::Unknown | Owner::Erased);
-    let last = owners.iter().rfind(|one| is_named(&one.1)).map_or(0, |one| one.0);
-    for row in owners.split(|one| one.1 == Owner::Nobody) {
-        let mut named = row.iter().map(|one| one.1).find(is_named);
-        let other = row.iter().map(|one| one.1).find(|owner| *owner == Owner::Other);
-        for &(index, owner) in row {
-            if owner == Owner::Erased {
-                named = other.or(named);
-                continue;
-            }
-            named = Some(owner).filter(is_named).or(named);
-            match named != Some(Owner::Sought) || index > last {
-                true => kept.push(index),
-                false => taken.push(index),
-            }
-        }
-    }
-    (taken, kept)
 }
 
 /// `--all-versions`. A row can pass from one person to another, and an erasure cannot be taken back.

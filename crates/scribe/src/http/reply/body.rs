@@ -6,6 +6,7 @@ use std::task::{Context, Poll};
 use axum::BoxError;
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
+use scribe_node::internal::budget::{Permits, Portion};
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::http::patience::BusyGuard;
@@ -111,29 +112,6 @@ impl Body for ReplyBody {
 
 /// A share of a [`Budget`](crate::http::budget::Budget), returned when dropped; `None` for short data, which is free.
 pub type Share = Option<OwnedSemaphorePermit>;
-
-/// As [`Share`], counted against a principal, too.
-pub(crate) type Portion = Option<Permits>;
-
-/// Memory of a budget, and the same memory of a principal's half.
-#[derive(Debug)]
-pub(crate) struct Permits {
-    of_all: OwnedSemaphorePermit,
-    of_own: Share,
-}
-
-impl Permits {
-    pub(crate) fn new(of_all: OwnedSemaphorePermit, of_own: Share) -> Permits {
-        Permits { of_all, of_own }
-    }
-
-    /// Returns all but so many units to the budget.
-    pub(crate) fn keep(&mut self, units: usize) {
-        for permit in std::iter::once(&mut self.of_all).chain(&mut self.of_own) {
-            drop(permit.split(permit.num_permits().saturating_sub(units)));
-        }
-    }
-}
 
 /// Bytes of an answer; their share returns to the budget with the last of them.
 struct Held {

@@ -14,6 +14,7 @@ use http::{HeaderValue, Response, StatusCode};
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::bytes::to_members;
 use scribe_client::wire::{ErasedProblem, MEDIA_PROBLEM, NotReady, Problem};
+use scribe_node::internal::budget::NoMemory;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafError;
 
@@ -652,6 +653,12 @@ impl From<AdminError> for ApiError {
             Some(hint) => refused.hint(hint),
             None => refused,
         }
+    }
+}
+
+impl From<NoMemory> for ApiError {
+    fn from(error: NoMemory) -> ApiError {
+        ApiError::overloaded(error.to_string(), 1_000)
     }
 }
 

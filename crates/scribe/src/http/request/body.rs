@@ -5,11 +5,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body::Body;
 use http_body_util::BodyExt as _;
+use scribe_node::internal::budget::{Account, BUDGET_UNIT, Portion, shrink};
 use tokio::time::Instant;
 
-use crate::http::budget::{Account, BUDGET_UNIT, Budget, shrink};
 use crate::http::patience::Watch;
-use crate::http::reply::body::Portion;
 use crate::http::reply::error::ApiError;
 use crate::limits;
 
@@ -85,15 +84,13 @@ async fn collect(
     }
     let declared = declared.map(|declared| declared as usize);
     let mut share = match declared {
-        Some(declared) => {
-            budget.reserve(declared).await.map_err(ApiError::leaving_request_unread)?
-        }
+        Some(declared) => budget.reserve(declared).await.map_err(unread)?,
         // Reserved once the body outgrows the free length.
         None => None,
     };
     let mut reading = watch.reading_body();
     let mut pace = Pace::default();
-    let Some(first) = pace.next_data(body, budget.budget, &share).await? else {
+    let Some(first) = pace.next_data(body, budget, &share).await? else {
         return Ok(ReadBody { bytes: Bytes::new(), _share: share });
     };
     if body.is_end_stream() && first.len() <= limit {
@@ -109,7 +106,7 @@ async fn collect(
         if share.is_none() && length > BUDGET_UNIT {
             // The client does not stall while the node waits for memory.
             drop(reading);
-            share = budget.reserve(limit).await.map_err(ApiError::leaving_request_unread)?;
+            share = budget.reserve(limit).await.map_err(unread)?;
             reading = watch.reading_body();
         }
         // A body of undeclared length grows as it arrives. Each step copies it, so a long one takes a last step.
@@ -119,7 +116,7 @@ async fn collect(
                 .leaving_request_unread()
         })?;
         collected.extend_from_slice(&data);
-        next = pace.next_data(body, budget.budget, &share).await?;
+        next = pace.next_data(body, budget, &share).await?;
     }
     drop(reading);
     shrink(&mut share, collected.capacity());
@@ -144,7 +141,7 @@ impl Pace {
     pub(crate) async fn next_data<B>(
         &mut self,
         body: &mut B,
-        budget: &Budget,
+        budget: Account<'_>,
         held: &Portion,
     ) -> Result<Option<Bytes>, ApiError>
     where
@@ -162,7 +159,7 @@ impl Pace {
                 return next.inspect(|data| *bytes += data.as_ref().map_or(0, Bytes::len));
             }
             let found = *bytes / PACE_WINDOW.as_secs() as usize;
-            if found < least && budget.is_wanted() {
+            if found < least && budget.budget.is_wanted() {
                 let detail = format!(
                     "while other requests wait for memory, a large body must bring {least} bytes a second, found {found}"
                 );
@@ -195,9 +192,14 @@ where
     }
 }
 
+fn unread(error: impl Into<ApiError>) -> ApiError {
+    error.into().leaving_request_unread()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::http::budget::Budget;
     use crate::http::reply::body::ReplyBody;
     use std::sync::atomic::AtomicUsize;
     use std::sync::atomic::Ordering::Relaxed;

@@ -33,8 +33,9 @@ use scribe_client::wire::{
     BulkChange, BulkDone, BulkLine, BulkOperation, BulkReply, HEADER_IDEMPOTENCY_KEY, MEDIA_NDJSON,
 };
 use scribe_node::internal::append_in_order;
+use scribe_node::internal::budget::{Account, Permits};
+use scribe_node::internal::spawn;
 use scribe_proof::leaf::Metadata;
-use scribe_store::internal::spawn;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 
@@ -44,9 +45,8 @@ use self::results::{Outcomes, ResultReader, Results};
 use super::keys::{check_wait, late, reach};
 use crate::access::rules::Writer;
 use crate::http::app::App;
-use crate::http::budget::Account;
 use crate::http::patience::Watch;
-use crate::http::reply::body::{Permits, ReplyBody};
+use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::{ApiError, Reply};
 use crate::http::reply::headers;
 use crate::http::request::caller::Caller;

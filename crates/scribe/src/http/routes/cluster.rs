@@ -14,7 +14,7 @@ use scribe_client::wire::{
     Leader, LeaderRequest, LevelRequest, Member, MemberFormat, Members, ReplaceRequest, WithFormat,
     json,
 };
-use scribe_node::internal::{dependable_members, links};
+use scribe_node::internal::{dependable_members, http_addr, links, removed};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -44,7 +44,7 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
     let of_archive = app.node.archive_warnings(&statuses);
     let (mut members, waiting) = members_of(&app, statuses);
     let node = health::now(&app);
-    let removed = app.node.consensus().removed().is_some();
+    let removed = removed(&app.node).is_some();
     if removed {
         // A removed node knows only old states of the others, and must not give advice.
         members.retain(|member| member.node_id == node.node_id);
@@ -82,7 +82,7 @@ pub(crate) async fn leader(State(app): State<App>) -> Reply {
     let is_this_node = health.current_leader == Some(health.node_id);
     let http_addr = match health.current_leader {
         Some(_) if app.node.is_alone() => Some(app.options.http_addr.clone()),
-        Some(leader) => app.node.consensus().peer_address(leader).map(|address| address.http_addr),
+        Some(leader) => http_addr(&app.node, leader),
         None => None,
     };
     Ok(fresh(json_reply(&Leader {

@@ -9,11 +9,11 @@ use scribe_client::wire::{
     ArchiveErasure, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, HeldValues,
     NodeErasure, json,
 };
+use scribe_node::internal::CompactErasures as _;
 use scribe_node::internal::{Scope, order_erasure, requests_with, retention_problem};
 use scribe_proof::erasure::Erasure;
 use scribe_proof::index::LeafIndex;
 use scribe_proof::readable::show_key;
-use scribe_store::internal::CompactErasures as _;
 
 use super::cluster::fresh;
 use super::keys::receipt_of;

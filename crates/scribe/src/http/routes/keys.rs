@@ -10,13 +10,14 @@ use http::header::{
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
 use scribe_client::wire::{self, HEADER_META_PREFIX, ProofWanted};
+use scribe_node::internal::budget::Portion;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
 use super::{convert, prove};
 use crate::http::app::{App, caught_up, read_size, wait_applied};
 use crate::http::patience::Watch;
-use crate::http::reply::body::{Portion, ReplyBody};
+use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::{ApiError, Reply, json_reply};
 use crate::http::reply::headers;
 use crate::http::request::body::{read_body, within};

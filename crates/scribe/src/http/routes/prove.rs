@@ -11,12 +11,13 @@ use std::time::Duration;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, VARY};
 use http::{HeaderMap, HeaderValue, Response};
 use scribe_client::wire::{Proof, ProofConsistency, ProofWanted};
+use scribe_node::internal::budget::Portion;
 use scribe_node::internal::{wish_checkpoint, witnessed_covering};
 use scribe_proof::index::TreeSize;
 
 use super::convert::hexes;
 use crate::http::app::App;
-use crate::http::reply::body::{Portion, ReplyBody};
+use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::ApiError;
 use crate::http::reply::headers;
 use crate::http::request::caller::{Caller, Needs};

@@ -1,6 +1,7 @@
 //! `GET /v1/query`: the versions that match a filter, page by page.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::{Request, State};
@@ -8,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use scribe_client::wire::{QueryChart, QueryEntry, QueryPage};
-use scribe_node::internal::query::{self, PageWanted, QueryError, Stretch};
+use scribe_node::internal::query::{self, Page, PageWanted, QueryError, Start};
 use scribe_proof::filter::{Field, Filter, parse_moment};
 use scribe_proof::hash::sha256;
 use scribe_proof::index::TreeSize;
@@ -22,7 +23,7 @@ use crate::http::request::caller::Caller;
 use crate::http::request::cursor;
 use crate::http::request::query::Query;
 use crate::limits;
-use crate::node::Node;
+use crate::world::blocking;
 
 /// The parameters that make a question. A cursor is good only with the same ones.
 const QUESTION: [&str; 10] = [
@@ -120,28 +121,22 @@ fn wanted_of(parameters: &Query<'_>, caller: &Caller) -> Result<PageWanted, ApiE
         _ => parameters.limit()?,
     };
     let (lists_undecided, has_chart) = (parameters.flag("undecided")?, parameters.flag("chart")?);
-    Ok(PageWanted { prefix: prefix.to_owned(), query, limit, lists_undecided, has_chart })
-}
-
-/// Where a page begins.
-#[derive(Debug, Clone)]
-enum Start {
-    First { cursor: Cursor, appended_since_ms: Option<u64> },
-    Later(Cursor),
+    let (prefix, newest_first) = (prefix.to_owned(), !parameters.flag("oldest_first")?);
+    Ok(PageWanted { prefix, query, limit, lists_undecided, has_chart, newest_first })
 }
 
 async fn start_of(
     app: &App,
     parameters: &Query<'_>,
     fields: &http::HeaderMap,
-) -> Result<Start, ApiError> {
+) -> Result<(Start, Cursor), ApiError> {
     let (question, consistency) = (question_of(parameters), parameters.consistency()?);
     if let Some(text) = parameters.text("cursor")? {
         let cursor = Cursor::parse(text, question).ok_or_else(cursor::refused)?;
         // Each page must know the erasures before it. And the cursor may be from a node that is further.
         read_size(app, None, consistency, fields).await?;
         wait_applied(app, cursor.at.last_index().unwrap_or_default()).await?;
-        return Ok(Start::Later(cursor));
+        return Ok((Start::Later(cursor.left.clone()), cursor));
     }
     let moment_of = |name| moment_of(parameters, name, app.node.later_time_ms());
     let (from_ms, until_ms) = (moment_of("from")?, moment_of("until")?);
@@ -155,7 +150,7 @@ async fn start_of(
     let at = read_size(app, parameters.at()?, consistency, fields).await?;
     let left = since.unwrap_or(0)..at.get();
     let cursor = Cursor { question, at, from_ms, until_ms, total: 0, left };
-    Ok(Start::First { cursor, appended_since_ms })
+    Ok((Start::First { leaves: cursor.left.clone(), appended_since_ms }, cursor))
 }
 
 /// `GET /v1/query`
@@ -167,76 +162,63 @@ pub(crate) async fn query(
     let (request, _) = request.into_parts();
     let request = http::Request::from_parts(request, ());
     let parameters = Query::of(&request)?;
-    let (wanted, newest_first) =
-        (wanted_of(&parameters, &caller)?, !parameters.flag("oldest_first")?);
-    let start = start_of(&app, &parameters, request.headers()).await?;
-    caught_up!(app, {
-        let turn =
-            app.scans.take(caller.id()).await.ok_or_else(|| {
-                ApiError::overloaded("too many queries wait for this node", 1_000)
-            })?;
-        let (wanted, start) = (wanted.clone(), start.clone());
-        // The turn lasts as long as the work, also if the client has gone.
-        let work = move |node: &Node| {
-            let _turn = turn;
-            Ok(fresh(json_reply(&page(node, wanted, start, newest_first)?)))
-        };
-        query::giving_way(&app.node, work).await?
-    })
+    let mut wanted = wanted_of(&parameters, &caller)?;
+    let (start, mut cursor) = start_of(&app, &parameters, request.headers()).await?;
+    (wanted.query.from_ms, wanted.query.until_ms) = (cursor.from_ms, cursor.until_ms);
+    let (found, turn) = caught_up!(app, {
+        let busy = || ApiError::overloaded("too many queries wait for this node", 1_000);
+        let turn = Arc::new(app.scans.take(caller.id()).await.ok_or_else(busy)?);
+        let held = Box::new(Arc::clone(&turn));
+        match query::page(&app.node, wanted.clone(), start.clone(), held).await {
+            Ok(found) => Ok((found, turn)),
+            Err(QueryError::Read(error)) => Err(error.into()),
+            Err(QueryError::TooManyValues(rule)) => {
+                Err(ApiError::invalid_argument(rule.to_string()).hint(TooManyValues::HINT))
+            }
+        }
+    })?;
+    if let Start::First { .. } = start {
+        cursor.total = found.leaves_before;
+    }
+    let is_replica = app.node.follows_archive();
+    // A page may have megabytes, so the turn lasts until it is written.
+    let write = move || {
+        let _turn = turn;
+        fresh(json_reply(&page_of(found, &wanted, cursor, is_replica)))
+    };
+    blocking::run(write).await.map_err(ApiError::task_failed)
 }
 
-fn page(
-    node: &Node,
-    mut wanted: PageWanted,
-    start: Start,
-    newest_first: bool,
-) -> Result<QueryPage, ApiError> {
+fn page_of(found: Page, wanted: &PageWanted, mut cursor: Cursor, is_replica: bool) -> QueryPage {
     let mut page = QueryPage::default();
-    let (Start::First { cursor, .. } | Start::Later(cursor)) = &start;
-    let mut cursor = cursor.clone();
-    (wanted.query.from_ms, wanted.query.until_ms) = (cursor.from_ms, cursor.until_ms);
-    if let Start::First { appended_since_ms, .. } = start {
-        page.empty = query::is_empty(node, &wanted)?;
-        cursor.left = match page.empty {
-            true => 0..0,
-            false => query::leaves_of(node, &wanted.query, cursor.left, appended_since_ms)?,
-        };
-        cursor.total = cursor.left.end - cursor.left.start;
-    }
-    let mut left = Stretch { leaves: cursor.left, newest_first };
-    let counted = query::page(node, &wanted, &mut left, &mut |entry, judged| {
-        let mut listed = QueryEntry::new(convert::entry(entry, View::WHOLE), judged.event_ms);
-        listed.erased_by = convert::erased_by(entry);
+    for (entry, judged) in found.listed {
+        let mut listed = QueryEntry::new(convert::entry(&entry, View::WHOLE), judged.event_ms);
+        listed.erased_by = convert::erased_by(&entry);
         if let Outcome::Undecided(reason) = judged.outcome {
             listed.undecided = Some(reason.name().to_owned());
         }
         page.entries.push(listed);
-    });
-    let counted = counted.map_err(|error| match error {
-        QueryError::Read(error) => ApiError::from(error),
-        QueryError::TooManyValues(rule) => {
-            ApiError::invalid_argument(rule.to_string()).hint(TooManyValues::HINT)
-        }
-    })?;
-    cursor.left = left.leaves;
+    }
+    page.empty = found.is_empty;
+    cursor.left = found.left;
     page.next = (!cursor.left.is_empty()).then(|| cursor.encode());
     (page.tree_size, page.from_ms, page.until_ms) =
         (cursor.at.get(), cursor.from_ms, cursor.until_ms);
     page.progress.total = cursor.total;
     page.progress.done = cursor.total - (cursor.left.end - cursor.left.start);
     page.notes = wanted.query.filter.notes();
-    page.notes.extend((counted.tally.in_names > 0).then(|| Tally::IN_NAMES.to_owned()));
-    if node.follows_archive() {
+    page.notes.extend((found.tally.in_names > 0).then(|| Tally::IN_NAMES.to_owned()));
+    if is_replica {
         page.notes.push(format!(
             "This node is a read replica, which lags: it has looked at the first {} entries, and the ledger may have more.",
             page.tree_size
         ));
     }
-    page.counts = (&counted.tally).into();
-    page.groups = wanted.query.count_by.is_some().then(|| (&counted.groups).into());
-    let (step_ms, bars) = (counted.bars.step_ms(), counted.bars.counts);
+    page.counts = (&found.tally).into();
+    page.groups = wanted.query.count_by.is_some().then(|| (&found.groups).into());
+    let (step_ms, bars) = (found.bars.step_ms(), found.bars.counts);
     page.chart = wanted.has_chart.then(|| QueryChart::new(step_ms, Vec::from_iter(bars)));
-    Ok(page)
+    page
 }
 
 #[cfg(test)]

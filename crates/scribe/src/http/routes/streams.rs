@@ -3,7 +3,7 @@
 //! A shipper reads only the status. It drops a batch after a 4xx, and sends the same bytes again after 429 or 503. So
 //! 200 means that every event is appended, whatever may pass is 429 or 503, and no event's content refuses the batch.
 //!
-//! [`events`] finds the events of a body; [`parts`] appends them, once and in order.
+//! [`events`] finds the events of a body; the node appends them, once and in order.
 
 pub(crate) mod envelope;
 mod events;
@@ -14,7 +14,6 @@ pub(crate) mod fuzzing;
 mod message;
 mod otlp;
 pub(crate) mod packing;
-mod parts;
 pub(crate) mod reader;
 
 use bytes::Bytes;
@@ -23,6 +22,8 @@ use http::{HeaderMap, HeaderValue, Request, Response};
 use hyper::body::Incoming;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::{MEDIA_NDJSON, Problem, StreamAppended};
+use scribe_node::internal::budget::{BUDGET_UNIT, Portion, shrink};
+use scribe_node::internal::stream::{self, StreamError, StreamRequest};
 use scribe_proof::index::LeafIndex;
 use sha2::{Digest as _, Sha256};
 
@@ -30,13 +31,11 @@ use self::envelope::{PATH_STEPS_MAX, is_path};
 use self::events::{Events, Format};
 use self::found::{BODY_LENGTH_MAX, ROOM_MAX, Unreadable};
 use self::packing::Packing;
-use self::parts::Stream;
 use self::reader::{Doubt, Layout};
 use super::keys::{check_wait, wait_for};
 use crate::http::app::App;
-use crate::http::budget::{BUDGET_UNIT, shrink};
 use crate::http::patience::Watch;
-use crate::http::reply::body::{Portion, ReplyBody};
+use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::{ApiError, Reply, json_reply};
 use crate::http::request::body::read_body;
 use crate::http::request::caller::{Caller, Needs};
@@ -90,10 +89,21 @@ pub(crate) async fn answer(
             read_body(&mut body, limit, app.budget.of(caller.id()), watch, too_large).await?;
         let (events, name, _room) = read_events(app, caller, &head, &body.bytes).await?;
         let by_body = head.idempotency_key.is_none();
-        let stream =
-            Stream::new(app, caller, head.key.clone(), &events, name, by_body, head.whole)?;
-        let appended = stream.append().await?;
+        let request = StreamRequest {
+            key: head.key.clone(),
+            events: &events.list,
+            name,
+            is_named_by_body: by_body,
+            value_length_max: app.options.value_length_max,
+            whole: head.whole,
+            writer: caller.writer(app),
+            limit: caller.principal().and_then(|(_, principal)| principal.write_bytes_per_day),
+            memory: app.writes.of(caller.id()),
+            stopping: &app.stopping,
+        };
+        let (appended, outcome) = stream::append(&app.node, &request).await;
         app.metrics.count_events(&appended);
+        outcome.map_err(|error| interrupted(error, &appended, events.list.spans.len()))?;
         let unopened = events.unopened.as_ref();
         let repeats = if by_body { appended.replayed } else { 0 };
         app.metrics.count_doubts(repeats, unopened.map_or(0, |(_, count)| *count));
@@ -111,6 +121,27 @@ pub(crate) async fn answer(
         })
     };
     append.await.map_err(|error: ApiError| error.for_shippers(RETRY_AFTER_MAX_MS))
+}
+
+/// What an operator can put right must not make the shipper drop its events. The refusal says how many are in the ledger.
+fn interrupted(error: StreamError, appended: &StreamAppended, all: usize) -> ApiError {
+    let error = match error {
+        StreamError::TooLong { .. } => {
+            ApiError::new(ErrorCode::ValueTooLarge, format!("{error}; nothing was appended"))
+                .hint("raise the node's `value_length_max`")
+        }
+        StreamError::AboveLimit(rule) => ApiError::rate_limited(rule, u64::MAX)
+            .hint("raise the limit: scribe access change NAME --write-bytes SIZE"),
+        StreamError::LeaderDiffers(_) => ApiError::unavailable(error)
+            .hint("all members need this version, and the same `value_length_max`"),
+        StreamError::Stopping => ApiError::unavailable(error),
+        StreamError::NoMemory(error) => error.into(),
+        StreamError::Metadata(error) => error.into(),
+        StreamError::Append(error) => ApiError::from_append(error, false),
+    };
+    let Some(last) = appended.last_index else { return error };
+    let done = appended.events;
+    error.after(format!("the first {done} of {all} events are in the ledger; the rest"), last)
 }
 
 impl Head {

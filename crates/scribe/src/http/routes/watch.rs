@@ -20,9 +20,10 @@ use scribe_client::code::ErrorCode;
 use scribe_client::wire::{
     EVENT_ENTRY, EVENT_ERASED, EVENT_ERASURE, EVENT_ERROR, EVENT_PROGRESS, WatchProgress,
 };
+use scribe_node::internal::CompactErasures as _;
 use scribe_node::internal::WatchPages;
+use scribe_node::internal::budget::{Permits, Portion};
 use scribe_proof::index::{LeafIndex, TreeSize};
-use scribe_store::internal::CompactErasures as _;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
@@ -32,7 +33,7 @@ use super::erasures;
 use crate::http::app::{App, caught_up};
 use crate::http::patience::Watch;
 use crate::http::rates::Place;
-use crate::http::reply::body::{Permits, Portion, ReplyBody, hold};
+use crate::http::reply::body::{ReplyBody, hold};
 use crate::http::reply::error::{ApiError, Reply};
 use crate::http::reply::headers;
 use crate::http::request::body::within;

@@ -30,7 +30,8 @@ use hyper::body::Incoming;
 use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use scribe_store::internal::spawn;
+use scribe_node::internal::budget::BUDGET_UNIT;
+use scribe_node::internal::spawn;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
@@ -39,7 +40,6 @@ use tokio_util::sync::CancellationToken;
 use super::counters::HttpMetrics;
 use super::operators::Operators;
 use super::tls::HttpTls;
-use crate::http::budget::BUDGET_UNIT;
 use crate::http::patience::{
     BUSY, BusyGuard, CoarseClock, HEAD, IDLE, NEVER, Peer, SWEEP_INTERVAL_MS, Watch,
 };

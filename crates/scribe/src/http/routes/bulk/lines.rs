@@ -6,9 +6,9 @@ use axum::body::Body;
 use bytes::{Bytes, BytesMut};
 use http_body::Body as _;
 use scribe_client::code::ErrorCode;
+use scribe_node::internal::budget::Portion;
 
 use crate::http::budget::Budget;
-use crate::http::reply::body::Portion;
 use crate::http::reply::error::ApiError;
 use crate::http::request::body::{Pace, next_data};
 use crate::limits;
@@ -96,7 +96,7 @@ impl LineReader {
             None => limits::BULK_IDLE_TIMEOUT_MS,
         };
         let wait = Duration::from_millis(idle_ms);
-        let next = self.pace.next_data(&mut self.body, &self.budget, &self.permit);
+        let next = self.pace.next_data(&mut self.body, self.budget.of(None), &self.permit);
         match tokio::time::timeout(wait, next).await {
             Ok(Ok(Some(data))) => {
                 self.buffer.extend_from_slice(&data);

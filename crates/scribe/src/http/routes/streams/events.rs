@@ -3,6 +3,7 @@
 //! Nothing here drops or changes an event for its content.
 
 use bytes::Bytes;
+use scribe_node::internal::stream::EventList;
 
 use super::envelope::is_like_otlp;
 use super::extent::{begins, extent};
@@ -28,12 +29,7 @@ pub(crate) enum Format {
 /// The events of one body, in order.
 #[derive(Debug)]
 pub(crate) struct Events {
-    /// Unpacked.
-    body: Bytes,
-    /// Events that are not in the body as they are stored: OTLP records as JSON.
-    made: Bytes,
-    /// Start and end of each event. `made` counts as if it followed `body`.
-    spans: Vec<(u32, u32)>,
+    pub(super) list: EventList,
     /// Bytes of memory beside the body as it came.
     pub(super) room_used: usize,
     /// Version 0.1.1 found other events in this body.
@@ -86,29 +82,12 @@ impl Events {
         let is_corrected = found.is_corrected || seen == Some(Packing::Zstd) && packing.is_none();
         let (room_used, unopened) = (unpacked + found.room_used(), found.unopened.take());
         let (made, spans) = found.finish();
-        Ok(Events { body, made: made.into(), spans, room_used, is_corrected, unopened })
+        let list = EventList { body, made: made.into(), spans };
+        Ok(Events { list, room_used, is_corrected, unopened })
     }
 
     pub(crate) fn body(&self) -> &[u8] {
-        &self.body
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.spans.len()
-    }
-
-    pub(crate) fn lengths(&self) -> impl Iterator<Item = usize> {
-        self.spans.iter().map(|(start, end)| (end - start) as usize)
-    }
-
-    pub(crate) fn iter(&self) -> impl Iterator<Item = Bytes> {
-        self.spans.iter().map(|&(start, end)| {
-            let (start, end, length) = (start as usize, end as usize, self.body.len());
-            match start < length {
-                true => self.body.slice(start..end),
-                false => self.made.slice(start - length..end - length),
-            }
-        })
+        &self.list.body
     }
 }
 

@@ -17,11 +17,11 @@ pub(crate) fn stream_body(data: &[u8]) {
         let layout = Layout { only_lines: format == Format::Lines, ..Layout::default() };
         let read = |room| Events::read(Bytes::copy_from_slice(data), format, None, &layout, room);
         let Ok(events) = read(ROOM) else { continue };
-        let found: Vec<Bytes> = events.iter().collect();
-        assert!(events.lengths().sum::<usize>() <= data.len() + ROOM);
+        let found: Vec<Bytes> = events.list.iter().collect();
+        assert!(events.list.lengths().sum::<usize>() <= data.len() + ROOM);
         assert!(found.iter().all(|event| !event.trim_ascii().is_empty()));
         match read(64) {
-            Ok(again) => assert!(again.iter().eq(found.iter().cloned())),
+            Ok(again) => assert!(again.list.iter().eq(found.iter().cloned())),
             Err(error) => assert_eq!(error, Unreadable::NoRoom),
         }
         let are_json = found.iter().all(|event| event_content_type(event) == MEDIA_JSON);

@@ -1,11 +1,11 @@
-//! Events that a node has stored in pieces. No index or query can read them, so `scribe erase` joins and reads them.
+//! Events that a node has stored in pieces. No index or query can read them, so an erasure by content joins and reads them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use scribe_client::wire::EntryView;
 
 /// A version, by key and index.
-pub(super) type Version = (Vec<u8>, u64);
+pub type Version = (Vec<u8>, u64);
 
 #[derive(Debug)]
 struct Piece {
@@ -19,11 +19,11 @@ struct Piece {
 
 /// The pieces of events that are not whole yet.
 #[derive(Debug, Default)]
-pub(super) struct Pieces(BTreeMap<Version, Piece>);
+pub struct Pieces(BTreeMap<Version, Piece>);
 
 impl Pieces {
     /// Keeps the entry if it is a piece, and says so.
-    pub(super) fn take(&mut self, key: &[u8], entry: &EntryView) -> bool {
+    pub fn take(&mut self, key: &[u8], entry: &EntryView) -> bool {
         let piece = || {
             let (number, all) = entry.metadata.get("piece")?.split_once('/')?;
             Some(Piece {
@@ -42,7 +42,7 @@ impl Pieces {
     ///
     /// A piece does not name its event, and the transactions of two senders may alternate. So pieces of several
     /// transactions are joined only at the end, and only if no stray piece could belong to them.
-    pub(super) fn join(&mut self, is_end: bool) -> Vec<(Vec<Version>, Vec<u8>)> {
+    pub fn join(&mut self, is_end: bool) -> Vec<(Vec<Version>, Vec<u8>)> {
         let mut whole = self.join_runs(false);
         if is_end {
             whole.append(&mut self.join_runs(true));
@@ -75,7 +75,7 @@ impl Pieces {
     }
 
     /// The pieces of events that never became whole.
-    pub(super) fn left(self) -> impl Iterator<Item = Version> {
+    pub fn left(self) -> impl Iterator<Item = Version> {
         self.0.into_keys()
     }
 }

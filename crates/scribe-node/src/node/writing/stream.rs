@@ -1,6 +1,6 @@
 //! Appends the events of one request, once and in order.
 //!
-//! The events go to the node in *parts*. A part is a transaction, so it is appended whole or not at all, and needs one
+//! The events go to the sequencer in *parts*. A part is a transaction, so it is appended whole or not at all, and needs one
 //! idempotency key: the request's name and the position of its first version. A key for each event would cost a search
 //! and a record in the key index each. Several parts travel together, and the leader appends none behind one that
 //! failed. So a request that fails has appended its first events and no others, and its repetition appends the rest.
@@ -8,19 +8,23 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use scribe_client::code::ErrorCode;
 use scribe_client::wire::{MEDIA_JSON, StreamAppended, event_content_type};
-use scribe_node::internal::{append_stream_parts, derived};
-use scribe_proof::leaf::Metadata;
+use scribe_proof::leaf::{LeafError, Metadata};
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
-use super::events::Events;
-use crate::http::app::App;
-use crate::http::reply::error::ApiError;
-use crate::http::request::caller::Caller;
+use super::Writing;
+use crate::access::rules::Writer;
 use crate::limits;
+use crate::node::base::REQUEST_TIMEOUT;
+use crate::node::base::budget::{Account, NoMemory};
+use crate::sequencer::derived;
 use crate::sequencer::error::AppendError;
-use crate::sequencer::{Condition, Operation, Transaction, TransactionAppended, WriteKind};
+use crate::sequencer::job::Job;
+use crate::sequencer::order::Order;
+use crate::sequencer::{
+    Condition, Operation, Transaction, TransactionAppended, UnitAppended, WriteKind,
+};
 
 /// More than an entry takes beside key and value, also by the count of a principal's limit.
 const ENTRY_LENGTH: usize = 320;
@@ -45,67 +49,134 @@ fn part_length(part: &[Version]) -> usize {
     }
 }
 
-pub(super) struct Stream<'a> {
-    app: &'a App,
-    caller: &'a Caller,
-    key: Bytes,
-    events: &'a Events,
-    /// What makes two requests the same one.
-    name: [u8; 32],
-    /// Whether the name is a hash of all events.
-    is_named_by_body: bool,
-    piece_length: usize,
-    has_pieces: bool,
-    /// The principal's limit, in bytes a day.
-    limit: Option<u64>,
+/// The events of one request, in order.
+#[derive(Debug)]
+pub struct EventList {
+    /// The request's body, unpacked.
+    pub body: Bytes,
+    /// Events that are not in the body as they are stored: OTLP records as JSON.
+    pub made: Bytes,
+    /// Start and end of each event. `made` counts as if it followed `body`.
+    pub spans: Vec<(u32, u32)>,
 }
 
-impl<'a> Stream<'a> {
-    /// # Errors
-    /// With `whole`: an event is longer than a value may be.
-    pub(super) fn new(
-        app: &'a App,
-        caller: &'a Caller,
-        key: Bytes,
-        events: &'a Events,
-        name: [u8; 32],
-        is_named_by_body: bool,
-        whole: bool,
-    ) -> Result<Stream<'a>, ApiError> {
-        let piece_length = app.options.value_length_max.clamp(1, PIECE_LENGTH_MAX);
-        let too_long = events.lengths().enumerate().find(|one| one.1 > piece_length);
-        if whole && let Some((place, found)) = too_long {
-            let number = place + 1;
-            let rule = format!(
-                "an event has at most {piece_length} bytes, found {found} in event {number} of the request; nothing was appended"
-            );
-            return Err(ApiError::new(ErrorCode::ValueTooLarge, rule)
-                .hint("raise the node's `value_length_max`"));
-        }
-        let has_pieces = too_long.is_some();
-        let limit = caller.principal().and_then(|(_, principal)| principal.write_bytes_per_day);
-        Ok(Stream {
-            app,
-            caller,
-            key,
-            events,
-            name,
-            is_named_by_body,
-            piece_length,
-            has_pieces,
-            limit,
-        })
+impl EventList {
+    fn len(&self) -> usize {
+        self.spans.len()
     }
 
-    /// # Errors
-    /// A part was refused. The refusal says how many events are in the ledger.
-    pub(super) async fn append(&self) -> Result<StreamAppended, ApiError> {
-        let mut versions = self.events.iter().flat_map(|event| pieces(event, self.piece_length));
-        let (mut told, mut position) = (StreamAppended::default(), 0);
+    /// The length of each event.
+    pub fn lengths(&self) -> impl Iterator<Item = usize> {
+        self.spans.iter().map(|(start, end)| (end - start) as usize)
+    }
+
+    /// Each event.
+    pub fn iter(&self) -> impl Iterator<Item = Bytes> {
+        self.spans.iter().map(|&(start, end)| {
+            let (start, end, length) = (start as usize, end as usize, self.body.len());
+            match start < length {
+                true => self.body.slice(start..end),
+                false => self.made.slice(start - length..end - length),
+            }
+        })
+    }
+}
+
+/// Events to append as new versions of one key.
+#[derive(Debug)]
+pub struct StreamRequest<'a> {
+    /// The key.
+    pub key: Bytes,
+    /// The events.
+    pub events: &'a EventList,
+    /// What makes two requests the same one.
+    pub name: [u8; 32],
+    /// Whether the name is a hash of all events.
+    pub is_named_by_body: bool,
+    /// A longer event is stored in pieces.
+    pub value_length_max: usize,
+    /// Refuses the request where an event would be stored in pieces.
+    pub whole: bool,
+    /// Who sends it.
+    pub writer: Writer,
+    /// The principal's limit, in bytes a day.
+    pub limit: Option<u64>,
+    /// Has the memory for the parts that travel.
+    pub memory: Account<'a>,
+    /// No further part is sent once this is cancelled.
+    pub stopping: &'a CancellationToken,
+}
+
+/// Why the rest of a request is not appended.
+#[derive(Debug, thiserror::Error)]
+pub enum StreamError {
+    /// With [`StreamRequest::whole`].
+    #[error("an event has at most {allowed} bytes, found {found} in event {number} of the request")]
+    TooLong {
+        /// Its place, from 1.
+        number: usize,
+        /// Its length.
+        found: usize,
+        /// The longest value.
+        allowed: usize,
+    },
+    /// One event is above the principal's whole limit.
+    #[error("{0}")]
+    AboveLimit(String),
+    /// This node has checked the part, so the leader has other rules.
+    #[error("the leader refuses the events: {0}")]
+    LeaderDiffers(AppendError),
+    /// See [`StreamRequest::stopping`].
+    #[error("it is stopping")]
+    Stopping,
+    /// See [`StreamRequest::memory`].
+    #[error(transparent)]
+    NoMemory(#[from] NoMemory),
+    /// An event cannot have its metadata.
+    #[error(transparent)]
+    Metadata(#[from] LeafError),
+    /// As for any write.
+    #[error(transparent)]
+    Append(#[from] AppendError),
+}
+
+impl Writing {
+    /// Returns what is in the ledger, also beside an error.
+    pub(crate) async fn append_stream(
+        &self,
+        request: &StreamRequest<'_>,
+    ) -> (StreamAppended, Result<(), StreamError>) {
+        let piece_length = request.value_length_max.clamp(1, PIECE_LENGTH_MAX);
+        let too_long = request.events.lengths().zip(1..).find(|one| one.0 > piece_length);
+        let stream =
+            Stream { writing: self, request, piece_length, has_pieces: too_long.is_some() };
+        let mut told = StreamAppended::default();
+        let outcome = match too_long.filter(|_| request.whole) {
+            Some((found, number)) => {
+                Err(StreamError::TooLong { number, found, allowed: piece_length })
+            }
+            None => stream.append(&mut told).await,
+        };
+        (told, outcome)
+    }
+}
+
+struct Stream<'a> {
+    writing: &'a Writing,
+    request: &'a StreamRequest<'a>,
+    piece_length: usize,
+    has_pieces: bool,
+}
+
+impl Stream<'_> {
+    async fn append(&self, told: &mut StreamAppended) -> Result<(), StreamError> {
+        let mut versions =
+            self.request.events.iter().flat_map(|event| pieces(event, self.piece_length));
+        let mut position = 0;
         let (mut waiting, mut types) = (Vec::<Version>::new(), Vec::new());
-        let may_overlap = !self.app.node.is_alone();
+        let may_overlap = !self.writing.base.is_alone;
         // A forwarded message arrives whole or not at all. On a slow link, a long first one would never get through.
-        let mut window = if self.app.node.consensus().is_leader() { WINDOW_MAX / 2 } else { 0 };
+        let mut window = if self.writing.base.consensus.is_leader() { WINDOW_MAX / 2 } else { 0 };
         loop {
             let (mut counts, mut taken, mut length) = (Vec::new(), 0, 0);
             while counts.is_empty() || (may_overlap && length < window) {
@@ -118,16 +189,16 @@ impl<'a> Stream<'a> {
                 (taken, length) = (taken + count, length + self.cost(part));
             }
             if counts.is_empty() {
-                return Ok(told);
+                return Ok(());
             }
             types.extend(waiting[types.len()..].iter().map(Version::content_type));
             let began = Instant::now();
             for appended in self.append_parts(position, &counts, &waiting, &types).await {
-                let appended = appended.map_err(|error| self.interrupted(error, &told))?;
+                let appended = appended?;
                 let count = appended.entries.len();
                 let (Some(first), Some(last)) = (appended.entries.first(), appended.entries.last())
                 else {
-                    return Err(ApiError::from_append(AppendError::UnknownOutcome, false));
+                    return Err(AppendError::UnknownOutcome.into());
                 };
                 told.extend(first.index.get(), last.index.get());
                 for (version, content_type) in waiting.drain(..count).zip(types.drain(..count)) {
@@ -169,7 +240,7 @@ impl<'a> Stream<'a> {
 
     /// A part of nearly the whole limit would wait until the principal has written nothing for a day.
     fn fits(&self, versions: &[Version]) -> bool {
-        self.limit.is_none_or(|limit| self.cost(versions) as u64 <= limit / 4)
+        self.request.limit.is_none_or(|limit| self.cost(versions) as u64 <= limit / 4)
     }
 
     /// Appends parts of these numbers of versions. Returns the outcomes of some of the first, at least one.
@@ -179,7 +250,7 @@ impl<'a> Stream<'a> {
         counts: &[usize],
         versions: &[Version],
         types: &[&str],
-    ) -> Vec<Result<TransactionAppended, ApiError>> {
+    ) -> Vec<Result<TransactionAppended, StreamError>> {
         let mut told = Vec::new();
         if counts.len() > 1 {
             let outcomes = match self.submit(position, counts, versions, types).await {
@@ -211,7 +282,7 @@ impl<'a> Stream<'a> {
         position: usize,
         versions: &[Version],
         types: &[&str],
-    ) -> Result<TransactionAppended, ApiError> {
+    ) -> Result<TransactionAppended, StreamError> {
         let halves = || std::iter::successors(Some(versions.len()), |&n| (n > 1).then_some(n / 2));
         let wanted = halves().find(|count| self.fits(&versions[..*count])).unwrap_or(1);
         for count in std::iter::once(wanted).chain(halves().filter(|count| *count != wanted)) {
@@ -223,79 +294,85 @@ impl<'a> Stream<'a> {
                 Err(error) => return Err(self.refusal(error, part)),
             }
         }
-        Err(ApiError::from_append(AppendError::IdempotencyMismatch, false))
+        Err(AppendError::IdempotencyMismatch.into())
     }
 
+    /// Returns the outcomes of the first parts, of which only the last can be an error.
     async fn submit(
         &self,
         position: usize,
         counts: &[usize],
         versions: &[Version],
         types: &[&str],
-    ) -> Result<Vec<Result<TransactionAppended, AppendError>>, ApiError> {
-        let Stream { app, caller, .. } = self;
-        if app.stopping.is_cancelled() {
-            return Err(ApiError::unavailable("it is stopping"));
+    ) -> Result<Vec<Result<TransactionAppended, AppendError>>, StreamError> {
+        let Stream { writing, request, .. } = self;
+        if request.stopping.is_cancelled() {
+            return Err(StreamError::Stopping);
         }
-        app.node.let_sorter_keep_up().await;
+        writing.proofs.let_sorter_keep_up().await;
         let start = |place: usize| counts[..place].iter().sum::<usize>();
-        let _room =
-            app.writes.of(caller.id()).reserve(self.cost(&versions[..start(counts.len())])).await?;
+        let _room = request.memory.reserve(self.cost(&versions[..start(counts.len())])).await?;
         let operation = |(version, content_type): (&Version, &&str)| {
             let piece = version.piece.map(|(n, all)| ("piece".to_owned(), format!("{n}/{all}")));
             let metadata = Metadata::new((*content_type).to_owned(), piece.into_iter().collect())?;
             let kind = WriteKind::Put { metadata, value: version.value.clone() };
-            Ok(Operation::Write { key: self.key.clone(), kind, condition: Condition::None })
+            Ok(Operation::Write { key: self.request.key.clone(), kind, condition: Condition::None })
         };
         // A node with another limit makes other pieces. It must append them again, and not refuse them.
         let pieces = self.has_pieces.then_some(self.piece_length);
         let transaction = |place: usize| {
             let (part, types) = (&versions[start(place)..start(place + 1)], &types[start(place)..]);
             let position = position + start(place);
-            let is_all =
-                part.len() == self.events.len() && part.iter().all(|one| one.piece.is_none());
-            let is_shared = self.is_named_by_body && !is_all;
-            Ok(Transaction {
+            let is_all = part.len() == self.request.events.len()
+                && part.iter().all(|one| one.piece.is_none());
+            let is_shared = self.request.is_named_by_body && !is_all;
+            Ok::<_, LeafError>(Transaction {
                 operations: part
                     .iter()
                     .zip(types)
                     .map(operation)
-                    .collect::<Result<_, ApiError>>()?,
+                    .collect::<Result<_, LeafError>>()?,
                 idempotency_key: Some(derived::stream_part(
-                    &self.name, pieces, position, is_shared,
+                    &self.request.name,
+                    pieces,
+                    position,
+                    is_shared,
                 )),
-                writer: caller.writer(app),
+                writer: request.writer,
             })
         };
-        append_stream_parts(&app.node, counts.len(), transaction, !self.is_named_by_body).await
+        let is_named = !request.is_named_by_body;
+        let job = |place| Ok(Job::StreamPart { transaction: transaction(place)?, is_named });
+        let jobs = (0..counts.len()).map(job).collect::<Result<_, LeafError>>()?;
+        let mut outcomes = writing.append_jobs(jobs, Order::Parts).await;
+        if let Some(failed) = outcomes.iter().position(Result::is_err) {
+            outcomes.truncate(failed + 1);
+            if outcomes[failed] == Err(AppendError::Erased) {
+                // The part is built again, so other requests pay for no copy.
+                let compared = writing.replay_erased(transaction(failed)?);
+                let compared = tokio::time::timeout(REQUEST_TIMEOUT, compared).await;
+                outcomes[failed] = compared.unwrap_or(Err(AppendError::UnknownOutcome));
+            }
+        }
+        Ok(outcomes.into_iter().map(|one| one.map(UnitAppended::into_transaction)).collect())
     }
 
     fn cost(&self, versions: &[Version]) -> usize {
-        versions.iter().map(|one| self.key.len() + one.value.len() + ENTRY_LENGTH).sum()
+        versions.iter().map(|one| self.request.key.len() + one.value.len() + ENTRY_LENGTH).sum()
     }
 
-    /// What an operator can put right must not make the shipper drop its events.
-    fn refusal(&self, error: AppendError, part: &[Version]) -> ApiError {
-        let is_above_limit = self.limit.is_some_and(|limit| self.cost(part) as u64 > limit);
+    /// Tells apart what an operator can put right.
+    fn refusal(&self, error: AppendError, part: &[Version]) -> StreamError {
+        let is_above_limit = self.request.limit.is_some_and(|limit| self.cost(part) as u64 > limit);
         match error {
             AppendError::NotAllowed(refusal) if is_above_limit && !refusal.unknown_client => {
-                ApiError::rate_limited(refusal.rule, u64::MAX)
-                    .hint("raise the limit: scribe access change NAME --write-bytes SIZE")
+                StreamError::AboveLimit(refusal.rule)
             }
-            // This node has checked the part, so the leader has other rules.
             AppendError::Invalid { .. } | AppendError::TooLarge { .. } => {
-                ApiError::unavailable(format!("the leader refuses the events: {error}"))
-                    .hint("all members need this version, and the same `value_length_max`")
+                StreamError::LeaderDiffers(error)
             }
-            error => ApiError::from_append(error, false),
+            error => error.into(),
         }
-    }
-
-    fn interrupted(&self, error: ApiError, told: &StreamAppended) -> ApiError {
-        let Some(last) = told.last_index else { return error };
-        self.app.metrics.count_events(told);
-        let (done, all) = (told.events, self.events.len());
-        error.after(format!("the first {done} of {all} events are in the ledger; the rest"), last)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Appends parts of a stream's request, and recognizes a retry after an erasure.
+//! Recognizes the retry of a stream's part after an erasure.
 //!
 //! The leader refuses such a retry, because the fingerprint is gone. But after a refusal a shipper drops its batch, with
 //! the parts that are still missing. So the node that took the request compares the events that are left. That may read
@@ -10,39 +10,13 @@ use scribe_proof::hash::leaf_hash;
 
 use super::Writing;
 use crate::access::rules::Writer;
-use crate::node::base::REQUEST_TIMEOUT;
 use crate::sequencer::error::AppendError;
-use crate::sequencer::job::Job;
-use crate::sequencer::order::Order;
-use crate::sequencer::{
-    Operation, Transaction, TransactionAppended, UnitAppended, UnitOutcome, WriteKind, key_hash,
-};
+use crate::sequencer::{Operation, Transaction, UnitAppended, UnitOutcome, WriteKind, key_hash};
 use crate::store::{Entry, Store};
 use crate::world::blocking;
 
 impl Writing {
-    /// See [`crate::internal::append_stream_parts`].
-    pub(crate) async fn append_stream_parts<E>(
-        &self,
-        count: usize,
-        part: impl Fn(usize) -> Result<Transaction, E>,
-        is_named: bool,
-    ) -> Result<Vec<Result<TransactionAppended, AppendError>>, E> {
-        let job = |place| Ok(Job::StreamPart { transaction: part(place)?, is_named });
-        let jobs = (0..count).map(job).collect::<Result<_, E>>()?;
-        let mut outcomes = self.append_jobs(jobs, Order::Parts).await;
-        if let Some(failed) = outcomes.iter().position(Result::is_err) {
-            outcomes.truncate(failed + 1);
-            if outcomes[failed] == Err(AppendError::Erased) {
-                let compared =
-                    tokio::time::timeout(REQUEST_TIMEOUT, self.replay_erased(part(failed)?));
-                outcomes[failed] = compared.await.unwrap_or(Err(AppendError::UnknownOutcome));
-            }
-        }
-        Ok(outcomes.into_iter().map(|one| one.map(UnitAppended::into_transaction)).collect())
-    }
-
-    async fn replay_erased(&self, part: Transaction) -> UnitOutcome {
+    pub(super) async fn replay_erased(&self, part: Transaction) -> UnitOutcome {
         // This node must know the erasure: else it would compare an erased event, and confirm a guess.
         self.base.barrier().await.map_err(|error| AppendError::Unavailable(error.to_string()))?;
         let key = part.idempotency_key.as_deref().unwrap_or_default();

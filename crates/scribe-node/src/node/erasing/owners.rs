@@ -1,0 +1,53 @@
+//! Which versions of a row are one person's. A row can pass from one person to another. Pure.
+
+use scribe_proof::field::{self, FieldPath};
+
+/// What a version of a row says about whose it is.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Owner {
+    /// The person whose data is erased.
+    Sought,
+    /// Somebody else.
+    Other,
+    /// The field is null, or has another name.
+    Unknown,
+    /// It may have named any owner.
+    Erased,
+    /// A tombstone: the next version is another row.
+    Nobody,
+}
+
+impl Owner {
+    /// Of a put with this value, where the field at `path` names its owner.
+    pub fn of(value: &[u8], path: &FieldPath, sought: &str) -> Owner {
+        match field::read(value, path, None).map(|found| found.text) {
+            Some(text) if text == sought => Owner::Sought,
+            Some(text) if text != "null" => Owner::Other,
+            _ => Owner::Unknown,
+        }
+    }
+}
+
+/// The versions to erase, and those that stay. One that names no owner goes with the last one that does, or else with the
+/// first. But a row that still exists keeps its newest versions, if they name no owner.
+pub fn divide(owners: &[(u64, Owner)]) -> (Vec<u64>, Vec<u64>) {
+    let (mut taken, mut kept) = (Vec::new(), Vec::new());
+    let is_named = |owner: &Owner| !matches!(owner, Owner::Unknown | Owner::Erased);
+    let last = owners.iter().rfind(|one| is_named(&one.1)).map_or(0, |one| one.0);
+    for row in owners.split(|one| one.1 == Owner::Nobody) {
+        let mut named = row.iter().map(|one| one.1).find(is_named);
+        let other = row.iter().map(|one| one.1).find(|owner| *owner == Owner::Other);
+        for &(index, owner) in row {
+            if owner == Owner::Erased {
+                named = other.or(named);
+                continue;
+            }
+            named = Some(owner).filter(is_named).or(named);
+            match named != Some(Owner::Sought) || index > last {
+                true => kept.push(index),
+                false => taken.push(index),
+            }
+        }
+    }
+    (taken, kept)
+}
