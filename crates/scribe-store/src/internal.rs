@@ -13,11 +13,11 @@ pub use crate::pack::fuzzing::{packed_bytes, seeds as packed_seeds};
 pub use crate::store::order::packing::{has_run_to_pack, pack_run};
 pub use crate::store::packing::{is_tight, next_to_pack, pack_ahead, pack_segment};
 pub use crate::store::pass::Pass;
-pub use crate::store::view::backlog::Backlog;
-pub use crate::store::view::picker::Stretch;
-pub use crate::store::view::select::{Selected, Selection};
+pub use crate::store::view::selecting::backlog::Backlog;
+pub use crate::store::view::selecting::picker::Stretch;
+pub use crate::store::view::selecting::select::{Selected, Selection};
 #[cfg(feature = "fuzzing")]
-pub use crate::store::view::summary::fuzz as summary_bytes;
+pub use crate::store::view::selecting::summary::fuzz as summary_bytes;
 pub use crate::world::task::spawn;
 
 use std::io;

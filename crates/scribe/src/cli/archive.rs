@@ -9,8 +9,8 @@ use scribe_proof::{Checkpoint, SignedCheckpoint};
 use serde::Serialize;
 
 use super::args::{ClientArgs, OutputArgs, SettingArgs};
-use super::common::archive::{open_existing, warn_if_moved};
 use super::common::files::{SMALL_FILE_LENGTH_MAX, read_text};
+use super::common::serving::archive::{open_existing, warn_if_moved};
 use super::output::{Failure, Output, ProgressUnit, progress, say};
 use crate::archive::Bucket;
 use crate::archive::bucket::{CHECKPOINT, OWNER_NAME};

@@ -6,7 +6,7 @@ use scribe_proof::PolicyError;
 use serde::Serialize;
 
 use super::args::ClientArgs;
-use super::common::trust::{trust, with_all_voters};
+use super::common::verifying::trust::{trust, with_all_voters};
 use super::output::{Failure, print_document, say};
 
 /// Print the newest signed checkpoint

@@ -1,7 +1,7 @@
 //! `scribe delete`: appends a tombstone.
 
 use super::args::{ClientArgs, KeyArgs};
-use super::common::proved::ProofArgs;
+use super::common::verifying::proved::ProofArgs;
 use super::common::writes::{WaitArgs, print_written, show_appended, unproved};
 use super::output::Failure;
 

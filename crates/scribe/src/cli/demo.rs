@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 
 use super::args::OutputArgs;
-use super::common::node::start_node;
-use super::common::search::grouped;
-use super::common::signals::stop_signal;
+use super::common::searching::search::grouped;
+use super::common::serving::node::start_node;
+use super::common::serving::signals::stop_signal;
 use super::output::{Failure, Output, shell_word};
 use crate::http::options::HttpOptions;
 use crate::http::{self, Listener};

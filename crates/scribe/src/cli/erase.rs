@@ -12,13 +12,15 @@ use std::path::PathBuf;
 use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, Keys};
 
-use super::common::covers::{check_name, count, note_wide_prefix, show_keys, tell_held, tell_keys};
-use super::common::erasing::{FollowArgs, nothing_to_erase};
-use super::common::erasures::{
+use super::common::erasure::covers::{
+    check_name, count, note_wide_prefix, show_keys, tell_held, tell_keys,
+};
+use super::common::erasure::erasing::{FollowArgs, nothing_to_erase};
+use super::common::erasure::erasures::{
     NodeArgs, RangeArgs, ReferenceArgs, entries, erases, expect_start, send, show_counts,
 };
-use super::common::filter::ScopeArgs;
-use super::common::search::{Condition, counted, parse_condition};
+use super::common::searching::filter::ScopeArgs;
+use super::common::searching::search::{Condition, counted, parse_condition};
 use super::output::{Failure, say};
 use crate::access::reach::keys_of;
 

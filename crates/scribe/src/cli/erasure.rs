@@ -5,14 +5,14 @@ use std::path::PathBuf;
 use scribe_client::Client;
 use scribe_client::wire::{ErasureList, ErasureRequest, ErasureView};
 
-use super::common::covers::{tell_entry, tell_keys, warn_of_hold, warn_of_later};
-use super::common::erasing::{FollowArgs, show_progress, write_list};
-use super::common::erasures::{
+use super::common::erasure::covers::{tell_entry, tell_keys, warn_of_hold, warn_of_later};
+use super::common::erasure::erasing::{FollowArgs, show_progress, write_list};
+use super::common::erasure::erasures::{
     NodeArgs, ReferenceArgs, author, entries, erases, expect_in_force, in_words, parse_age, print,
     send, show_age, show_state, whole_list,
 };
-use super::common::rules::{DryRunArgs, dry_run, end_rule, write_rule};
-use super::common::search::counted;
+use super::common::erasure::rules::{DryRunArgs, dry_run, end_rule, write_rule};
+use super::common::searching::search::counted;
 use super::output::{Failure, say, show_time};
 
 /// The GDPR gives a month to act on a request.

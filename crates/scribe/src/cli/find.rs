@@ -10,14 +10,14 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::args::ClientArgs;
-use super::common::advice::{Effort, Untimed, advise};
-use super::common::in_order::{Happened, InOrder};
-use super::common::proved::{ProofArgs, ProvedEntry};
-use super::common::search::{
+use super::common::searching::advice::{Effort, Untimed, advise};
+use super::common::searching::in_order::{Happened, InOrder};
+use super::common::searching::search::{
     Condition, Waiting, as_of, counted, key_and_value, parse_condition, parse_moment, search_of,
     value_on_one_line,
 };
-use super::common::summary::{details, open_period, statement};
+use super::common::searching::summary::{details, open_period, statement};
+use super::common::verifying::proved::{ProofArgs, ProvedEntry};
 use super::output::{Failure, Output, say, show_key, show_time};
 use crate::limits::PAGE_LIMIT_MAX;
 

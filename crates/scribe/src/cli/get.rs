@@ -9,7 +9,7 @@ use scribe_proof::{Entry, Included};
 use serde::Serialize;
 
 use super::args::{ClientArgs, KeyArgs, parse_at};
-use super::common::proved::{ProofArgs, show_as_of, show_checkpoint};
+use super::common::verifying::proved::{ProofArgs, show_as_of, show_checkpoint};
 use super::output::{Failure, print_raw, say, shell_word, show_key, show_time};
 
 /// Read a value

@@ -11,8 +11,8 @@ use scribe_proof::{Entry, Included};
 use serde::Serialize;
 
 use super::args::{ClientArgs, KeyArgs, parse_at};
-use super::common::proved::{ProofArgs, ProvedEntry, show_as_of, show_author};
-use super::common::summary::show_gone;
+use super::common::searching::summary::show_gone;
+use super::common::verifying::proved::{ProofArgs, ProvedEntry, show_as_of, show_author};
 use super::output::{Failure, Output, say, show_key, show_kind, show_time};
 use crate::limits::PAGE_LIMIT_MAX;
 

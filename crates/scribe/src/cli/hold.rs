@@ -2,11 +2,11 @@
 
 use scribe_client::wire::ErasureRequest;
 
-use super::common::covers::{check_name, count, note_wide_prefix, tell};
-use super::common::erasures::{
+use super::common::erasure::covers::{check_name, count, note_wide_prefix, tell};
+use super::common::erasure::erasures::{
     NodeArgs, RangeArgs, ReferenceArgs, entries, is_open, parse_age, print,
 };
-use super::common::rules::{DryRunArgs, dry_run, end_rule, write_rule};
+use super::common::erasure::rules::{DryRunArgs, dry_run, end_rule, write_rule};
 use super::output::{Failure, say};
 
 /// Forbid erasures of some keys: a legal hold, or a duty to keep

@@ -30,7 +30,7 @@ use scribe_convert::input::{Encoding, Text};
 
 use self::uploader::Uploader;
 use super::args::{ClientArgs, DirectoryArgs};
-use super::common::proved::ProofArgs;
+use super::common::verifying::proved::ProofArgs;
 use super::output::{Failure, ProgressUnit, progress, say};
 use crate::limits::IDEMPOTENCY_KEY_LENGTH_MAX;
 

@@ -7,8 +7,8 @@ use scribe_client::wire::IndexView;
 use scribe_proof::field_index::Rule;
 
 use super::args::{ClientArgs, socket_client};
-use super::common::advice::warn_of_a_slash;
-use super::common::search::{grouped, wait_for_build};
+use super::common::searching::advice::warn_of_a_slash;
+use super::common::searching::search::{grouped, wait_for_build};
 use super::output::{Failure, say, show_key};
 use crate::http::server::operators::SOCKET_FILE;
 

@@ -8,7 +8,7 @@ use scribe_client::wire::{At, KeyVersion};
 use scribe_proof::Question;
 
 use super::args::{ClientArgs, parse_at, read_key};
-use super::common::proved::{ProofArgs, show_as_of};
+use super::common::verifying::proved::{ProofArgs, show_as_of};
 use super::output::{Failure, say, show_key};
 use crate::limits::PAGE_LIMIT_MAX;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use scribe_client::{FilePin, MemoryPin, PinStore, RetryPolicy};
 
 use super::args::{OutputArgs, TrustArgs, parse_duration};
-use super::common::trust::trusted_policy;
+use super::common::verifying::trust::trusted_policy;
 use super::output::{Failure, Output, say};
 use crate::observers::monitor::{Event, Kind, Monitor, MonitorError, MonitorOptions, Severity};
 

@@ -15,8 +15,8 @@ use scribe_proof::Policy;
 use scribe_store::internal::spawn;
 
 use super::args::{ClientArgs, KeyArgs, parse_duration};
-use super::common::signals::stop_signal;
-use super::common::trust::trusted_policy;
+use super::common::serving::signals::stop_signal;
+use super::common::verifying::trust::trusted_policy;
 use super::output::{Exit, Failure, print_document, say};
 use super::settings::units::parse_bytes;
 use crate::http;

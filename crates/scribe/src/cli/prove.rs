@@ -22,8 +22,8 @@ use serde::Serialize;
 
 use self::signers::Signers;
 use super::args::{ClientArgs, key_bytes, parse_at};
-use super::common::evidence::{metadata_of, note_metadata};
-use super::common::search::{Condition, parse_condition, parse_moment, search_of};
+use super::common::searching::search::{Condition, parse_condition, parse_moment, search_of};
+use super::common::verifying::evidence::{metadata_of, note_metadata};
 use super::output::{Failure, Output, print_document, say, show_key, show_time};
 use crate::limits;
 use crate::world::files::read_document;

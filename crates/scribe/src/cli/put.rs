@@ -7,7 +7,7 @@ use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 
 use super::args::{ClientArgs, KeyArgs};
-use super::common::proved::ProofArgs;
+use super::common::verifying::proved::ProofArgs;
 use super::common::writes::{WaitArgs, print_written, show_appended, unproved};
 use super::output::Failure;
 use crate::limits;

@@ -16,10 +16,12 @@ use scribe_proof::readable;
 use scribe_store::internal::spawn;
 
 use super::args::{ClientArgs, read_key};
-use super::common::filter::{ScanBar, ScopeArgs, note_rounded_size, parse_field, parse_filter};
-use super::common::proved::ProofArgs;
-use super::common::search::{counted, grouped};
-use super::common::signals::stop_signal;
+use super::common::searching::filter::{
+    ScanBar, ScopeArgs, note_rounded_size, parse_field, parse_filter,
+};
+use super::common::searching::search::{counted, grouped};
+use super::common::serving::signals::stop_signal;
+use super::common::verifying::proved::ProofArgs;
 use super::output::{Exit, Failure, say, shell_word};
 
 /// After Ctrl-C, the command waits so long for a reader that takes no more lines.

@@ -8,9 +8,9 @@ use scribe_proof::{SigningKey, TreeSize};
 use serde::Serialize;
 
 use super::args::{DirectoryArgs, OutputArgs, expect_no_member};
+use super::common::erasure::later;
 use super::common::files::{SMALL_FILE_LENGTH_MAX, read_text};
-use super::common::later;
-use super::common::node::{node_options, start_failure};
+use super::common::serving::node::{node_options, start_failure};
 use super::logging::start_logging;
 use super::output::{Failure, Output, ProgressUnit, progress, say};
 use crate::keys::names::LEDGER_KEY_FILE;

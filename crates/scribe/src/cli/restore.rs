@@ -11,9 +11,9 @@ use scribe_store::internal::places;
 use serde::Serialize;
 
 use super::args::{DirectoryArgs, OutputArgs, parse_at};
-use super::common::archive::{open_existing, warn_if_moved};
 use super::common::files::{SMALL_FILE_LENGTH_MAX, read_text};
-use super::common::node::{node_options, start_failure};
+use super::common::serving::archive::{open_existing, warn_if_moved};
+use super::common::serving::node::{node_options, start_failure};
 use super::logging::start_logging;
 use super::output::{Failure, Output, ProgressUnit, progress, say, shell_word, show_time};
 use super::settings::Config;
@@ -217,7 +217,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     bar.finish_and_clear();
     let (restored, carried) = restored?;
     warn_of_losses(&carried);
-    super::common::later::warn_of_left(&carried.not_repeated);
+    super::common::erasure::later::warn_of_left(&carried.not_repeated);
     if warn_if_moved(&bucket, restored.size).await? && signs && note.is_none() {
         return Err(Failure::user("an archive that has moved cannot say what the ledger signed last")
             .hint("restore from the new place, or give --trust-checkpoint the file of the last checkpoint"));
@@ -248,7 +248,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             TrustError::Start(error) => start_failure(&error),
         })?;
         if trust == Some(Path::new("archive")) {
-            super::common::later::warn_of_missing(restored.size.get());
+            super::common::erasure::later::warn_of_missing(restored.size.get());
         }
         if let Some(size) =
             given.map(|given| given.checkpoint().size).filter(|size| *size < restored.size)

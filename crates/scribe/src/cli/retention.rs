@@ -7,13 +7,13 @@ use scribe_client::{Client, Keys};
 use scribe_node::internal::later::is_stop;
 
 use super::args::read_key;
-use super::common::covers::{check_name, count, note_wide_prefix, tell, tell_keys};
-use super::common::erasing::{FollowArgs, RUN_RETENTION};
-use super::common::erasures::{
+use super::common::erasure::covers::{check_name, count, note_wide_prefix, tell, tell_keys};
+use super::common::erasure::erasing::{FollowArgs, RUN_RETENTION};
+use super::common::erasure::erasures::{
     NodeArgs, ReferenceArgs, entries, expect_in_force, expect_start, is_open, parse_age, print,
     send, show_age, show_counts,
 };
-use super::common::rules::{DryRunArgs, end_rule, write_rule};
+use super::common::erasure::rules::{DryRunArgs, end_rule, write_rule};
 use super::output::{Failure, say};
 
 /// Have the ledger erase values at an age

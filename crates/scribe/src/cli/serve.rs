@@ -9,9 +9,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::args::SettingArgs;
-use super::common::certificates::{Certificates, load_tls};
-use super::common::node::{node_options, scheme, start_node};
-use super::common::signals::{hangup_signal, stop_signal};
+use super::common::serving::certificates::{Certificates, load_tls};
+use super::common::serving::node::{node_options, scheme, start_node};
+use super::common::serving::signals::{hangup_signal, stop_signal};
 use super::log_lines;
 use super::logging::start_logging;
 use super::output::{Failure, ProgressUnit, progress, say, shell_word};
@@ -151,7 +151,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
                 () = stop => {}
                 () = parent_gone => {}
                 () = certificates.keep(&node, hangup) => {}
-                () = super::common::archive::keep_keys(&config, archive_keys, key_hangup) => {}
+                () = super::common::serving::archive::keep_keys(&config, archive_keys, key_hangup) => {}
             }
         } => {
             tracing::info!("stopping: requests in flight are finished first; a second signal ends at once");
@@ -175,7 +175,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
 async fn follow(url: &str, config: &Config, options: &mut NodeOptions) -> Result<(), Failure> {
     // The same keyring, which SIGHUP reloads.
     let keys = options.archive.as_ref().and_then(|archive| archive.bucket.keys().cloned());
-    let bucket = super::common::archive::open(url, config)?.with_keys(keys);
+    let bucket = super::common::serving::archive::open(url, config)?.with_keys(keys);
     options.key_dir = options.data_dir.join("follower");
     let bar = progress(Some(0), ProgressUnit::Bytes);
     let fetched = restore::follow(options, &bucket, |done, total| {

@@ -9,7 +9,7 @@ use scribe_client::wire::{Operation, TransactionRequest, json};
 use scribe_convert::input::Document;
 
 use super::args::{ClientArgs, key_bytes};
-use super::common::proved::{ProofArgs, show_write};
+use super::common::verifying::proved::{ProofArgs, show_write};
 use super::common::writes::{WaitArgs, print_written, unproved};
 use super::output::{Failure, show_key};
 use crate::limits::JSON_BODY_LENGTH_MAX;

@@ -24,13 +24,13 @@ use serde::Serialize;
 
 use self::filter::FilterArgs;
 use super::args::OutputArgs;
-use super::common::evidence::metadata_of;
 use super::common::files::{
     SMALL_FILE_LENGTH_MAX, Unreadable, changed_on_its_way, parse_signed, proof_text,
     read_proof_text, read_text,
 };
-use super::common::search::{Condition, parse_condition, parse_moment};
-use super::common::trust::{Trusted, nothing_trusted, trust};
+use super::common::searching::search::{Condition, parse_condition, parse_moment};
+use super::common::verifying::evidence::metadata_of;
+use super::common::verifying::trust::{Trusted, nothing_trusted, trust};
 use super::output::{Failure, Output, show_key, show_kind, show_time};
 use crate::limits;
 

@@ -9,9 +9,9 @@ use scribe_client::verify::Watched;
 use scribe_client::wire::{EntryView, ErasureView, Kind, WatchEvent, WatchEventWithErasures};
 
 use super::args::{ClientArgs, read_key};
-use super::common::erasures::in_words;
-use super::common::proved::{ProofArgs, ProvedEntry};
-use super::common::summary::show_gone;
+use super::common::erasure::erasures::in_words;
+use super::common::searching::summary::show_gone;
+use super::common::verifying::proved::{ProofArgs, ProvedEntry};
 use super::output::{Failure, say, show_key, show_kind, show_time};
 
 /// Print entries as they are appended

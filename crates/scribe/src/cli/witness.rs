@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use serde::Serialize;
 
 use super::args::OutputArgs;
-use super::common::certificates::keep_http;
-use super::common::certificates::load_tls;
 use super::common::files::read_text;
-use super::common::signals::{hangup_signal, stop_signal};
+use super::common::serving::certificates::keep_http;
+use super::common::serving::certificates::load_tls;
+use super::common::serving::signals::{hangup_signal, stop_signal};
 use super::logging::start_logging_as;
 use super::output::{Failure, Output, say};
 use crate::http;

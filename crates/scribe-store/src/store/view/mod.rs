@@ -3,36 +3,21 @@
 //! On disk for sealed segments (`tree/`, `index/`), in memory for open ones ([`open_segment`]).
 
 mod applier;
-pub(crate) mod backlog;
-pub mod cache;
-mod covered;
-pub mod entry;
 pub mod index;
-mod key_filter;
 mod key_map;
-mod many;
-mod mask;
-mod mask_table;
+pub(crate) mod masking;
 mod open;
 pub mod open_segment;
 pub mod options;
-pub(crate) mod picker;
-pub mod proofs;
-mod read;
+pub(crate) mod reading;
 pub mod rebuild;
-mod scan;
 pub(crate) mod sealer;
-pub(crate) mod select;
-pub mod since;
-mod spans;
-mod summaries;
-pub(crate) mod summary;
-mod sweeps;
-mod tiles;
+pub(crate) mod selecting;
 pub mod tree;
 pub mod types;
 mod window;
 
+pub use self::reading::{cache, entry, proofs, since};
 #[doc(hidden)]
 pub use crate::aliases::in_store_view::*;
 
@@ -49,11 +34,11 @@ use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
 use tokio::sync::{Semaphore, watch};
 
 use self::applier::Applier;
-use self::cache::Caches;
 use self::index::KeyIndex;
 use self::index::fjall::options::IndexPacking;
-use self::mask_table::Mask;
+use self::masking::mask_table::Mask;
 use self::open_segment::{OpenSegment, SealJob};
+use self::reading::cache::Caches;
 use self::tree::TreeFiles;
 use self::types::KeyEntries;
 pub use self::types::{Applied, ApplyTicket, Effects, Remembered, Version};
@@ -101,7 +86,7 @@ pub(crate) struct View {
     pub(crate) mask: Mask,
     /// The system entries that name keys, as far as they were read.
     pub(crate) key_entries: Mutex<Arc<KeyEntries>>,
-    summaries: Mutex<summaries::Summaries>,
+    summaries: Mutex<selecting::summaries::Summaries>,
     /// For [`limits::ENTRY_READERS_MAX`] reads at once.
     entry_readers: Semaphore,
     /// For as many reads of evicted entries.

@@ -10,10 +10,10 @@ use scribe_proof::tree::{LEVEL_MAX, TreeBuilder};
 use tokio::sync::{Semaphore, watch};
 
 use super::applier::Applier;
-use super::cache::Caches;
 use super::index::fjall::options::IndexPacking;
-use super::mask_table::Mask;
+use super::masking::mask_table::Mask;
 use super::options::{OpenReport, StoreOptions};
+use super::reading::cache::Caches;
 use super::tree::TreeFiles;
 use super::types::{Applied, applied_at_end};
 use super::{Recent, Store, View, rebuild, sealer};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::cache::CacheSizes;
 use super::index::IndexKind;
+use super::reading::cache::CacheSizes;
 use crate::store::log::evicted::Elsewhere;
 use crate::store::log::lost_end::RestoreRule;
 use crate::store::log::options::{LogOptions, RecoveredLog};

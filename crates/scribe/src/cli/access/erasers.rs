@@ -4,7 +4,7 @@ use scribe_client::wire::{ErasureRequest, ErasureView};
 use scribe_client::{Client, ErrorCode, Keys};
 
 use crate::access::reach::keys_of;
-use crate::cli::common::erasures::{entries, send};
+use crate::cli::common::erasure::erasures::{entries, send};
 use crate::cli::output::{Failure, say};
 
 /// The rights that are in force.

@@ -9,7 +9,7 @@ use crate::archive::Bucket;
 use crate::archive::bucket::Owner;
 use crate::archive::copy::{self, CopyError, Stage};
 use crate::archive::keyring::{KeyId, show_ids};
-use crate::cli::common::archive::open_existing;
+use crate::cli::common::serving::archive::open_existing;
 use crate::cli::output::{Failure, Output, ProgressUnit, progress, say, shell_word};
 use crate::cli::settings::Config;
 use crate::keys;

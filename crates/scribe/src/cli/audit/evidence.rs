@@ -8,9 +8,9 @@ use scribe_proof::Policy;
 use scribe_proof::evidence::Proved;
 use tokio::runtime::Handle;
 
-use crate::cli::common::evidence::read_evidence;
-use crate::cli::common::search::{as_of, counted, grouped};
-use crate::cli::common::summary::statement;
+use crate::cli::common::searching::search::{as_of, counted, grouped};
+use crate::cli::common::searching::summary::statement;
+use crate::cli::common::verifying::evidence::read_evidence;
 use crate::cli::output::Failure;
 use crate::observers::audit::evidence::{Compared, Source, compare};
 use crate::observers::audit::{AuditError, Progress};

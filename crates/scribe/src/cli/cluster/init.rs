@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::seeds::{self, NodeSpec};
 use crate::cli::args::{DirectoryArgs, OutputArgs};
-use crate::cli::common::node::{node_options, start_failure};
+use crate::cli::common::serving::node::{node_options, start_failure};
 use crate::cli::output::{Failure, Output, say};
 use crate::cluster::files::{self, ClusterFiles};
 use crate::codec::hex;

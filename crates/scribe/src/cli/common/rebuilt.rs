@@ -7,7 +7,7 @@ use scribe_client::{Client, Keys};
 use serde::Deserialize;
 
 use crate::access::reach::keys_of;
-use crate::cli::common::covers::count;
+use crate::cli::common::erasure::covers::count;
 use crate::cli::output::{say, show_key};
 
 /// The part of `NAME/schema` that says where rows are.

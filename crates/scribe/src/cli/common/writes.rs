@@ -3,7 +3,7 @@
 use scribe_client::client::Wait;
 use scribe_client::{Error, VerifyingClient, Written};
 
-use super::proved::{ProvedEntry, show_checkpoint, show_write};
+use super::verifying::proved::{ProvedEntry, show_checkpoint, show_write};
 use crate::cli::output::{Failure, Output, say};
 
 /// What a write waits for.

@@ -12,8 +12,8 @@ use scribe_proof::erasure::{Action, Erasure, Ground};
 use scribe_proof::{Leaf, LeafIndex};
 
 use super::Arguments;
-use crate::cli::common::covers::count;
-use crate::cli::common::later;
+use crate::cli::common::erasure::covers::count;
+use crate::cli::common::erasure::later;
 use crate::cli::output::{Failure, say, show_key, show_time};
 
 /// An entry of the file, its index, and its time.

@@ -5,7 +5,7 @@ use scribe_client::token::without_tokens;
 use scribe_proof::field::show_time;
 
 use super::Arguments;
-use crate::cli::common::search::value_on_one_line;
+use crate::cli::common::searching::search::value_on_one_line;
 use crate::cli::output::{shell_word, show_key};
 
 /// Without these, a command could reach another ledger.

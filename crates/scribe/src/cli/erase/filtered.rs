@@ -14,9 +14,9 @@ use super::commands::{erase_command, query_command};
 use super::found::{Found, in_requests};
 use super::spellings::Spellings;
 use crate::access::reach::keys_of;
-use crate::cli::common::covers::{count, show_keys};
-use crate::cli::common::filter::{Decoded, ScanBar, note_rounded_size, parse_filter};
-use crate::cli::common::search::{counted, grouped};
+use crate::cli::common::erasure::covers::{count, show_keys};
+use crate::cli::common::searching::filter::{Decoded, ScanBar, note_rounded_size, parse_filter};
+use crate::cli::common::searching::search::{counted, grouped};
 use crate::cli::output::{Failure, say, show_key};
 use crate::limits::PAGE_LIMIT_MAX;
 

@@ -10,9 +10,9 @@ use scribe_proof::field::{self, FieldPath};
 
 use super::Arguments;
 use crate::access::reach::keys_of;
-use crate::cli::common::advice::unsearched_command;
-use crate::cli::common::covers::{count, show_keys};
-use crate::cli::common::search::{Condition, Waiting, counted, search_of};
+use crate::cli::common::erasure::covers::{count, show_keys};
+use crate::cli::common::searching::advice::unsearched_command;
+use crate::cli::common::searching::search::{Condition, Waiting, counted, search_of};
 use crate::cli::output::{Failure, say, show_key};
 use crate::limits::PAGE_LIMIT_MAX;
 

@@ -7,7 +7,7 @@ use scribe_proof::filter::{Field, Version, quoted};
 use scribe_proof::query::{Judge, Outcome, Query};
 use scribe_proof::readable;
 
-use crate::cli::common::search::{counted, grouped, value_on_one_line};
+use crate::cli::common::searching::search::{counted, grouped, value_on_one_line};
 use crate::cli::output::{Failure, say};
 
 /// Spellings that the refusal lists.

@@ -11,7 +11,7 @@ use scribe_client::wire::{HexHash, WithFormat};
 use scribe_proof::{Checkpoint, LeafIndex, SignedCheckpoint, TreeSize};
 use serde::Serialize;
 
-use super::super::common::summary::say_gone;
+use super::super::common::searching::summary::say_gone;
 use super::super::output::{Failure, ProgressUnit, progress, say};
 use super::source::{
     Read, known_level, later_erasures, or_newer, served_entries, served_level, stored_entries,

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use scribe_audit::export::missing::Lost;
 
 use super::args::{ClientArgs, DirectoryArgs, expect_no_member};
-use super::common::node::{node_options, start_node};
+use super::common::serving::node::{node_options, start_node};
 use super::logging::start_logging;
 use super::output::Failure;
 use crate::node::Node;

@@ -18,8 +18,8 @@ use scribe_proof::tree::{HashReader, LEVEL_MAX, TILE_WIDTH, level_length, root_a
 use scribe_proof::{Checkpoint, Hash, SignedCheckpoint, TreeSize, Trust, leaf_hash};
 use serde::Serialize;
 
-use super::super::common::summary::say_gone;
-use super::super::common::trust::trust;
+use super::super::common::searching::summary::say_gone;
+use super::super::common::verifying::trust::trust;
 use super::super::output::{Failure, ProgressUnit, progress, say};
 use super::directory::Directory;
 use super::erased::{self, BUNDLE_LENGTH_MAX};

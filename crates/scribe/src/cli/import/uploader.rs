@@ -5,7 +5,7 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use scribe_client::wire::{Appended, BulkDone, BulkLine, BulkReply, BulkResult};
 use scribe_client::{Client, Error, VerifyingClient, Wait};
 
-use super::super::common::proved::ProvedEntry;
+use super::super::common::verifying::proved::ProvedEntry;
 use super::super::output::Output;
 
 pub(super) struct Uploader {

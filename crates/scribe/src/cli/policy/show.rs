@@ -1,7 +1,7 @@
 //! `scribe policy show`: the policy a node proposes.
 
 use crate::cli::args::ClientArgs;
-use crate::cli::common::trust::with_all_voters;
+use crate::cli::common::verifying::trust::with_all_voters;
 use crate::cli::output::{Failure, print_document, say};
 
 /// Print the policy a node proposes: the ledger's key and a majority of its nodes

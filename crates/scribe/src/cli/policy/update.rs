@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use super::{read_checkpoint, read_policy};
 use crate::cli::args::ClientArgs;
-use crate::cli::common::trust::with_all_voters;
+use crate::cli::common::verifying::trust::with_all_voters;
 use crate::cli::output::{Failure, say, shell_word, show_time};
 use crate::observers::monitor::proof::{Consistency, consistent};
 

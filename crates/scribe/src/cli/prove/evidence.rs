@@ -9,11 +9,11 @@ use scribe_proof::evidence::{Asked, EvidenceError, Proved, Verifier};
 use serde::Serialize;
 
 use super::signers::{Signers, not_written};
-use crate::cli::common::advice::{Effort, advise};
 use crate::cli::common::draft::Draft;
-use crate::cli::common::evidence::note_metadata;
-use crate::cli::common::search::{Waiting, as_of, counted};
-use crate::cli::common::summary::{Gone, details, json_counts, open_period};
+use crate::cli::common::searching::advice::{Effort, advise};
+use crate::cli::common::searching::search::{Waiting, as_of, counted};
+use crate::cli::common::searching::summary::{Gone, details, json_counts, open_period};
+use crate::cli::common::verifying::evidence::note_metadata;
 use crate::cli::output::{Failure, Output, ProgressUnit, progress, say};
 
 #[derive(Serialize)]

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use scribe_client::Client;
 use scribe_proof::{Policy, PolicyError, PolicyReport, SignedCheckpoint, Trust, VerifierKey};
 
-use crate::cli::common::trust::trusted_policy;
+use crate::cli::common::verifying::trust::trusted_policy;
 use crate::cli::output::{Failure, say};
 
 const AGAIN: &str =

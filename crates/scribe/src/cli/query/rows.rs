@@ -12,10 +12,10 @@ use serde::Serialize;
 
 use super::Arguments;
 use crate::cli::common::draft::Draft;
-use crate::cli::common::filter::Decoded;
-use crate::cli::common::proved::ProvedEntry;
-use crate::cli::common::search::{counted, value_on_one_line};
-use crate::cli::common::table::{cell_in, row, value_cell};
+use crate::cli::common::searching::filter::Decoded;
+use crate::cli::common::searching::search::{counted, value_on_one_line};
+use crate::cli::common::searching::table::{cell_in, row, value_cell};
+use crate::cli::common::verifying::proved::ProvedEntry;
 use crate::cli::output::{Exit, Failure, Output, say, show_key, show_time};
 
 /// One result, or one undecided version.

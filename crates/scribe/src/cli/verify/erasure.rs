@@ -11,10 +11,10 @@ use scribe_proof::policy::Trust;
 use scribe_proof::{Entry, Included, Receipt, SystemKind};
 
 use super::{Arguments, expect_no_search, mismatch};
-use crate::cli::common::erasing::parse_lines;
-use crate::cli::common::erasures::{author, erases, in_words, show_reason};
+use crate::cli::common::erasure::erasing::parse_lines;
+use crate::cli::common::erasure::erasures::{author, erases, in_words, show_reason};
 use crate::cli::common::files::{parse_signed, proof_text, read_proof_text};
-use crate::cli::common::search::counted;
+use crate::cli::common::searching::search::counted;
 use crate::cli::output::{Failure, Output};
 
 const FILE_LENGTH_MAX: u64 = 1 << 30;

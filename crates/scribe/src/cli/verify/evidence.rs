@@ -15,9 +15,9 @@ use super::filter::{self, NARROWING_HINT};
 use super::narrowing::Choosing;
 use super::results::Results;
 use crate::cli::args::key_bytes;
-use crate::cli::common::evidence::read_evidence;
-use crate::cli::common::search::as_of;
-use crate::cli::common::summary::{Gone, json_counts, open_period, statement};
+use crate::cli::common::searching::search::as_of;
+use crate::cli::common::searching::summary::{Gone, json_counts, open_period, statement};
+use crate::cli::common::verifying::evidence::read_evidence;
 use crate::cli::output::{Failure, Output, say, shell_word, show_key};
 
 /// Whether a file that begins so is an evidence file, however it was saved.

@@ -8,8 +8,10 @@ use scribe_proof::query::{Narrowed, NoValues, Query};
 use scribe_proof::{Answer, Claim, Leaf, Receipt};
 use serde_json::{Value, json};
 
-use crate::cli::common::filter::{expect_period, parse_field, parse_filter, parse_moment_or_age};
-use crate::cli::common::summary::{Gone, file_statement};
+use crate::cli::common::searching::filter::{
+    expect_period, parse_field, parse_filter, parse_moment_or_age,
+};
+use crate::cli::common::searching::summary::{Gone, file_statement};
 use crate::cli::output::{Failure, shell_word, show_key};
 
 /// For someone who tries to narrow a file with a flag that checks its question.

@@ -9,10 +9,10 @@ use scribe_proof::query::Undecided;
 use serde::Serialize;
 
 use crate::cli::common::draft::Draft;
-use crate::cli::common::in_order::{Happened, InOrder};
-use crate::cli::common::proved::ProvedEntry;
-use crate::cli::common::search::value_on_one_line;
-use crate::cli::common::summary::show_gone;
+use crate::cli::common::searching::in_order::{Happened, InOrder};
+use crate::cli::common::searching::search::value_on_one_line;
+use crate::cli::common::searching::summary::show_gone;
+use crate::cli::common::verifying::proved::ProvedEntry;
 use crate::cli::output::{Failure, show_key, show_time};
 
 /// A version that a filter has chosen.

@@ -13,8 +13,8 @@ use super::filter::no_values;
 use super::lines::{Chosen, Lines};
 use super::results::Results;
 use crate::cli::common::draft::Draft;
-use crate::cli::common::search::counted;
-use crate::cli::common::table::row;
+use crate::cli::common::searching::search::counted;
+use crate::cli::common::searching::table::row;
 use crate::cli::output::{Failure, Output, say, show_key};
 
 pub(super) struct Choosing {

@@ -13,8 +13,8 @@ use tempfile::TempDir;
 
 use super::Arguments;
 use super::lines::{Chosen, Lines};
-use crate::cli::common::summary::{Gone, ground_of};
-use crate::cli::common::table::{cell_in, cell_of, row, value_cell};
+use crate::cli::common::searching::summary::{Gone, ground_of};
+use crate::cli::common::searching::table::{cell_in, cell_of, row, value_cell};
 use crate::cli::output::{Failure, say, show_key, show_kind, show_time};
 
 pub(super) struct Results<'a> {

@@ -46,7 +46,7 @@ use super::{
 use crate::store::damage::corrupt;
 use crate::store::paths::ERASED_NAME;
 use crate::store::progress;
-use crate::store::view::key_filter::KeyHash;
+use crate::store::view::reading::key_filter::KeyHash;
 use crate::store::view::types::{Remembered, Version};
 use crate::world::disk::Disk as _;
 use crate::world::disk::real::RealDisk;

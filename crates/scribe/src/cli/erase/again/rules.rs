@@ -8,10 +8,10 @@ use scribe_proof::erasure::{Action, Erasure};
 use scribe_proof::{LeafIndex, TreeSize};
 
 use super::{Arguments, Listed, size_at};
-use crate::cli::common::covers::tell;
-use crate::cli::common::erasures::{entries, expect_in_force, send};
-use crate::cli::common::later::{warn_of, words};
-use crate::cli::common::search::counted;
+use crate::cli::common::erasure::covers::tell;
+use crate::cli::common::erasure::erasures::{entries, expect_in_force, send};
+use crate::cli::common::erasure::later::{warn_of, words};
+use crate::cli::common::searching::search::counted;
 use crate::cli::erase::add;
 use crate::cli::output::{Failure, say};
 

@@ -9,7 +9,7 @@ use parking_lot::RwLock;
 
 use crate::limits;
 use crate::store::view::index::{TAG_VERSION, parse_version_key};
-use crate::store::view::key_filter::{KeyFilter, KeyHash};
+use crate::store::view::reading::key_filter::{KeyFilter, KeyHash};
 
 /// Keys that are added while readers wait.
 const KEYS_PER_LOCK: usize = 256;

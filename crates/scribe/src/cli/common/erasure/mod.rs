@@ -1,0 +1,8 @@
+//! For the commands that erase, hold or retain.
+
+pub(crate) mod covers;
+pub(super) mod deleted;
+pub(crate) mod erasing;
+pub(crate) mod erasures;
+pub(crate) mod later;
+pub(crate) mod rules;

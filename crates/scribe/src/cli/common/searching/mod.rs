@@ -1,0 +1,8 @@
+//! For the commands that search or query, and show their results.
+
+pub(crate) mod advice;
+pub(crate) mod filter;
+pub(crate) mod in_order;
+pub(crate) mod search;
+pub(crate) mod summary;
+pub(crate) mod table;

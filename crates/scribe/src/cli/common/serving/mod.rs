@@ -1,0 +1,6 @@
+//! For the commands that run a node, or open its directories.
+
+pub(crate) mod archive;
+pub(crate) mod certificates;
+pub(crate) mod node;
+pub(crate) mod signals;
