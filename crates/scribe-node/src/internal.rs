@@ -156,7 +156,7 @@ pub fn http_addr(node: &Node, id: NodeId) -> Option<String> {
 
 /// Why the node has not applied what was committed before this call, if so.
 pub async fn why_behind(node: &Node) -> Option<String> {
-    node.inner.members.expect_caught_up().await.err()
+    node.inner.members.why_behind().await
 }
 
 /// The status of each member, and the ids of those that writes can count on.

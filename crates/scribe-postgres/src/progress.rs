@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+pub(crate) use scribe_proof::query::{counted, grouped};
+
 pub(crate) const INTERVAL: Duration = Duration::from_secs(5);
 
 /// Takes one line of progress or a warning.
@@ -32,17 +34,4 @@ impl<'a> Progress<'a> {
             (self.say)(&format!("{}: {}{of} rows", self.what, grouped(self.rows)));
         }
     }
-}
-
-/// `5,199`.
-pub(crate) fn grouped(number: u64) -> String {
-    match number {
-        0..1_000 => number.to_string(),
-        _ => format!("{},{:03}", grouped(number / 1_000), number % 1_000),
-    }
-}
-
-/// `1 row`, `5,199 rows`.
-pub(crate) fn counted(number: u64, noun: &str) -> String {
-    format!("{} {noun}{}", grouped(number), if number == 1 { "" } else { "s" })
 }

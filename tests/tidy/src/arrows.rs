@@ -28,6 +28,21 @@ const FLOORS: [&str; 16] = [
     "world",
 ];
 
+/// The rooms of `node/` from top to bottom, and the files below all of them.
+const ROOMS: [&str; 10] = [
+    "erasing",
+    "packing",
+    "access",
+    "writing",
+    "proving",
+    "archiving",
+    "reading",
+    "rotation",
+    "clock",
+    "members",
+];
+const BELOW_ROOMS: [&str; 3] = ["base", "options", "error"];
+
 /// The only circles, both small and natural: an error with the errors of its modules, and notes with signatures.
 const CIRCLES: [&[&str]; 2] =
     [&["cosignature", "key", "note"], &["answer", "error", "inclusion", "receipt"]];
@@ -60,6 +75,63 @@ fn every_folder_uses_only_what_is_below_it() {
                     let what = format!("uses `{name}` of `{}`", to.join("::"));
                     broken.at(&house.files[&from], 1, what);
                 }
+            }
+        }
+    }
+    broken.check();
+}
+
+#[test]
+fn a_room_knows_only_what_is_below_it() {
+    let order = [&ROOMS[..], &BELOW_ROOMS].concat();
+    let mut broken = Report::new(&format!(
+        "a room uses only what is after it in {order:?}, and never `Node`: give it what it needs"
+    ));
+    let house = House::of("crates/scribe-node/src");
+    let place =
+        |module: &Module| order.iter().position(|name| module.get(1).is_some_and(|m| m == name));
+    let is_in_node = |module: &Module| module.first().is_some_and(|first| first == "node");
+    for (from, uses) in house.arrows().into_iter().filter(|(from, _)| is_in_node(from)) {
+        for (to, name) in uses.into_iter().filter(|(to, _)| is_in_node(to)) {
+            // `None`, which is above all rooms, is less than each place.
+            if place(&to) < place(&from) {
+                broken.at(&house.files[&from], 1, format!("uses `{name}` of `{}`", to.join("::")));
+            }
+        }
+    }
+    broken.check();
+}
+
+/// With private fields, the compiler keeps each room out of the others.
+#[test]
+fn the_state_of_a_room_is_private() {
+    let mut broken = Report::new("no other room reaches into a room's state: give it a method");
+    let house = House::of("crates/scribe-node/src");
+    for room in ROOMS {
+        let file = &house.files[&vec!["node".to_owned(), room.to_owned()]];
+        let code = code(file);
+        let structs = code.split("struct ").skip(1).filter_map(|rest| rest.split_once('}'));
+        let owned: Vec<_> = structs
+            .map(|(text, _)| text)
+            .filter(|text| text.starts_with("State {") || text.contains("base: Arc<Base>"))
+            .collect();
+        assert!(!owned.is_empty(), "the room `{room}` has another shape: tell this test");
+        for text in owned.into_iter().filter(|text| text.contains("pub ") || text.contains("pub("))
+        {
+            broken.at(file, 1, format!("has a public field: `struct {text}}}`"));
+        }
+    }
+    broken.check();
+}
+
+#[test]
+fn http_asks_only_the_node() {
+    let mut broken = Report::new("http/ reads requests and writes responses: let the node decide");
+    for file in rust_files("crates/scribe/src/http") {
+        for (number, code) in file.code() {
+            let texts = ["consensus()", "scribe_store::internal"];
+            if let Some(text) = texts.iter().find(|text| code.contains(**text)) {
+                broken.at(&file, number, format!("`{text}`"));
             }
         }
     }

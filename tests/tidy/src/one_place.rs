@@ -27,15 +27,15 @@ fn one_rule_makes_a_leader_step_down() {
     let rule = "a part only reports its fault, and node/leading.rs decides who leads";
     let folders = ["crates/scribe-node/src/node", "crates/scribe-node/src/publisher"];
     // The others are an operator's transfer or removal, and a stop.
-    only_in(rule, &folders, &["transfer_leader("], &["node/leading.rs", "node/members.rs"]);
-    only_in(rule, &folders, &[".hand_over("], &["node/members.rs", "node/starting.rs"]);
+    only_in(rule, &folders, &["transfer_leader("], &["node/leading.rs", "members/changes.rs"]);
+    only_in(rule, &folders, &[".hand_over("], &["node/administering.rs", "start/mod.rs"]);
 }
 
 #[test]
 fn one_loop_runs_the_duties() {
-    let rule = "background work is a `Duty` (node/duties/duty.rs)";
-    // Beside the loop: the service for peers, and the sorter, which runs several merges at once.
-    let places = ["duties/duty.rs", "node/mod.rs", "node/serving.rs", "proving/sort.rs"];
+    let rule = "background work is a `Duty` (node/base/duty.rs)";
+    // Beside the loop: the service for peers.
+    let places = ["duties/run.rs", "node/mod.rs", "node/serving.rs"];
     only_in(rule, &["crates/scribe-node/src/node"], &["Node::of(", "Node { inner }"], &places);
 }
 

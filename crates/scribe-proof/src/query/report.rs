@@ -232,15 +232,16 @@ impl Report {
     }
 }
 
-/// A number with commas.
-pub(super) fn grouped(number: u64) -> String {
+/// A number with commas, such as `5,199`.
+pub fn grouped(number: u64) -> String {
     match number {
         ..1_000 => number.to_string(),
         _ => format!("{},{:03}", grouped(number / 1_000), number % 1_000),
     }
 }
 
-pub(super) fn counted(number: u64, noun: &str) -> String {
+/// A number with its noun: `1 row`, `5,199 rows`.
+pub fn counted(number: u64, noun: &str) -> String {
     format!("{} {noun}{}", grouped(number), if number == 1 { "" } else { "s" })
 }
 

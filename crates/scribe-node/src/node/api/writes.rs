@@ -61,7 +61,8 @@ impl Node {
         first_entry(self.inner.writing.append_job(Job::Write(write)).await?)
     }
 
-    /// As [`Self::append`], for a caller with a cheaper timer. `late` ends [`REQUEST_TIMEOUT_MS`](crate::limits::REQUEST_TIMEOUT_MS) after its first poll.
+    /// As [`Self::append`], for a caller with a cheaper timer. `late` ends
+    /// [`REQUEST_TIMEOUT_MS`](crate::limits::REQUEST_TIMEOUT_MS) after its first poll.
     #[doc(hidden)]
     pub fn append_until(
         &self,
@@ -91,7 +92,8 @@ impl Node {
         self.inner.writing.append_transaction(transaction).await
     }
 
-    /// Imports entries byte for byte, at most [`FRAME_OPERATIONS_MAX`](crate::limits::FRAME_OPERATIONS_MAX) at once. Only for an offline import.
+    /// Imports entries byte for byte, at most [`FRAME_OPERATIONS_MAX`](crate::limits::FRAME_OPERATIONS_MAX) at once.
+    /// Only for an offline import.
     pub async fn import(&self, entries: Vec<ImportedEntry>) -> Result<TreeSize, AppendError> {
         self.inner.writing.import(entries).await
     }

@@ -1,10 +1,10 @@
-//! Erasures: `orders.rs` writes their entries, `erase.rs` and `finish.rs` carry them out, and `retain.rs` orders those of
-//! retention.
+//! Erasures: `ordering.rs` writes their entries, `erase.rs` and `finish.rs` carry them out, and `retain.rs` orders those
+//! of retention.
 
 pub(super) mod erase;
 pub(super) mod finish;
 pub(crate) mod order;
-mod orders;
+mod ordering;
 pub(crate) mod owners;
 pub(crate) mod pieces;
 mod plan;

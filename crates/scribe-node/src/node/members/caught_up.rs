@@ -18,14 +18,11 @@ pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(limits::READ
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Members {
-    /// Checks that this node has caught up. For one node, that is a read barrier.
-    ///
-    /// # Errors
-    /// The node lags, or no majority says what is committed.
-    pub(crate) async fn expect_caught_up(&self) -> Result<(), String> {
+    /// Why this node has not caught up, if so. For one node, the question is a read barrier.
+    pub(crate) async fn why_behind(&self) -> Option<String> {
         match timeout(CATCH_UP_TIMEOUT, self.base.barrier()).await {
-            Ok(confirmed) => confirmed.map(drop).map_err(|error| error.to_string()),
-            Err(_) => Err(format!(
+            Ok(confirmed) => confirmed.err().map(|error| error.to_string()),
+            Err(_) => Some(format!(
                 "a majority did not answer within {} ms, or this node has not caught up with it",
                 CATCH_UP_TIMEOUT.as_millis()
             )),
@@ -39,7 +36,7 @@ impl Members {
             tokio::join!(self.committed_index(deadline), self.cluster_status());
         let lags = |member: &MemberStatus| {
             let applied = member.status.as_ref().map(|said| said.last_applied.unwrap_or(0));
-            matches!((applied, &committed), (Ok(applied), Ok(committed)) if applied < *committed)
+            matches!((applied, &committed), (Ok(applied), Some(committed)) if applied < *committed)
         };
         while members.iter().any(lags) && Instant::now() < deadline {
             sleep(POLL_INTERVAL).await;
@@ -58,12 +55,15 @@ impl Members {
             let is_behind = lags(member);
             let Ok(said) = &mut member.status else { continue };
             let reason = match &committed {
-                Err(reason) => format!("it may lack entries: {reason}"),
-                Ok(committed) if is_behind => format!(
+                None => format!(
+                    "it may lack entries: no majority tells node {} what is committed",
+                    self.base.consensus.node_id()
+                ),
+                Some(committed) if is_behind => format!(
                     "it has not caught up: it has applied log index {}, and {committed} is committed",
                     said.last_applied.unwrap_or(0)
                 ),
-                Ok(_) => {
+                Some(_) => {
                     caught_up.insert(member.member.node_id);
                     continue;
                 }
@@ -74,10 +74,10 @@ impl Members {
     }
 
     /// The log index up to which all is committed now, as a majority confirms.
-    async fn committed_index(&self, deadline: Instant) -> Result<u64, String> {
+    async fn committed_index(&self, deadline: Instant) -> Option<u64> {
         if self.base.is_alone || self.base.follows_archive() {
             // No other member can be ahead.
-            return Ok(0);
+            return Some(0);
         }
         let asked = async {
             // A node that knows that it is cut off must still show its status at once.
@@ -89,8 +89,6 @@ impl Members {
             }
             None
         };
-        let own = self.base.consensus.node_id();
-        let committed = timeout_at(deadline, asked).await.ok().flatten();
-        committed.ok_or_else(|| format!("no majority tells node {own} what is committed"))
+        timeout_at(deadline, asked).await.ok().flatten()
     }
 }

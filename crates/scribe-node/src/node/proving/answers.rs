@@ -436,7 +436,7 @@ fn wrong(reason: &str) -> ReadError {
 mod tests {
     use super::*;
     use crate::access::rules::Writer;
-    use crate::node::options::NodeOptions;
+    use crate::node::{Node, NodeOptions};
     use crate::sequencer::{Condition, Write, WriteKind};
 
     /// Else a node that leads again later would insist on a tree head that the voters have left behind.
@@ -462,11 +462,16 @@ mod tests {
             node.append(write).await.unwrap().tree_size
         };
         node.publish(put().await).await.unwrap();
-        let publisher = &node.inner.publisher;
+        let publisher = &node.base().publisher;
         publisher.publish_state(async { Err("leadership moved".to_owned()) }).await.unwrap_err();
 
         let state = publisher.agree_on_state().await.unwrap();
-        let behind_state = node.write_state(&node.sorting().keys, state.to_body()).await.unwrap();
+        let behind_state = node
+            .inner
+            .proofs
+            .write_state(&node.base().sorting().keys, state.to_body())
+            .await
+            .unwrap();
         node.publish(put().await).await.unwrap();
         assert_ne!(publisher.newest_state().map(|shown| shown.size), Some(behind_state));
         node.shutdown().await;

@@ -444,12 +444,12 @@ mod tests {
         };
         let node = Node::start(empty.clone()).await.unwrap();
         let first_entries = FirstEntries {
-            store: &node.inner.store,
-            sequencer: &node.inner.sequencer,
-            preparer: &node.inner.preparer,
+            store: &node.base().store,
+            sequencer: &node.base().sequencer,
+            preparer: &node.base().preparer,
         };
         let options = NodeOptions { importing: false, ..empty };
-        let write = || first_entries.write(&options, 1, &node.inner.keys);
+        let write = || first_entries.write(&options, 1, &node.base().keys);
         {
             let mut given_up = std::pin::pin!(write());
             assert!(futures::poll!(&mut given_up).is_pending());
@@ -459,7 +459,7 @@ mod tests {
         write().await.unwrap();
         let kinds: Vec<u16> = (0..node.applied_size().get())
             .map(|index| {
-                let entry = node.inner.store.entry(LeafIndex::new(index)).unwrap();
+                let entry = node.base().store.entry(LeafIndex::new(index)).unwrap();
                 entry.unwrap().parsed().unwrap().subtype
             })
             .collect();

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::{Either, OptionFuture, select};
-use futures::{FutureExt as _, StreamExt as _, stream};
+use futures::{FutureExt as _, StreamExt as _};
 use scribe_proof::index::TreeSize;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -263,7 +263,7 @@ impl Writing {
         let units: Vec<_> = jobs.into_iter().enumerate().filter_map(prepare).collect();
         let submit = |unit| self.base.sequencer.submit(unit);
         if units.iter().any(|(is_ready, _)| !is_ready) {
-            let compared = stream::iter(units).map(|(is_ready, unit)| async move {
+            let compared = futures::stream::iter(units).map(|(is_ready, unit)| async move {
                 if is_ready { Some(unit) } else { unit.look_up_rest(store).await }
             });
             let mut compared = compared.buffered(READS_IN_FLIGHT);

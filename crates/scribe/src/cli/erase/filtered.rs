@@ -281,7 +281,7 @@ impl Reader {
     /// Judges each event whose pieces are all there. If that decides it, its pieces are no longer undecided.
     fn join(&mut self, is_end: bool) {
         for (pieces, value) in self.pieces.join(is_end) {
-            let indexes = || pieces.iter().map(|(_, index): &pieces::Version| *index);
+            let indexes = || pieces.iter().map(|(_, index): &rows::Version| *index);
             let facts: Vec<_> = indexes().filter_map(|index| self.facts.remove(&index)).collect();
             let Some(((key, _), (author, time_ms, metadata))) = pieces.first().zip(facts.first())
             else {

@@ -228,18 +228,7 @@ fn closest<'a>(word: &str, candidates: impl Iterator<Item = &'a str>) -> &'a str
     candidates.min_by_key(|candidate| edit_distance(&word, candidate)).unwrap_or_default()
 }
 
-/// Levenshtein distance in bytes, ignoring ASCII case.
+/// Levenshtein distance, ignoring ASCII case.
 fn edit_distance(left: &str, right: &str) -> usize {
-    let (left, right) = (left.as_bytes(), right.as_bytes());
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (i, a) in left.iter().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, b) in right.iter().enumerate() {
-            let substituted = diagonal + usize::from(!a.eq_ignore_ascii_case(b));
-            diagonal = row[j + 1];
-            row[j + 1] = substituted.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[right.len()]
+    strsim::levenshtein(&left.to_ascii_lowercase(), &right.to_ascii_lowercase())
 }

@@ -10,6 +10,7 @@ use scribe_proof::field::{parse_time_or_day, show_time};
 use scribe_proof::field_index::TIME_END;
 use scribe_proof::filter::quoted;
 use scribe_proof::query::{self, field_of_index, moment};
+pub(crate) use scribe_proof::query::{counted, grouped};
 use scribe_proof::{Search, readable};
 
 use crate::cli::output::{Failure, ProgressUnit, progress, say, shell_word, show_key};
@@ -210,16 +211,6 @@ pub(crate) fn value_on_one_line(value: &[u8]) -> String {
         }
     }
     line
-}
-
-/// A number with commas.
-pub(crate) fn grouped(number: u64) -> String {
-    indicatif::HumanCount(number).to_string()
-}
-
-/// A number with its noun.
-pub(crate) fn counted(number: u64, noun: &str) -> String {
-    format!("{} {noun}{}", grouped(number), if number == 1 { "" } else { "s" })
 }
 
 /// Users' text inside a sentence. In quotes, it cannot pass for the sentence's own words.
