@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use scribe_node::internal::budget::Budget;
+use scribe_node::internal::stream::{self, EventList, StreamRequest};
 use scribe_node::node::options::FollowOptions;
 use scribe_node::node::restore::follow;
 use scribe_node::node::{
@@ -236,19 +238,25 @@ async fn mark_without_an_erasure_is_damage_and_is_repaired() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stream_loses_some_events_and_the_hash_of_their_idempotency_key() {
     let ledger = TestLedger::start().await;
-    let operations =
-        (0..6).map(|number| Operation::put("events", format!("event {number}"))).collect();
-    let key = format!("stream {} at 0", "00ff".repeat(16));
-    let events =
-        Transaction { operations, idempotency_key: Some(key.clone()), writer: Writer::Anyone };
-    let appended = scribe_node::internal::append_stream_parts(
-        &ledger.node,
-        1,
-        |_| Ok::<_, ()>(events.clone()),
-        false,
-    )
-    .await;
-    let written = appended.unwrap().remove(0).unwrap().entries;
+    let body = (0..6).map(|number| format!("event {number}")).collect::<String>().into();
+    let spans = (0..6).map(|number| (7 * number, 7 * number + 7)).collect();
+    let memory = Budget::new(1 << 20, "writes");
+    let request = StreamRequest {
+        key: "events".into(),
+        events: &EventList { body, made: Default::default(), spans },
+        name: [0xab; 32],
+        is_named_by_body: true,
+        value_length_max: 1_024,
+        whole: true,
+        writer: Writer::Anyone,
+        limit: None,
+        memory: memory.of(None),
+        stopping: &Default::default(),
+    };
+    let (appended, outcome) = stream::append(&ledger.node, &request).await;
+    outcome.unwrap();
+    let written: Vec<_> = (appended.first_index.unwrap()..).take(6).map(LeafIndex::new).collect();
+    let key = format!("stream {} at 0", "ab".repeat(32));
     let hash = scribe_proof::sha256(format!("\0{key}").as_bytes()).as_bytes()[..16].to_vec();
     let secrets = [hash, b"event 1".to_vec(), b"event 5".to_vec()];
     assert_eq!(files_with(&ledger.options.data_dir, &secrets[..1]).len(), 1);
@@ -260,17 +268,16 @@ async fn stream_loses_some_events_and_the_hash_of_their_idempotency_key() {
         below: None,
         tombstones: false,
     };
-    let wrong = order(&ledger.node, versions(vec![written[0].index, LeafIndex::FIRST])).await;
+    let wrong = order(&ledger.node, versions(vec![written[0], LeafIndex::FIRST])).await;
     assert!(wrong.unwrap_err().to_string().starts_with("entry 0 is no value of the key `events`"));
-    let ordered =
-        order(&ledger.node, versions(vec![written[5].index, written[1].index])).await.unwrap();
+    let ordered = order(&ledger.node, versions(vec![written[5], written[1]])).await.unwrap();
     assert_eq!((ordered.values, ordered.keys, ordered.current, ordered.deleted), (2, 1, 1, 0));
     wait_done(&ledger.node, ordered.entries[1]).await;
     assert_eq!(files_with(&ledger.options.data_dir, &secrets), Vec::<&Path>::new());
     let history = ledger.node.history(b"events", ledger.node.applied_size(), 10).unwrap();
     let values: Vec<_> = history.iter().map(|entry| entry.value()).collect();
     assert_eq!(values, ["", "event 4", "event 3", "event 2", "", "event 0"]);
-    let (index, by) = (written[5].index, ordered.entries[1]);
+    let (index, by) = (written[5], ordered.entries[1]);
     assert_eq!(ledger.node.get("events").await, Err(ReadError::Erased { index, by }));
 }
 

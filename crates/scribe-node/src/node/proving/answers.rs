@@ -434,7 +434,6 @@ fn wrong(reason: &str) -> ReadError {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::access::rules::Writer;
     use crate::node::{Node, NodeOptions};
     use crate::sequencer::{Condition, Write, WriteKind};
