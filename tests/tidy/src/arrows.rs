@@ -1,8 +1,8 @@
 //! Every folder uses only what is below it, and no files use each other in a circle.
 //!
 //! Counted are `use` declarations and paths that begin with `crate`, `super` or `self`, followed through re-exports
-//! to the definition. Not counted: a module that names its own parts (`routes::keys::get`), unit tests, and bodies of
-//! fuzz targets.
+//! to the definition. Not counted: a module that names its own parts (`routes::keys::get`), visibilities, unit tests, and
+//! bodies of fuzz targets.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -361,7 +361,8 @@ fn inline_paths(code: &str) -> Vec<Module> {
         for (at, _) in code.match_indices(root) {
             let part_of_name =
                 |character: char| character.is_alphanumeric() || "_:$".contains(character);
-            if code[..at].chars().next_back().is_some_and(part_of_name) {
+            let is_visibility = code[..at].ends_with("pub(in ");
+            if is_visibility || code[..at].chars().next_back().is_some_and(part_of_name) {
                 continue;
             }
             let end = code[at..].find(|character: char| !part_of_name(character));

@@ -7,7 +7,7 @@ use scribe_proof::field::{self, FieldPath};
 pub enum Owner {
     /// The person whose data is erased.
     Sought,
-    /// Somebody else.
+    /// Another person.
     Other,
     /// The field is null, or has another name.
     Unknown,
