@@ -46,14 +46,20 @@ pub mod derived {
 
 /// The erasures, holds and rules that came after an older copy of the ledger.
 pub mod later {
+    pub use crate::node::restore::again::{
+        Listed, Repetition, SharedPast, Steps, add_erasure, keys_of, request,
+    };
     pub use crate::node::restore::listed::{
         List, ListError, keep_for_start, repeat_now, too_small,
     };
-    pub use crate::node::restore::owed::{LaterEntries, Numbered, Owed, is_guard, is_stop};
+    pub use crate::node::restore::owed::{Numbered, Owed, is_stop};
 }
 
 /// Which versions an erasure by content takes.
 pub mod rows {
+    pub use crate::node::erasing::matching::{
+        Found, JudgedDifferently, Matches, Matching, Undecided, in_requests,
+    };
     pub use crate::node::erasing::owners::{Owner, divide};
     pub use crate::node::erasing::pieces::{Pieces, Version};
 }

@@ -5,6 +5,7 @@
 //! first start appends that frame to it, see `take_over_archive`. If another node has written there since, the start is
 //! refused. So a forgotten node of the old cluster and the restored one cannot both go on.
 
+pub(crate) mod again;
 mod erasures;
 mod error;
 mod fetch;

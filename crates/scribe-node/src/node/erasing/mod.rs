@@ -3,6 +3,7 @@
 
 pub(super) mod erase;
 pub(super) mod finish;
+pub(crate) mod matching;
 pub(crate) mod order;
 mod ordering;
 pub(crate) mod owners;

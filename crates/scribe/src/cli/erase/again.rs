@@ -5,9 +5,9 @@ mod rules;
 use std::ops::Range;
 use std::path::Path;
 
-use scribe_client::wire::{At, ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest};
+use scribe_client::wire::{At, ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, ErrorCode};
-use scribe_node::internal::later::too_small;
+use scribe_node::internal::later::{Listed, add_erasure, too_small};
 use scribe_proof::erasure::{Action, Erasure, Ground};
 use scribe_proof::{Leaf, LeafIndex};
 
@@ -15,9 +15,6 @@ use super::Arguments;
 use crate::cli::common::erasure::covers::count;
 use crate::cli::common::erasure::later;
 use crate::cli::output::{Failure, say, show_key, show_time};
-
-/// An entry of the file, its index, and its time.
-type Listed = (Erasure, LeafIndex, u64);
 
 /// What the list does beside the requests that are counted and sent.
 #[derive(Default)]
@@ -65,7 +62,7 @@ async fn erasures(
     let (mut requests, mut size_then, mut spared) = (Vec::<ErasureRequest>::new(), None, 0);
     let mut is_guessed = false;
     for (erasure, index, timestamp_ms) in listed.iter().filter(|(erasure, ..)| erasure.erases()) {
-        let Action::Erase { ground, below, only_last } = erasure.action else { continue };
+        let Action::Erase { ground, below, .. } = erasure.action else { continue };
         if ground == Ground::Lost {
             let key = show_key(&erasure.keys.start);
             say(format_args!(
@@ -83,36 +80,8 @@ async fn erasures(
         if reached > size {
             spared += behind(client, erasure, size..reached).await;
         }
-        let mut request = arguments.request(&erasure.keys);
-        request.ground = Some(Ground::Again.name().to_owned());
-        request.reference.get_or_insert_with(|| erasure.reference.clone());
-        // The copy has an earlier erasure already, with its tombstones or on purpose without them.
-        let keeps = arguments.no_delete || ground == Ground::Retention || index.get() < size;
-        is_guessed |= !keeps && !deletes.contains_key(index);
-        if keeps || !deletes.get(index).copied().unwrap_or(!only_last) {
-            request.tombstones = Some(false);
-        }
-        if !only_last {
-            request.below = Some(below.get().min(size));
-            requests.push(request);
-            continue;
-        }
-        if below.get() > size {
-            continue;
-        }
-        // The results of one search go into one transaction again.
-        let goes_on = |last: &&mut ErasureRequest| {
-            last.indexes.as_ref().is_some_and(|indexes| indexes.len() < ERASURE_INDEXES_MAX)
-                && last.tombstones == request.tombstones
-                && (last.keys(), &last.reference) == (request.keys(), &request.reference)
-        };
-        match requests.last_mut().filter(goes_on) {
-            Some(last) => last.indexes.get_or_insert_default().push(below.get() - 1),
-            None => {
-                request.indexes = Some(vec![below.get() - 1]);
-                requests.push(request);
-            }
-        }
+        let (request, deletes) = (arguments.request(&erasure.keys), deletes.get(index).copied());
+        is_guessed |= add_erasure(&mut requests, request, (erasure, *index), size, deletes);
     }
     if is_guessed {
         say(

@@ -1,17 +1,16 @@
 //! `scribe erase --filter`: the puts among the results of a query. It refuses a filter that may mean more than it says.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use scribe_client::wire::{At, ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest, QueryEntry};
+use scribe_client::wire::{At, ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, Keys, QueryRequest};
-use scribe_node::internal::rows::{self, Pieces};
-use scribe_proof::filter::{Content, Version};
-use scribe_proof::query::{Judge, Outcome, Report};
-use scribe_proof::{Metadata, readable};
+use scribe_node::internal::rows::{Found, Matches, Matching, Undecided, in_requests};
+use scribe_proof::filter::Version;
+use scribe_proof::query::Report;
+use scribe_proof::readable;
 
 use super::Arguments;
 use super::commands::{erase_command, query_command};
-use super::found::{Found, in_requests};
 use super::spellings::Spellings;
 use crate::access::reach::keys_of;
 use crate::cli::common::erasure::covers::{count, show_keys};
@@ -62,42 +61,29 @@ pub(super) struct Filtered {
     is_bounded: bool,
     pub(super) size: u64,
     found: Found,
-    /// The key and the reason of each put that could match, and still has its value.
-    undecided: BTreeMap<u64, (Vec<u8>, &'static str)>,
-}
-
-/// Judges each version that the node lists once more: an erasure cannot be taken back.
-struct Reader {
-    judge: Judge,
-    spellings: Spellings,
-    found: Found,
-    undecided: BTreeMap<u64, (Vec<u8>, &'static str)>,
-    pieces: Pieces,
-    /// Author, time and metadata of each piece that waits for the others.
-    facts: BTreeMap<u64, (Vec<u8>, u64, Metadata)>,
-    /// Judges the events that were joined from pieces, and counts them.
-    joined: Judge,
+    undecided: Undecided,
 }
 
 impl Filtered {
     /// Reads all results. Refuses a name that may be mistyped, and a result in another letter case.
     pub(super) async fn read(client: &Client, mut request: QueryRequest) -> Result<Self, Failure> {
-        let (is_bounded, mut reader) = (request.at.is_some(), Reader::new(&request));
-        let (mut report, size) = reader.read(client, &request).await?;
+        let (is_bounded, mut matching) = (request.at.is_some(), Matching::new(&request.query));
+        let mut spellings = Spellings::new(&request.query);
+        let inexact = &mut |version: &Version<'_>| spellings.add(version);
+        let (mut report, size) = read_pages(client, &request, &mut matching, inexact).await?;
         note_rounded_size(&request, size);
         request.at = Some(At::Size(size));
         if report.tally.unreadable + report.tally.untimed > 0 {
             let mut others = request.clone();
             others.undecided = true;
-            reader.read(client, &others).await?;
+            read_pages(client, &others, &mut matching, inexact).await?;
         }
-        reader.join(true);
-        let joined = reader.joined.tally();
+        let Matches { found, undecided, exact, joined } = matching.finish(inexact);
         for (field, more) in report.tally.fields.iter_mut().zip(&joined.fields) {
             field.events += more.events;
         }
         expect_names(&report)?;
-        reader.spellings.expect_none()?;
+        spellings.expect_none()?;
         report.sentences("`scribe query` with --undecided").into_iter().for_each(say);
         if joined.events > 0 {
             say(format_args!(
@@ -106,12 +92,7 @@ impl Filtered {
                 counted(joined.results, "result")
             ));
         }
-        reader.spellings.warn_of_absent();
-        let Reader { mut found, undecided, .. } = reader;
-        for indexes in found.values_mut() {
-            indexes.sort_unstable();
-            indexes.dedup();
-        }
+        spellings.warn_of_absent(&exact);
         Ok(Filtered { request, is_bounded, size, found, undecided })
     }
 
@@ -220,85 +201,26 @@ fn expect_names(report: &Report) -> Result<(), Failure> {
     })))
 }
 
-impl Reader {
-    fn new(request: &QueryRequest) -> Reader {
-        Reader {
-            judge: Judge::new(&request.query),
-            spellings: Spellings::new(&request.query),
-            found: Found::new(),
-            undecided: BTreeMap::new(),
-            pieces: Pieces::default(),
-            facts: BTreeMap::new(),
-            joined: Judge::new(&request.query),
+/// Gives the versions that a query lists to `matching`. Returns the query's report, and its tree size.
+async fn read_pages(
+    client: &Client,
+    request: &QueryRequest,
+    matching: &mut Matching,
+    inexact: &mut impl FnMut(&Version<'_>),
+) -> Result<(Report, u64), Failure> {
+    let (mut pages, mut bar) = (client.query(request), ScanBar::new());
+    while let Some(page) = pages.next(PAGE_LIMIT_MAX as u64).await? {
+        for told in &page.entries {
+            let decoded = Decoded::new(told)?;
+            matching.take(&told.entry, &decoded.version(), request.undecided, inexact).map_err(
+                |error| {
+                    Failure::unexpected(format!("nothing was erased: {error}"))
+                        .hint("use the `scribe` of the node's release")
+                },
+            )?;
         }
+        matching.join(false, inexact);
+        bar.show(page.progress);
     }
-
-    /// Returns the query's report, and its tree size.
-    async fn read(
-        &mut self,
-        client: &Client,
-        request: &QueryRequest,
-    ) -> Result<(Report, u64), Failure> {
-        let (mut pages, mut bar) = (client.query(request), ScanBar::new());
-        while let Some(page) = pages.next(PAGE_LIMIT_MAX as u64).await? {
-            page.entries.iter().try_for_each(|told| self.take(told, request.undecided))?;
-            self.join(false);
-            bar.show(page.progress);
-        }
-        Ok((pages.report().clone(), pages.tree_size().unwrap_or_default()))
-    }
-
-    fn take(&mut self, told: &QueryEntry, is_undecided: bool) -> Result<(), Failure> {
-        let (decoded, index) = (Decoded::new(told)?, told.entry.index);
-        let version = decoded.version();
-        // A delete has no value, and an erased or lost version has none left.
-        let Content::Value(_, metadata) = version.content else { return Ok(()) };
-        match (self.judge.judge(&version).outcome, is_undecided) {
-            (Outcome::Result, false) => self.add(&version, [index]),
-            (Outcome::Undecided(reason), true) => {
-                self.undecided.insert(index, (version.key.to_vec(), reason.name()));
-            }
-            _ => {
-                return Err(Failure::unexpected(format!(
-                    "nothing was erased: the node and this program judge entry {index} differently"
-                ))
-                .hint("use the `scribe` of the node's release"));
-            }
-        }
-        if self.pieces.take(version.key, &told.entry) {
-            let mut metadata = metadata.clone();
-            metadata.pairs.retain(|(name, _)| name != "piece");
-            self.facts.insert(index, (version.author.to_vec(), version.timestamp_ms, metadata));
-        }
-        Ok(())
-    }
-
-    fn add(&mut self, version: &Version<'_>, indexes: impl IntoIterator<Item = u64>) {
-        self.spellings.look_at(version);
-        self.found.entry(version.key.to_vec()).or_default().extend(indexes);
-    }
-
-    /// Judges each event whose pieces are all there. If that decides it, its pieces are no longer undecided.
-    fn join(&mut self, is_end: bool) {
-        for (pieces, value) in self.pieces.join(is_end) {
-            let indexes = || pieces.iter().map(|(_, index): &rows::Version| *index);
-            let facts: Vec<_> = indexes().filter_map(|index| self.facts.remove(&index)).collect();
-            let Some(((key, _), (author, time_ms, metadata))) = pieces.first().zip(facts.first())
-            else {
-                continue;
-            };
-            let version = Version::new(key, author, *time_ms, Content::Value(&value, metadata));
-            match self.joined.judge(&version).outcome {
-                Outcome::Result => self.add(&version, indexes()),
-                // The node has found a word in the bytes of a piece, but it is in no value.
-                Outcome::LeftOut => {
-                    let found = self.found.entry(key.clone()).or_default();
-                    found.retain(|index| indexes().all(|own| own != *index));
-                    self.found.retain(|_, indexes| !indexes.is_empty());
-                }
-                _ => continue,
-            }
-            indexes().for_each(|index| drop(self.undecided.remove(&index)));
-        }
-    }
+    Ok((pages.report().clone(), pages.tree_size().unwrap_or_default()))
 }

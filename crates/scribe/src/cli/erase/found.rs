@@ -1,10 +1,10 @@
 //! `scribe erase --where`: the versions that a search finds.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use scribe_client::wire::{ERASURE_INDEXES_MAX, EntryView, ErasureRequest, Kind, Unsearched};
+use scribe_client::wire::{EntryView, ErasureRequest, Kind, Unsearched};
 use scribe_client::{Client, Keys};
-use scribe_node::internal::rows::{Owner, Pieces, Version, divide};
+use scribe_node::internal::rows::{Found, Owner, Pieces, Version, divide, in_requests};
 use scribe_proof::Search;
 use scribe_proof::field::{self, FieldPath};
 
@@ -18,9 +18,6 @@ use crate::limits::PAGE_LIMIT_MAX;
 
 /// Keys or entries that a message names.
 const NAMED_MAX: usize = 5;
-
-/// The indexes of each key.
-pub(super) type Found = BTreeMap<Vec<u8>, Vec<u64>>;
 
 pub(super) async fn requests(
     client: &Client,
@@ -281,21 +278,4 @@ async fn take_partly(
         ));
     }
     Ok(partly)
-}
-
-/// As few requests as hold all indexes. Those of one key stay together if they fit.
-pub(super) fn in_requests(template: &ErasureRequest, found: &Found) -> Vec<ErasureRequest> {
-    let mut groups = Vec::<Vec<u64>>::new();
-    for indexes in found.values().flat_map(|indexes| indexes.chunks(ERASURE_INDEXES_MAX)) {
-        match groups.last_mut().filter(|last| last.len() + indexes.len() <= ERASURE_INDEXES_MAX) {
-            Some(last) => last.extend(indexes),
-            None => groups.push(indexes.to_vec()),
-        }
-    }
-    let request = |indexes| {
-        let mut request = template.clone();
-        request.indexes = Some(indexes);
-        request
-    };
-    groups.into_iter().map(request).collect()
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use scribe_proof::filter::{Field, Version, quoted};
-use scribe_proof::query::{Judge, Outcome, Query};
+use scribe_proof::query::{Query, Tally};
 use scribe_proof::readable;
 
 use crate::cli::common::searching::search::{counted, grouped, value_on_one_line};
@@ -16,8 +16,6 @@ const LISTED_MAX: usize = 20;
 const SHOWN_MAX: usize = 200;
 
 pub(super) struct Spellings {
-    /// Respects case. It judges only results, so its tally says how many of them have each field.
-    exact: Judge,
     fields: Vec<Field>,
     has_words: bool,
     /// What the filter's texts have between stars and spaces. Only the message depends on them.
@@ -30,8 +28,6 @@ pub(super) struct Spellings {
 
 impl Spellings {
     pub(super) fn new(query: &Query) -> Spellings {
-        let mut exact = query.clone();
-        exact.filter = query.filter.respecting_case();
         let is_sign = |letter: char| letter.is_whitespace() || "()*\":=<>".contains(letter);
         let is_keyword =
             |part: &str| ["and", "or", "not"].iter().any(|word| part.eq_ignore_ascii_case(word));
@@ -39,16 +35,12 @@ impl Spellings {
         let is_name = |part: &str| fields.iter().any(|field| field.to_string() == part);
         let parts = query.filter.as_str().split(is_sign).map(|part| part.trim_start_matches('-'));
         let parts = parts.filter(|part| !is_keyword(part) && !is_name(part)).map(str::to_owned);
-        let (exact, parts) = (Judge::new(&exact), parts.collect());
-        let has_words = query.filter.has_words();
-        Spellings { exact, fields, has_words, parts, inexact: 0, terms: BTreeSet::new() }
+        let (parts, has_words) = (parts.collect(), query.filter.has_words());
+        Spellings { fields, has_words, parts, inexact: 0, terms: BTreeSet::new() }
     }
 
-    /// Takes a result of the query.
-    pub(super) fn look_at(&mut self, version: &Version<'_>) {
-        if self.exact.judge(version).outcome == Outcome::Result {
-            return;
-        }
+    /// Takes a result that fits only by ignoring case.
+    pub(super) fn add(&mut self, version: &Version<'_>) {
         self.inexact += 1;
         let mut terms = Vec::new();
         for field in &self.fields {
@@ -98,8 +90,7 @@ impl Spellings {
     }
 
     /// `-country:DE` is also true for each event without a country.
-    pub(super) fn warn_of_absent(&self) {
-        let tally = self.exact.tally();
+    pub(super) fn warn_of_absent(&self, tally: &Tally) {
         let is_in_filter = |name: &str| self.fields.iter().any(|field| field.to_string() == name);
         for field in tally.fields.iter().filter(|field| is_in_filter(&field.name)) {
             if field.events < tally.events {
