@@ -25,5 +25,5 @@ mod tally;
 pub use evidence::{Gap, Narrowed, Narrowing, NoValues, field_of_index};
 pub use judge::{Judge, Judged, Outcome, Query};
 pub use report::{Open, Report, counted, grouped, moment, period};
-pub use table::{csv_row, value_cell};
+pub use table::{ENTRY_COLUMNS, csv_row, value_cell};
 pub use tally::{FieldCount, GROUP_BYTES_MAX, GROUPS_MAX, Groups, Tally, TooManyValues, Undecided};

@@ -8,6 +8,10 @@ use alloc::vec::Vec;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+/// The first columns of each table. They describe the ledger's entry.
+pub const ENTRY_COLUMNS: [&str; 6] =
+    ["index", "key", "kind", "event_time", "ledger_time", "author"];
+
 /// A row of RFC 4180, in which no cell is a formula.
 pub fn csv_row(cells: impl Iterator<Item = impl AsRef<str>>) -> String {
     let cell = |text: &str| {

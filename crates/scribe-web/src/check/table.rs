@@ -2,7 +2,7 @@
 
 use scribe_proof::evidence::{Erased, Hit};
 use scribe_proof::field::{FieldPath, show_time};
-use scribe_proof::query::{Undecided, csv_row, value_cell};
+use scribe_proof::query::{ENTRY_COLUMNS, Undecided, csv_row, value_cell};
 use scribe_proof::readable::show_key;
 
 use super::kind_name;
@@ -22,8 +22,8 @@ pub(super) struct Table {
 
 impl Table {
     pub(super) fn new(lists_undecided: bool) -> Table {
-        let names = ["index", "key", "kind", "event_time", "ledger_time", "author", "value"];
-        let text = csv_row(names.into_iter().chain(lists_undecided.then_some("undecided")));
+        let names = ENTRY_COLUMNS.into_iter().chain(["value"]);
+        let text = csv_row(names.chain(lists_undecided.then_some("undecided")));
         Table { text, waiting: Vec::new(), waiting_ms: 0, waiting_length: 0 }
     }
 

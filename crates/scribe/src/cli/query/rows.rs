@@ -14,7 +14,7 @@ use super::Arguments;
 use crate::cli::common::draft::Draft;
 use crate::cli::common::searching::filter::Decoded;
 use crate::cli::common::searching::search::{counted, value_on_one_line};
-use crate::cli::common::searching::table::{cell_in, row, value_cell};
+use crate::cli::common::searching::table::{ENTRY_COLUMNS, cell_in, row, value_cell};
 use crate::cli::common::verifying::proved::ProvedEntry;
 use crate::cli::output::{Exit, Failure, Output, say, show_key, show_time};
 
@@ -65,7 +65,7 @@ impl<'a> Rows<'a> {
         }
         let mut csv = arguments.csv.as_deref().map(Draft::create).transpose()?;
         if let Some(csv) = &mut csv {
-            let names = ["index", "key", "kind", "event_time", "ledger_time", "author"]
+            let names = ENTRY_COLUMNS
                 .into_iter()
                 .chain(column.iter().map(FieldPath::as_str))
                 .chain(["value"])

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use super::Arguments;
 use super::lines::{Chosen, Lines};
 use crate::cli::common::searching::summary::{Gone, ground_of};
-use crate::cli::common::searching::table::{cell_in, cell_of, row, value_cell};
+use crate::cli::common::searching::table::{ENTRY_COLUMNS, cell_in, cell_of, row, value_cell};
 use crate::cli::output::{Failure, say, show_key, show_kind, show_time};
 
 pub(super) struct Results<'a> {
@@ -107,7 +107,7 @@ struct Table<'a> {
 impl<'a> Table<'a> {
     fn create(path: &Path, arguments: &'a Arguments) -> Result<Self, Failure> {
         let (columns, metadata) = (&arguments.column, &arguments.metadata);
-        let names = ["index", "key", "kind", "event_time", "ledger_time", "author"]
+        let names = ENTRY_COLUMNS
             .into_iter()
             .chain(columns.iter().map(FieldPath::as_str))
             .chain(["value"])

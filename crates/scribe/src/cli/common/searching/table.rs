@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use scribe_proof::field::{self, FieldPath};
 use scribe_proof::filter::{Content, Field, Version};
-pub(crate) use scribe_proof::query::{csv_row as row, value_cell};
+pub(crate) use scribe_proof::query::{ENTRY_COLUMNS, csv_row as row, value_cell};
 
 /// The cell of a `--column`; `None` if the value lacks the field. A name that is there twice shows both, so that neither
 /// hides.
