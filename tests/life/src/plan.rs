@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use rand::Rng;
+use rand::RngExt;
 
 use crate::steps::{STEPS, Step};
 
@@ -21,7 +21,7 @@ pub struct Birth {
 }
 
 impl Birth {
-    pub fn draw(dice: &mut impl Rng, has_release: bool) -> Self {
+    pub fn draw(dice: &mut impl RngExt, has_release: bool) -> Self {
         let (s3, archive, first, old) = (
             dice.random_bool(0.6),
             dice.random_bool(0.5),

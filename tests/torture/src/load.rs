@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use scribe_client::wire::WatchEvent;
 use scribe_client::{Client, ErrorCode};
 use scribe_oracle::{Read, Request, Seen, Write};

@@ -1,6 +1,6 @@
 //! Makes small histories with a ledger in memory, and spoils them.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use stateright::semantics::SequentialSpec as _;

@@ -9,7 +9,7 @@ mod model;
 use std::collections::BTreeMap;
 
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use scribe_oracle::history;
 use scribe_oracle::{
     Appended, Change, ClientId, Condition, Entry, Judge, Moment, NodeId, Outcome, Read, Request,

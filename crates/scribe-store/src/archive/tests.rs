@@ -22,7 +22,7 @@ use object_store::{
 };
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use scribe_proof::hash::{Hash, empty_root};
 use scribe_proof::index::{LeafIndex, TreeSize};
 

@@ -36,7 +36,7 @@ use std::sync::OnceLock;
 use std::{fs, io};
 
 use files::{read_key, write_key};
-use rand::TryRngCore as _;
+use rand::TryRng as _;
 use scribe_proof::hash::{empty_root, sha256};
 use scribe_proof::index::TreeSize;
 use scribe_proof::key::{KeyType, SigningKey};
@@ -292,7 +292,7 @@ fn key_from_seed(name: &str, key_type: KeyType, seed: &[u8; 32]) -> Result<Signi
 
 fn random_seed() -> Result<[u8; 32], KeyError> {
     let mut seed = [0; 32];
-    rand::rngs::OsRng
+    rand::rngs::SysRng
         .try_fill_bytes(&mut seed)
         .map_err(|error| KeyError::Random { message: error.to_string() })?;
     Ok(seed)

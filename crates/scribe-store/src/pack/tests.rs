@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::file::{Writer, open_plain};
 use super::format::{Head, PackError, Packing, START_LENGTH, is_packed, pack, pad, unpack};

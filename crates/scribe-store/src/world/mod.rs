@@ -17,7 +17,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use rand::RngCore;
+use rand::Rng as _;
 
 #[cfg(feature = "simulation")]
 pub use self::blocking::is_blocked;

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use scribe_client::wire::{EntryView, Kind};
 use scribe_client::{Client, Error, ErrorCode};
 use scribe_oracle::history::{self, Action, Condition, Ledger, Operation, Outcome, Version};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
-use rand::Rng as _;
+use rand::RngExt as _;
 use scribe_client::wire::{BulkLine, BulkReply};
 use scribe_client::{Client, Wait};
 

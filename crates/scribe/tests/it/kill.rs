@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use scribe_client::{Client, RetryPolicy};
 
 use crate::processes::{command, ok};

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::{fs, io};
 
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use scribe::node::{EvidenceRequest, FormatLevel, Node, Paging, SearchError};
 use scribe::store::fields::FieldIndex;
 use scribe::store::order::{Leaves, TakeLeaf};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use scribe_proof::note::Signature;
 use scribe_proof::{VerifierKey, cosignature};
 

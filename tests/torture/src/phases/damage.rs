@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use scribe_client::wire::{EntryView, HexHash};
 use scribe_client::{Client, Error, ErrorCode};
 use scribe_oracle::{Read, Request, Seen};

@@ -1,7 +1,7 @@
 //! `kill -9` at random moments. The kernel keeps what the process wrote, so this finds crashes in the middle of any
 //! step, but no missing sync: [`super::power`] does.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use super::Outcome;
 use crate::trouble::Result;

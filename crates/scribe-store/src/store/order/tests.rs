@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use scribe_proof::Question;
 use scribe_proof::hash::Hash;
 use scribe_proof::leaf::{KEY_LENGTH_MAX, LeafKind, Prev};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
-use rand::Rng as _;
+use rand::RngExt as _;
 use scribe_store::internal::spawn;
 use serde::Serialize;
 

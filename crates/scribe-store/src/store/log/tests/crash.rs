@@ -228,7 +228,7 @@ fn nothing_acknowledged_is_lost_with_all_writes_in_flight() {
 
 /// A random script. As in Raft, it never cuts frames that may be sealed.
 fn random_script(seed: u64) -> Vec<Step> {
-    use rand::{Rng, SeedableRng, rngs::StdRng};
+    use rand::{RngExt, SeedableRng, rngs::StdRng};
     let mut random = StdRng::seed_from_u64(seed);
     let mut loose = 0;
     let mut script = vec![SaveVote];

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use scribe_proof::field_index::{Place, RECORD_LENGTH};
 use scribe_proof::hash::Hash;
 use scribe_proof::order::{MemoryRun, Record, runs};
