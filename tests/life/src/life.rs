@@ -101,6 +101,8 @@ pub struct Life<'a> {
     pub starts: u64,
     /// Seeded anew for each step, so that a step does the same in a shorter life.
     pub dice: StdRng,
+    /// The seed of the dice for the present step.
+    pub step_seed: u64,
     count: u64,
     journal: File,
     began: Instant,
@@ -132,6 +134,7 @@ impl<'a> Life<'a> {
             seen: Seen::default(),
             starts: 0,
             dice: StdRng::seed_from_u64(0),
+            step_seed: 0,
             count: 0,
             journal: File::create(dir.join("journal"))?,
             began: Instant::now(),

@@ -48,8 +48,8 @@ impl Life<'_> {
     /// Draws how a node packs until its next start. A ledger begins with the defaults, and a release has no such settings.
     pub fn draw_packing(&mut self, n: usize) {
         self.starts += 1;
-        // From a copy of the dice: a step's own choices must not depend on the number of starts.
-        let mut dice = StdRng::seed_from_u64(self.dice.clone().random::<u64>() ^ self.starts);
+        // With dice of its own: a step's other choices must not depend on the number of starts.
+        let mut dice = StdRng::seed_from_u64(self.step_seed.rotate_left(32) ^ self.starts);
         let draw = |name| (name, ["auto", "true", "true", "false"][dice.random_range(0..4)].into());
         if self.starts > 1 && self.nodes[n].program == self.setup.program {
             self.nodes[n].packing = Settings::from(["pack_files", "archive_pack"].map(draw));
