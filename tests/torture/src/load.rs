@@ -277,9 +277,8 @@ async fn read(shared: Arc<Shared>, reader: u32) {
         match client.get(&key).send().await {
             Ok(read) => {
                 shared.reads.fetch_add(1, Ordering::Relaxed);
-                shared
-                    .record
-                    .answered(id, vec![read.map(|it| Seen::value(it.head.index, &it.bytes))]);
+                let saw = read.map(|it| Seen::value(it.head.index, &it.bytes));
+                shared.record.answered(id, &url, vec![saw]);
             }
             Err(error) => {
                 let counter = match error.code() {

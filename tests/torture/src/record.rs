@@ -177,10 +177,12 @@ impl Record {
         self.with_judge(|judge, at| judge.invoked(at, ClientId(client.into()), None, request))
     }
 
-    /// Takes the versions that a read saw, one for each of its keys.
-    pub fn answered(&self, id: OperationId, saw: Vec<Option<Seen>>) {
+    /// Takes the versions that a read through a node saw, one for each of its keys.
+    pub fn answered(&self, id: OperationId, through: &str, saw: Vec<Option<Seen>>) {
         let answer = Outcome::Answered(Answer { tree_size: None, saw });
-        self.tell(|judge, at| judge.returned(at, id, answer));
+        if let Err(found) = self.with_judge(|judge, at| judge.returned(at, id, answer)) {
+            self.violated(format!("a read through {through}: {found}"));
+        }
     }
 
     pub fn promised(&self, id: OperationId, operation: Operation, appended: &wire::Appended) {

@@ -189,7 +189,7 @@ async fn serves(world: &mut World, place: u64) -> Result<Option<String>> {
         };
         let seen = |it: &EntryView| Seen::value(it.index, &it.value_bytes().unwrap_or_default());
         let saw = read.entries.iter().map(|key| key.entry.as_ref().map(seen));
-        world.record().answered(id, saw.collect());
+        world.record().answered(id, &format!("node {place}"), saw.collect());
         world.record().check()?;
     }
     // Checks all versions of every key. They are in parts of the index that the newest version does not need.

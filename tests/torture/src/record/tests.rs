@@ -190,7 +190,7 @@ fn read_that_is_stale_or_changed_is_found() {
         let record = Record::new(WRITERS);
         (0..=later).for_each(|index| promise(&record, index, index));
         let id = record.invoked(0, Request::Read(Read::of(operation(0).key())));
-        record.answered(id, vec![saw]);
+        record.answered(id, NODE, vec![saw]);
         record.violations().concat()
     };
     assert_eq!(read(seen(later, later)), "");
