@@ -25,7 +25,7 @@ impl NodeOptions {
 /// Makes the key directories of a new cluster: one ledger key, and a certificate for each node. The nodes get the ids 1,
 /// 2, 3 … in this order, and the ledger gets the first one's `origin`. Does nothing if all of them are members already.
 ///
-/// It waits for the disk. Afterwards, start each node with [`Node::start`].
+/// It waits for the disk. Afterwards, start each node with [`Node::start`](crate::node::Node::start).
 ///
 /// # Errors
 /// There are too many nodes, two have the same `raft_addr` or `key_dir`, or a directory cannot be written.
