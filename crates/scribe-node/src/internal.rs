@@ -58,7 +58,7 @@ pub mod later {
 /// Which versions an erasure by content takes.
 pub mod rows {
     pub use crate::node::erasing::matching::{
-        Found, JudgedDifferently, Matches, Matching, Undecided, in_requests,
+        FilterJudge, Found, JudgedDifferently, Matches, Undecided, in_requests,
     };
     pub use crate::node::erasing::owners::{Owner, divide};
     pub use crate::node::erasing::pieces::{Pieces, Version};

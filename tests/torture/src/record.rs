@@ -1,7 +1,7 @@
 //! Tells the oracle's [`Judge`] what clients were promised, and what the nodes give.
 //!
-//! Each writer settles every unknown outcome before its next write. So the judge knows the place of each write, and finds
-//! one that is lost, doubled, changed or swapped as soon as a node shows the entry.
+//! Each writer settles every unknown outcome before its next write. So the judge knows the index of each write. It
+//! compares each entry that a node shows with that write.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -70,7 +70,7 @@ struct Silence {
 
 #[derive(Debug)]
 pub struct Record {
-    /// With the number of its events, which is its clock.
+    /// The judge, and the number of events so far. That number is the judge's clock.
     judge: Mutex<(Judge, u64)>,
     watch: WatchId,
     /// Leaf indexes of the acknowledged versions, oldest first; by writer and slot.

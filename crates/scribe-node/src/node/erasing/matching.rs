@@ -24,7 +24,7 @@ pub struct JudgedDifferently(u64);
 /// Each result that fits only by ignoring case goes to `inexact`. The caller must then erase nothing: `Ann` may be another
 /// person than `ann`.
 #[derive(Debug)]
-pub struct Matching {
+pub struct FilterJudge {
     judge: Judge,
     /// Respects case, and judges only results.
     exact: Judge,
@@ -50,12 +50,12 @@ pub struct Matches {
     pub joined: Tally,
 }
 
-impl Matching {
+impl FilterJudge {
     /// Has seen no version yet.
-    pub fn new(query: &Query) -> Matching {
+    pub fn new(query: &Query) -> FilterJudge {
         let mut exact = query.clone();
         exact.filter = query.filter.respecting_case();
-        Matching {
+        FilterJudge {
             judge: Judge::new(query),
             exact: Judge::new(&exact),
             joined: Judge::new(query),

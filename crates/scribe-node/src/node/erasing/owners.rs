@@ -28,8 +28,10 @@ impl Owner {
     }
 }
 
-/// The versions to erase, and those that stay. One that names no owner goes with the last one that does, or else with the
-/// first. But a row that still exists keeps its newest versions, if they name no owner.
+/// Returns the versions to erase, and the versions that stay.
+///
+/// A version without an owner gets the last owner before it, or else the row's first owner. A row that still exists keeps
+/// its newest versions, if they have no owner.
 pub fn divide(owners: &[(u64, Owner)]) -> (Vec<u64>, Vec<u64>) {
     let (mut taken, mut kept) = (Vec::new(), Vec::new());
     let is_named = |owner: &Owner| !matches!(owner, Owner::Unknown | Owner::Erased);

@@ -32,7 +32,7 @@ impl SharedPast {
         let last_shared = listed.iter().rfind(is_shared).map(|it| it.1);
         let beyond_below = last_shared.filter(|index| index.get() >= below);
         let size = beyond_below.map_or(below, |index| index.get() + 1);
-        // Nor must one that is too large make a later hold pass for one that the copy has.
+        // The first hold or rule that the copy lacks limits the size. Otherwise a later hold would count as shared.
         let lacking = listed.iter().find(|it| {
             !matches!(
                 it.0.action,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use scribe_client::wire::{At, ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, Keys, QueryRequest};
-use scribe_node::internal::rows::{Found, Matches, Matching, Undecided, in_requests};
+use scribe_node::internal::rows::{FilterJudge, Found, Matches, Undecided, in_requests};
 use scribe_proof::filter::Version;
 use scribe_proof::query::Report;
 use scribe_proof::readable;
@@ -67,7 +67,7 @@ pub(super) struct Filtered {
 impl Filtered {
     /// Reads all results. Refuses a name that may be mistyped, and a result in another letter case.
     pub(super) async fn read(client: &Client, mut request: QueryRequest) -> Result<Self, Failure> {
-        let (is_bounded, mut matching) = (request.at.is_some(), Matching::new(&request.query));
+        let (is_bounded, mut matching) = (request.at.is_some(), FilterJudge::new(&request.query));
         let mut spellings = Spellings::new(&request.query);
         let inexact = &mut |version: &Version<'_>| spellings.add(version);
         let (mut report, size) = read_pages(client, &request, &mut matching, inexact).await?;
@@ -205,7 +205,7 @@ fn expect_names(report: &Report) -> Result<(), Failure> {
 async fn read_pages(
     client: &Client,
     request: &QueryRequest,
-    matching: &mut Matching,
+    matching: &mut FilterJudge,
     inexact: &mut impl FnMut(&Version<'_>),
 ) -> Result<(Report, u64), Failure> {
     let (mut pages, mut bar) = (client.query(request), ScanBar::new());
