@@ -15,6 +15,7 @@ mod part;
 mod query;
 mod read;
 mod receipts;
+mod renewal;
 mod search;
 mod sse;
 mod stream;
@@ -45,6 +46,7 @@ pub(crate) use read::Told;
 pub use read::{AnswerRequest, Get, Head, KeysGet, Read, ReceiptRequest, Value, ValueHead};
 pub use read::{HistoryRequest, List, ReadEntries, ReadEntry};
 pub use receipts::ReceiptBatch;
+use renewal::TokenRenewal;
 pub use search::{EvidenceParts, Find};
 pub use stream::Watch;
 pub(crate) use write::Condition;
@@ -89,6 +91,7 @@ struct Inner {
     acknowledged: AtomicU64,
     wants_witnesses: AtomicBool,
     token: Option<Token>,
+    renewal: Option<Arc<TokenRenewal>>,
     retry: RetryPolicy,
     answer_length_max: usize,
 }
@@ -99,6 +102,7 @@ pub struct ClientBuilder {
     servers: Vec<String>,
     ca_pem: Option<Vec<u8>>,
     token: Option<Token>,
+    renewal: Option<Arc<TokenRenewal>>,
     socket: Option<PathBuf>,
     http: Option<reqwest::Client>,
     retry: RetryPolicy,
@@ -125,6 +129,17 @@ impl ClientBuilder {
     #[must_use]
     pub fn token(mut self, token: Token) -> ClientBuilder {
         self.token = Some(token);
+        self
+    }
+
+    /// After a node has refused the token, the client calls `read`, and repeats its request if that returns another
+    /// token. `read` may block, as to read a file. It needs a first [`token`](ClientBuilder::token).
+    #[must_use]
+    pub fn renew_token_with(
+        mut self,
+        read: impl Fn() -> Option<Token> + Send + Sync + std::panic::RefUnwindSafe + 'static,
+    ) -> ClientBuilder {
+        self.renewal = Some(Arc::new(TokenRenewal::new(read)));
         self
     }
 
@@ -210,6 +225,8 @@ impl ClientBuilder {
                 is_leaving: AtomicBool::new(false),
                 acknowledged: AtomicU64::new(0),
                 wants_witnesses: AtomicBool::new(false),
+                // Only a client with a token has checked that its connections keep secrets.
+                renewal: self.renewal.filter(|_| token.is_some()),
                 token,
                 retry: self.retry,
                 answer_length_max: self.answer_length_max,
@@ -302,6 +319,7 @@ impl Client {
             servers: urls.into_iter().map(Into::into).collect(),
             ca_pem: None,
             token: None,
+            renewal: None,
             socket: None,
             http: None,
             retry: RetryPolicy::default(),
@@ -323,7 +341,7 @@ impl Client {
         self.server(self.inner.current.load(Ordering::Relaxed))
     }
 
-    /// The token that is sent with each request.
+    /// The token that is sent with each request, until it is [renewed](ClientBuilder::renew_token_with).
     #[must_use]
     pub fn token(&self) -> Option<&Token> {
         self.inner.token.as_ref()
@@ -347,7 +365,7 @@ impl Client {
         let local = self.inner.local.as_ref().filter(|_| is_local(&url));
         let http = local.unwrap_or(&self.inner.http);
         let mut request = http.request(call.method.clone(), url);
-        if let Some(token) = &self.inner.token {
+        if let Some(token) = self.renewed_token().as_ref().or(self.token()) {
             request = request.bearer_auth(token.reveal());
         }
         if self.wants_witnesses() {

@@ -8,7 +8,7 @@ use std::io::{BufRead, Cursor, Read as _};
 use csv_core::ReadFieldResult;
 
 use crate::error::{Error, Result};
-use crate::text::{self, RECORD_LENGTH_MAX, shown};
+use crate::text::{self, RECORD_LENGTH_MAX, json_object, json_string, shown};
 
 /// The width of a spreadsheet.
 const COLUMNS_MAX: usize = 16_384;
@@ -48,7 +48,8 @@ pub(crate) struct Row {
 }
 
 impl<'a> Table<'a> {
-    /// The header is the first row, or the row below a title that has the columns `wanted`.
+    /// The header is the first row, or the row below a title that has the columns `wanted`. Without any, it is the first
+    /// row that has several names and as many fields as the next.
     pub(crate) fn open(
         input: &'a mut dyn BufRead,
         dialect: Dialect,
@@ -110,13 +111,18 @@ impl<'a> Table<'a> {
         let Some(row) = self.read_filled()? else {
             return Ok(None);
         };
+        // The Event Viewer of Windows gives its last column no name.
+        let is_event_viewer = self.names.last().is_some_and(|name| name == "Task Category");
+        if is_event_viewer && row.cells.len() == self.names.len() + 1 {
+            self.names.push("Message".to_owned());
+        }
         let (allowed, found) = (self.names.len(), row.cells.len());
         let unnamed = |(name, cell): &(&String, &String)| name.is_empty() && !cell.is_empty();
         let error = if found != allowed {
             Error::input(format!(
                 "a row has as many fields as the header: found {found}, allowed {allowed}"
             ))
-            .hint("remove titles and totals; put a field that contains the delimiter in quotes")
+            .hint("give each column a name, remove titles and totals, and put a field that contains the delimiter in quotes")
         } else if let Some((_, cell)) = self.names.iter().zip(&row.cells).find(unnamed) {
             Error::input(format!(
                 "a column with values needs a name, found none above {}",
@@ -142,6 +148,12 @@ impl<'a> Table<'a> {
         let lines: Vec<_> = text.split(['\r', '\n']).filter(|line| !line.is_empty()).collect();
         lines.len() > 1
             && lines.iter().all(|line| line.split(delimiter).count() == self.names.len())
+    }
+
+    /// A row as a JSON object of texts.
+    pub(crate) fn object(&self, row: &Row) -> String {
+        let named = self.names.iter().zip(&row.cells).filter(|(name, _)| !name.is_empty());
+        json_object(named.map(|(name, cell)| (name.as_str(), json_string(cell))))
     }
 
     pub(crate) fn cell<'r>(&self, row: &'r Row, name: &str) -> Result<&'r str> {
@@ -244,7 +256,15 @@ fn find_header(start: &[u8], delimiter: Option<u8>, wanted: &[&str]) -> Option<u
         if !line.trim_ascii().is_empty() {
             let delimiter = delimiter.or_else(|| find_delimiter(line).ok()).unwrap_or(b',');
             let names = filled_cells(line, delimiter);
-            if wanted.iter().all(|name| names.iter().any(|found| found == name.as_bytes())) {
+            let is_header = if wanted.is_empty() {
+                let rest = start[offset + line.len()..].trim_ascii_start();
+                let next =
+                    rest.split(|byte| matches!(byte, b'\r' | b'\n')).next().unwrap_or_default();
+                names.len() > 1 && cells(line, delimiter).count() == cells(next, delimiter).count()
+            } else {
+                wanted.iter().all(|name| names.iter().any(|found| found == name.as_bytes()))
+            };
+            if is_header {
                 let is_title = |line: &&[u8]| filled_cells(line, delimiter).len() < names.len();
                 return (!lines_above.is_empty() && lines_above.iter().all(is_title))
                     .then_some(offset);
@@ -261,14 +281,17 @@ fn find_header(start: &[u8], delimiter: Option<u8>, wanted: &[&str]) -> Option<u
     None
 }
 
-/// The cells of one line that are not empty, without quotes and spaces.
-fn filled_cells(line: &[u8], delimiter: u8) -> Vec<Vec<u8>> {
+fn cells(line: &[u8], delimiter: u8) -> impl Iterator<Item = &[u8]> {
     let mut quoted = false;
-    let cells = line.split(|byte| {
+    line.split(move |byte| {
         quoted ^= *byte == b'"';
         *byte == delimiter && !quoted
-    });
-    cells
+    })
+}
+
+/// The cells of one line that are not empty, without quotes and spaces.
+fn filled_cells(line: &[u8], delimiter: u8) -> Vec<Vec<u8>> {
+    cells(line, delimiter)
         .map(|cell| {
             cell.iter()
                 .copied()

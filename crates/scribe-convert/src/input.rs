@@ -7,6 +7,7 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::str::FromStr;
 
 use encoding_rs::{DecoderResult, UTF_8, UTF_16BE, UTF_16LE};
+use flate2::bufread::GzDecoder;
 
 use crate::error::Error;
 
@@ -15,8 +16,11 @@ const BUFFER_LENGTH: usize = 1 << 16;
 const FIRST_LINE_LENGTH: u64 = 1 << 20;
 const GZIP: &[u8] = b"\x1f\x8b";
 const MARK: &[u8] = b"\xef\xbb\xbf";
+const UTF_8_WITH_MARK: &str = "UTF-8 with a byte order mark";
 const SAVE_AS_CSV: &str = "save the table as \"CSV UTF-8\"";
-const UNPACK: &str = "unpack it first; only gzip is read directly";
+const COPY_AGAIN: &str = "copy the file again";
+const CUT_OR_OTHER_ENCODING: &str = "the file is cut off, or has another encoding";
+const UNPACK: &str = "unpack it first";
 
 /// The first bytes of files that are no text, what they are, and the next step.
 const FOREIGN: [(&[u8], &str, &str); 11] = [
@@ -42,6 +46,13 @@ pub const ENCODING_HINT: &str = "name the file's encoding: --encoding windows-12
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Encoding(&'static encoding_rs::Encoding);
+
+impl Encoding {
+    /// Its name in the standard.
+    pub fn name(self) -> &'static str {
+        self.0.name()
+    }
+}
 
 impl FromStr for Encoding {
     type Err = Error;
@@ -83,7 +94,7 @@ impl<R: BufRead> Text<R> {
         let packed = start.starts_with(GZIP);
         let input = Cursor::new(start).chain(input);
         let (mut start, input) = peek(match packed {
-            true => Unpacked::Gzip(Box::new(flate2::bufread::MultiGzDecoder::new(input))),
+            true => Unpacked::Gzip(Box::new(GzipMembers(Some(GzDecoder::new(input))))),
             false => Unpacked::Plain(input),
         })?;
         if let Some((_, found, hint)) = FOREIGN.iter().find(|(mark, ..)| start.starts_with(mark)) {
@@ -98,7 +109,7 @@ impl<R: BufRead> Text<R> {
         let saved_as = match (packed, source == UTF_8, mark) {
             (true, ..) => Some("gzip"),
             (_, false, _) => Some(source.name()),
-            (.., 1..) => Some("UTF-8 with a byte order mark"),
+            (.., 1..) => Some(UTF_8_WITH_MARK),
             _ => None,
         };
         let decoded = Decoded {
@@ -107,6 +118,7 @@ impl<R: BufRead> Text<R> {
             output: Cursor::default(),
             only_ascii: source.is_single_byte(),
             ended: false,
+            is_malformed: false,
         };
         Ok(Text { input: Cursor::default().chain(decoded), saved_as, carriage_returns: false })
     }
@@ -127,6 +139,11 @@ impl<R: BufRead> Text<R> {
         Ok(self)
     }
 
+    /// Whether the text has the very bytes of the input, after its byte order mark.
+    pub fn is_verbatim(&self) -> bool {
+        !self.carriage_returns && self.saved_as.is_none_or(|form| form == UTF_8_WITH_MARK)
+    }
+
     /// How the file was saved, unless as plain UTF-8.
     pub fn saved_as(&self) -> Option<&'static str> {
         self.saved_as
@@ -145,7 +162,30 @@ impl<R: BufRead> Read for Text<R> {
 
 enum Unpacked<R> {
     Plain(R),
-    Gzip(Box<flate2::bufread::MultiGzDecoder<R>>),
+    Gzip(Box<GzipMembers<R>>),
+}
+
+/// All members of a gzip file; `None` after the last. Zeros after a member are padding, as for the program `gzip`.
+struct GzipMembers<R>(Option<GzDecoder<R>>);
+
+impl<R: BufRead> Read for GzipMembers<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while let Some(member) = &mut self.0 {
+            let length = member.read(buffer)?;
+            if length > 0 || buffer.is_empty() {
+                return Ok(length);
+            }
+            let input = member.get_mut();
+            while let zeros @ 1.. = input.fill_buf()?.iter().take_while(|byte| **byte == 0).count()
+            {
+                input.consume(zeros);
+            }
+            let has_ended = input.fill_buf()?.is_empty();
+            self.0 =
+                self.0.take().filter(|_| !has_ended).map(|done| GzDecoder::new(done.into_inner()));
+        }
+        Ok(0)
+    }
 }
 
 impl<R: BufRead> Read for Unpacked<R> {
@@ -156,7 +196,7 @@ impl<R: BufRead> Read for Unpacked<R> {
             Unpacked::Gzip(input) => input.read(buffer).map_err(|error| match error.kind() {
                 InvalidData | InvalidInput | UnexpectedEof => fault(
                     format!("a gzip file must be whole, found it cut off or damaged: {error}"),
-                    "copy the file again",
+                    COPY_AGAIN,
                 ),
                 _ => error,
             }),
@@ -172,6 +212,7 @@ struct Decoded<R> {
     /// Whether a single-byte encoding has met no other character yet.
     only_ascii: bool,
     ended: bool,
+    is_malformed: bool,
 }
 
 impl<R: BufRead> Read for Decoded<R> {
@@ -187,8 +228,14 @@ impl<R: BufRead> BufRead for Decoded<R> {
         let Some(decoder) = &mut self.decoder else {
             return self.input.fill_buf();
         };
-        while self.output.fill_buf()?.is_empty() && !self.ended {
+        while self.output.fill_buf()?.is_empty() && (!self.ended || self.is_malformed) {
             let name = decoder.encoding().name();
+            if self.is_malformed {
+                return Err(fault(
+                    format!("the text must be {name}, found bytes that are not"),
+                    CUT_OR_OTHER_ENCODING,
+                ));
+            }
             let input = self.input.fill_buf()?;
             if self.only_ascii && !input.is_ascii() {
                 self.only_ascii = false;
@@ -201,12 +248,8 @@ impl<R: BufRead> BufRead for Decoded<R> {
             let mut output = vec![0; 3 * input.len() + 16];
             let (result, read, written) =
                 decoder.decode_to_utf8_without_replacement(input, &mut output, self.ended);
-            if let DecoderResult::Malformed(..) = result {
-                return Err(fault(
-                    format!("the text must be {name}, found bytes that are not"),
-                    "the file is cut off, or has another encoding",
-                ));
-            }
+            // The lines before a wrong byte are still delivered.
+            self.is_malformed = matches!(result, DecoderResult::Malformed(..));
             output.truncate(written);
             self.output = Cursor::new(output);
             self.input.consume(read);
@@ -299,6 +342,11 @@ pub fn without_mark(line: &[u8]) -> &[u8] {
 /// The next step after a fault of this module, if `error` is one.
 pub fn hint(error: &io::Error) -> Option<&str> {
     error.get_ref()?.downcast_ref::<Error>()?.hint.as_deref()
+}
+
+/// Whether `error` is a fault of this module that a file has while it is still being written.
+pub fn may_be_cut_off(error: &io::Error) -> bool {
+    hint(error).is_some_and(|hint| [COPY_AGAIN, CUT_OR_OTHER_ENCODING].contains(&hint))
 }
 
 fn fault(message: String, hint: &str) -> io::Error {

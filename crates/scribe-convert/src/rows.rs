@@ -1,11 +1,13 @@
 //! CSV and JSON lines: one entry for each row, from the fields that the user names.
 
+mod objects;
 mod order;
 mod strays;
 
 use std::io::BufRead;
 use std::str::FromStr;
 
+pub use self::objects::CsvObjects;
 use self::order::Times;
 use self::strays::Strays;
 use crate::conversion::{Conversion, Entry, JSON};
@@ -14,7 +16,7 @@ use crate::error::{Error, Result};
 use crate::json::{self, CLOUD_TRAIL, parse_object, plain};
 use crate::scratch::{Chain, Link};
 use crate::shell::shell_word;
-use crate::text::{self, json_object, json_string, shown};
+use crate::text::{self, shown};
 
 /// Which fields of a row make an entry.
 #[derive(Debug)]
@@ -126,9 +128,7 @@ pub fn csv_with(
         if !strays.as_mut().map_or(Ok(true), |strays| strays.is_data(&row))? {
             continue;
         }
-        let named = table.names.iter().zip(&row.cells).filter(|(name, _)| !name.is_empty());
-        let whole = json_object(named.map(|(name, cell)| (name.as_str(), json_string(cell))));
-        rows.add(row.line, &whole)?;
+        rows.add(row.line, &table.object(&row))?;
     }
     strays.map_or(Ok(()), Strays::finish)?;
     rows.finish()

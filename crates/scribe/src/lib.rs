@@ -44,10 +44,12 @@
 
 mod aliases;
 pub mod cli;
+mod events;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
 pub mod http;
+mod sources;
 
 #[doc(hidden)]
 pub use scribe_audit::{export, observers};

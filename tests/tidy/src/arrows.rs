@@ -9,9 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::tidy::{NODE_SOURCES, PACKAGES, Report, SourceFile, root, rust_files};
 
 /// Folders of the node's crates from top to bottom. All may use the others (limits, codecs).
-const FLOORS: [&str; 16] = [
+const FLOORS: [&str; 18] = [
     "cli",
+    "sources",
     "http",
+    "events",
     "node",
     "publisher",
     "sequencer",

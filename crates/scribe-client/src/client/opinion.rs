@@ -25,7 +25,9 @@ impl Client {
     {
         let (policy, nodes) = (&self.inner.retry, self.inner.servers.len());
         let mut doubters = Vec::new();
+        let mut may_renew = true;
         loop {
+            let renewed = self.renewed_token();
             // The node that was asked last. Other calls may move on before its answer is here.
             let asked = AtomicUsize::new(0);
             let (asked, attempt) = (&asked, &mut attempt);
@@ -37,6 +39,12 @@ impl Client {
                 Ok(found) => return Ok(found),
                 Err(error) => error,
             };
+            if error.code() == Some(ErrorCode::Unauthorized)
+                && std::mem::take(&mut may_renew)
+                && self.renew_token(renewed.as_ref().or(self.token())).await
+            {
+                continue;
+            }
             let lags = call.may_lag && error.code() == Some(ErrorCode::Future);
             let is_doubted = lags
                 || matches!(error.code(), Some(ErrorCode::Unauthorized | ErrorCode::Forbidden));

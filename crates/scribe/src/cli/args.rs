@@ -179,7 +179,7 @@ pub(crate) struct ClientArgs {
     output: OutputArgs,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(crate) struct TrustArgs {
     /// PEM file with the CA certificates to trust for https:// URLs [default: the system's]
     #[arg(long, value_name = "FILE", env = "SCRIBE_CACERT", hide_env_values = true)]
@@ -195,6 +195,11 @@ const TOKEN_VARIABLE: &str = "SCRIBE_TOKEN";
 const TOKEN_FILE_LENGTH_MAX: u64 = 64 << 10;
 
 impl TrustArgs {
+    /// Whether a token that the node refuses can still be replaced while the command runs.
+    pub(crate) fn has_token_file(&self) -> bool {
+        self.token_file.is_some()
+    }
+
     fn token(&self) -> Result<Option<Token>, Failure> {
         let (text, source) = match &self.token_file {
             Some(path) => {
@@ -247,6 +252,10 @@ impl TrustArgs {
         let mut builder = scribe_client::Client::builder(url);
         if let Some(token) = self.token()? {
             builder = builder.token(token);
+        }
+        if self.has_token_file() {
+            let trust = self.clone();
+            builder = builder.renew_token_with(move || trust.token().ok().flatten());
         }
         if let Some(retry) = retry {
             builder = builder.retry(retry);
@@ -371,6 +380,14 @@ pub(crate) fn parse_at(text: &str) -> Result<At, String> {
     match text.parse::<jiff::Timestamp>() {
         Ok(_) => Ok(At::Time(text.to_owned())),
         Err(_) => Err("a point is a tree size, or a time like 2030-01-31T12:00:00Z".to_owned()),
+    }
+}
+
+pub(crate) fn parse_delimiter(text: &str) -> Result<u8, &'static str> {
+    match text.as_bytes() {
+        b"tab" | b"\\t" => Ok(b'\t'),
+        [byte] if !b"\"\r\n".contains(byte) => Ok(*byte),
+        _ => Err("a delimiter is `tab` or one ASCII character other than a quote or a line end"),
     }
 }
 

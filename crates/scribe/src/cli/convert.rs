@@ -8,6 +8,7 @@ use scribe_convert::input::{Encoding, Text};
 use scribe_convert::rows::{self, Mapping, Template};
 use scribe_convert::{Conversion, postgres, qldb, stores};
 
+use super::args::parse_delimiter;
 use super::output::{Failure, say};
 use super::terminal;
 
@@ -298,14 +299,6 @@ impl FieldArgs {
             deleted: self.deleted,
             metadata,
         }
-    }
-}
-
-fn parse_delimiter(text: &str) -> Result<u8, &'static str> {
-    match text.as_bytes() {
-        b"tab" | b"\\t" => Ok(b'\t'),
-        [byte] if !b"\"\r\n".contains(byte) => Ok(*byte),
-        _ => Err("a delimiter is `tab` or one ASCII character other than a quote or a line end"),
     }
 }
 

@@ -33,13 +33,13 @@ pub(crate) fn seeds() -> Vec<(&'static str, &'static str, Vec<u8>)> {
 
 /// A file of events: it gives the same events however it arrives, and none that a request cannot hold.
 pub(crate) fn appended_file(data: &[u8]) {
-    use super::append::input;
-    let layout = crate::http::routes::streams::reader::Layout::default();
+    use crate::events::input;
+    let format = input::InputFormat::default();
     let read = |at_once: usize| {
         let mut events = Vec::new();
         let text = std::io::BufReader::with_capacity(at_once, data);
         let is_whole =
-            input::read(text, &layout, false, &mut |event| events.push(event), &mut drop).is_ok();
+            input::read(text, &format, false, &mut |event| events.push(event), &mut drop).is_ok();
         (events, is_whole)
     };
     let (events, is_whole) = read(4_096);

@@ -7,7 +7,9 @@ use scribe_client::{Client, Keys};
 use scribe_node::internal::later::is_stop;
 
 use super::args::read_key;
-use super::common::erasure::covers::{check_name, count, note_wide_prefix, tell, tell_keys};
+use super::common::erasure::covers::{
+    check_name, count, note_wide_prefix, tell, tell_keys, warn_of_positions,
+};
 use super::common::erasure::erasing::{FollowArgs, RUN_RETENTION};
 use super::common::erasure::erasures::{
     NodeArgs, ReferenceArgs, entries, expect_in_force, expect_start, is_open, parse_age, print,
@@ -103,6 +105,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 false => dry_run(&node, request).await?,
             };
             warn_of_stops(&client).await;
+            warn_of_positions(&client, &keys).await;
             let probe = |keys: &_| ErasureRequest::hold(keys, None);
             if due.values == 0 {
                 let is_empty = count(&client, &probe(&keys)).await.is_ok_and(|all| all.values == 0);

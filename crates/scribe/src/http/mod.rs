@@ -157,7 +157,7 @@ impl Site for Server {
         let id = request::id::given_id(request.headers(), trace_id.as_deref());
         let spec = table::route_of(request.method(), request.uri().path());
         let purpose = table::purpose_of(spec, request.method(), request.uri());
-        let wants_protobuf = routes::streams::wants_protobuf(&request);
+        let otlp_encoding = routes::streams::otlp_encoding(&request);
         let (brings_events, mut principal) = (routes::streams::brings_events(&request), None);
         let (route, answer) = match self.caller(&request, watch, purpose).await {
             Ok(caller) => {
@@ -176,8 +176,8 @@ impl Site for Server {
         let id = id.unwrap_or_else(request::id::random_id);
         let request_id = id.to_str().unwrap_or_default();
         let problem = name_request(&mut reply, request_id);
-        if let Some(problem) = problem.as_ref().filter(|_| wants_protobuf) {
-            reply = routes::streams::refuse_in_protobuf(reply, problem);
+        if let Some((problem, encoding)) = problem.as_ref().zip(otlp_encoding) {
+            reply = routes::streams::refuse_as_otlp(reply, problem, encoding);
         }
         // Never the path, and no detail of a client's mistake: both may name a key.
         let (route, elapsed_us) = (route.name(), elapsed.as_micros() as u64);

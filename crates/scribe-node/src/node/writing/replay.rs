@@ -1,6 +1,6 @@
-//! Recognizes the retry of a stream's part after an erasure.
+//! Recognizes the retry of a stream's part that the leader cannot: a longer one, or one after an erasure.
 //!
-//! The leader refuses such a retry, because the fingerprint is gone. But after a refusal a shipper drops its batch, with
+//! The leader refuses a retry after an erasure, because the fingerprint is gone. But after a refusal a shipper drops its batch, with
 //! the parts that are still missing. So the node that took the request compares the events that are left. That may read
 //! the archive, which the sequencer must not wait for.
 
@@ -16,6 +16,16 @@ use crate::store::{Entry, Store};
 use crate::world::blocking;
 
 impl Writing {
+    /// How many versions the part with this idempotency key has appended, if this node can tell.
+    pub(super) async fn appended_length(&self, key: &str, writer: &Writer) -> Option<usize> {
+        self.base.barrier().await.ok()?;
+        let hashes = [key_hash(key, writer).ok()?, key_hash(key, &Writer::Anyone).ok()?];
+        let store = self.base.store.clone();
+        let find =
+            move || hashes.iter().find_map(|hash| store.idempotent(hash).transpose()).transpose();
+        Some(usize::from(blocking::io(find).await.ok()??.count))
+    }
+
     pub(super) async fn replay_erased(&self, part: Transaction) -> UnitOutcome {
         // This node must know the erasure: else it would compare an erased event, and confirm a guess.
         self.base.barrier().await.map_err(|error| AppendError::Unavailable(error.to_string()))?;

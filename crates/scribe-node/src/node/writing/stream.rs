@@ -276,7 +276,8 @@ impl Stream<'_> {
     ///
     /// The leader refuses a write above a principal's whole limit, so a small limit needs short parts. The limit may
     /// have been another one at an earlier attempt. So a part has the full length, or a half, a quarter and so on of it,
-    /// and if its idempotency key was used for another length, each length is tried: that writes nothing.
+    /// and if its idempotency key was used for another length, each length is tried: that writes nothing. A request that
+    /// its sender has named may also have grown since then, so the length that the key has appended is tried last.
     async fn append_part(
         &self,
         position: usize,
@@ -286,15 +287,42 @@ impl Stream<'_> {
         let halves = || std::iter::successors(Some(versions.len()), |&n| (n > 1).then_some(n / 2));
         let wanted = halves().find(|count| self.fits(&versions[..*count])).unwrap_or(1);
         for count in std::iter::once(wanted).chain(halves().filter(|count| *count != wanted)) {
-            let part = &versions[..count];
-            let outcome = self.submit(position, &[count], part, types).await?.pop();
-            match outcome.unwrap_or(Err(AppendError::UnknownOutcome)) {
-                Ok(appended) if appended.entries.len() == count => return Ok(appended),
-                Ok(_) | Err(AppendError::IdempotencyMismatch) => {}
-                Err(error) => return Err(self.refusal(error, part)),
+            if let Some(appended) = self.append_exactly(position, &versions[..count], types).await?
+            {
+                return Ok(appended);
+            }
+        }
+        if !self.request.is_named_by_body {
+            let key = self.part_key(position, false);
+            let earlier = self.writing.appended_length(&key, &self.request.writer).await;
+            if let Some(part) = earlier.and_then(|count| versions.get(..count))
+                && let Some(appended) = self.append_exactly(position, part, types).await?
+            {
+                return Ok(appended);
             }
         }
         Err(AppendError::IdempotencyMismatch.into())
+    }
+
+    /// `None` if the part's idempotency key was used for other versions.
+    async fn append_exactly(
+        &self,
+        position: usize,
+        part: &[Version],
+        types: &[&str],
+    ) -> Result<Option<TransactionAppended>, StreamError> {
+        let outcome = self.submit(position, &[part.len()], part, types).await?.pop();
+        match outcome.unwrap_or(Err(AppendError::UnknownOutcome)) {
+            Ok(appended) if appended.entries.len() == part.len() => Ok(Some(appended)),
+            Ok(_) | Err(AppendError::IdempotencyMismatch) => Ok(None),
+            Err(error) => Err(self.refusal(error, part)),
+        }
+    }
+
+    fn part_key(&self, position: usize, is_shared: bool) -> String {
+        // A node with another limit makes other pieces. It must append them again, and not refuse them.
+        let pieces = self.has_pieces.then_some(self.piece_length);
+        derived::stream_part(&self.request.name, pieces, position, is_shared)
     }
 
     /// Returns the outcomes of the first parts, of which only the last can be an error.
@@ -318,8 +346,6 @@ impl Stream<'_> {
             let kind = WriteKind::Put { metadata, value: version.value.clone() };
             Ok(Operation::Write { key: self.request.key.clone(), kind, condition: Condition::None })
         };
-        // A node with another limit makes other pieces. It must append them again, and not refuse them.
-        let pieces = self.has_pieces.then_some(self.piece_length);
         let transaction = |place: usize| {
             let (part, types) = (&versions[start(place)..start(place + 1)], &types[start(place)..]);
             let position = position + start(place);
@@ -332,12 +358,7 @@ impl Stream<'_> {
                     .zip(types)
                     .map(operation)
                     .collect::<Result<_, LeafError>>()?,
-                idempotency_key: Some(derived::stream_part(
-                    &self.request.name,
-                    pieces,
-                    position,
-                    is_shared,
-                )),
+                idempotency_key: Some(self.part_key(position, is_shared)),
                 writer: request.writer,
             })
         };

@@ -16,7 +16,9 @@ const SIGNAL_WAIT: Duration = Duration::from_millis(50);
 
 #[derive(Clone)]
 pub(super) struct Stop {
-    /// The pipe's writer is usually stopped too, so what waits in the pipe is still read.
+    /// A signal has come. Files end, and a pipe is read on: its writer may still finish its work.
+    pub(super) asked: CancellationToken,
+    /// The writer's time is over. What waits in the pipe is still read.
     pub(super) signal: CancellationToken,
     /// After a signal, or when the sender gives up.
     pub(super) any: CancellationToken,
@@ -26,7 +28,16 @@ pub(super) struct Stop {
 impl Stop {
     pub(super) fn new() -> Stop {
         let signal = CancellationToken::new();
-        Stop { any: signal.child_token(), signal, runtime: Handle::current() }
+        Stop {
+            asked: signal.child_token(),
+            any: signal.child_token(),
+            signal,
+            runtime: Handle::current(),
+        }
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        self.asked.is_cancelled() || self.any.is_cancelled()
     }
 }
 
@@ -56,8 +67,8 @@ impl Stoppable {
     /// The end of the input. Half a line that a stop has left is no event.
     fn end(&self) -> io::Result<usize> {
         if self.is_pipe {
-            let stopped =
-                async { tokio::time::timeout(SIGNAL_WAIT, self.stop.any.cancelled()).await };
+            let either = self.stop.asked.run_until_cancelled(self.stop.any.cancelled());
+            let stopped = async { tokio::time::timeout(SIGNAL_WAIT, either).await };
             if self.stop.runtime.block_on(stopped).is_ok() && self.is_in_line {
                 return Err(io::Error::other(
                     "the command was stopped inside a line, which is left out",
@@ -87,10 +98,10 @@ impl Read for Stoppable {
             self.wait()?;
         }
         let mut most = buffer.len();
+        if !self.is_pipe && self.stop.has_begun() {
+            return Err(io::Error::other("the command was stopped"));
+        }
         if self.stop.any.is_cancelled() {
-            if !self.is_pipe {
-                return Err(io::Error::other("the command was stopped"));
-            }
             if self.is_in_line && self.waiting() == 0 {
                 // A writer that the full pipe has held up needs a moment for the rest of its line.
                 std::thread::sleep(LAST_LINE_WAIT);

@@ -3,36 +3,26 @@
 //! A shipper reads only the status. It drops a batch after a 4xx, and sends the same bytes again after 429 or 503. So
 //! 200 means that every event is appended, whatever may pass is 429 or 503, and no event's content refuses the batch.
 //!
-//! [`events`] finds the events of a body; the node appends them, once and in order.
-
-pub(crate) mod envelope;
-mod events;
-pub(crate) mod extent;
-pub(crate) mod found;
-#[cfg(any(test, feature = "fuzzing"))]
-pub(crate) mod fuzzing;
-mod message;
-mod otlp;
-pub(crate) mod packing;
-pub(crate) mod reader;
+//! [`Events`] finds the events of a body; the node appends them, once and in order.
 
 use bytes::Bytes;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Request, Response};
 use hyper::body::Incoming;
 use scribe_client::code::ErrorCode;
-use scribe_client::wire::{MEDIA_NDJSON, Problem, StreamAppended};
+use scribe_client::wire::{MEDIA_JSON, MEDIA_NDJSON, Problem, StreamAppended};
 use scribe_node::internal::budget::{BUDGET_UNIT, Portion, shrink};
 use scribe_node::internal::stream::{self, StreamError, StreamRequest};
 use scribe_proof::index::LeafIndex;
 use sha2::{Digest as _, Sha256};
 
-use self::envelope::{PATH_STEPS_MAX, is_path};
-use self::events::{Events, Format};
-use self::found::{BODY_LENGTH_MAX, ROOM_MAX, Unreadable};
-use self::packing::Packing;
-use self::reader::{Doubt, Layout};
 use super::keys::{check_wait, wait_for};
+use crate::events::body::{Events, Format};
+use crate::events::envelope::{PATH_STEPS_MAX, is_path};
+use crate::events::found::{BODY_LENGTH_MAX, ROOM_MAX, Unreadable};
+use crate::events::message;
+use crate::events::packing::Packing;
+use crate::events::reader::{Doubt, Layout};
 use crate::http::app::App;
 use crate::http::patience::Watch;
 use crate::http::reply::body::ReplyBody;
@@ -111,6 +101,10 @@ pub(crate) async fn answer(
             Doubt::Unopened(path) => format!("{count} of the events seem to hold a list of events, and each is stored as one; hint: ?events_in={path} opens such a list, and drops all fields around it"),
             _ => format!("{count} of the events lack the list that events_in names, and each is stored as one"),
         });
+        let warning = warning.or_else(|| {
+            let names = events.dropped_fields.as_ref()?;
+            Some(format!("events_in drops the fields around the list: {names}"))
+        });
         if let Some(last) = appended.last_index.map(LeafIndex::new) {
             wait_for(app, head.wait, last.tree_size(), last).await?;
         }
@@ -162,6 +156,7 @@ impl Head {
             || media.ends_with("cbor")
             || media.starts_with("application/grpc")
             || media.starts_with("multipart/")
+            || media == "application/vnd.fdo.journal"
         {
             let rule = format!("a body must be JSON, text or OTLP logs, found {media}");
             return Err(ApiError::new(ErrorCode::UnsupportedMediaType, rule)
@@ -315,7 +310,9 @@ fn refusal(unreadable: Unreadable) -> ApiError {
         Unreadable::Foreign(_) => {
             (ErrorCode::UnsupportedMediaType, "send JSON lines: plain, in gzip or in zstd")
         }
-        Unreadable::Damaged(..) => (ErrorCode::BadRequest, "send the whole body again"),
+        Unreadable::Damaged(..) | Unreadable::CutOtlp => {
+            (ErrorCode::BadRequest, "send the whole body again")
+        }
         Unreadable::Utf16 => {
             (ErrorCode::UnsupportedMediaType, "`scribe append` reads such a file, and sends UTF-8")
         }
@@ -332,20 +329,42 @@ pub(crate) fn brings_events<B>(request: &Request<B>) -> bool {
     (path.starts_with(STREAMS_PREFIX) || path == "/v1/logs") && !request.method().is_safe()
 }
 
-/// Whether a request is one of OTLP in protobuf, whose sender cannot read a refusal in JSON.
-pub(crate) fn wants_protobuf<B>(request: &Request<B>) -> bool {
-    request.uri().path().starts_with(STREAMS_PREFIX)
-        && format_of(request.headers()) == Format::Protobuf
+/// How a sender of OTLP has encoded its request. It reads a refusal only in the same encoding.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum OtlpEncoding {
+    Protobuf,
+    Json,
+}
+
+pub(crate) fn otlp_encoding<B>(request: &Request<B>) -> Option<OtlpEncoding> {
+    let (path, fields) = (request.uri().path(), request.headers());
+    if !path.starts_with(STREAMS_PREFIX) {
+        None
+    } else if format_of(fields) == Format::Protobuf {
+        Some(OtlpEncoding::Protobuf)
+    } else {
+        let is_json = media_type(fields).eq_ignore_ascii_case(MEDIA_JSON);
+        (is_json && path.ends_with("/v1/logs")).then_some(OtlpEncoding::Json)
+    }
 }
 
 /// Turns a refusal into the message `google.rpc.Status`, as OTLP demands. Status and headers stay.
-pub(crate) fn refuse_in_protobuf(
-    reply: Response<ReplyBody>,
+pub(crate) fn refuse_as_otlp(
+    mut reply: Response<ReplyBody>,
     problem: &Problem,
+    encoding: OtlpEncoding,
 ) -> Response<ReplyBody> {
     let hint = problem.hint.as_ref().map(|hint| format!("; hint: {hint}")).unwrap_or_default();
     let text = format!("{}: {}{hint}", problem.code, problem.detail);
-    as_protobuf(reply, message::text_field(2, &text))
+    match encoding {
+        OtlpEncoding::Protobuf => as_protobuf(reply, message::text_field(2, &text)),
+        OtlpEncoding::Json => {
+            let status = serde_json::json!({ "message": text });
+            *reply.body_mut() = ReplyBody::full(status.to_string().into_bytes());
+            reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(MEDIA_JSON));
+            reply
+        }
+    }
 }
 
 fn as_protobuf(mut reply: Response<ReplyBody>, message: Vec<u8>) -> Response<ReplyBody> {

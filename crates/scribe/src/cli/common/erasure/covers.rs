@@ -9,6 +9,7 @@ use scribe_client::{Client, ErrorCode, Keys};
 use super::erasures::{in_words, send, show_counts, transaction_of};
 use crate::cli::common::searching::search::counted;
 use crate::cli::output::{Failure, say, shell_word, show_key};
+use crate::sources;
 
 /// Counts and judges a request, and writes nothing.
 pub(crate) async fn count(
@@ -142,6 +143,26 @@ pub(crate) async fn check_name(
         let (values, prefix) = (counted(left_out, "value"), shell_word(show_key(&below)));
         say(format_args!(
             "warning: KEY names one key, and leaves out {values} below it: use --prefix {prefix} for those"
+        ));
+    }
+}
+
+/// Warns if these keys include the positions of a source that no hold keeps.
+pub(crate) async fn warn_of_positions(client: &Client, keys: &Keys) {
+    let all = Keys::prefix(sources::position::PREFIX.as_bytes());
+    if !keys.overlaps(&all) {
+        return;
+    }
+    let mut request = ErasureRequest::erase(if keys.contains(&all) { &all } else { keys });
+    request.except_held = true;
+    // Only the message depends on this request.
+    if count(client, &request).await.is_ok_and(|found| found.values > 0) {
+        say(
+            "warning: these keys include positions of `scribe append --source`; a source stops when one is erased",
+        );
+        say(format_args!(
+            "hint: keep them: scribe hold add --prefix {}",
+            sources::position::PREFIX
         ));
     }
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use scribe_node::internal::stream::EventList;
 
 use super::envelope::is_like_otlp;
-use super::extent::{begins, extent};
+use super::extent::{End, begins, extent};
 use super::found::{Found, NESTING_MAX, Unreadable};
 use super::message::Message;
 use super::otlp;
@@ -29,13 +29,15 @@ pub(crate) enum Format {
 /// The events of one body, in order.
 #[derive(Debug)]
 pub(crate) struct Events {
-    pub(super) list: EventList,
+    pub(crate) list: EventList,
     /// Bytes of memory beside the body as it came.
-    pub(super) room_used: usize,
+    pub(crate) room_used: usize,
     /// Version 0.1.1 found other events in this body.
-    pub(super) is_corrected: bool,
+    pub(crate) is_corrected: bool,
     /// The first doubt about a list, and how many events have one.
-    pub(super) unopened: Option<(Doubt, u64)>,
+    pub(crate) unopened: Option<(Doubt, u64)>,
+    /// The names of the fields around the first list that has any.
+    pub(crate) dropped_fields: Option<String>,
 }
 
 impl Events {
@@ -81,9 +83,10 @@ impl Events {
         }
         let is_corrected = found.is_corrected || seen == Some(Packing::Zstd) && packing.is_none();
         let (room_used, unopened) = (unpacked + found.room_used(), found.unopened.take());
+        let dropped_fields = found.dropped_fields.take();
         let (made, spans) = found.finish();
         let list = EventList { body, made: made.into(), spans };
-        Ok(Events { list, room_used, is_corrected, unopened })
+        Ok(Events { list, room_used, is_corrected, unopened, dropped_fields })
     }
 
     pub(crate) fn body(&self) -> &[u8] {
@@ -120,9 +123,13 @@ impl Sink for Found<'_> {
     }
 
     fn otlp(&mut self, object: &[u8]) -> Result<bool, Unreadable> {
-        let depth = extent(&mut &*object).depth;
-        if depth > NESTING_MAX {
-            return Err(Unreadable::TooDeep(depth));
+        let found = extent(&mut &*object);
+        if found.depth > NESTING_MAX {
+            return Err(Unreadable::TooDeep(found.depth));
+        }
+        // The records before the cut would pass for all of them.
+        if found.end == End::Cut {
+            return Err(Unreadable::CutOtlp);
         }
         let is_otlp = self.try_otlp(Message::Json(object))?;
         self.is_corrected |=
@@ -131,9 +138,11 @@ impl Sink for Found<'_> {
     }
 
     fn doubt(&mut self, doubt: Doubt) -> Result<(), Unreadable> {
-        // The others show as events that are no JSON.
-        if matches!(doubt, Doubt::Unopened(_) | Doubt::NoList) {
-            self.unopened.get_or_insert((doubt, 0)).1 += 1;
+        match doubt {
+            Doubt::Unopened(_) | Doubt::NoList => self.unopened.get_or_insert((doubt, 0)).1 += 1,
+            Doubt::Dropped(names) => drop(self.dropped_fields.get_or_insert(names)),
+            // These show as events that are no JSON.
+            Doubt::Comment | Doubt::Cut => {}
         }
         Ok(())
     }

@@ -34,6 +34,8 @@ pub(crate) enum Doubt {
     Unopened(String),
     /// It lacks the list that the sender named.
     NoList,
+    /// It is from a list whose envelope has these other fields, which are not stored.
+    Dropped(String),
     /// It is JSON of several lines after a comment, which became an event.
     Comment,
     /// The text ends inside a JSON value.
@@ -107,6 +109,9 @@ fn has_documents(text: &mut impl Text) -> bool {
     let (mut line, limit) = (start, start + DECIDING_LENGTH);
     for number in 1..=DECIDING_LINES {
         let end = text.line_end(line, limit);
+        if number == 1 && text.rest()[start..end].trim_ascii() == b"[]" && opens_array(text, end) {
+            return true;
+        }
         let seen = text.rest()[start..end].trim_ascii();
         match syntax(seen) {
             Syntax::Open => {}
@@ -131,6 +136,26 @@ fn has_documents(text: &mut impl Text) -> bool {
         line = next;
     }
     true
+}
+
+/// The `events_in` that opens this line, if it seems to be a list of events.
+pub(crate) fn list_in_line(line: &[u8]) -> Option<String> {
+    let line = line.trim_ascii();
+    let is_envelope = line.starts_with(b"{") && is_batch(line);
+    if is_envelope { Some(ITSELF.to_owned()) } else { envelope::suspected_list(line) }
+}
+
+/// Whether this line begins a JSON value, and ends where an indented one goes on in the next line.
+pub(crate) fn opens_json_of_several_lines(line: &[u8]) -> bool {
+    matches!(line.trim_ascii(), [.., b'{' | b'[' | b',']) && syntax(line) == Syntax::Open
+}
+
+/// Whether the next line is the first of an indented array.
+fn opens_array(text: &mut impl Text, from: usize) -> bool {
+    text.visible(from).is_some_and(|start| {
+        let end = text.line_end(start, start + TAG_LENGTH);
+        text.rest()[start..end].trim_ascii() == b"["
+    })
 }
 
 /// Whether this line is opened if it is the whole text.
@@ -174,6 +199,16 @@ fn begins_array(text: &mut impl Text) -> bool {
     let end = text.line_end(0, TAG_LENGTH);
     let seen = &text.rest()[..end];
     begins(seen, b"[{") || begins(seen, b"[\"") || syntax(seen) != Syntax::Invalid
+}
+
+/// An element that lacks a closing quote ends with the object after it. Returns the element alone, and where that object
+/// begins: it is the first one after a `}` and a comma, and it is valid.
+fn swallowed_neighbour(element: &[u8]) -> Option<(&[u8], usize)> {
+    let (damaged, next) = memchr::memchr_iter(b'{', element).find_map(|next| {
+        let damaged = element[..next].trim_ascii_end().strip_suffix(b",")?.trim_ascii_end();
+        damaged.ends_with(b"}").then_some((damaged, next))
+    })?;
+    is_json(&element[next..]).then_some((damaged, next))
 }
 
 /// Skips space. Returns the next byte, and whether it is the first of its line.
@@ -299,6 +334,9 @@ impl<S: Sink> Reader<'_, S> {
             return Ok(false);
         };
         let [before, after] = envelope::damaged_around(value, list);
+        if let Some(names) = named.and_then(|list| envelope::fields_around(value, list)) {
+            self.sink.doubt(Doubt::Dropped(names))?;
+        }
         before.map_or(Ok(()), |text| self.sink.event(text))?;
         self.elements(&mut list, false)?;
         // Only a fault ends a list early.
@@ -345,6 +383,13 @@ impl<S: Sink> Reader<'_, S> {
                         && let taken @ 1.. = self.run_on(element)?
                     {
                         text.skip(taken);
+                        continue;
+                    }
+                    if found.has_stray_quote
+                        && let Some((damaged, next)) = swallowed_neighbour(element)
+                    {
+                        self.sink.event(damaged)?;
+                        text.skip(next);
                         continue;
                     }
                     if !is_document {

@@ -86,6 +86,8 @@ pub(super) struct Extent {
     pub(super) end: End,
     /// Most brackets that were open at once.
     pub(super) depth: usize,
+    /// A string has a quote that neither is escaped nor closes it.
+    pub(super) has_stray_quote: bool,
 }
 
 /// Measures the value that begins at the text's first byte, which is no space.
@@ -94,6 +96,7 @@ pub(super) fn extent(text: &mut impl Text) -> Extent {
     // One bit for each open bracket, set for an object. Those that fall out count as arrays, which allow more.
     let mut objects = 0_u64;
     let (mut previous, mut begins_line) = (b'[', false);
+    let mut has_stray_quote = false;
     let end = loop {
         let Some(byte) = text.byte(at) else { break End::Cut };
         let expects_more = matches!(previous, b'{' | b'[' | b',' | b':');
@@ -114,9 +117,9 @@ pub(super) fn extent(text: &mut impl Text) -> Extent {
                 (open, objects) = (open + 1, objects << 1 | u64::from(byte == b'{'));
                 depth = depth.max(open);
             }
-            b'"' if expects_more => match string_end(text, at) {
+            b'"' if expects_more => match string_end(text, at, &mut has_stray_quote) {
                 (after, End::Closed) => at = after,
-                (length, end) => return Extent { length, end, depth },
+                (length, end) => return Extent { length, end, depth, has_stray_quote },
             },
             _ => {}
         }
@@ -128,11 +131,11 @@ pub(super) fn extent(text: &mut impl Text) -> Extent {
             break End::Closed;
         }
     };
-    Extent { length, end, depth }
+    Extent { length, end, depth, has_stray_quote }
 }
 
 /// The offset after the string whose content begins at `at`.
-fn string_end(text: &mut impl Text, mut at: usize) -> (usize, End) {
+fn string_end(text: &mut impl Text, mut at: usize, has_stray_quote: &mut bool) -> (usize, End) {
     let mut lines = 0;
     let special = |bytes: &[u8]| memchr::memchr3(b'"', b'\\', b'\n', bytes);
     while let Some(found) = text.find(at, usize::MAX, special) {
@@ -155,6 +158,7 @@ fn string_end(text: &mut impl Text, mut at: usize) -> (usize, End) {
                 if matches!(text.byte(at), None | Some(b',' | b':' | b']' | b'}' | b'\r' | b'\n')) {
                     return (found + 1, End::Closed);
                 }
+                *has_stray_quote = true;
             }
         }
     }

@@ -5,21 +5,35 @@ use std::io::{self, BufRead};
 
 use bytes::Bytes;
 use scribe_client::wire::{MEDIA_JSON, STREAM_BODY_LENGTH_MAX, event_content_type};
+use scribe_convert::input::{Encoding, without_mark};
+use scribe_convert::rows;
 
-use crate::http::routes::streams::extent::Text;
-use crate::http::routes::streams::found::{Found, ROOM_MAX};
-use crate::http::routes::streams::reader::{self, Doubt, Layout, Sink};
+use super::extent::Text;
+use super::found::{Found, ROOM_MAX};
+use super::reader::{self, Doubt, Layout, Sink};
+use super::review::Warning;
 use crate::limits::MIB;
 
 /// An event and its line ends fit into a request.
 const EVENT_LENGTH_MAX: usize = STREAM_BODY_LENGTH_MAX - 8;
-/// The longest envelope. One endless value must not fill the memory.
-const WINDOW_LENGTH_MAX: usize = 256 * MIB;
+/// The longest envelope.
+const ENVELOPE_LENGTH_MAX: usize = 256 * MIB;
+/// One endless line must not fill the memory. With a whole number of events in it, each but the last is full.
+const WINDOW_LENGTH_MAX: usize = 2 * EVENT_LENGTH_MAX;
+
+/// How the user wants a file read.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct InputFormat {
+    pub(crate) encoding: Option<Encoding>,
+    pub(crate) layout: Layout,
+    /// Each row of a table is an event.
+    pub(crate) csv: Option<rows::Options>,
+}
 
 #[derive(Debug)]
 pub(crate) enum Fault {
     Io(io::Error),
-    Content { rule: String, hint: &'static str },
+    Content { rule: String, hint: String },
 }
 
 /// With `is_strict`, content that would be stored badly is a fault. Else it is a warning, because a pipe cannot be
@@ -28,15 +42,29 @@ pub(crate) enum Fault {
 /// # Errors
 /// Also if the text cannot be read, or ends inside a JSON document.
 pub(crate) fn read(
-    text: impl BufRead,
-    layout: &Layout,
+    mut text: impl BufRead,
+    format: &InputFormat,
     is_strict: bool,
     take: &mut dyn FnMut(Bytes),
-    warn: &mut dyn FnMut(String),
+    warn: &mut dyn FnMut(Warning),
 ) -> Result<(), Fault> {
     let (error, has_ended) = (&Cell::new(None), &Cell::new(false));
-    let mut window = Window { text, bytes: Vec::new(), start: 0, lines: 0, error, has_ended };
     let mut events = Fitter { is_strict, take, warn, error, has_ended };
+    if let Some(options) = &format.csv {
+        return read_rows(&mut text, options, &mut events);
+    }
+    let layout = &format.layout;
+    let opens_lists = layout.events_in.is_some();
+    let mut window = Window {
+        text,
+        bytes: Vec::new(),
+        start: 0,
+        lines: 0,
+        opens_lists,
+        is_envelope: None,
+        error,
+        has_ended,
+    };
     match reader::read(&mut window, layout, &mut events) {
         Ok(_) => events.check_input(),
         Err(Fault::Content { rule, hint }) => {
@@ -47,6 +75,29 @@ pub(crate) fn read(
     }
 }
 
+fn read_rows(
+    text: &mut dyn BufRead,
+    options: &rows::Options,
+    events: &mut Fitter<'_>,
+) -> Result<(), Fault> {
+    let fault = |error: scribe_convert::Error| match error.kind {
+        scribe_convert::ErrorKind::Io(kind) => Fault::Io(io::Error::new(kind, error.message)),
+        _ => Fault::Content {
+            rule: error.message,
+            hint: error.hint.unwrap_or_else(|| {
+                "mend the file, or take each line as one event with --lines".to_owned()
+            }),
+        },
+    };
+    let mut objects = rows::CsvObjects::open(text, options).map_err(fault)?;
+    loop {
+        let object = objects.read().map_err(fault)?;
+        objects.take_notes().into_iter().map(Warning::new).for_each(&mut *events.warn);
+        let Some(object) = object else { return Ok(()) };
+        events.event(object.as_bytes())?;
+    }
+}
+
 /// The part of a text that the reader looks at.
 struct Window<'a, R> {
     text: R,
@@ -54,6 +105,9 @@ struct Window<'a, R> {
     start: usize,
     /// Line ends before `bytes`.
     lines: usize,
+    opens_lists: bool,
+    /// Whether the value at `start` may hold a list of events. It is decided when the window is full.
+    is_envelope: Option<bool>,
     error: &'a Cell<Option<io::Error>>,
     has_ended: &'a Cell<bool>,
 }
@@ -62,6 +116,22 @@ impl<R> Window<'_, R> {
     fn drop_skipped(&mut self) {
         self.lines += memchr::memchr_iter(b'\n', &self.bytes[..self.start]).count();
         self.bytes.drain(..std::mem::take(&mut self.start));
+    }
+
+    /// How many bytes the window may still take.
+    fn room(&mut self) -> usize {
+        let rest = &self.bytes[self.start..];
+        if rest.len() < WINDOW_LENGTH_MAX {
+            self.is_envelope = None;
+            return WINDOW_LENGTH_MAX - rest.len();
+        }
+        let is_envelope = *self.is_envelope.get_or_insert_with(|| {
+            let has = |name: &&str| memchr::memmem::find(rest, name.as_bytes()).is_some();
+            matches!(rest.trim_ascii_start(), [b'{' | b'[', ..])
+                && (self.opens_lists
+                    || ["\"items\"", "\"resourceLogs\"", "\"resource_logs\""].iter().any(has))
+        });
+        if is_envelope { ENVELOPE_LENGTH_MAX.saturating_sub(rest.len()) } else { 0 }
     }
 }
 
@@ -75,14 +145,15 @@ impl<R: BufRead> Text for Window<'_, R> {
     }
 
     fn more(&mut self) -> bool {
-        if self.has_ended.get() || self.rest().len() >= WINDOW_LENGTH_MAX {
+        let room = self.room();
+        if self.has_ended.get() || room == 0 {
             return false;
         }
         self.drop_skipped();
         let next =
             self.text.fill_buf().map_err(|error| self.error.set(Some(error))).unwrap_or_default();
-        let length = next.len();
-        self.bytes.extend_from_slice(next);
+        let length = next.len().min(room);
+        self.bytes.extend_from_slice(&next[..length]);
         self.text.consume(length);
         self.has_ended.set(length == 0);
         length > 0
@@ -96,7 +167,7 @@ impl<R: BufRead> Text for Window<'_, R> {
 struct Fitter<'a> {
     is_strict: bool,
     take: &'a mut dyn FnMut(Bytes),
-    warn: &'a mut dyn FnMut(String),
+    warn: &'a mut dyn FnMut(Warning),
     error: &'a Cell<Option<io::Error>>,
     has_ended: &'a Cell<bool>,
 }
@@ -111,12 +182,12 @@ impl Fitter<'_> {
         &mut self,
         rule: String,
         hint: &'static str,
-        instead: &str,
+        instead: &'static str,
     ) -> Result<(), Fault> {
         if self.is_strict {
-            return Err(Fault::Content { rule, hint });
+            return Err(Fault::Content { rule, hint: hint.to_owned() });
         }
-        (self.warn)(format!("{rule}; {instead}"));
+        (self.warn)(Warning { instead: Some(instead), ..Warning::new(rule).hint(hint) });
         Ok(())
     }
 }
@@ -126,6 +197,8 @@ impl Sink for Fitter<'_> {
 
     fn event(&mut self, event: &[u8]) -> Result<(), Fault> {
         self.check_input()?;
+        // Files that were joined keep their later byte order marks.
+        let event = without_mark(event);
         if event.len() > EVENT_LENGTH_MAX {
             self.refuse_or_warn(
                 format!("an event has at most {EVENT_LENGTH_MAX} bytes, found more"),
@@ -137,10 +210,9 @@ impl Sink for Fitter<'_> {
             let mut part = part.to_vec();
             // A request has lines, or valid JSON.
             if !is_line(&part) && !is_element(&part) {
-                (self.warn)(
-                    "an event of several lines is no JSON; its line ends are stored as spaces"
-                        .to_owned(),
-                );
+                (self.warn)(Warning::new(
+                    "an event of several lines is no JSON; its line ends are stored as spaces",
+                ));
                 part.iter_mut()
                     .filter(|byte| matches!(byte, b'\r' | b'\n'))
                     .for_each(|end| *end = b' ');
@@ -166,9 +238,16 @@ impl Sink for Fitter<'_> {
         self.check_input()?;
         match doubt {
             Doubt::Unopened(path) => {
-                (self.warn)(format!(
-                    "what seems to be a list of events is taken as one event\nhint: --events-in {path} opens such a list, and drops all fields around it: not if they say who acted, or when"
-                ));
+                let hint = format!(
+                    "--events-in {path} opens such a list, and drops all fields around it: not if they say who acted, or when"
+                );
+                (self.warn)(Warning::new("what seems to be a list of events is taken as one event").hint(hint));
+                Ok(())
+            }
+            Doubt::Dropped(names) => {
+                let rule = format!("--events-in drops the fields around the list: {names}");
+                let hint = "if they say who acted or where, first copy them into each event, as with jq";
+                (self.warn)(Warning::new(rule).hint(hint));
                 Ok(())
             }
             Doubt::NoList => self.refuse_or_warn(
@@ -183,10 +262,10 @@ impl Sink for Fitter<'_> {
             ),
             Doubt::Cut if self.has_ended.get() => Err(Fault::Content {
                 rule: "input that begins as JSON must be whole, found it cut off".to_owned(),
-                hint: "mend it, or take each line as one event with --lines",
+                hint: "mend it, or take each line as one event with --lines".to_owned(),
             }),
             Doubt::Cut => self.refuse_or_warn(
-                format!("a JSON object has at most {WINDOW_LENGTH_MAX} bytes, found more"),
+                format!("an event has at most {EVENT_LENGTH_MAX} bytes, and a JSON object with a list of events {ENVELOPE_LENGTH_MAX}, found more"),
                 "if it is a list of events, open it first, as with jq -c '.items[]'",
                 "it is cut there",
             ),

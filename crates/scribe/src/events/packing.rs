@@ -132,6 +132,10 @@ impl<R: BufRead> Read for Zstd<R> {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("a frame of zstd cannot be read: {0}")]
+pub(super) struct DamagedFrame(String);
+
 fn damaged(cause: impl std::fmt::Display) -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, format!("a frame of zstd cannot be read: {cause}"))
+    io::Error::new(ErrorKind::InvalidData, DamagedFrame(cause.to_string()))
 }

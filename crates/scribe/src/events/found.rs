@@ -7,7 +7,7 @@ use crate::limits::MIB;
 /// Events in one request. More would take the node longer than a shipper waits.
 const EVENTS_MAX: usize = 1_000_000;
 /// Longest body, also when it is unpacked. Our own senders keep to 16 MiB, which older nodes take.
-pub(super) const BODY_LENGTH_MAX: usize = 64 * MIB;
+pub(crate) const BODY_LENGTH_MAX: usize = 64 * MIB;
 /// OTLP records as JSON, which each repeat their resource.
 const MADE_LENGTH_MAX: usize = 128 * MIB;
 /// Most memory beside the body as it came.
@@ -30,6 +30,8 @@ pub(crate) enum Unreadable {
     TooDeep(usize),
     #[error("a body in {0} must be whole, found it cut off or damaged: {1}")]
     Damaged(&'static str, String),
+    #[error("OTLP in JSON must be whole, found it cut off")]
+    CutOtlp,
     #[error("{0}")]
     Window(String),
     #[error("the node has no memory for the events of this body")]
@@ -56,6 +58,7 @@ pub(crate) struct Found<'a> {
     room: usize,
     pub(super) is_corrected: bool,
     pub(super) unopened: Option<(Doubt, u64)>,
+    pub(super) dropped_fields: Option<String>,
 }
 
 /// How much was found at some moment.
@@ -75,6 +78,7 @@ impl<'a> Found<'a> {
             room,
             is_corrected: false,
             unopened: None,
+            dropped_fields: None,
         }
     }
 

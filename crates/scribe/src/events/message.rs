@@ -152,7 +152,7 @@ fn take_varint(rest: &mut &[u8]) -> Option<u64> {
 }
 
 /// A message in protobuf with one string, whose field has a number below 16.
-pub(super) fn text_field(number: u8, text: &str) -> Vec<u8> {
+pub(crate) fn text_field(number: u8, text: &str) -> Vec<u8> {
     let (mut message, mut length) = (vec![number << 3 | 2], text.len());
     while length >= 0x80 {
         message.push(length as u8 | 0x80);

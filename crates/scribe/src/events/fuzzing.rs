@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use scribe_client::wire::{MEDIA_JSON, event_content_type};
 
-use super::events::{Events, Format};
+use super::body::{Events, Format};
 use super::found::Unreadable;
 use super::reader::Layout;
 

@@ -1,0 +1,230 @@
+//! The files and pipes of a run without `--source`: checks them, and reads their events.
+
+use std::collections::HashSet;
+use std::fs::{File, Metadata};
+use std::io::{self, BufRead, IsTerminal as _};
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use indicatif::ProgressBar;
+use sha2::{Digest as _, Sha256};
+
+use super::stoppable::{Stop, Stoppable};
+use crate::cli::output::{Failure, Output, ProgressUnit, progress, say};
+use crate::events::input::{self, Fault, InputFormat};
+use crate::events::review::{ContentCounts, Warning, csv_warning, excerpt};
+use crate::events::text::{self, Scrutiny};
+use crate::sources::preview::{FilePreview, Preview};
+use crate::world::blocking;
+
+const WARNINGS_MAX: usize = 16;
+
+/// A path, with what it was at the start if it can be read twice.
+type Input = (PathBuf, Option<Metadata>);
+
+pub(super) struct Inputs {
+    files: Vec<Input>,
+    format: InputFormat,
+    pub(super) stop: Stop,
+    /// The check also parses each event. That takes time, and helps only a user who can still say no.
+    pub(super) is_thorough: bool,
+}
+
+/// Prints each warning once.
+pub(super) struct Warnings<'a> {
+    bar: &'a ProgressBar,
+    said: HashSet<Warning>,
+}
+
+impl<'a> Warnings<'a> {
+    pub(super) fn new(bar: &'a ProgressBar) -> Warnings<'a> {
+        Warnings { bar, said: HashSet::new() }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.said.is_empty()
+    }
+
+    fn say(&mut self, warning: Warning) {
+        let text = format!("warning: {warning}");
+        if self.said.len() < WARNINGS_MAX && self.said.insert(warning) {
+            self.bar.suspend(|| text.lines().for_each(say));
+        }
+    }
+}
+
+impl Inputs {
+    /// # Errors
+    /// A file is missing.
+    pub(super) fn new(
+        paths: &[PathBuf],
+        format: InputFormat,
+        stop: Stop,
+    ) -> Result<Inputs, Failure> {
+        let measure = |path: &PathBuf| {
+            if is_stdin(path) {
+                return Ok((path.clone(), None));
+            }
+            let about = path.metadata().map_err(|error| Failure::file("read", path, &error))?;
+            // To check a directory gives its error before anything is written.
+            Ok((path.clone(), (about.is_file() || about.is_dir()).then_some(about)))
+        };
+        let stdin = [PathBuf::from("-")];
+        let paths = if paths.is_empty() { &stdin } else { paths };
+        let files = paths.iter().map(measure).collect::<Result<_, Failure>>()?;
+        Ok(Inputs { files, format, stop, is_thorough: false })
+    }
+
+    /// `None` if there is a pipe.
+    pub(super) fn length(&self) -> Option<u64> {
+        self.files.iter().map(|(_, about)| about.as_ref().map(Metadata::len)).sum()
+    }
+
+    /// The same for each run that begins with the same unchanged file. It says nothing of the content.
+    pub(super) fn stamp(&self) -> Option<[u8; 32]> {
+        let about = self.files.first()?.1.as_ref()?;
+        let time = about.modified().ok()?;
+        Some(Sha256::digest(format!("{} {time:?} {}", about.ino(), about.len())).into())
+    }
+
+    /// Reads each file to its end, so that a fault shows before anything is written.
+    pub(super) fn check(
+        &self,
+        bar: &ProgressBar,
+        warnings: &mut Warnings<'_>,
+    ) -> Result<(), Failure> {
+        bar.set_message("checking; nothing is written yet");
+        let mut contents = ContentCounts::default();
+        for input in self.files.iter().filter(|(_, about)| about.is_some()) {
+            let take = &mut |event: Bytes| {
+                if self.is_thorough {
+                    contents.add(&event);
+                }
+            };
+            self.read(input, bar, true, take, &mut |warning| warnings.say(warning))
+                .map_err(|failure| failure.hint("nothing was written"))?;
+        }
+        contents.warnings().into_iter().for_each(|warning| warnings.say(warning));
+        bar.reset();
+        bar.set_message("");
+        Ok(())
+    }
+
+    pub(super) fn read_all(
+        &self,
+        bar: &ProgressBar,
+        warnings: &mut Warnings<'_>,
+        take: &mut dyn FnMut(Bytes),
+        end_of_file: &mut dyn FnMut(),
+    ) -> Result<(), Failure> {
+        for input @ (path, _) in &self.files {
+            if is_stdin(path) && io::stdin().is_terminal() {
+                bar.finish_and_clear();
+                say("type one event on each line; Ctrl-D ends");
+            }
+            self.read(input, bar, false, take, &mut |warning| warnings.say(warning))?;
+            if self.stop.has_begun() {
+                break;
+            }
+            end_of_file();
+        }
+        Ok(())
+    }
+
+    /// `--dry-run`. It needs no ledger.
+    pub(super) async fn preview(self, output: Output) -> Result<(), Failure> {
+        let read = blocking::run(move || {
+            let bar = progress(self.length(), ProgressUnit::Bytes);
+            let files = self
+                .files
+                .iter()
+                .map(|input| self.preview_file(input, &bar))
+                .collect::<Result<_, _>>();
+            bar.finish_and_clear();
+            files.map_err(|failure| failure.hint("nothing was written"))
+        });
+        let files = read.await.map_err(|error| Failure::unexpected(error.to_string()))??;
+        super::print_preview(output, &Preview { files, ..Preview::default() })
+    }
+
+    fn preview_file(&self, input: &Input, bar: &ProgressBar) -> Result<FilePreview, Failure> {
+        let (mut contents, mut first, mut warnings) = (ContentCounts::default(), None, Vec::new());
+        let take = &mut |event: Bytes| {
+            first.get_or_insert_with(|| excerpt(&event));
+            contents.add(&event);
+        };
+        let warn = &mut |warning: Warning| {
+            if warnings.len() < WARNINGS_MAX && !warnings.contains(&warning) {
+                warnings.push(warning);
+            }
+        };
+        self.read(input, bar, input.1.is_some(), take, warn)?;
+        Ok(FilePreview {
+            file: input.0.display().to_string(),
+            events: contents.events,
+            first,
+            warnings: warnings
+                .iter()
+                .chain(&contents.warnings())
+                .map(ToString::to_string)
+                .collect(),
+            noun: "event",
+            ..FilePreview::default()
+        })
+    }
+
+    fn read(
+        &self,
+        input @ (path, _): &Input,
+        bar: &ProgressBar,
+        is_strict: bool,
+        take: &mut dyn FnMut(Bytes),
+        warn: &mut dyn FnMut(Warning),
+    ) -> Result<(), Failure> {
+        let read = self.open(input, bar).map_err(Fault::Io).and_then(|mut text| {
+            if self.format.csv.is_none() && !self.format.layout.only_lines {
+                let start = text.fill_buf().map_err(Fault::Io)?;
+                let first_line = start.split(|byte| *byte == b'\n').next().unwrap_or_default();
+                csv_warning(path, first_line.trim_ascii_end()).into_iter().for_each(&mut *warn);
+            }
+            input::read(text, &self.format, is_strict, take, warn)
+        });
+        read.map_err(|fault| match fault {
+            Fault::Io(error) if error.kind() == io::ErrorKind::IsADirectory => {
+                Failure::file("read", path, &error)
+                    .hint("with --source NAME, the command reads the files of a folder")
+            }
+            Fault::Io(error) => Failure::file("read", path, &error),
+            Fault::Content { rule, hint } => {
+                Failure::user(format!("cannot read `{}`: {rule}", path.display())).hint(hint)
+            }
+        })
+    }
+
+    fn open(&self, (path, before): &Input, bar: &ProgressBar) -> io::Result<Box<dyn BufRead>> {
+        let file = match is_stdin(path) {
+            true => io::stdin().as_fd().try_clone_to_owned()?.into(),
+            false => File::open(path)?,
+        };
+        let now = file.metadata()?;
+        if before.as_ref().is_some_and(|was| {
+            (was.dev(), was.ino()) != (now.dev(), now.ino()) || was.len() > now.len()
+        }) {
+            let rule = "it was replaced or cut since the command began, as by a rotation of logs";
+            return Err(io::Error::other(rule));
+        }
+        let scrutiny = match self.format.layout.only_lines {
+            true => Scrutiny::None,
+            false if is_stdin(path) => Scrutiny::Pipe,
+            false => Scrutiny::File,
+        };
+        let file = bar.wrap_read(Stoppable::new(file, self.stop.clone())?);
+        Ok(text::open(file, self.format.encoding, scrutiny)?.text)
+    }
+}
+
+fn is_stdin(path: &Path) -> bool {
+    path.as_os_str() == "-"
+}

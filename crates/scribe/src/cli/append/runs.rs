@@ -1,0 +1,192 @@
+//! The name of a run without `--source`. With it, a repetition appends only what is missing, while the ledger remembers
+//! idempotency keys. A later repetition would double the events, so it is refused.
+
+use std::fmt;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use scribe_client::wire::{MEDIA_JSON, RECEIPTS_MAX};
+use scribe_client::{Client, Error, ErrorCode};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use crate::cli::output::{Failure, say, show_time};
+use crate::codec::Hex;
+use crate::sources::ledger::Commitment;
+use crate::sources::position::PREFIX;
+
+/// Leaves room for the number of a batch.
+const NAME_LENGTH_MAX: usize = 200;
+/// The ledger's 24 hours, less a margin for clocks and for the way to the first batch.
+const REPEATABLE_FOR: Duration = Duration::from_secs(24 * 60 * 60 - 5 * 60);
+/// A name that the command has made is this, the second of its making, `-`, and 16 random digits.
+const OWN_NAME_START: &str = "resume-";
+/// An index that no ledger reaches.
+const NO_INDEX: u64 = 1 << 52;
+
+/// Stored for each name that a user has given. It has no hash of an event.
+#[derive(Serialize, Deserialize)]
+struct RunRecord {
+    version: u32,
+    first_index: u64,
+}
+
+pub(super) struct RunName {
+    text: Option<String>,
+    is_given: bool,
+    is_proved: bool,
+    /// The first event of the run that is recorded under this name.
+    recorded_index: Option<u64>,
+    /// A batch was sent.
+    pub(super) has_begun: bool,
+}
+
+fn now() -> Duration {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+}
+
+impl RunName {
+    /// Makes a name for files, unless one is given. A proof that the events are new needs keys that no run had before.
+    pub(super) fn new(
+        given: Option<&str>,
+        has_pipe: bool,
+        is_proved: bool,
+    ) -> Result<RunName, Failure> {
+        if let Some(name) = given
+            && !((1..=NAME_LENGTH_MAX).contains(&name.len())
+                && name.bytes().all(|byte| byte.is_ascii_graphic()))
+        {
+            return Err(Failure::user(format!(
+                "--idempotency-key has 1 to {NAME_LENGTH_MAX} visible ASCII characters, found `{name}`"
+            )));
+        }
+        let own = || format!("{OWN_NAME_START}{}-{:016x}", now().as_secs(), rand::random::<u64>());
+        let text = given.map(str::to_owned).or_else(|| (!has_pipe && !is_proved).then(own));
+        Ok(RunName {
+            text,
+            is_given: given.is_some(),
+            is_proved,
+            recorded_index: None,
+            has_begun: false,
+        })
+    }
+
+    pub(super) fn is_given(&self) -> bool {
+        self.is_given
+    }
+
+    /// When the command has made this name, in seconds since 1970.
+    fn made_at(&self) -> Option<u64> {
+        let (second, random) = self.text.as_ref()?.strip_prefix(OWN_NAME_START)?.split_once('-')?;
+        second.parse().ok().filter(|_| random.len() == 16)
+    }
+
+    /// Each batch costs a round trip. But a user's name must repeat the batches of earlier versions.
+    pub(super) fn events_max(&self) -> usize {
+        let is_short = self.made_at().is_none() && (self.is_given || self.is_proved);
+        if is_short { RECEIPTS_MAX } else { 4 * RECEIPTS_MAX }
+    }
+
+    /// The idempotency key of a batch.
+    pub(super) fn of_batch(&self, number: u64) -> Option<String> {
+        self.text.as_ref().map(|name| format!("{name}/{number}"))
+    }
+
+    /// The key of the record, for a name that does not say its own age.
+    fn record_key(&self, stream: &[u8]) -> Option<String> {
+        let name = self.text.as_ref().filter(|_| self.made_at().is_none())?;
+        let hash = Sha256::new_with_prefix(name).chain_update(" ").chain_update(stream).finalize();
+        Some(format!("{PREFIX}.runs/{}", Hex(&hash[..16])))
+    }
+
+    /// # Errors
+    /// A run of this name has begun with the same event, and the ledger may have forgotten its batches.
+    pub(super) async fn expect_in_time(
+        &mut self,
+        client: &Client,
+        stream: &[u8],
+        first_event: &[u8],
+    ) -> Result<(), Failure> {
+        let is_late = |began: Duration| now().saturating_sub(began) > REPEATABLE_FOR;
+        let mut began = self.made_at().map(Duration::from_secs);
+        if let Some(key) = self.record_key(stream) {
+            let found = match client.get(key).send().await {
+                Ok(found) => found,
+                Err(error) if error.code() == Some(ErrorCode::Erased) => None,
+                Err(error) if error.code() == Some(ErrorCode::Forbidden) => return Ok(()),
+                Err(error) => return Err(Failure::from(error).hint("nothing was written")),
+            };
+            let Some(found) = found else { return Ok(()) };
+            self.recorded_index = serde_json::from_slice(&found.bytes)
+                .ok()
+                .map(|record: RunRecord| record.first_index);
+            let recorded = Duration::from_millis(found.head.timestamp_ms);
+            // A name may serve for another input each day.
+            if let Some(index) = self.recorded_index.filter(|_| is_late(recorded)) {
+                let receipt = client.receipt(stream).index(index).send().await?;
+                began = Commitment::of(receipt)
+                    .is_none_or(|first| first.is_of(first_event))
+                    .then_some(recorded);
+            }
+        }
+        let Some(began) = began.filter(|began| is_late(*began)) else { return Ok(()) };
+        Err(Failure::user(format!(
+            "--idempotency-key lasts 24 hours, found that the run `{self}` began at {}; it would append its events again, so nothing was written",
+            show_time(began.as_millis() as u64)
+        ))
+        .hint("`scribe get KEY` shows the newest event: append only those after it, under a new name")
+        .hint("with --source NAME, a load can go on after any time"))
+    }
+
+    /// Notes in the ledger that the run has begun, or says that a late repetition would not be noticed.
+    pub(super) async fn record(&self, client: &Client, stream: &[u8], first_index: Option<u64>) {
+        let Some((key, first_index)) = self.record_key(stream).zip(first_index) else { return };
+        if self.recorded_index == Some(first_index) {
+            return;
+        }
+        let value = serde_json::to_vec(&RunRecord { version: 1, first_index }).unwrap_or_default();
+        let may_record = |error: &Error| error.code() != Some(ErrorCode::Forbidden);
+        if let Err(error) =
+            client.put(key, value).content_type(MEDIA_JSON).no_idempotency_key().send().await
+        {
+            let cause = if may_record(&error) {
+                error.to_string()
+            } else {
+                format!("this token may not write {PREFIX}.runs/")
+            };
+            say(format_args!(
+                "warning: the run is not recorded, so a repetition after 24 hours would append its events again: {cause}"
+            ));
+            say("hint: with --source NAME, a load can go on after any time");
+        }
+    }
+
+    /// The next step after a failure.
+    pub(super) fn how_to_go_on(&self, has_pipe: bool) -> Option<String> {
+        if !self.has_begun {
+            return None;
+        }
+        match &self.text {
+            Some(_) if self.is_given => Some("run the same command again within 24 hours of its first start: it appends only what is missing".to_owned()),
+            Some(name) => Some(format!("to append only the rest, run the same command with --idempotency-key {name} within 24 hours")),
+            None if has_pipe => None,
+            None => Some("the same command would append these events again; with --source NAME, a load can go on".to_owned()),
+        }
+    }
+}
+
+impl fmt::Display for RunName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.text.as_deref().unwrap_or_default())
+    }
+}
+
+/// Whether a run over the files of this stamp has asked the same within 24 hours.
+///
+/// A node has no route to look an idempotency key up. But it refuses a delete whose condition cannot be true with 422
+/// if another request has used the key, and else with 412. That writes no entry, and needs no right to read.
+pub(super) async fn was_begun(client: &Client, stream: &[u8], stamp: &[u8; 32]) -> bool {
+    let name = Sha256::new_with_prefix(stamp).chain_update(stream).finalize();
+    let question = client.delete(stream).if_index(NO_INDEX + u64::from(rand::random::<u32>()));
+    let answer = question.idempotency_key(format!("append-{}", Hex(&name[..16]))).send().await;
+    answer.is_err_and(|error| error.code() == Some(ErrorCode::IdempotencyMismatch))
+}

@@ -1,0 +1,411 @@
+//! `scribe append --source`: starts the source on a thread, shows its progress, and says what it has done.
+
+use std::cell::Cell;
+use std::io::{self, IsTerminal as _};
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+
+use indicatif::{HumanBytes, ProgressBar};
+use scribe_client::client::Wait;
+use scribe_client::{Client, Keys};
+use scribe_store::internal::spawn;
+use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
+
+use super::{Arguments, print_preview};
+use crate::cli::common::erasure::erasures::{entries, in_words};
+use crate::cli::common::serving::signals::{hangup_signal, stop_signal};
+use crate::cli::output::{Exit, Failure, Output, ProgressUnit, progress, say, shell_word};
+use crate::events::input::InputFormat;
+use crate::http;
+use crate::sources::check::CheckReport;
+use crate::sources::error::Error;
+use crate::sources::position::Header;
+use crate::sources::remote::{RETRY_PAUSE, Remote};
+use crate::sources::sender::Sender;
+use crate::sources::source::Source;
+use crate::sources::status::{Counts, Status, count_of};
+
+/// After a signal, a follower has so long to send the last lines. They stay in their files if it cannot.
+const LAST_PASS_TIMEOUT: Duration = Duration::from_secs(10);
+const BAR_INTERVAL: Duration = Duration::from_millis(200);
+/// Without a terminal, a long load prints a line so often.
+const PROGRESS_LINE_INTERVAL: Duration = Duration::from_secs(30);
+
+/// What the source's thread needs.
+struct Job {
+    arguments: Arguments,
+    header: Header,
+    format: InputFormat,
+    remote: Remote,
+    bar: ProgressBar,
+    stop: mpsc::Receiver<()>,
+}
+
+/// # Errors
+/// Exit 1 for a file that is held back or a refusal, 2 for a ledger that stays away, 3 for a gap or a failed check.
+pub(super) async fn run(
+    arguments: Arguments,
+    name: &str,
+    key: Vec<u8>,
+    format: InputFormat,
+) -> Result<(), Failure> {
+    let header =
+        Header::new(name, &key, splitting(&format)).map_err(|error| failure(error, name))?;
+    let (is_following, output) = (arguments.follow, arguments.client.output());
+    let mut signal = std::pin::pin!(stop_signal()?);
+    // A rotation's script may send it to each reader of the log.
+    let _hangup = is_following.then(hangup_signal).transpose()?;
+    let client = arguments.client.connect_patiently()?;
+    let verifying = arguments.proof.verifying(&client)?;
+    if is_following && (verifying.is_some() || arguments.wait.wait() != Wait::Appended) {
+        return Err(Failure::user("--follow never ends, so it takes neither --proved nor --wait")
+            .hint("run the same command with --check --proved from time to time"));
+    }
+    let bar = progress(Some(0), ProgressUnit::Bytes);
+    let status = Status::new({
+        let bar = bar.clone();
+        move |line| bar.suspend(|| say(line))
+    });
+    if let Some(address) = arguments.metrics_addr {
+        let listener = http::bind_at(address).await;
+        let listener = listener.map_err(|error| {
+            Failure::listen(format!("cannot listen on {address}: {error}"), &error)
+        })?;
+        status.say(format_args!("metrics at http://{}/metrics", listener.local_addr()));
+        let (status, name) = (status.clone(), name.to_owned());
+        spawn(http::serve_metrics(listener, move || status.metrics(&name)));
+    }
+    let abort = CancellationToken::new();
+    let _abort_at_exit = abort.clone().drop_guard();
+    let remote = Remote {
+        client,
+        verifying,
+        stream: key,
+        runtime: Handle::current(),
+        retry_for: if is_following { arguments.retry_for } else { Some(arguments.retry_limit()) },
+        has_token_file: arguments.client.trust.has_token_file(),
+        has_reached_ledger: Cell::new(false),
+        abort: abort.clone(),
+        status: status.clone(),
+    };
+    let (stop_sender, stop) = mpsc::channel();
+    let (ended_sender, mut ended) = tokio::sync::oneshot::channel();
+    let stream = header.stream.clone();
+    let job = Job { arguments, header, format, remote, bar: bar.clone(), stop };
+    // Not of the runtime's pool: after a signal, the program must not wait for a slow file system.
+    let thread = std::thread::Builder::new().spawn(move || ended_sender.send(job.run()));
+    thread.map_err(|error| Failure::unexpected(format!("cannot start a thread: {error}")))?;
+    let stopping = async {
+        signal.as_mut().await;
+        if is_following && stop_sender.send(()).is_ok() {
+            let _ = tokio::time::timeout(LAST_PASS_TIMEOUT, stop_signal()?).await;
+        }
+        Ok::<_, Failure>(())
+    };
+    let outcome = tokio::select! {
+        outcome = &mut ended => Some(outcome),
+        stopped = stopping => stopped.map(|()| None)?,
+        () = show_progress(&bar, &status) => None,
+    };
+    bar.finish_and_clear();
+    if let Some(outcome) = outcome {
+        return outcome
+            .unwrap_or_else(|_| Err(Failure::unexpected("the source's thread has failed")));
+    }
+    abort.cancel();
+    // The thread must leave the runtime before that ends.
+    let _ = tokio::time::timeout(RETRY_PAUSE, ended).await;
+    let counts = status.counts().clone();
+    if is_following {
+        say("stopped before the last lines were sent; the next start sends them");
+        return output.print(summary(&counts, &stream, false), &counts);
+    }
+    Err(with_progress(Failure::unexpected("a signal stopped the command"), &counts))
+}
+
+/// The flags that decide which events a file has. CSV must be valid text, so its encoding can differ from file to file.
+fn splitting(format: &InputFormat) -> String {
+    let encoding = format.encoding.map(|encoding| encoding.name()).filter(|name| *name != "UTF-8");
+    let encoding = encoding.map(|name| format!(" --encoding {name}")).unwrap_or_default();
+    match &format.layout.events_in {
+        _ if format.csv.is_some() => "--csv".to_owned(),
+        Some(path) => format!("--events-in {path}{encoding}"),
+        None => format!("--lines{encoding}"),
+    }
+}
+
+/// Never ends.
+async fn show_progress(bar: &ProgressBar, status: &Status) {
+    let mut said = Instant::now();
+    loop {
+        tokio::time::sleep(BAR_INTERVAL).await;
+        let Counts { events, bytes_to_read, unread_bytes, complete_at, is_ledger_away, .. } =
+            *status.counts();
+        if complete_at.is_none() {
+            bar.set_length(bytes_to_read);
+            bar.set_position(bytes_to_read.saturating_sub(unread_bytes));
+            bar.set_message(if events == 0 {
+                "reading".to_owned()
+            } else {
+                count_of(events, "event")
+            });
+        }
+        let is_long =
+            complete_at.is_none_or(|at| at.elapsed() > PROGRESS_LINE_INTERVAL) && unread_bytes > 0;
+        let has_bar = io::stderr().is_terminal() && complete_at.is_none();
+        if is_long && !has_bar && !is_ledger_away && said.elapsed() >= PROGRESS_LINE_INTERVAL {
+            said = Instant::now();
+            let (left, all) = (HumanBytes(unread_bytes), HumanBytes(bytes_to_read));
+            say(format_args!(
+                "{} appended so far; {left} of {all} are left to read",
+                count_of(events, "event")
+            ));
+        }
+    }
+}
+
+impl Job {
+    fn run(&self) -> Result<(), Failure> {
+        let Job { arguments, header, remote, .. } = self;
+        let (output, writes) = (arguments.client.output(), !arguments.check && !arguments.dry_run);
+        let failed = |error: Error| failure(error, &header.name);
+        let mut source = self.source().map_err(failed)?;
+        let daily_limit = remote.expect_rights(header, writes).map_err(failed)?;
+        if arguments.check {
+            return self.check(source);
+        }
+        self.warn_of_retention();
+        if arguments.dry_run {
+            let preview = source.preview(arguments.from_end).map_err(failed)?;
+            self.bar.finish_and_clear();
+            return print_preview(output, &preview);
+        }
+        let wait = arguments.wait.wait();
+        if wait == Wait::Archived {
+            remote
+                .ask(async || {
+                    remote
+                        .client
+                        .append(&remote.stream, Vec::<Vec<u8>>::new())
+                        .wait(wait)
+                        .send()
+                        .await
+                })
+                .map_err(failed)?;
+        }
+        let mut sender = Sender::start(source, arguments.from_end, daily_limit).map_err(failed)?;
+        let print_summary = |is_following: bool| {
+            self.bar.finish_and_clear();
+            let counts = remote.status.counts().clone();
+            let text = summary(&counts, &header.stream, is_following);
+            output.print(&text, &counts).map_err(|failure| failure.after(text)).map(|()| counts)
+        };
+        let sent = if arguments.follow {
+            // A closed stdout must not end a follower.
+            sender.follow(&self.stop, || drop(print_summary(true)))
+        } else {
+            sender.catch_up().and_then(|()| self.wait_for(wait, sender.newest_index()))
+        };
+        sent.map_err(|error| with_progress(failed(error), &remote.status.counts()))?;
+        let counts = print_summary(false)?;
+        if arguments.follow {
+            return Ok(());
+        }
+        if counts.gaps > 0 {
+            let message = format!(
+                "lines may be missing: {} recorded in {}",
+                count_of(counts.gaps, "gap"),
+                header.gaps_key()
+            );
+            return Err(Failure::verification(message)
+                .hint("all other lines are sent, and the next run goes on as usual"));
+        }
+        if counts.held_files > 0 {
+            return Err(Failure::user(format!(
+                "{} not sent; the warnings above say why",
+                count_of(counts.held_files, "file")
+            )));
+        }
+        if remote.verifying.is_some() {
+            return self.check(self.source().map_err(failed)?);
+        }
+        Ok(())
+    }
+
+    fn source(&self) -> Result<Source<'_>, Error> {
+        let Job { arguments, header, format, remote, .. } = self;
+        Source::new(
+            remote,
+            header.clone(),
+            format.clone(),
+            arguments.files.clone(),
+            remote.status.clone(),
+        )
+    }
+
+    fn check(&self, mut source: Source<'_>) -> Result<(), Failure> {
+        let report = source.check().map_err(|error| failure(error, &self.header.name))?;
+        self.bar.finish_and_clear();
+        print_report(self.arguments.client.output(), &report, self.remote.verifying.is_some())
+    }
+
+    /// Waits until a checkpoint or the archive covers all that the source has written, also in earlier runs.
+    fn wait_for(&self, wait: Wait, newest: Option<u64>) -> Result<(), Error> {
+        let Some(newest) = newest.filter(|_| wait != Wait::Appended) else { return Ok(()) };
+        let began = Instant::now();
+        loop {
+            let ledger = self.remote.ask(async || self.remote.client.ledger().await)?;
+            let size = if wait == Wait::Archived {
+                ledger.archived_size.unwrap_or(0)
+            } else {
+                ledger.published_size
+            };
+            if size > newest {
+                return Ok(());
+            }
+            if began.elapsed() > self.arguments.retry_limit() {
+                let text = format!(
+                    "the events are appended, but --wait ends after {} entries, found {size}",
+                    newest + 1
+                );
+                return Err(Error::Ledger(scribe_client::Error::UnexpectedAnswer(text)));
+            }
+            std::thread::sleep(BAR_INTERVAL);
+        }
+    }
+
+    fn warn_of_retention(&self) {
+        let prefix = self.header.prefix();
+        // Only the message depends on this request.
+        if let Ok(Some(rule)) =
+            self.remote.ask(async || Ok(retention_over(&self.remote.client, &prefix).await))
+        {
+            self.remote.status.say(format_args!(
+                "warning: a rule of retention ({rule}) will erase this source's positions, and the source then stops\nhint: keep them: scribe hold add --prefix {}",
+                shell_word(&prefix)
+            ));
+        }
+    }
+}
+
+/// A rule of retention that covers these keys, unless a hold keeps them for ever.
+async fn retention_over(client: &Client, prefix: &str) -> Option<String> {
+    let own = Keys::prefix(prefix.as_bytes());
+    let in_force = async |action: &str| {
+        let (rules, _) = entries(client, Some(action)).await.unwrap_or_default();
+        let rules = rules.into_iter().filter(|rule| rule.state == "in_force");
+        rules.filter_map(|rule| Some((rule.keys().ok()??, rule))).collect::<Vec<_>>()
+    };
+    let (_, rule) = in_force("retain").await.into_iter().find(|(keys, _)| keys.overlaps(&own))?;
+    let is_held = in_force("hold")
+        .await
+        .iter()
+        .any(|(keys, hold)| hold.age_ms.is_none() && keys.contains(&own));
+    (!is_held).then(|| in_words(&rule))
+}
+
+fn summary(counts: &Counts, stream: &str, is_following: bool) -> String {
+    let mut parts = vec![format!("{} appended to {stream}", count_of(counts.events, "event"))];
+    let mut add = |number: u64, noun: &str, one: &str, several: &str| {
+        if number > 0 {
+            parts.push(format!(
+                "{} {}",
+                count_of(number, noun),
+                if number == 1 { one } else { several }
+            ));
+        }
+    };
+    add(counts.skipped, "event", "was left out by --from-end", "were left out by --from-end");
+    if !is_following {
+        add(counts.known_files, "file", "was in already", "were in already");
+    }
+    add(
+        counts.unfinished_lines,
+        "unfinished line",
+        "waits for its line end, or for 5 quiet minutes",
+        "wait for their line ends, or for 5 quiet minutes",
+    );
+    add(counts.incomplete_files, "incomplete file", "waits", "wait");
+    add(counts.held_files, "file", "is held back", "are held back");
+    add(counts.gaps, "gap", "is recorded", "are recorded");
+    if is_following {
+        parts.push(format!("following {}", count_of(counts.files, "file")));
+    }
+    parts.join("; ")
+}
+
+fn print_report(output: Output, report: &CheckReport, is_proved: bool) -> Result<(), Failure> {
+    let CheckReport { once, erased, skipped, missing, differing, doubled, .. } = *report;
+    let mut line = format!(
+        "{}, {}: {once} are there once",
+        count_of(report.files, "file"),
+        count_of(report.events, "event")
+    );
+    for (number, words) in [
+        (erased, "are erased"),
+        (skipped, "were left out by --from-end"),
+        (doubled, "are there twice"),
+    ] {
+        line.extend((number > 0).then(|| format!(", {number} {words}")));
+    }
+    line += &format!(
+        ", {missing} missing, {differing} differ; {}",
+        count_of(report.gaps.len() as u64, "gap")
+    );
+    let others = [
+        (report.copies, "other file", "with only copies of these events"),
+        (report.unfinished_lines, "unfinished line", "not counted"),
+        (report.unchecked_files, "file", "not checked"),
+    ];
+    for (number, noun, words) in others {
+        line.extend((number > 0).then(|| format!("; {} {words}", count_of(number, noun))));
+    }
+    let gaps = report.gaps.iter().map(|gap| format!("gap: {gap}"));
+    let lines: Vec<String> =
+        std::iter::once(line).chain(report.findings.iter().cloned()).chain(gaps).collect();
+    output.print(lines.join("\n"), report)?;
+    if missing + differing + doubled > 0 {
+        let hint =
+            (missing > 0).then(|| "without --check, the command sends what is new".to_owned());
+        return Err(Failure::verification("not each event of the files is in the ledger once")
+            .maybe_hint(hint));
+    }
+    if report.unchecked_files > 0 {
+        return Err(Failure::user(format!(
+            "{} not checked",
+            count_of(report.unchecked_files, "file")
+        )));
+    }
+    if is_proved {
+        let erased = if erased > 0 {
+            "; that the others are erased is the node's word, and `scribe audit` verifies it"
+        } else {
+            ""
+        };
+        say(format_args!("verified: a signed checkpoint covers each of the {once} events{erased}"));
+    }
+    Ok(())
+}
+
+fn failure(error: Error, name: &str) -> Failure {
+    match error {
+        Error::Refused { rule, hint } => Failure::user(rule).hint(hint),
+        Error::Ledger(error) => error.into(),
+        Error::SecondSender => Failure::unexpected(format!("a source has one sender, found that another process also sends as {name}; no event is doubled"))
+            .hint("stop one of them; each machine needs a --source of its own"),
+        Error::File(problem) => Failure::user(problem.rule).maybe_hint(problem.hint),
+        Error::FileChanged | Error::Outdated => Failure::unexpected("a file or a position has changed meanwhile").hint("run the command again"),
+        Error::Stopped => Failure::unexpected("a signal stopped the command"),
+    }
+}
+
+fn with_progress(failure: Failure, counts: &Counts) -> Failure {
+    if counts.events == 0 && (counts.bytes_to_read == 0 || failure.exit == Exit::User) {
+        return failure;
+    }
+    failure.hint(format!(
+        "at least {} appended; the same command appends only the rest, at any time",
+        count_of(counts.events, "event")
+    ))
+}

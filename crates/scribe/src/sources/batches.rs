@@ -1,0 +1,243 @@
+//! Commits events together with their position, in transactions that the ledger takes.
+
+use super::catalog::{FirstEvent, KnownPosition};
+use super::error::{Error, FileProblem, ProblemKind};
+use super::ledger::{Commit, StreamEntry, Transaction};
+use super::position::{Batch, ENTRIES_MAX, Gap, GapKind, Number, Position, Start};
+use super::reading::{Event, Progress};
+use super::source::Source;
+use crate::limits::RECEIPTS_MAX;
+
+/// Bytes of a batch of several events. As JSON, it stays below nginx's default limit for a request body.
+const BATCH_LENGTH_MAX: usize = 750_000;
+/// More than an entry takes beside its value, also by the count of a principal's limit.
+const ENTRY_LENGTH: usize = 320;
+/// After so many changes by another writer, that writer is alive. One may be the last request of a process that has died.
+const FOREIGN_CHANGES_MAX: u32 = 2;
+
+pub(super) struct QueuedEvent {
+    pub(super) event: Event,
+    pub(super) content_type: &'static str,
+}
+
+/// The next version of a position.
+pub(super) struct Update {
+    pub(super) number: Number,
+    pub(super) position: Position,
+    pub(super) progress: Option<Progress>,
+    pub(super) first_hash: Option<u64>,
+    pub(super) gap: Option<Gap>,
+}
+
+pub(super) struct Committer {
+    writer: String,
+    batch_length_max: usize,
+    /// The shortest value that the node has refused.
+    refused_length: usize,
+    /// A transaction that was refused, perhaps only because its first attempt had been appended.
+    unconfirmed: Option<Update>,
+    foreign_changes: u32,
+}
+
+impl Committer {
+    /// `daily_limit` is that of the principal, in bytes.
+    pub(super) fn new(daily_limit: Option<u64>) -> Committer {
+        // A batch of nearly the whole limit would wait until the principal has written nothing for a day.
+        let share = daily_limit
+            .map_or(usize::MAX, |limit| usize::try_from(limit / 4).unwrap_or(usize::MAX));
+        Committer {
+            writer: format!("{:016x}", rand::random::<u64>()),
+            batch_length_max: BATCH_LENGTH_MAX.min(share),
+            refused_length: usize::MAX,
+            unconfirmed: None,
+            foreign_changes: 0,
+        }
+    }
+
+    /// Whether a batch of so many events and bytes takes no further one.
+    pub(super) fn is_full(&self, events: usize, bytes: usize) -> bool {
+        // The receipts of a batch then fit into one request.
+        events >= RECEIPTS_MAX || bytes + events * ENTRY_LENGTH >= self.batch_length_max
+    }
+
+    /// How many of these events the next transaction takes. An event in pieces travels alone.
+    pub(super) fn next_batch(&self, queue: &[QueuedEvent]) -> usize {
+        let mut bytes = 0;
+        let fits = |(place, queued): &(usize, &QueuedEvent)| {
+            bytes += queued.event.bytes.len();
+            queued.event.bytes.len() < self.refused_length && !self.is_full(*place, bytes)
+        };
+        queue.iter().enumerate().take_while(fits).count().max(1).min(queue.len())
+    }
+
+    /// Appends events and their position. Returns `false` if the ledger wants them in smaller parts.
+    ///
+    /// # Errors
+    /// Also if one event alone is too large.
+    pub(super) fn commit(
+        &mut self,
+        source: &mut Source<'_>,
+        mut update: Update,
+        events: &[QueuedEvent],
+    ) -> Result<bool, Error> {
+        let entries = self.entries(events, &mut update.position)?;
+        update.position.writer.clone_from(&self.writer);
+        let longest = entries.iter().map(|entry| entry.value.len()).max().unwrap_or(0);
+        let bytes: usize = entries.iter().map(|entry| entry.value.len() + ENTRY_LENGTH).sum();
+        let Source { header, catalog, .. } = &*source;
+        let transaction = Transaction {
+            check: newest_other(source, Some(update.number)),
+            gap: update.gap.as_ref().map(|gap| (header.gaps_key(), header.encode(gap))),
+            entries,
+            key: header.position_key(update.number),
+            value: header.encode(&update.position),
+            if_index: (update.number <= catalog.len()).then(|| catalog.get(update.number).index),
+        };
+        // Crash here: the events and their position are both in the ledger, or neither is.
+        match source.ledger.commit(&transaction) {
+            Ok(Commit::Appended(index)) => {
+                record(source, update, index);
+                return Ok(true);
+            }
+            Ok(Commit::ValueTooLong(_)) if longest > 1 => self.refused_length = longest,
+            Ok(Commit::TooLarge(_)) if events.len() > 1 => {
+                self.batch_length_max = self.batch_length_max.min(bytes) / 2
+            }
+            Ok(Commit::ValueTooLong(error) | Commit::TooLarge(error)) => {
+                return Err(Error::Ledger(error));
+            }
+            Err(error) => {
+                self.unconfirmed = Some(update);
+                return Err(error);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Also notes in the position how they are stored.
+    fn entries<'a>(
+        &self,
+        events: &'a [QueuedEvent],
+        position: &mut Position,
+    ) -> Result<Vec<StreamEntry<'a>>, Error> {
+        if !events.is_empty() {
+            position.batch = Batch::Events(events.len() as u64);
+            position.last_index = None;
+        }
+        let whole = |queued: &'a QueuedEvent| StreamEntry {
+            value: &queued.event.bytes,
+            content_type: queued.content_type,
+            piece: None,
+        };
+        let long = match events {
+            [only] if only.event.bytes.len() >= self.refused_length => &only.event.bytes,
+            _ => return Ok(events.iter().map(whole).collect()),
+        };
+        // The node does not say its limit. It is mostly a power of two.
+        let length = 1 << (self.refused_length - 1).ilog2();
+        let all = long.len().div_ceil(length);
+        if all > ENTRIES_MAX {
+            let rule = format!(
+                "an event has at most {ENTRIES_MAX} pieces, found one of {} bytes, and the node takes about {length}",
+                long.len()
+            );
+            return Err(Error::File(FileProblem::new(
+                ProblemKind::Unfit,
+                rule,
+                "raise the node's `value_length_max`, and start this command again",
+            )));
+        }
+        position.batch = Batch::Pieces { entries: all as u64, length: length as u64 };
+        let piece =
+            |(value, number)| StreamEntry { value, content_type: "", piece: Some((number, all)) };
+        Ok(long.chunks(length).zip(1..).map(piece).collect())
+    }
+
+    /// Writes the mark of `--from-end`.
+    pub(super) fn commit_start(source: &mut Source<'_>) -> Result<(), Error> {
+        let skipped_events =
+            source.catalog.all().map(|(_, known)| known.position.cursor.events).sum();
+        let start = Start { skipped_files: source.catalog.len() as u64, skipped_events };
+        let (key, value) = (source.header.start_key(), source.header.encode(&start));
+        let transaction = Transaction {
+            check: newest_other(source, None),
+            gap: None,
+            entries: Vec::new(),
+            key,
+            value,
+            if_index: None,
+        };
+        match source.ledger.commit(&transaction)? {
+            Commit::Appended(_) => source.catalog.has_start = true,
+            Commit::ValueTooLong(error) | Commit::TooLarge(error) => {
+                return Err(Error::Ledger(error));
+            }
+        }
+        Ok(())
+    }
+
+    /// Loads the positions again, and learns what became of the last transaction.
+    ///
+    /// # Errors
+    /// Also if another process keeps writing them.
+    pub(super) fn reload(&mut self, source: &mut Source<'_>) -> Result<(), Error> {
+        let newest_index = |source: &Source<'_>| {
+            source.catalog.newest().map(|number| source.catalog.get(number).index)
+        };
+        let before = newest_index(source);
+        source.load()?;
+        if let Some(update) =
+            self.unconfirmed.take().filter(|update| update.number <= source.catalog.len())
+        {
+            let known = source.catalog.get(update.number);
+            if Some(known.index) > before
+                && update.position.clone().committed_at(known.index) == known.position
+            {
+                let index = known.index;
+                record(source, update, index);
+            }
+        }
+        if newest_index(source) < before {
+            source.status.say("warning: the ledger has lost its newest positions, as by a restore; the lines after them are sent again");
+        }
+        let is_foreign = |known: &KnownPosition| {
+            Some(known.index) > before && known.position.writer != self.writer
+        };
+        self.foreign_changes += u32::from(source.catalog.all().any(|(_, known)| is_foreign(known)));
+        if self.foreign_changes >= FOREIGN_CHANGES_MAX { Err(Error::SecondSender) } else { Ok(()) }
+    }
+}
+
+/// The key and index of the newest position. If that is unchanged, no restore has taken any position back.
+fn newest_other(source: &Source<'_>, written: Option<Number>) -> Option<(String, u64)> {
+    let newest = source.catalog.newest().filter(|newest| Some(*newest) != written)?;
+    Some((source.header.position_key(newest), source.catalog.get(newest).index))
+}
+
+/// Notes a transaction that is in the ledger.
+fn record(source: &mut Source<'_>, update: Update, index: u64) {
+    let Update { number, position, progress, first_hash, gap } = update;
+    {
+        let mut counts = source.status.counts();
+        let (events, entries) = (position.batch.events(), position.batch.entries());
+        if entries > 0 {
+            counts.events += events;
+            counts.first_index.get_or_insert(index - entries);
+            counts.last_index = Some(index - 1);
+        } else {
+            counts.skipped += events;
+        }
+        counts.gaps += u64::from(gap.as_ref().is_some_and(|gap| gap.kind != GapKind::SplitLine));
+    }
+    if let Some(gap) = gap {
+        source
+            .status
+            .say(format_args!("warning: gap: {gap}; {} records it", source.header.gaps_key()));
+    }
+    let first = first_hash.map_or(FirstEvent::NotAsked, FirstEvent::Hash);
+    let size_seen = position.stamp.size;
+    source.catalog.set(
+        number,
+        KnownPosition { index, position: position.committed_at(index), progress, first, size_seen },
+    );
+}

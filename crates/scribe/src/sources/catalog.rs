@@ -1,0 +1,242 @@
+//! The positions of a source, in memory, and which of them a file may belong to.
+
+use std::collections::HashMap;
+
+use super::error::Error;
+use super::ledger::{Commitment, Ledger};
+use super::listing::{FileId, ListedFile, private_hash};
+use super::position::{Header, Number, Position, Start, State};
+use super::reading::Progress;
+use crate::limits::KEYS_GET_MAX;
+
+/// A position, and what this process has learned about its file.
+pub(super) struct KnownPosition {
+    /// Of its newest version.
+    pub(super) index: u64,
+    pub(super) position: Position,
+    /// It ends at the position's cursor.
+    pub(super) progress: Option<Progress>,
+    pub(super) first: FirstEvent,
+    /// The greatest size that the file was seen with.
+    pub(super) size_seen: u64,
+}
+
+/// How a file's first event is compared with a position's.
+pub(super) enum FirstEvent {
+    NotAsked,
+    Hash(u64),
+    Commitment(Box<Commitment>),
+    /// No entry can tell: it is erased, skipped or in pieces. `has_last` says whether the last entry can.
+    Opaque {
+        has_last: bool,
+    },
+}
+
+#[derive(Default)]
+pub(super) struct Catalog {
+    positions: Vec<KnownPosition>,
+    /// The mark of `--from-end` is written.
+    pub(super) has_start: bool,
+    /// The position with the highest index.
+    newest: Option<Number>,
+    by_file: HashMap<FileId, Number>,
+    /// The newest position with a path, and with a file name, by their hashes.
+    by_path: HashMap<u64, Number>,
+    by_name: HashMap<u64, Number>,
+    by_first_hash: HashMap<u64, Vec<Number>>,
+    /// Those whose first event this process has not read, by that event's length.
+    by_first_length: HashMap<u64, Vec<Number>>,
+}
+
+fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+impl Catalog {
+    /// Reads all positions. What was learned about an unchanged one is kept.
+    ///
+    /// # Errors
+    /// A position is erased, or is of another stream or splitting.
+    pub(super) fn load(&mut self, ledger: &dyn Ledger, header: &Header) -> Result<(), Error> {
+        let start = header.start_key();
+        let has_start = match ledger.latest(std::slice::from_ref(&start))?.pop().flatten() {
+            Some(version) => {
+                header.decode::<Start>(&start, version.value.as_deref()).map(|_| true)?
+            }
+            None => false,
+        };
+        let mut loaded = Vec::new();
+        let mut wanted = 16;
+        loop {
+            let first = loaded.len() + 1;
+            let keys: Vec<_> =
+                (first..first + wanted).map(|number| header.position_key(number)).collect();
+            let versions = ledger.latest(&keys)?.into_iter().map_while(|version| version);
+            for (version, key) in versions.zip(&keys) {
+                loaded.push((
+                    version.index,
+                    header.decode_position(key, version.index, version.value.as_deref())?,
+                ));
+            }
+            if loaded.len() + 1 < first + wanted {
+                break;
+            }
+            wanted = KEYS_GET_MAX;
+        }
+        let mut earlier = std::mem::replace(self, Catalog { has_start, ..Catalog::default() })
+            .positions
+            .into_iter();
+        for ((index, position), number) in loaded.into_iter().zip(1..) {
+            let unchanged =
+                earlier.next().filter(|known| known.index == index && known.position == position);
+            let size_seen = position.stamp.size;
+            let new = KnownPosition {
+                index,
+                position,
+                progress: None,
+                first: FirstEvent::NotAsked,
+                size_seen,
+            };
+            self.set(number, unchanged.unwrap_or(new));
+        }
+        Ok(())
+    }
+
+    /// Replaces a position, or adds the next one.
+    pub(super) fn set(&mut self, number: Number, known: KnownPosition) {
+        let position = &known.position;
+        let earlier = self.positions.get(number - 1);
+        if let Some(id) = earlier.map(|earlier| FileId::of(&earlier.position))
+            && self.by_file.get(&id) == Some(&number)
+        {
+            self.by_file.remove(&id);
+        }
+        if position.state != State::Replaced {
+            self.by_file.insert(FileId::of(position), number);
+        }
+        for (newest, name) in
+            [(&mut self.by_path, &*position.file), (&mut self.by_name, file_name(&position.file))]
+        {
+            let newest = newest.entry(private_hash(name)).or_default();
+            *newest = number.max(*newest);
+        }
+        match (&known.first, earlier.map(|earlier| &earlier.first)) {
+            (FirstEvent::Hash(hash), Some(FirstEvent::Hash(same))) if hash == same => {}
+            (FirstEvent::Hash(hash), _) => {
+                self.by_first_hash.entry(*hash).or_default().push(number)
+            }
+            (_, None) => {
+                self.by_first_length.entry(position.first_length).or_default().push(number)
+            }
+            (_, Some(_)) => {}
+        }
+        if self.newest.is_none_or(|newest| self.get(newest).index < known.index) {
+            self.newest = Some(number);
+        }
+        match self.positions.get_mut(number - 1) {
+            Some(place) => *place = known,
+            None => self.positions.push(known),
+        }
+    }
+
+    pub(super) fn get(&self, number: Number) -> &KnownPosition {
+        &self.positions[number - 1]
+    }
+
+    /// Neither its position nor a hash of its first event may be changed through it.
+    pub(super) fn get_mut(&mut self, number: Number) -> &mut KnownPosition {
+        &mut self.positions[number - 1]
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.positions.len()
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = (Number, &KnownPosition)> {
+        (1..).zip(&self.positions)
+    }
+
+    pub(super) fn open(&self) -> impl Iterator<Item = (Number, &Position)> {
+        self.all()
+            .map(|(number, known)| (number, &known.position))
+            .filter(|(_, position)| position.state == State::Open)
+    }
+
+    pub(super) fn newest(&self) -> Option<Number> {
+        self.newest
+    }
+
+    /// The position that was last read from this very file.
+    pub(super) fn of_file(&self, file: &ListedFile) -> Option<Number> {
+        self.by_file.get(&file.id()).copied()
+    }
+
+    /// The newest position whose file has this one's name, in any folder.
+    pub(super) fn of_same_name(&self, file: &ListedFile) -> Option<Number> {
+        let path = file.name();
+        let number = *self.by_name.get(&private_hash(file_name(&path)))?;
+        (file_name(&self.get(number).position.file) == file_name(&path)).then_some(number)
+    }
+
+    /// The newest position of each path that rotation may have turned into this file's, unless it was read to its end.
+    pub(super) fn of_earlier_names(&self, file: &ListedFile) -> Vec<Number> {
+        let unclosed = |name: String| {
+            let number = *self.by_path.get(&private_hash(&*name))?;
+            let position = &self.get(number).position;
+            (position.file == name && position.state != State::Closed).then_some(number)
+        };
+        file.earlier_names().into_iter().filter_map(unclosed).collect()
+    }
+
+    /// The positions whose first event this process has read, and found to have this hash.
+    pub(super) fn of_first_hash(&self, hash: u64) -> Vec<Number> {
+        self.by_first_hash.get(&hash).cloned().unwrap_or_default()
+    }
+
+    /// The other positions whose first event has this length.
+    pub(super) fn of_first_length(&self, length: u64) -> Vec<Number> {
+        let numbers = self.by_first_length.get(&length).into_iter().flatten().copied();
+        numbers.filter(|number| !matches!(self.get(*number).first, FirstEvent::Hash(_))).collect()
+    }
+
+    /// Fetches what tells the first event of each of these positions, unless that is known.
+    ///
+    /// # Errors
+    /// The ledger refuses.
+    pub(super) fn ask_for_first_events(
+        &mut self,
+        ledger: &dyn Ledger,
+        numbers: &[Number],
+    ) -> Result<(), Error> {
+        let is_wanted = |number: &Number| matches!(self.get(*number).first, FirstEvent::NotAsked);
+        let wanted: Vec<Number> = numbers.iter().copied().filter(is_wanted).collect();
+        for part in wanted.chunks(KEYS_GET_MAX) {
+            let firsts = self.commitments(ledger, part, |position| position.first_index)?;
+            let opaque: Vec<Number> =
+                part.iter().copied().filter(|number| !firsts.contains_key(number)).collect();
+            let lasts = self.commitments(ledger, &opaque, |position| position.last_index)?;
+            for number in opaque {
+                self.get_mut(number).first =
+                    FirstEvent::Opaque { has_last: lasts.contains_key(&number) };
+            }
+            for (number, first) in firsts {
+                self.get_mut(number).first = FirstEvent::Commitment(Box::new(first));
+            }
+        }
+        Ok(())
+    }
+
+    /// For each position that has such an entry, unless it is erased.
+    fn commitments(
+        &self,
+        ledger: &dyn Ledger,
+        numbers: &[Number],
+        index_of: fn(&Position) -> Option<u64>,
+    ) -> Result<HashMap<Number, Commitment>, Error> {
+        let with_index = |number: &Number| Some((*number, index_of(&self.get(*number).position)?));
+        let (numbers, indexes): (Vec<Number>, Vec<u64>) =
+            numbers.iter().filter_map(with_index).unzip();
+        let found = numbers.into_iter().zip(ledger.commitments(&indexes)?);
+        Ok(found.filter_map(|(number, commitment)| Some((number, commitment?))).collect())
+    }
+}

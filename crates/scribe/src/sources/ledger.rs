@@ -1,0 +1,134 @@
+//! What a source needs of a ledger. Each call waits out the faults that may pass.
+
+use std::ops::Range;
+
+use scribe_proof::{Hash, Leaf, Opening, Receipt, commitment};
+
+use super::error::Error;
+
+/// One version of a key below `sources/`.
+#[derive(Debug, Clone)]
+pub(crate) struct Version {
+    pub(super) index: u64,
+    /// `None` if it is erased or a tombstone.
+    pub(super) value: Option<Vec<u8>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Order {
+    OldestFirst,
+    NewestFirst,
+}
+
+/// Tells whether an entry has a given value, without the right to read it.
+#[derive(Debug, Clone)]
+pub(crate) struct Commitment {
+    pub(super) opening: Opening,
+    pub(super) hash: Hash,
+}
+
+impl Commitment {
+    /// `None` if the entry is erased.
+    pub(crate) fn of(receipt: Receipt) -> Option<Commitment> {
+        let hash = Leaf::parse(&receipt.leaf).ok()?.commitment;
+        Some(Commitment { opening: receipt.opening?, hash })
+    }
+
+    pub(crate) fn is_of(&self, value: &[u8]) -> bool {
+        commitment(&self.opening.salt, &self.opening.metadata, value) == self.hash
+    }
+}
+
+/// One new version of the stream.
+pub(crate) struct StreamEntry<'a> {
+    pub(super) value: &'a [u8],
+    pub(super) content_type: &'static str,
+    /// Which piece of how many, from 1.
+    pub(super) piece: Option<(usize, usize)>,
+}
+
+/// Appended whole or not at all, in the order of its fields.
+pub(crate) struct Transaction<'a> {
+    /// A key whose newest version must have this index.
+    pub(super) check: Option<(String, u64)>,
+    /// Key and value.
+    pub(super) gap: Option<(String, Vec<u8>)>,
+    pub(super) entries: Vec<StreamEntry<'a>>,
+    pub(super) key: String,
+    pub(super) value: Vec<u8>,
+    /// The index of the key's newest version; `None` if it must have none.
+    pub(super) if_index: Option<u64>,
+}
+
+pub(crate) enum Commit {
+    /// The index of the transaction's last entry.
+    Appended(u64),
+    /// The longest entry is above the node's limit for a value.
+    ValueTooLong(scribe_client::Error),
+    /// The transaction is above a limit of a proxy or of the principal. A shorter one may pass.
+    TooLarge(scribe_client::Error),
+}
+
+pub(crate) trait Ledger {
+    /// The newest version of each key.
+    fn latest(&self, keys: &[String]) -> Result<Vec<Option<Version>>, Error>;
+
+    /// The first versions of a key among these indexes, at most `limit`. None only if there is none.
+    fn history(
+        &self,
+        key: &str,
+        indexes: Range<u64>,
+        order: Order,
+        limit: u64,
+    ) -> Result<Vec<Version>, Error>;
+
+    /// For each of these entries of the stream; `None` for an erased one.
+    fn commitments(&self, indexes: &[u64]) -> Result<Vec<Option<Commitment>>, Error>;
+
+    /// # Errors
+    /// [`Error::Outdated`] if a condition fails. An earlier attempt of the same transaction may be the cause.
+    fn commit(&self, transaction: &Transaction<'_>) -> Result<Commit, Error>;
+}
+
+/// The versions of a key, page by page. Pages grow, because many readers need only the first versions.
+pub(super) struct History<'a> {
+    ledger: &'a dyn Ledger,
+    key: String,
+    indexes: Range<u64>,
+    order: Order,
+    limit: u64,
+    page: std::vec::IntoIter<Version>,
+}
+
+impl<'a> History<'a> {
+    pub(super) fn new(
+        ledger: &'a dyn Ledger,
+        key: &str,
+        indexes: Range<u64>,
+        order: Order,
+    ) -> Self {
+        History {
+            ledger,
+            key: key.to_owned(),
+            indexes,
+            order,
+            limit: 8,
+            page: Vec::new().into_iter(),
+        }
+    }
+
+    pub(super) fn read(&mut self) -> Result<Option<Version>, Error> {
+        if self.page.len() == 0 && !self.indexes.is_empty() {
+            let page =
+                self.ledger.history(&self.key, self.indexes.clone(), self.order, self.limit)?;
+            match (page.last(), self.order) {
+                (None, _) => self.indexes = 0..0,
+                (Some(last), Order::OldestFirst) => self.indexes.start = last.index + 1,
+                (Some(last), Order::NewestFirst) => self.indexes.end = last.index,
+            }
+            self.limit = (8 * self.limit).min(1_000);
+            self.page = page.into_iter();
+        }
+        Ok(self.page.next())
+    }
+}

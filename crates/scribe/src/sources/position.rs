@@ -1,0 +1,331 @@
+//! What a source stores: positions, gaps, and the mark of `--from-end`. `docs/format-sources.md` describes each field.
+
+use std::fmt;
+
+use scribe_client::wire::TRANSACTION_OPERATIONS_MAX;
+use serde::{Deserialize, Serialize};
+
+use super::error::Error;
+
+pub(crate) const PREFIX: &str = "sources/";
+const VERSION: u32 = 1;
+const NAME_LENGTH_MAX: usize = 64;
+/// Entries of events in one transaction. A check, a gap and the position take the rest.
+pub(super) const ENTRIES_MAX: usize = TRANSACTION_OPERATIONS_MAX - 3;
+
+/// Positions are numbered from 1, without holes.
+pub(super) type Number = usize;
+
+/// A source's name, and what all its positions have in common.
+#[derive(Debug, Clone)]
+pub(crate) struct Header {
+    pub(crate) name: String,
+    /// The stream's key, as `scribe list` prints it.
+    pub(crate) stream: String,
+    /// The flags that decide which events a file has.
+    pub(crate) splitting: String,
+}
+
+/// What the file system says about a file. While it stays the same, the file is not read again.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Stamp {
+    pub(super) inode: u64,
+    /// Not each file system has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) born_ns: Option<i64>,
+    pub(super) modified_ns: i64,
+    pub(super) size: u64,
+}
+
+/// A place in a file, after an event.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Cursor {
+    pub(super) events: u64,
+    /// The sum of their lengths. It does not depend on line ends or encoding.
+    pub(super) bytes: u64,
+    /// In the unpacked text; 0 unless the file is split into lines.
+    pub(super) offset: u64,
+    /// The last event is not the end of its line.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) inside_line: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum State {
+    /// The file may have more events, so its loss is a gap.
+    #[default]
+    Open,
+    /// The file is read to its end, and is not expected to grow.
+    Closed,
+    /// The file cannot be found. The gap is recorded.
+    Missing,
+    /// The file's inode has other content now. A gap is recorded if the position was open.
+    Replaced,
+}
+
+/// How the events of a position's own transaction are stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Batch {
+    /// One entry for each.
+    Events(u64),
+    /// One event, in entries of this length.
+    Pieces { entries: u64, length: u64 },
+    /// `--from-end` has left them out.
+    Skipped(u64),
+}
+
+impl Batch {
+    pub(super) fn events(self) -> u64 {
+        match self {
+            Batch::Events(events) | Batch::Skipped(events) => events,
+            Batch::Pieces { .. } => 1,
+        }
+    }
+
+    /// They directly precede the position.
+    pub(super) fn entries(self) -> u64 {
+        match self {
+            Batch::Events(entries) | Batch::Pieces { entries, .. } => entries,
+            Batch::Skipped(_) => 0,
+        }
+    }
+}
+
+impl Default for Batch {
+    fn default() -> Batch {
+        Batch::Events(0)
+    }
+}
+
+/// How far one file is in the ledger.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Position {
+    /// The absolute path. While a renamed file is open, it is still the old one.
+    pub(super) file: String,
+    #[serde(flatten)]
+    pub(super) stamp: Stamp,
+    #[serde(flatten)]
+    pub(super) cursor: Cursor,
+    /// The file of `stamp` has no event after `cursor`.
+    pub(super) at_end: bool,
+    pub(super) state: State,
+    pub(super) batch: Batch,
+    pub(super) first_length: u64,
+    /// The entry of the first event, unless no single entry has it. Absent in the transaction that has that entry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) first_index: Option<u64>,
+    /// The last entry of an event. Absent in a transaction that has entries.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) last_index: Option<u64>,
+    /// An earlier position that has many of the same events at the same places.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) repeats: Option<Number>,
+    /// Random for each process.
+    pub(super) writer: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum GapKind {
+    Cut,
+    Missing,
+    SplitLine,
+}
+
+/// A place in a file after which lines may be missing, or at which a line is broken.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Gap {
+    pub(super) kind: GapKind,
+    pub(super) position: Number,
+    pub(super) file: String,
+    pub(super) events: u64,
+    pub(super) offset: u64,
+    /// At least so many bytes were never read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) unread_bytes: Option<u64>,
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Gap { events, offset, .. } = self;
+        let file = scribe_proof::readable::line(&self.file);
+        let place = format!("after event {events} (byte {offset})");
+        match self.kind {
+            GapKind::Cut => write!(f, "{file} was cut or rewritten; lines {place} may be missing"),
+            GapKind::Missing => write!(f, "{file} cannot be found; lines {place} may be missing"),
+            GapKind::SplitLine => {
+                write!(f, "a line of {file} is stored as two events: its rest came {place}")
+            }
+        }?;
+        self.unread_bytes
+            .map_or(Ok(()), |bytes| write!(f, "; at least {bytes} bytes were not read"))
+    }
+}
+
+/// `--from-end` has given each old file a position.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Start {
+    pub(super) skipped_files: u64,
+    pub(super) skipped_events: u64,
+}
+
+/// Any value of a source.
+#[derive(Serialize, Deserialize)]
+struct Stored<T> {
+    version: u32,
+    stream: String,
+    splitting: String,
+    #[serde(flatten)]
+    record: T,
+}
+
+impl Header {
+    /// # Errors
+    /// The name breaks its rule, or the stream lies among the positions.
+    pub(crate) fn new(name: &str, stream: &[u8], splitting: String) -> Result<Header, Error> {
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+        if name.len() > NAME_LENGTH_MAX
+            || !name.starts_with(|first: char| first.is_ascii_alphanumeric())
+            || !name.bytes().all(is_allowed)
+        {
+            return Err(Error::refused(
+                format!(
+                    "--source has 1 to {NAME_LENGTH_MAX} letters, digits, `-`, `_` and `.`, and begins with a letter or digit, found `{name}`"
+                ),
+                "it is a name for this sender, such as its machine's; the files follow the key",
+            ));
+        }
+        let shown = scribe_proof::readable::show_key(stream);
+        if stream.starts_with(PREFIX.as_bytes()) {
+            let rule =
+                format!("the keys below {PREFIX} are for positions, found the stream {shown}");
+            return Err(Error::refused(rule, "choose another key, such as audit/app"));
+        }
+        Ok(Header { name: name.to_owned(), stream: shown, splitting })
+    }
+
+    pub(crate) fn prefix(&self) -> String {
+        format!("{PREFIX}{}/", self.name)
+    }
+
+    pub(super) fn position_key(&self, number: Number) -> String {
+        format!("{}{number}", self.prefix())
+    }
+
+    pub(crate) fn gaps_key(&self) -> String {
+        self.prefix() + "gaps"
+    }
+
+    pub(super) fn start_key(&self) -> String {
+        self.prefix() + "start"
+    }
+
+    pub(super) fn encode(&self, record: &impl Serialize) -> Vec<u8> {
+        let (stream, splitting) = (self.stream.clone(), self.splitting.clone());
+        // Numbers and texts always have a JSON form.
+        serde_json::to_vec(&Stored { version: VERSION, stream, splitting, record })
+            .unwrap_or_default()
+    }
+
+    /// `value` is `None` for an erased or deleted version.
+    ///
+    /// # Errors
+    /// The value is gone, is of another format, or belongs to another stream or splitting.
+    pub(super) fn decode<T: for<'a> Deserialize<'a>>(
+        &self,
+        key: &str,
+        value: Option<&[u8]>,
+    ) -> Result<T, Error> {
+        #[derive(Deserialize)]
+        struct Versioned {
+            version: u32,
+        }
+        let value = value.ok_or_else(|| self.erased(key))?;
+        if let Ok(Versioned { version }) = serde_json::from_slice(value)
+            && version > VERSION
+        {
+            let rule = format!("{key} has version {version}, this program reads version {VERSION}");
+            return Err(Error::refused(rule, crate::ledger::level::NEWER_HINT));
+        }
+        let stored: Stored<T> =
+            serde_json::from_slice(value).map_err(|error| foreign(key, error))?;
+        let name = &self.name;
+        let [stream, splitting] =
+            [&stored.stream, &stored.splitting].map(|text| scribe_proof::readable::line(text));
+        if stored.stream != self.stream {
+            return Err(Error::refused(
+                format!("the source {name} sends to {stream}, found {}", self.stream),
+                "each stream needs a --source of its own; a new one sends all files again",
+            ));
+        }
+        if stored.splitting != self.splitting {
+            return Err(Error::refused(
+                format!(
+                    "the source {name} splits its files with `{splitting}`, found `{}`",
+                    self.splitting
+                ),
+                "files of another kind need a --source of their own; a new one sends all files again",
+            ));
+        }
+        Ok(stored.record)
+    }
+
+    /// Decodes the version of a position at `index`, and fills in the indexes of its own transaction.
+    ///
+    /// # Errors
+    /// As [`Header::decode`], or its numbers contradict each other.
+    pub(super) fn decode_position(
+        &self,
+        key: &str,
+        index: u64,
+        value: Option<&[u8]>,
+    ) -> Result<Position, Error> {
+        let position: Position = self.decode(key, value)?;
+        let Position { batch, cursor, .. } = position;
+        let has_empty_pieces =
+            matches!(batch, Batch::Pieces { entries: 0, .. } | Batch::Pieces { length: 0, .. });
+        if has_empty_pieces
+            || batch.entries() > index.min(ENTRIES_MAX as u64)
+            || batch.events() > cursor.events
+            || cursor.events > cursor.bytes
+            || position.first_index.max(position.last_index) >= Some(index)
+        {
+            return Err(foreign(key, "its numbers contradict each other"));
+        }
+        Ok(position.committed_at(index))
+    }
+
+    pub(super) fn erased(&self, key: &str) -> Error {
+        Error::refused(
+            format!(
+                "a version of {key} is erased or deleted, so the source cannot tell which lines it has sent"
+            ),
+            format!(
+                "start a new --source with --from-end, and keep its positions: scribe hold add --prefix {PREFIX}"
+            ),
+        )
+    }
+}
+
+fn foreign(key: &str, cause: impl fmt::Display) -> Error {
+    Error::refused(
+        format!("{key} must be a record of a source, found another value: {cause}"),
+        "another program has written this key; choose another --source",
+    )
+}
+
+impl Position {
+    /// The position with the indexes that its transaction has got.
+    pub(super) fn committed_at(mut self, index: u64) -> Position {
+        let entries = self.batch.entries();
+        if entries > 0 {
+            self.last_index = Some(index - 1);
+        }
+        if self.batch == Batch::Events(self.cursor.events) && entries > 0 {
+            self.first_index = Some(index - entries);
+        }
+        self
+    }
+}

@@ -1,0 +1,220 @@
+//! `--dry-run`: what a run would send, file by file. It writes nothing.
+
+use std::collections::{HashMap, HashSet};
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+
+use super::error::{Error, FileProblem, ProblemKind};
+use super::listing::{ListedFile, Listing, shown};
+use super::position::{Gap, GapKind, Number};
+use super::reading::{Events, Progress, is_document};
+use super::snapshot::Snapshot;
+use super::source::{Identity, Source};
+use super::status::count_of;
+use super::survey::{Depth, Surveyed};
+use crate::events::review::{ContentCounts, excerpt};
+
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct FilePreview {
+    pub(crate) file: String,
+    pub(crate) events: u64,
+    /// `None` without a source.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) new_events: Option<u64>,
+    /// The beginning of the first new event.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) first: Option<String>,
+    pub(crate) unfinished_lines: u64,
+    pub(crate) warnings: Vec<String>,
+    /// Why the file would not be sent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) problem: Option<String>,
+    /// What its events are called.
+    #[serde(skip)]
+    pub(crate) noun: &'static str,
+    #[serde(skip)]
+    pub(crate) is_skipped: bool,
+}
+
+impl std::fmt::Display for FilePreview {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if let Some(problem) = &self.problem {
+            return write!(f, "{} {problem}", self.file);
+        }
+        write!(f, "{}: {}", self.file, count_of(self.events, self.noun))?;
+        match self.new_events {
+            _ if self.events == 0 => Ok(()),
+            _ if self.is_skipped => f.write_str(", all left out by --from-end"),
+            None => Ok(()),
+            Some(0) => f.write_str(", none new"),
+            Some(new) if new == self.events => f.write_str(", all new"),
+            Some(new) => write!(f, ", {new} new"),
+        }?;
+        if let Some(first) = &self.first {
+            write!(f, "; the first is {first}")?;
+        }
+        if self.unfinished_lines > 0 {
+            f.write_str("; 1 unfinished line waits")?;
+        }
+        self.warnings.iter().try_for_each(|warning| write!(f, "\nwarning: {warning}"))
+    }
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Preview {
+    /// In the order in which they would be sent.
+    pub(crate) files: Vec<FilePreview>,
+    pub(crate) gaps: Vec<Gap>,
+    pub(crate) held_files: u64,
+}
+
+/// What the files before the next one would have changed.
+#[derive(Default)]
+struct Plan {
+    /// The files with new events, by the hash of their first event.
+    sent: HashMap<u64, Vec<Surveyed>>,
+    /// The positions that another file would continue.
+    continued: HashSet<Number>,
+    problems: Vec<(PathBuf, FileProblem)>,
+    gaps: Vec<Gap>,
+    is_from_end: bool,
+}
+
+impl Source<'_> {
+    /// # Errors
+    /// The ledger refuses, or a file is rotated meanwhile.
+    pub(crate) fn preview(&mut self, from_end: bool) -> Result<Preview, Error> {
+        self.load()?;
+        let listing = self.list();
+        self.expect_matches(&listing)?;
+        let sorted = self.sort(&listing);
+        let mut plan = Plan {
+            is_from_end: from_end && self.begins_at_end(),
+            problems: listing.problems.clone(),
+            ..Plan::default()
+        };
+        let mut preview = Preview::default();
+        let known = sorted.with_position.into_iter().map(|(number, file)| (Some(number), file));
+        let files: Vec<_> =
+            known.chain(sorted.others.into_iter().map(|file| (None, file))).collect();
+        let mut unread = files.iter().map(|(_, file)| file.stamp.size).sum();
+        self.status.counts().bytes_to_read = unread;
+        for (number, listed) in files {
+            self.status.counts().unread_bytes = unread;
+            unread -= listed.stamp.size;
+            match self.preview_file(number, listed, &listing, &mut plan) {
+                Ok(file) => preview.files.push(file),
+                Err(Error::File(problem)) => plan.problems.push((listed.path.clone(), problem)),
+                Err(error) => return Err(error),
+            }
+        }
+        for (path, problem) in &plan.problems {
+            preview.held_files += u64::from(problem.kind != ProblemKind::Incomplete);
+            preview.files.push(FilePreview {
+                problem: Some(problem.to_string()),
+                ..self.blank_preview(path)
+            });
+        }
+        let lost = self
+            .lost(&listing, &plan.problems)
+            .into_iter()
+            .filter(|number| !plan.continued.contains(number));
+        preview.gaps = plan
+            .gaps
+            .iter()
+            .cloned()
+            .chain(lost.map(|number| self.gap(GapKind::Missing, number)))
+            .collect();
+        Ok(preview)
+    }
+
+    fn blank_preview(&self, path: &Path) -> FilePreview {
+        let noun = match &self.format {
+            format if format.csv.is_some() => "row",
+            format if is_document(format) => "event",
+            _ => "line",
+        };
+        FilePreview { file: shown(path), noun, ..FilePreview::default() }
+    }
+
+    fn preview_file(
+        &mut self,
+        number: Option<Number>,
+        listed: &ListedFile,
+        listing: &Listing,
+        plan: &mut Plan,
+    ) -> Result<FilePreview, Error> {
+        let mut preview = FilePreview { new_events: Some(0), ..self.blank_preview(&listed.path) };
+        if let Some(number) = number.filter(|number| self.is_sent(*number, listed)) {
+            return Ok(FilePreview {
+                events: self.catalog.get(number).position.cursor.events,
+                ..preview
+            });
+        }
+        let file = self.survey(Snapshot::take(listed)?, Depth::Whole)?;
+        let Some(whole) = &file.whole else { return Ok(preview) };
+        preview.events = file.length().0;
+        preview.unfinished_lines = u64::from(whole.has_unfinished_line);
+        let mut known = None;
+        if let Some(number) = number {
+            known = self.resume(number, &file)?;
+            plan.gaps
+                .extend(self.gap_of_replaced(number, &file, listing).filter(|_| known.is_none()));
+        } else if preview.events > 0
+            && let Identity::Known(number, found) = self.identify(&file, listing)?
+        {
+            plan.continued.extend((!found.is_shorter).then_some(number));
+            known = Some(if found.is_shorter { whole.end } else { found.end });
+        }
+        if let Some(objection) = whole.objection.as_ref().filter(|_| known.is_none()) {
+            return Err(Error::File(objection.clone()));
+        }
+        if plan.is_from_end {
+            return Ok(FilePreview { is_skipped: true, ..preview });
+        }
+        let mut from = known.unwrap_or_default();
+        for earlier in plan.sent.get(&file.first_hash).into_iter().flatten() {
+            from = self
+                .end_of_common_part(&file, earlier)?
+                .filter(|end| end.cursor().bytes > from.cursor().bytes)
+                .unwrap_or(from);
+        }
+        let (mut events, mut contents) =
+            (Events::open(&file.snapshot, &self.format, from)?, ContentCounts::default());
+        while let Some(event) = events.read()?.filter(|event| !file.is_unfinished(event)) {
+            preview.first.get_or_insert_with(|| excerpt(&event.bytes));
+            contents.add(&event.bytes);
+        }
+        drop(events);
+        preview.new_events = Some(contents.events);
+        if contents.events > 0 {
+            preview.warnings = whole
+                .warnings
+                .iter()
+                .chain(&contents.warnings())
+                .map(ToString::to_string)
+                .collect();
+            plan.sent.entry(file.first_hash).or_default().push(file);
+        }
+        Ok(preview)
+    }
+
+    /// The place in `file` up to which the two have the same events, if one of them ends there.
+    fn end_of_common_part(
+        &self,
+        file: &Surveyed,
+        earlier: &Surveyed,
+    ) -> Result<Option<Progress>, Error> {
+        let common = file.length().0.min(earlier.length().0);
+        let mut ends = [Progress::default(); 2];
+        for (end, file) in ends.iter_mut().zip([file, earlier]) {
+            let mut events = Events::open(&file.snapshot, &self.format, Progress::default())?;
+            for _ in 0..common {
+                events.read()?;
+            }
+            *end = events.progress();
+        }
+        Ok(Some(ends[0]).filter(|end| end.end.digest == ends[1].end.digest))
+    }
+}

@@ -1,0 +1,498 @@
+//! Sends what is new in the files of a source, once or for ever.
+//!
+//! A *pass* lists the files, and goes on with each position's own file. Then it identifies the other files, oldest
+//! first. Last, it records a gap for each open position whose file it has not found. Whenever a file changes under it,
+//! it begins again with a new listing: so the lines of a rotated file precede those of its successor.
+
+use std::collections::{HashMap, HashSet};
+use std::path::PathBuf;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::{Duration, Instant};
+
+use super::batches::{Committer, Update};
+use super::catalog::FirstEvent;
+use super::compare::{Comparison, SHARED_EVENTS_MAX};
+use super::error::{Error, FileProblem, ProblemKind};
+use super::listing::{FileId, ListedFile, Listing, shown};
+use super::position::{Batch, Gap, GapKind, Number, Position, State};
+use super::reading::Progress;
+use super::snapshot::Snapshot;
+use super::source::{Identity, Source};
+use super::status::count_of;
+use super::survey::{Depth, Surveyed};
+use super::transfer::{FileEnd, Transfer};
+use super::verdicts::{Reason, Verdicts};
+use crate::events::review::ContentCounts;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// A pass that finds nothing is followed by a longer pause if it was costly, as over a folder of many files.
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(10);
+/// An idle follower reads its newest position so often. It notices a restore by that.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(15);
+/// A file that changes under so many passes in a row is left for later, so that it does not starve the others.
+const RESTARTS_MAX: u32 = 10;
+const RESTART_PAUSE: Duration = Duration::from_millis(10);
+
+pub(crate) struct Sender<'a> {
+    source: Source<'a>,
+    committer: Committer,
+    is_from_end: bool,
+    verdicts: Verdicts,
+    restarts: HashMap<PathBuf, u32>,
+    /// The files that have had new events since the last whole pass.
+    sent: HashSet<FileId>,
+    contents: ContentCounts,
+    /// Bytes of the files that this pass has not begun.
+    later_bytes: u64,
+}
+
+impl<'a> Sender<'a> {
+    /// Loads the positions. `daily_limit` is that of the principal, in bytes.
+    ///
+    /// # Errors
+    /// A position is erased, or is of another stream or splitting.
+    pub(crate) fn start(
+        mut source: Source<'a>,
+        from_end: bool,
+        daily_limit: Option<u64>,
+    ) -> Result<Sender<'a>, Error> {
+        source.load()?;
+        let is_from_end = from_end && source.begins_at_end();
+        Ok(Sender {
+            source,
+            committer: Committer::new(daily_limit),
+            is_from_end,
+            verdicts: Verdicts::default(),
+            restarts: HashMap::new(),
+            sent: HashSet::new(),
+            contents: ContentCounts::default(),
+            later_bytes: 0,
+        })
+    }
+
+    /// The index of the source's newest entry.
+    pub(crate) fn newest_index(&self) -> Option<u64> {
+        let catalog = &self.source.catalog;
+        catalog.newest().map(|number| catalog.get(number).index)
+    }
+
+    /// Sends all that the files have now.
+    ///
+    /// # Errors
+    /// The ledger refuses, or another sender runs. The problem of one file is only counted.
+    pub(crate) fn catch_up(&mut self) -> Result<(), Error> {
+        let mut vain_reloads = 0;
+        loop {
+            let (began, newest) = (Instant::now(), self.newest_index());
+            match self.pass() {
+                Ok(()) => {
+                    self.source.status.counts().complete_at = Some(began);
+                    self.restarts.clear();
+                    self.sent.clear();
+                    return Ok(());
+                }
+                Err(Error::FileChanged) => std::thread::sleep(RESTART_PAUSE),
+                Err(Error::Outdated) => {
+                    self.reload()?;
+                    vain_reloads = if self.newest_index() == newest { vain_reloads + 1 } else { 0 };
+                    if vain_reloads > RESTARTS_MAX {
+                        let rule = format!(
+                            "the positions below {} name entries that the ledger lacks",
+                            self.source.header.prefix()
+                        );
+                        return Err(Error::refused(
+                            rule,
+                            "they may be from an import of another ledger; start a new --source with --from-end",
+                        ));
+                    }
+                }
+                // After a restore, an index may be another key's or beyond the end.
+                Err(Error::Refused { .. }) if self.is_outdated()? => self.reload()?,
+                Err(Error::Ledger(error))
+                    if error.problem().is_some_and(|problem| problem.status == 400)
+                        && self.is_outdated()? =>
+                {
+                    self.reload()?
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Sends what comes, until `stop` gets a message. Then it makes a last pass. `caught_up` is called after the first.
+    ///
+    /// # Errors
+    /// As [`Sender::catch_up`].
+    pub(crate) fn follow(
+        &mut self,
+        stop: &Receiver<()>,
+        caught_up: impl FnOnce(),
+    ) -> Result<(), Error> {
+        self.source.is_following = true;
+        self.catch_up()?;
+        caught_up();
+        let (mut pause, mut checked) = (POLL_INTERVAL, Instant::now());
+        while stop.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+            if checked.elapsed() >= RECHECK_INTERVAL {
+                checked = Instant::now();
+                if self.is_outdated()? {
+                    self.reload()?;
+                }
+            }
+            let (began, newest) = (Instant::now(), self.newest_index());
+            self.catch_up()?;
+            let spent = began.elapsed();
+            pause = if self.newest_index() == newest {
+                (10 * spent).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX)
+            } else {
+                POLL_INTERVAL.saturating_sub(spent)
+            };
+        }
+        self.catch_up()
+    }
+
+    /// Whether the ledger has another version of the newest position than this process knows.
+    pub(super) fn is_outdated(&self) -> Result<bool, Error> {
+        let Source { ledger, header, catalog, .. } = &self.source;
+        let key = header.position_key(catalog.newest().unwrap_or(1));
+        let found = ledger.latest(&[key])?.pop().flatten();
+        Ok(found.map(|version| version.index) != self.newest_index())
+    }
+
+    pub(super) fn reload(&mut self) -> Result<(), Error> {
+        self.verdicts = Verdicts::default();
+        self.committer.reload(&mut self.source)?;
+        self.is_from_end &= self.source.begins_at_end();
+        Ok(())
+    }
+
+    fn pass(&mut self) -> Result<(), Error> {
+        let listing = &self.source.list();
+        self.source.expect_matches(listing)?;
+        self.verdicts.refresh(&self.source, listing);
+        let files = self.source.sort(listing);
+        // Newest first, and before the known files: then an older file has all that was written before a newer one began.
+        let mut others = Vec::new();
+        for file in files.others.into_iter().rev() {
+            others.extend(self.attempt(file, |_| Snapshot::take(file))?);
+        }
+        others.reverse();
+        let unread = |(number, file): &(Number, &ListedFile)| {
+            let position = &self.source.catalog.get(*number).position;
+            file.stamp.size.saturating_sub(if position.at_end {
+                position.stamp.size
+            } else {
+                position.cursor.offset
+            })
+        };
+        let known_bytes: Vec<u64> = files.with_position.iter().map(unread).collect();
+        self.later_bytes = known_bytes
+            .iter()
+            .copied()
+            .chain(others.iter().map(|other| other.file.stamp.size))
+            .sum();
+        self.source.status.counts().bytes_to_read = self.later_bytes;
+        self.source.status.counts().unread_bytes = self.later_bytes;
+        let mut surveyed = self.survey_first_files(&others)?;
+        for ((number, file), bytes) in files.with_position.into_iter().zip(known_bytes) {
+            self.later_bytes -= bytes;
+            if !self.is_from_end {
+                self.attempt(file, |sender| sender.continue_file(number, file, listing))?;
+            }
+        }
+        for snapshot in others {
+            let listed = snapshot.file.clone();
+            self.later_bytes -= listed.stamp.size;
+            self.attempt(&listed, |sender| {
+                let file = surveyed
+                    .remove(&listed.path)
+                    .map_or_else(|| sender.source.survey(snapshot, Depth::Whole), Ok)?;
+                sender.take_file(&file, listing)
+            })?;
+        }
+        self.finish(listing)
+    }
+
+    fn finish(&mut self, listing: &Listing) -> Result<(), Error> {
+        let (mut problems, mut unfinished_lines) = (listing.problems.clone(), 0);
+        for (path, reason) in self.verdicts.all() {
+            match reason {
+                Reason::Problem(problem) => problems.push((path.to_owned(), problem.clone())),
+                Reason::NothingNew { has_unfinished_line } => {
+                    unfinished_lines += u64::from(*has_unfinished_line)
+                }
+                Reason::Copy { .. } => {}
+            }
+        }
+        problems.sort_by(|one, other| one.0.cmp(&other.0));
+        for (path, problem) in &problems {
+            let level = if problem.kind == ProblemKind::Incomplete { "note" } else { "warning" };
+            let message = format!("{level}: {} {problem}", shown(path));
+            self.source.status.say_once(&message, &message);
+        }
+        let held =
+            problems.iter().filter(|(_, problem)| problem.kind != ProblemKind::Incomplete).count();
+        if self.is_from_end {
+            if held > 0 {
+                let rule = format!(
+                    "--from-end must read each file to its end, found {} that it cannot",
+                    count_of(held as u64, "file")
+                );
+                return Err(Error::refused(
+                    rule,
+                    "mend that, or leave these files out, and run the command again",
+                ));
+            }
+            Committer::commit_start(&mut self.source)?;
+            self.is_from_end = false;
+        }
+        for number in self.source.lost(listing, &problems) {
+            let gap = self.source.gap(GapKind::Missing, number);
+            self.set_state(number, State::Missing, Some(gap))?;
+            let hint = "hint: a pattern such as 'audit.log*' also finds the rotated files; a file that turns up later is still read";
+            self.source.status.say_once(hint, hint);
+        }
+        for warning in std::mem::take(&mut self.contents).warnings() {
+            // The numbers differ each time, and the words do not.
+            let subject: String =
+                warning.rule.chars().filter(|letter| !letter.is_ascii_digit()).collect();
+            self.source.status.say_once(subject, format_args!("warning: {warning}"));
+        }
+        let mut counts = self.source.status.counts();
+        counts.files = listing.files.len() as u64;
+        let is_known = |file: &&ListedFile| {
+            let has_position = || {
+                self.source.catalog.of_file(file).is_some_and(|number| {
+                    self.source.catalog.get(number).position.last_index.is_some()
+                })
+            };
+            !self.sent.contains(&file.id())
+                && self
+                    .verdicts
+                    .get(file)
+                    .map_or_else(has_position, |reason| matches!(reason, Reason::Copy { .. }))
+        };
+        counts.known_files = listing.files.iter().filter(is_known).count() as u64;
+        counts.unfinished_lines = unfinished_lines;
+        counts.held_files = held as u64;
+        counts.incomplete_files = (problems.len() - held) as u64;
+        counts.unread_bytes = 0;
+        Ok(())
+    }
+
+    /// A source's first position fixes its splitting for ever. So a single run reads all files before it writes one.
+    fn survey_first_files(&self, files: &[Snapshot]) -> Result<HashMap<PathBuf, Surveyed>, Error> {
+        let mut surveyed = HashMap::new();
+        if self.source.is_following || self.source.catalog.len() > 0 {
+            return Ok(surveyed);
+        }
+        for snapshot in files {
+            let file = self.source.survey(snapshot.clone(), Depth::Whole);
+            let problem = match &file {
+                Ok(file) => file.whole.as_ref().and_then(|whole| whole.objection.as_ref()),
+                Err(Error::File(problem)) => Some(problem),
+                Err(_) => None,
+            };
+            if let Some(problem) =
+                problem.filter(|problem| problem.kind == ProblemKind::OtherSplitting)
+            {
+                let rule = format!(
+                    "cannot send `{}`: {}; nothing was written",
+                    shown(&snapshot.file.path),
+                    problem.rule
+                );
+                return Err(Error::refused(rule, problem.hint.clone().unwrap_or_default()));
+            }
+            surveyed.extend(file.ok().map(|file| (snapshot.file.path.clone(), file)));
+        }
+        Ok(surveyed)
+    }
+
+    /// Does the work for one file, unless it is left alone. Its problem does not end the pass.
+    fn attempt<T>(
+        &mut self,
+        file: &ListedFile,
+        work: impl FnOnce(&mut Self) -> Result<T, Error>,
+    ) -> Result<Option<T>, Error> {
+        if self.verdicts.get(file).is_some() {
+            return Ok(None);
+        }
+        let events = self.source.status.counts().events;
+        let outcome = work(self);
+        if self.source.status.counts().events > events {
+            self.sent.insert(file.id());
+            self.restarts.remove(&file.path);
+        }
+        let problem = match outcome {
+            Ok(done) => return Ok(Some(done)),
+            Err(Error::File(problem)) => problem,
+            Err(Error::FileChanged) => {
+                let restarts = self.restarts.entry(file.path.clone()).or_default();
+                *restarts += 1;
+                if *restarts <= RESTARTS_MAX {
+                    return Err(Error::FileChanged);
+                }
+                let rule = "it is rewritten all the time".to_owned();
+                FileProblem { kind: ProblemKind::Incomplete, rule, hint: None }
+            }
+            Err(error) => return Err(error),
+        };
+        let wait = match problem.kind {
+            ProblemKind::Incomplete => Some(POLL_INTERVAL_MAX),
+            ProblemKind::Unreadable => Some(Duration::ZERO),
+            ProblemKind::Unfit | ProblemKind::OtherSplitting => None,
+        };
+        self.verdicts.set(file, Reason::Problem(problem), wait);
+        Ok(None)
+    }
+
+    /// Goes on with a position's own file.
+    fn continue_file(
+        &mut self,
+        number: Number,
+        listed: &ListedFile,
+        listing: &Listing,
+    ) -> Result<(), Error> {
+        let position = &self.source.catalog.get(number).position;
+        if position.state == State::Closed && self.source.is_sent(number, listed) {
+            return Ok(());
+        }
+        // The listing may be older than the last line of this file.
+        let stays_open =
+            position.state == State::Open && !listing.has_ended(listed, &position.file);
+        if stays_open && listed.refreshed().is_ok_and(|now| self.source.is_sent(number, &now)) {
+            return Ok(());
+        }
+        let position = position.clone();
+        let file = self.source.survey(Snapshot::take(listed)?, Depth::Known)?;
+        let Some(sent) = self.source.resume(number, &file)? else {
+            let gap = self.source.gap_of_replaced(number, &file, listing);
+            self.set_state(number, State::Replaced, gap)?;
+            // A copy of the old content may have appeared since the listing.
+            return Err(Error::FileChanged);
+        };
+        self.send(number, position, &file, sent, listing)
+    }
+
+    /// Sends a file that no position was read from.
+    fn take_file(&mut self, file: &Surveyed, listing: &Listing) -> Result<(), Error> {
+        let listed = &file.snapshot.file;
+        let Some(whole) = &file.whole else { return Ok(()) };
+        let is_new = file.length().0 == 0 || self.is_from_end;
+        let similar = match if is_new {
+            Identity::New(None)
+        } else {
+            self.source.identify(file, listing)?
+        } {
+            Identity::Known(number, found) => return self.take_over(number, &found, file, listing),
+            Identity::New(similar) => similar.filter(|(_, found)| found.equal > SHARED_EVENTS_MAX),
+        };
+        if let Some(objection) = &whole.objection {
+            return Err(Error::File(objection.clone()));
+        }
+        if file.length().0 == 0 {
+            let reason = Reason::NothingNew { has_unfinished_line: whole.has_unfinished_line };
+            self.verdicts.set(listed, reason, (!file.is_final).then_some(POLL_INTERVAL));
+            return Ok(());
+        }
+        if let Some((earlier, found)) = similar {
+            let (name, earlier) = (
+                shown(&listed.path),
+                shown(self.source.catalog.get(earlier).position.file.as_ref()),
+            );
+            let at = found
+                .first_difference
+                .map(|event| format!(" in event {event}"))
+                .unwrap_or_default();
+            self.source.status.say(format_args!(
+                "warning: {name} has {} events in common with what was sent from {earlier}, but differs{at}; it is a new file, and is sent from its first line",
+                found.equal
+            ));
+        }
+        let number = self.source.catalog.len() + 1;
+        let position = Position {
+            file: listed.name().into_owned(),
+            repeats: similar.map(|(number, _)| number),
+            ..Position::default()
+        };
+        self.send(number, position, file, Progress::default(), listing)
+    }
+
+    /// Lets a file continue a position whose events it has.
+    fn take_over(
+        &mut self,
+        number: Number,
+        found: &Comparison,
+        file: &Surveyed,
+        listing: &Listing,
+    ) -> Result<(), Error> {
+        let (listed, name) = (&file.snapshot.file, shown(&file.snapshot.file.path));
+        let position = &self.source.catalog.get(number).position;
+        let original = shown(position.file.as_ref());
+        let is_beside_original = self.source.has_its_file(number, listing);
+        if found.is_shorter || is_beside_original && file.length().1 <= found.end.cursor().bytes {
+            let note = format!("note: {name} is a copy: its events were sent from {original}");
+            self.source.status.say_once(&note, &note);
+            // Its unfinished line may turn out to be new.
+            let has_unfinished_line =
+                file.whole.as_ref().is_some_and(|whole| whole.has_unfinished_line);
+            let wait = has_unfinished_line.then(|| file.snapshot.time_until_quiet());
+            self.verdicts.set(listed, Reason::Copy { of: number, is_beside_original }, wait);
+            return Ok(());
+        }
+        if found.equal == 0 {
+            self.source.status.say(format_args!(
+                "note: {name} is taken for the earlier {original} by its name or time, and by its length: its {} are erased or left out, and cannot be compared",
+                count_of(found.uncompared(), "event")
+            ));
+        }
+        let position = Position { file: listed.name().into_owned(), ..position.clone() };
+        self.send(number, position, file, found.end, listing)
+    }
+
+    fn send(
+        &mut self,
+        number: Number,
+        position: Position,
+        file: &Surveyed,
+        sent: Progress,
+        listing: &Listing,
+    ) -> Result<(), Error> {
+        let Sender { source, committer, later_bytes, .. } = self;
+        let transfer = Transfer {
+            source,
+            committer,
+            listing,
+            file,
+            number,
+            position,
+            sent,
+            later_bytes: *later_bytes,
+        };
+        if self.is_from_end {
+            return transfer.skip();
+        }
+        let (has_unfinished_line, wait) = match transfer.send(&mut self.contents)? {
+            FileEnd::Nothing => return Ok(()),
+            FileEnd::UnfinishedLine => (true, file.snapshot.time_until_quiet()),
+            FileEnd::Zeros { after_text } => (after_text, Duration::ZERO),
+        };
+        self.verdicts.set(
+            &file.snapshot.file,
+            Reason::NothingNew { has_unfinished_line },
+            Some(wait),
+        );
+        Ok(())
+    }
+
+    fn set_state(&mut self, number: Number, state: State, gap: Option<Gap>) -> Result<(), Error> {
+        let known = self.source.catalog.get(number);
+        let position = Position { state, batch: Batch::default(), ..known.position.clone() };
+        let first_hash = match known.first {
+            FirstEvent::Hash(hash) => Some(hash),
+            _ => None,
+        };
+        let update = Update { number, position, progress: known.progress, first_hash, gap };
+        self.committer.commit(&mut self.source, update, &[]).map(drop)
+    }
+}

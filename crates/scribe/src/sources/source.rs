@@ -1,0 +1,412 @@
+//! Which position a file belongs to.
+//!
+//! 1. A file with a position's inode, birth, size and time of change is that position's, and is not read.
+//! 2. A log with that inode that has grown is the same if its first and its last known events are.
+//! 3. Any other file is compared with each candidate in all its events. Name and first event only choose the candidates.
+//! 4. Where erasures have left nothing to compare, lengths must fit, and so must inode, name or time.
+
+use std::collections::{HashMap, HashSet};
+use std::path::PathBuf;
+
+use super::catalog::{Catalog, FirstEvent};
+use super::compare::{Comparer, Comparison, SHARED_EVENTS_MAX};
+use super::error::{Error, FileProblem, ProblemKind};
+use super::ledger::Ledger;
+use super::listing::{FileId, ListedFile, Lister, Listing, is_in_place};
+use super::position::{Gap, GapKind, Header, Number, State};
+use super::reading::{Events, Progress};
+use super::snapshot::Snapshot;
+use super::status::Status;
+use super::survey::{Depth, Surveyed};
+use crate::events::input::InputFormat;
+
+pub(crate) struct Source<'a> {
+    pub(super) ledger: &'a dyn Ledger,
+    pub(super) header: Header,
+    pub(super) format: InputFormat,
+    pub(super) catalog: Catalog,
+    pub(super) status: Status,
+    pub(super) is_following: bool,
+    lister: Lister,
+}
+
+pub(super) enum Identity {
+    /// As far as both reach, the file has the events of this position.
+    Known(Number, Comparison),
+    /// With the position that has most of its events at the same places.
+    New(Option<(Number, Comparison)>),
+}
+
+#[derive(PartialEq, Eq)]
+enum Verdict {
+    Same,
+    /// Only the lengths fit.
+    Undecidable,
+    Other,
+}
+
+/// The files of a listing that have content, or had it.
+#[derive(Default)]
+pub(super) struct SortedFiles<'a> {
+    /// Each with the position that was last read from it, in the order of the positions.
+    pub(super) with_position: Vec<(Number, &'a ListedFile)>,
+    /// Oldest first.
+    pub(super) others: Vec<&'a ListedFile>,
+}
+
+impl<'a> Source<'a> {
+    /// Asks the ledger nothing yet.
+    ///
+    /// # Errors
+    /// An argument is a pipe, a device or a wrong pattern.
+    pub(crate) fn new(
+        ledger: &'a dyn Ledger,
+        header: Header,
+        format: InputFormat,
+        arguments: Vec<PathBuf>,
+        status: Status,
+    ) -> Result<Source<'a>, Error> {
+        let lister = Lister::new(arguments)?;
+        Ok(Source {
+            ledger,
+            header,
+            format,
+            catalog: Catalog::default(),
+            status,
+            is_following: false,
+            lister,
+        })
+    }
+
+    pub(super) fn load(&mut self) -> Result<(), Error> {
+        self.catalog.load(self.ledger, &self.header)
+    }
+
+    /// Whether `--from-end` applies: the source has sent nothing yet. A service repeats the flag at each start.
+    pub(super) fn begins_at_end(&self) -> bool {
+        !self.catalog.has_start
+            && self.catalog.all().all(|(_, known)| known.position.last_index.is_none())
+    }
+
+    pub(super) fn list(&mut self) -> Listing {
+        let mut listing = self.lister.list();
+        for (_, position) in self.catalog.open() {
+            if !listing.has(FileId::of(position)) && !is_in_place(position) {
+                listing.add_renamed(position);
+            }
+        }
+        listing
+    }
+
+    /// # Errors
+    /// An argument names nothing. A pattern may, once the source has files.
+    pub(super) fn expect_matches(&self, listing: &Listing) -> Result<(), Error> {
+        let is_known = |argument: &PathBuf| {
+            let path = std::path::absolute(argument).unwrap_or_default();
+            self.catalog.len() > 0 && super::listing::pattern(argument).is_some()
+                || self
+                    .catalog
+                    .open()
+                    .any(|(_, position)| std::path::Path::new(&position.file).starts_with(&path))
+        };
+        for argument in &listing.unmatched {
+            let rule = format!("no file matches `{}`", argument.display());
+            if !self.is_following && !is_known(argument) {
+                return Err(Error::refused(
+                    rule,
+                    "check the name; with --follow, the command waits for files",
+                ));
+            }
+            self.status.say_once(&rule, format_args!("warning: {rule}"));
+        }
+        Ok(())
+    }
+
+    pub(super) fn sort<'b>(&self, listing: &'b Listing) -> SortedFiles<'b> {
+        let mut sorted = SortedFiles::default();
+        let mut own: HashMap<Number, &ListedFile> = HashMap::new();
+        for file in &listing.files {
+            // A snapshot of a file system has files with the same inodes. The newest is the file itself.
+            let other =
+                self.catalog.of_file(file).map_or(Some(file), |number| own.insert(number, file));
+            sorted.others.extend(other.filter(|other| other.stamp.size > 0));
+        }
+        sorted.with_position.extend(own);
+        sorted.with_position.sort_unstable_by_key(|(number, _)| *number);
+        sorted
+    }
+
+    /// Whether the position says that this file has nothing new.
+    pub(super) fn is_sent(&self, number: Number, file: &ListedFile) -> bool {
+        let position = &self.catalog.get(number).position;
+        position.at_end && position.stamp == file.stamp
+    }
+
+    pub(super) fn survey(&self, snapshot: Snapshot, depth: Depth) -> Result<Surveyed, Error> {
+        Surveyed::new(snapshot, &self.format, depth, !self.is_following)
+    }
+
+    /// Whether the position's own file is in the listing.
+    pub(super) fn has_its_file(&self, number: Number, listing: &Listing) -> bool {
+        let position = &self.catalog.get(number).position;
+        position.state != State::Replaced && listing.has(FileId::of(position))
+    }
+
+    /// The open positions whose files cannot be found. A file that cannot be read yet may be one of them.
+    pub(super) fn lost(
+        &self,
+        listing: &Listing,
+        problems: &[(PathBuf, FileProblem)],
+    ) -> Vec<Number> {
+        let may_hide =
+            |(path, problem): &(PathBuf, FileProblem), old: &std::path::Path| match problem.kind {
+                ProblemKind::Incomplete => path.parent() == old.parent(),
+                ProblemKind::Unreadable => {
+                    old.starts_with(path)
+                        || path.to_string_lossy().starts_with(&*old.to_string_lossy())
+                }
+                ProblemKind::Unfit | ProblemKind::OtherSplitting => false,
+            };
+        let lost = self.catalog.open().filter(|(_, position)| {
+            !listing.has(FileId::of(position))
+                && !is_in_place(position)
+                && !problems.iter().any(|problem| may_hide(problem, position.file.as_ref()))
+        });
+        lost.map(|(number, _)| number).collect()
+    }
+
+    /// The gap after a position.
+    pub(super) fn gap(&self, kind: GapKind, number: Number) -> Gap {
+        let known = self.catalog.get(number);
+        let position = &known.position;
+        // An offset counts the bytes of unpacked text, so the two compare only for a plain log.
+        let read = if position.at_end { position.stamp.size } else { position.cursor.offset };
+        let unread_bytes = known
+            .size_seen
+            .checked_sub(read)
+            .filter(|unread| *unread > 0 && read > 0 && kind != GapKind::SplitLine);
+        let (events, offset) = (position.cursor.events, position.cursor.offset);
+        Gap { kind, position: number, file: position.file.clone(), events, offset, unread_bytes }
+    }
+
+    /// The gap to record if a position's own file has other content now. An export may be replaced by the next one.
+    pub(super) fn gap_of_replaced(
+        &self,
+        number: Number,
+        file: &Surveyed,
+        listing: &Listing,
+    ) -> Option<Gap> {
+        let position = &self.catalog.get(number).position;
+        let is_quiet_log = position.state == State::Closed
+            && position.stamp.born_ns.is_some()
+            && !file.is_written_once
+            && !listing.is_rotated(&file.snapshot.file, &position.file);
+        (position.state == State::Open || is_quiet_log).then(|| self.gap(GapKind::Cut, number))
+    }
+
+    /// Where a position's own file goes on; `None` if it has other content now.
+    pub(super) fn resume(
+        &mut self,
+        number: Number,
+        file: &Surveyed,
+    ) -> Result<Option<Progress>, Error> {
+        let known = self.catalog.get(number);
+        let (progress, stamp) = (known.progress, known.position.stamp);
+        if stamp == file.snapshot.file.stamp {
+            return Ok(Some(progress.unwrap_or(Progress::at(known.position.cursor))));
+        }
+        let has_grown = file.snapshot.file.stamp.size > stamp.size;
+        if has_grown && !file.is_written_once && !self.beginning_like(&[number], file)?.is_empty() {
+            let found = match progress.filter(|progress| progress.before_last.is_some()) {
+                Some(progress) => self.read_last_again(file, progress)?,
+                None => Some(self.comparer(number, file).last_events()?)
+                    .filter(|sample| sample.agrees() && !sample.is_shorter)
+                    .map(|sample| sample.end),
+            };
+            if found.is_some() {
+                return Ok(found);
+            }
+        }
+        let comparison = self.compare(number, file)?;
+        Ok((comparison.agrees() && !comparison.is_shorter).then_some(comparison.end))
+    }
+
+    /// The same progress, if the file still has its last event there.
+    fn read_last_again(
+        &self,
+        file: &Surveyed,
+        progress: Progress,
+    ) -> Result<Option<Progress>, Error> {
+        let Some(before) = progress.before_last else { return Ok(None) };
+        let from = Progress { end: before, before_last: None, ..progress };
+        self.read_again(file, from, progress)
+    }
+
+    /// Reads the events between two places again. Returns the later one, if they are the same as before.
+    fn read_again(
+        &self,
+        file: &Surveyed,
+        from: Progress,
+        to: Progress,
+    ) -> Result<Option<Progress>, Error> {
+        let mut events = Events::open(&file.snapshot, &self.format, from)?;
+        let end = to.cursor();
+        for number in from.cursor().events + 1..=end.events {
+            let left = end.bytes.saturating_sub(events.progress().cursor().bytes);
+            let event = if number == end.events && end.inside_line {
+                events.read_up_to(left)
+            } else {
+                events.read()
+            };
+            // A line that had its line end must still have it.
+            if event?.is_none_or(|event| {
+                number == end.events && event.after.cursor().inside_line && !end.inside_line
+            }) {
+                return Ok(None);
+            }
+        }
+        Ok(Some(events.progress()).filter(|found| found.end.digest == to.end.digest))
+    }
+
+    /// The positions among these whose first event may be the file's.
+    fn beginning_like(
+        &mut self,
+        numbers: &[Number],
+        file: &Surveyed,
+    ) -> Result<Vec<Number>, Error> {
+        self.catalog.ask_for_first_events(self.ledger, numbers)?;
+        let mut first_event = None;
+        let mut alike = Vec::new();
+        for number in numbers {
+            let known = self.catalog.get(*number);
+            let is_alike = match &known.first {
+                FirstEvent::Hash(hash) => *hash == file.first_hash,
+                _ if known.position.first_length != file.first_length => false,
+                FirstEvent::Commitment(commitment) => {
+                    if first_event.is_none() {
+                        first_event =
+                            Events::open(&file.snapshot, &self.format, Progress::default())?
+                                .read()?;
+                    }
+                    first_event.as_ref().is_some_and(|event| commitment.is_of(&event.bytes))
+                }
+                FirstEvent::NotAsked | FirstEvent::Opaque { .. } => true,
+            };
+            alike.extend(is_alike.then_some(*number));
+        }
+        Ok(alike)
+    }
+
+    fn comparer<'b>(&'b self, number: Number, file: &'b Surveyed) -> Comparer<'b> {
+        let Source { ledger, header, format, catalog, .. } = self;
+        Comparer {
+            ledger: *ledger,
+            header,
+            format,
+            key: header.position_key(number),
+            known: catalog.get(number),
+            file,
+        }
+    }
+
+    /// Compares all events. A file that this process has read before, under any name, needs no receipts.
+    pub(super) fn compare(&self, number: Number, file: &Surveyed) -> Result<Comparison, Error> {
+        let known = self.catalog.get(number);
+        if let Some(progress) = known.progress.filter(|progress| !progress.is_partial)
+            && matches!(known.first, FirstEvent::Hash(hash) if hash == file.first_hash)
+            && let Some(end) = self.read_again(file, Progress::default(), progress)?
+        {
+            return Ok(Comparison { equal: end.cursor().events, end, ..Comparison::default() });
+        }
+        self.comparer(number, file).all()
+    }
+
+    /// `file` must be surveyed whole.
+    ///
+    /// # Errors
+    /// Also if erasures leave it open whether the file is new.
+    pub(super) fn identify(
+        &mut self,
+        file: &Surveyed,
+        listing: &Listing,
+    ) -> Result<Identity, Error> {
+        let (listed, (events, bytes)) = (&file.snapshot.file, file.length());
+        let mut candidates = Vec::from_iter(self.catalog.of_file(listed));
+        candidates.extend(self.catalog.of_earlier_names(listed));
+        candidates.extend(self.catalog.of_same_name(listed));
+        candidates.extend(self.catalog.of_first_hash(file.first_hash));
+        let (mut tried, mut is_undecidable) = (HashSet::new(), false);
+        let (mut same, mut similar) = (None::<(Number, Comparison)>, None::<(Number, Comparison)>);
+        for is_second_round in [false, true] {
+            // These cost a receipt and a hash each, so a file that its name has found does without them.
+            if is_second_round {
+                candidates =
+                    self.beginning_like(&self.catalog.of_first_length(file.first_length), file)?;
+                // Of a file that is wholly erased, only a copy can be known.
+                candidates.retain(|number| {
+                    let known = self.catalog.get(*number);
+                    !matches!(known.first, FirstEvent::Opaque { has_last: false })
+                        || known.position.cursor.bytes == bytes
+                });
+            }
+            for number in candidates.drain(..).filter(|number| tried.insert(*number)) {
+                let found = self.compare(number, file)?;
+                let reach =
+                    |found: &Comparison| (found.equal + found.uncompared(), !found.is_shorter);
+                match self.judge(number, file, &found, listing) {
+                    Verdict::Same
+                        if reach(&found) >= (events, true) && found.end.cursor().bytes >= bytes =>
+                    {
+                        return Ok(Identity::Known(number, found));
+                    }
+                    Verdict::Same if same.is_none_or(|(_, best)| reach(&best) < reach(&found)) => {
+                        same = Some((number, found))
+                    }
+                    Verdict::Undecidable => is_undecidable = true,
+                    Verdict::Other if found.equal > similar.map_or(0, |(_, best)| best.equal) => {
+                        similar = Some((number, found))
+                    }
+                    Verdict::Same | Verdict::Other => {}
+                }
+            }
+        }
+        match same {
+            Some((number, found)) => Ok(Identity::Known(number, found)),
+            None if is_undecidable => Err(Error::File(FileProblem::new(
+                ProblemKind::Unfit,
+                format!(
+                    "it is exactly as long as an earlier file whose {events} events are all erased or left out, so it may be that file"
+                ),
+                "if it is, move it away; if it is new, send it with another --source",
+            ))),
+            None => Ok(Identity::New(similar)),
+        }
+    }
+
+    fn judge(
+        &self,
+        number: Number,
+        file: &Surveyed,
+        found: &Comparison,
+        listing: &Listing,
+    ) -> Verdict {
+        let (listed, position) = (&file.snapshot.file, &self.catalog.get(number).position);
+        if !found.agrees() || found.equal == 0 && found.is_shorter {
+            return Verdict::Other;
+        }
+        let is_all = file.length().1 == position.cursor.bytes;
+        let has_moved = !self.has_its_file(number, listing);
+        let is_same = found.equal > 0
+            || self.catalog.of_file(listed) == Some(number)
+            || is_all && listed.stamp.has_time_of(&position.stamp)
+            || has_moved && is_all && self.catalog.of_same_name(listed) == Some(number)
+            || has_moved && self.catalog.of_earlier_names(listed).contains(&number);
+        if is_same {
+            Verdict::Same
+        } else if is_all && position.cursor.events > SHARED_EVENTS_MAX {
+            Verdict::Undecidable
+        } else {
+            Verdict::Other
+        }
+    }
+}

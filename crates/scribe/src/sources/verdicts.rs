@@ -1,0 +1,68 @@
+//! The files that a sender leaves alone, so that a follower does not read them again each second.
+
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use super::error::FileProblem;
+use super::listing::{ListedFile, Listing};
+use super::position::{Number, Stamp};
+use super::source::Source;
+
+pub(super) enum Reason {
+    /// It has only events of this position. If the position's own file goes, the copy may take its place.
+    Copy {
+        of: Number,
+        is_beside_original: bool,
+    },
+    /// It has no new event, or nothing but an unfinished line.
+    NothingNew {
+        has_unfinished_line: bool,
+    },
+    Problem(FileProblem),
+}
+
+/// It applies while the file's stamp stays the same.
+struct Verdict {
+    stamp: Stamp,
+    reason: Reason,
+    until: Option<Instant>,
+}
+
+#[derive(Default)]
+pub(super) struct Verdicts(HashMap<PathBuf, Verdict>);
+
+impl Verdicts {
+    pub(super) fn get(&self, file: &ListedFile) -> Option<&Reason> {
+        self.0.get(&file.path).map(|verdict| &verdict.reason)
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = (&Path, &Reason)> {
+        self.0.iter().map(|(path, verdict)| (&**path, &verdict.reason))
+    }
+
+    /// Without `wait`, only a change of the file ends the verdict.
+    pub(super) fn set(&mut self, file: &ListedFile, reason: Reason, wait: Option<Duration>) {
+        let until = wait.map(|wait| Instant::now() + wait);
+        self.0.insert(file.path.clone(), Verdict { stamp: file.stamp, reason, until });
+    }
+
+    /// Forgets those that no longer apply.
+    pub(super) fn refresh(&mut self, source: &Source<'_>, listing: &Listing) {
+        let mut earlier = std::mem::take(&mut self.0);
+        for file in &listing.files {
+            let applies = |(_, verdict): &(PathBuf, Verdict)| {
+                let has_same_original = match verdict.reason {
+                    Reason::Copy { of, is_beside_original } => {
+                        source.has_its_file(of, listing) == is_beside_original
+                    }
+                    _ => true,
+                };
+                has_same_original
+                    && verdict.stamp == file.stamp
+                    && verdict.until.is_none_or(|until| Instant::now() < until)
+            };
+            self.0.extend(earlier.remove_entry(&file.path).filter(applies));
+        }
+    }
+}
