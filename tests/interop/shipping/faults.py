@@ -43,10 +43,10 @@ def faults(ledger: Ledger, shippers: list[Shipper]) -> None:
 
     say("the shippers reach their limit of bytes")
     for shipper in shippers:
-        ledger.access("change", shipper.name, "--write", shipper.stream, "--write-bytes", "8KiB")
+        ledger.access("change", shipper.name, *shipper.rights, "--write-bytes", "8KiB")
     until("each shipper gets 429", lambda: all(shipper.refused(429) for shipper in shippers))
     for shipper in shippers:
-        ledger.access("change", shipper.name, "--write", shipper.stream)
+        ledger.access("change", shipper.name, *shipper.rights)
     deliver()
 
 

@@ -3,6 +3,7 @@
 import itertools
 import json
 import re
+import shlex
 import sys
 import urllib.error
 import urllib.request
@@ -23,7 +24,8 @@ class Recipe(ABC):
 
     def __init__(self, ledger: Ledger) -> None:
         self.ledger, self.work = ledger, ledger.work
-        self.token = ledger.access("add", self.name, "--write", self.stream)
+        self.rights = ["--write", self.stream]
+        self.token = ledger.access("add", self.name, *self.rights)
         self.made = 0
         self.start()
 
@@ -32,23 +34,27 @@ class Recipe(ABC):
         found = re.search(rf"<!-- tested: {name} -->\n```\w+\n(.*?)```", PAGE, re.DOTALL)
         assert found, f"docs/shippers.md has no block {name}"
         text = found[1]
-        token_file = self.work / f"{self.name}.token"
-        token_file.touch(0o600)
-        token_file.write_text(self.token)
         for shown, real in {
             "https://ledger.example.com": self.ledger.url(1),
             "TOKEN": self.token,
             "/etc/scribe/ca.pem": self.ledger.ca,
             "/etc/kubernetes/ledger.yaml": self.work / "kubernetes-webhook",
-            "/etc/scribe/token": token_file,
-            "/usr/bin/scribe": self.ledger.scribe,
-            "/var/spool/rsyslog": self.work,
+            "/var/log/kubernetes": self.work,
             "/var/log/app": self.work,
             "/var/lib/syslog-ng": self.work,
         }.items():
             text = text.replace(shown, str(real))
         (self.work / name).write_text(text)
         return self.work / name
+
+    def follow(self, block: str, stream: str, files: str | None = None) -> None:
+        """Runs the page's command for a source, with another stream and name, and perhaps other files."""
+        _, verb, _, pattern, *flags = shlex.split(self.from_page(block).read_text())
+        flags[flags.index("--source") + 1] = self.name
+        self.rights += ["--write", stream, "--write", f"sources/{self.name}/", "--read", f"sources/{self.name}/"]
+        self.ledger.access("change", self.name, *self.rights)
+        variables = [f"SCRIBE_TOKEN={self.token}", f"SCRIBE_SERVER={self.ledger.url(1)}", f"SCRIBE_CACERT={self.ledger.ca}"]
+        self.ledger.start(f"{self.name}-follower", "env", *variables, self.ledger.scribe, verb, stream, files or pattern, *flags)
 
     @abstractmethod
     def start(self) -> None: ...
@@ -138,11 +144,38 @@ class SyslogNg(Shipper):
         return [event["id"] for event in events]
 
 
+class Follower(Shipper):
+    """A source. A line counts as delivered when its position says so."""
+
+    name, stream = "source", "audit/source"
+    refusals = {429: "rate_limited", 503: "disk_full"}  # noqa: RUF012
+
+    def start(self) -> None:
+        self.follow("source", self.stream, "source-input*")
+
+    def refused(self, status: int) -> int:
+        return (self.work / "source-follower.log").read_text().count(self.refusals[status])
+
+    def make_events(self) -> None:
+        with (self.work / "source-input").open("a") as file:
+            file.writelines(f"{number}\n" for number in range(self.made, self.made + 5))
+        self.made += 5
+
+    def delivered(self) -> int:
+        return int(self.ledger.get(3, "/v1/keys/sources%2Fsource%2F1")["events"])
+
+    def check(self, events: list[Any]) -> list[str]:
+        assert events == list(range(self.made))
+        return list(map(str, events))
+
+
 class Kubernetes(Shipper):
     """In the strict mode, a request that is answered counts as delivered."""
 
     name, stream = "kubernetes", "audit/k8s"
     refusals = {429: r"/v1/streams/\S+ .*429 Too Many", 503: r"/v1/streams/\S+ .*503 Service"}  # noqa: RUF012
+    omitted_stages: tuple[str, ...] = ()
+    flag_blocks: tuple[str, ...] = ("kubernetes-flags",)
 
     def start(self) -> None:
         ledger, work = self.ledger, self.work
@@ -151,7 +184,8 @@ class Kubernetes(Shipper):
         ledger.start("etcd", "etcd", *urls, f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=default={peer}")
         (work / "users.csv").write_text("secret,tester,1,system:masters\n")
         rules = [{"level": "Metadata", "users": ["tester"], "resources": [{"resources": ["configmaps"]}]}]
-        (work / "policy.json").write_text(json.dumps({"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "rules": rules}))
+        policy = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": self.omitted_stages, "rules": rules}
+        (work / "policy.json").write_text(json.dumps(policy))
         self.from_page("kubernetes-webhook")
         self.url = f"https://127.0.0.1:{port}"
         flags = f"""
@@ -160,7 +194,7 @@ class Kubernetes(Shipper):
             --tls-cert-file={ledger.certificate} --tls-private-key-file={ledger.key} --audit-policy-file=policy.json
             --service-account-issuer={self.url} --service-account-key-file={ledger.certificate}
             --service-account-signing-key-file={ledger.key} --v=6
-            {self.from_page("kubernetes-flags").read_text()}"""
+            {" ".join(self.from_page(block).read_text() for block in self.flag_blocks)}"""
         ledger.start(self.name, "kube-apiserver", *flags.split())
         until("kube-apiserver is ready", lambda: self.ask("/readyz"))
         self.answered: list[str] = []
@@ -190,4 +224,4 @@ class Kubernetes(Shipper):
         return [event["auditID"] + event["stage"] for event in events]
 
 
-SHIPPERS: dict[str, type[Shipper]] = {"otel": Otel, "syslog-ng": SyslogNg, "kubernetes": Kubernetes}
+SHIPPERS: dict[str, type[Shipper]] = {"otel": Otel, "syslog-ng": SyslogNg, "source": Follower, "kubernetes": Kubernetes}

@@ -74,6 +74,10 @@ class OtelJs(JavaScript):
 class Winston(JavaScript):
     name, stream, doubles_nothing = "winston", "audit/winston", True
 
+    def start(self) -> None:
+        super().start()
+        self.follow("source", self.stream, "winston-events.log*")
+
 
 class WinstonHttp(JavaScript):
     name, stream, outlasts_outage, doubles_nothing = "winston-http", "audit/winston-http", False, True
@@ -129,6 +133,20 @@ class Rsyslog(FileSource):
         settings.write_text(f'global(workDirectory="{self.work}")\n{settings.read_text()}{source}\n')
         modules = next(package.glob("usr/lib/*/rsyslog"))
         self.ledger.start(self.name, package / "usr/sbin/rsyslogd", "-n", "-iNONE", "-f", settings, "-M", modules)
+        self.follow("source", self.stream, "rsyslog-events.log*")
+
+
+class SyslogNgFile(FileSource):
+    name, stream, file, doubles_nothing = "syslog-ng-file", "audit/syslog-file", "syslog-ng-input", True
+
+    def start(self) -> None:
+        self.send([])
+        settings = self.from_page(self.name)
+        path = f'log {{ source {{ file("{self.work / self.file}" flags(no-parse)); }}; destination(d_file); flags(flow-control); }};'
+        settings.write_text(f"@version: current\n{settings.read_text()}{path}\n")
+        files = [f"--{kind}={self.work}/{self.name}.{kind}" for kind in ("control", "persist-file", "pidfile")]
+        self.ledger.start(self.name, "syslog-ng", "--foreground", "--stderr", "--no-caps", f"--cfgfile={settings}", *files)
+        self.follow("source", self.stream, "syslog-ng-events.log*")
 
 
 class SyslogNg(senders.SyslogNg, FileSource):
@@ -149,5 +167,5 @@ class Kubernetes(senders.Kubernetes, Source):
         return [event["requestURI"].partition("=")[2] for event in events if event["stage"] == "RequestReceived"]
 
 
-USUAL: list[type[Source]] = [Pipe, OtelPython, OtelJs, Winston, WinstonHttp, Rotel, Rsyslog, SyslogNg]
+USUAL: list[type[Source]] = [Pipe, OtelPython, OtelJs, Winston, WinstonHttp, Rotel, Rsyslog, SyslogNg, SyslogNgFile]
 SOURCES: dict[str, type[Source]] = {"kubernetes": Kubernetes, **{source.name: source for source in USUAL}}

@@ -96,25 +96,29 @@ impl Status {
         let lag = counts.complete_at.unwrap_or(self.began).elapsed().as_secs_f64();
         let metrics = [
             (
-                "lag_seconds",
+                "scribe_source_lag_seconds",
                 "Each whole line that is older than this is in the ledger, unless its file is held or incomplete",
                 lag,
             ),
             (
-                "lag_bytes",
+                "scribe_source_lag_bytes",
                 "Bytes of files that were seen and are not read yet",
                 counts.unread_bytes as f64,
             ),
-            ("events_total", "Events that this process has appended", counts.events as f64),
-            ("gaps_total", "Gaps that this process has recorded", counts.gaps as f64),
-            ("files", "Files that the source reads", counts.files as f64),
             (
-                "incomplete_files",
+                "scribe_source_events_total",
+                "Events that this process has appended",
+                counts.events as f64,
+            ),
+            ("scribe_source_gaps_total", "Gaps that this process has recorded", counts.gaps as f64),
+            ("scribe_source_files", "Files that the source reads", counts.files as f64),
+            (
+                "scribe_source_incomplete_files",
                 "Files that wait until they are complete",
                 counts.incomplete_files as f64,
             ),
             (
-                "held_files",
+                "scribe_source_held_files",
                 "Files and folders that are not sent before a person acts",
                 counts.held_files as f64,
             ),
@@ -122,7 +126,6 @@ impl Status {
         let mut text = String::new();
         for (name, help, value) in metrics {
             let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
-            let name = format!("scribe_source_{name}");
             // Writing to a String cannot fail.
             let _ = writeln!(
                 text,

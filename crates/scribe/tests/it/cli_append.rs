@@ -12,7 +12,7 @@ use crate::processes::{NodeProcess, command, get, ready};
 use crate::test_cluster::eventually;
 
 /// All values of a key, oldest first.
-fn stored(url: &str, key: &str) -> Vec<String> {
+pub fn stored(url: &str, key: &str) -> Vec<String> {
     let (mut values, mut from) = (Vec::new(), 0);
     loop {
         let target = format!("/v1/entries?limit=1000&from={from}");
@@ -40,6 +40,8 @@ fn events_are_found_however_they_were_saved() {
         (r"printf '[1, {}]\n\n'", &["1", "{}"]),
         (r"printf '[\n {\n },\n 2\n]'", &["{\n }", "2"]),
         (r"printf '{\n}\n{\n}\n'", &["{\n}", "{\n}"]),
+        (r"printf '[]\n[\n 1,\n 2\n]\n'", &["1", "2"]),
+        (r"printf 'a\n\xef\xbb\xbf{}\n'", &["a", "{}"]),
         (r#"printf '{"a":1}{"a":2}'"#, &[r#"{"a":1}"#, r#"{"a":2}"#]),
         (r#"printf '{"kind":"EventList","items":[{},1]}'"#, &["{}", "1"]),
     ];
@@ -114,6 +116,74 @@ fn named_run_appends_only_what_is_missing() {
     expect(&node, 0, "1100 events appended to s, 1000 were in already", whole);
     expect(&node, 1, "was used for other events", "seq 5 | scribe append s --idempotency-key run");
     assert_eq!(stored(&node.url, "s"), events);
+}
+
+#[test]
+fn repetition_appends_only_new_lines_or_says_that_it_doubles() {
+    let node = Served::start();
+    for count in [10, 20, 30, 1_500, 1_700] {
+        expect(
+            &node,
+            0,
+            "appended",
+            &format!("seq {count} >log; scribe append s log --idempotency-key log"),
+        );
+        assert_eq!(stored(&node.url, "s").len(), count);
+    }
+    expect(&node, 1, "", "scribe append t log 2>&1 | grep -q warning");
+    expect(&node, 0, "this run appends all their events again", "scribe append t log");
+    // A name that the command has made says when.
+    let old = "scribe append u log --idempotency-key resume-1700000000-0123456789abcdef";
+    expect(&node, 1, "began at 2023-11-14", old);
+    assert!(stored(&node.url, "u").is_empty());
+}
+
+#[test]
+fn warnings_come_before_anything_is_written() {
+    let node = Served::start();
+    for (words, make) in [
+        ("--events-in Records", r#"echo '{"Records":[{"a":1},{"a":2}]}' >f; FLAGS="#),
+        (
+            "around the list: owner, host",
+            r#"echo '{"owner":1,"in":{"host":2,"all":[3]}}' >f; FLAGS='--events-in in.all'"#,
+        ),
+        (
+            "seems to be CSV",
+            r#"printf '"Id","Time Created","Message"\r\n"1","2","3"\r\n' >f; FLAGS="#,
+        ),
+        ("1 of 2 events are no JSON", r"printf '{}\n{\n' >f; FLAGS="),
+        (
+            "2 events; the first is {\"Level\":\"1\",\"Task Category\":\"2\",\"Message\":\"3\"}",
+            r"printf 'Level,Task Category\n1,2,3\n4,5,6\n' >f; FLAGS=--csv",
+        ),
+    ] {
+        expect(&node, 0, words, &format!("{make}; scribe append s f --dry-run $FLAGS"));
+    }
+    let at_terminal = r#"printf '{}\n{\n' >f; echo n | script -qec 'scribe append s f' /dev/null"#;
+    expect(&node, 1, "in spite of the warnings? [y/N]", at_terminal);
+    assert!(stored(&node.url, "s").is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pipe_outlives_a_signal_to_its_writer_and_takes_a_new_token() {
+    let node = Served::start();
+    expect(&node, 0, "", "scribe access add app --write s --keep-open >token");
+    let mut append =
+        command(&node.path("."), &["append", "s", "--token-file", "token", "--server", &node.url]);
+    let said = fs::File::create(node.path("said")).unwrap();
+    let mut child = append.stdin(Stdio::piped()).stderr(said).spawn().unwrap();
+    let mut pipe = child.stdin.take().unwrap();
+    pipe.write_all(b"a\n").unwrap();
+    eventually("the first line arrives", async || stored(&node.url, "s") == ["a"]).await;
+    let rotate = r#"old=$(cat token); scribe access token app >token; scribe access revoke "$old""#;
+    expect(&node, 0, "", &format!("{rotate}; kill {}", child.id()));
+    let has_signal =
+        async || fs::read_to_string(node.path("said")).unwrap().contains("until its writer ends");
+    eventually("the command has the signal", has_signal).await;
+    pipe.write_all(b"b\n").unwrap();
+    drop(pipe);
+    assert_eq!(child.wait().unwrap().code(), Some(2));
+    assert_eq!(stored(&node.url, "s"), ["a", "b"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -193,8 +263,9 @@ async fn pipe_outlasts_a_late_node_and_a_signal_or_counts_what_it_held() {
         says(key, "trying again").await;
         kill_process(Pid::from_child(child), signal).unwrap();
     }
-    says("stopped", "stopping: 8500 events").await;
-    says("ended", "stopping: 8500 events").await;
+    says("stopped", "until its writer ends").await;
+    says("ended", "until its writer ends").await;
+    drop(stopped.stdin.take());
     kill_process(Pid::from_child(&ended), Signal::TERM).unwrap();
     says("ended", "held 8500 events").await;
     node.start(&[]);

@@ -34,13 +34,14 @@ async fn assert_metric(server: &TestServer, line: &str) {
 async fn one_bad_event_hides_no_other() {
     let server = TestServer::start().await;
     let good: &[u8] = br#"{"user":"u-1","text":"\"}],{"}"#;
-    let faults: [&[u8]; 7] = [
+    let faults: [&[u8]; 8] = [
         b"{\"a\":\"\x1d\"}",
         b"{\"a\":\"caf\xe9\"}",
         b"{\"a\":\"two\nlines\"}",
         b"{\n  \"a\": NaN\n }",
         br#"{"a":"5" disk"}"#,
         br#"{"a":{"b":1"#,
+        br#"{"a":"open}"#,
         br#"{"a":1}}"#,
     ];
     for (start, between, end) in [
@@ -80,7 +81,9 @@ async fn list_is_opened_by_its_name_or_else_named_in_a_warning() {
             );
         }
         for (events, said) in both(&server, body.as_bytes(), Some(list)).await {
-            assert!(events == [event.as_bytes(); 2] && !said.contains("warning"), "{body}: {said}");
+            let warning = if list == "hits.hits" { "around the list: took" } else { "warning" };
+            assert!(events == [event.as_bytes(); 2], "{body}: {said}");
+            assert_eq!(said.contains(warning), list == "hits.hits", "{body}: {said}");
         }
     }
     assert_metric(&server, "scribe_stream_lists_unopened_total 20").await;
@@ -150,6 +153,14 @@ async fn otlp_is_neither_guessed_nor_dropped() {
     ok(post(&server, "s", &[], request("").as_bytes()).await);
     let deep = request(&format!("{{}},{}{}", "[".repeat(10_000), "]".repeat(10_000)));
     post(&server, "s", &[], deep.as_bytes()).await.problem(400, "bad_request");
+    let journal = [("content-type", "application/vnd.fdo.journal")];
+    post(&server, "s", &journal, b"MESSAGE=a\n\n").await.problem(415, "unsupported_media_type");
+    // The specification demands 400, and the message `Status` in the request's encoding.
+    let whole = request(r#"{"body":{"stringValue":"a"}},{}"#);
+    let json = [("content-type", "application/json")];
+    let refusal = post(&server, "s/v1/logs", &json, &whole.as_bytes()[..whole.len() - 8]).await;
+    assert_eq!((refusal.status, refusal.header("content-type")), (400, Some("application/json")));
+    assert!(refusal.text().starts_with(r#"{"message":"bad_request: OTLP in JSON must be whole"#));
     assert!(stored(&server.node, "s").is_empty());
 
     let odd = request("{\"body\":{\"intValue\":\"9223372036854775808\"}},{\"body\":\"\x1d\"}");

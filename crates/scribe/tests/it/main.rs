@@ -38,6 +38,7 @@ mod cli_operating;
 mod cli_policy;
 mod cli_query;
 mod cli_search;
+mod cli_sources;
 mod cli_verify_filter;
 mod cli_ways_back;
 mod cluster_distant;

@@ -1,1 +1,161 @@
+//! Sources over real files and a ledger in memory, in which a test can act between any two requests.
+//! `tests/it/cli_sources.rs` and `tests/interop/sources` have real nodes.
 
+mod memory;
+mod seeded;
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::path::Path;
+
+use self::memory::MemoryLedger;
+use super::error::Error;
+use super::position::{Batch, Cursor, Header, Position, Stamp, State};
+use super::sender::Sender;
+use super::source::Source;
+use super::status::Status;
+use crate::events::input::InputFormat;
+
+fn header() -> Header {
+    Header::new("web1", b"audit/app", "--lines".to_owned()).unwrap()
+}
+
+fn source<'a>(ledger: &'a MemoryLedger, folder: &Path) -> Source<'a> {
+    let files = vec![folder.join("audit.log*")];
+    let mut source =
+        Source::new(ledger, header(), InputFormat::default(), files, Status::new(|_| ())).unwrap();
+    source.is_following = true;
+    source
+}
+
+fn sender<'a>(ledger: &'a MemoryLedger, folder: &Path) -> Sender<'a> {
+    Sender::start(source(ledger, folder), false, None).unwrap()
+}
+
+fn lines(numbers: std::ops::Range<u32>) -> String {
+    numbers.map(|number| format!("line {number:06}\n")).collect()
+}
+
+fn append(path: &Path, text: &str) {
+    File::options()
+        .append(true)
+        .create(true)
+        .open(path)
+        .unwrap()
+        .write_all(text.as_bytes())
+        .unwrap();
+}
+
+#[test]
+fn position_has_the_bytes_of_its_format() {
+    let page = include_str!("../../../../../docs/format-sources.md");
+    let vector = page
+        .lines()
+        .find(|line| line.starts_with(r#"{"version":1,"#) && line.contains("writer"))
+        .unwrap();
+    let position = Position {
+        file: "/var/log/app/audit.log".to_owned(),
+        stamp: Stamp {
+            inode: 1312,
+            born_ns: Some(1_772_323_200_000_000_000),
+            modified_ns: 1_772_359_200_000_000_000,
+            size: 4200,
+        },
+        cursor: Cursor { events: 42, bytes: 4158, offset: 4200, inside_line: false },
+        at_end: true,
+        state: State::Open,
+        batch: Batch::Events(2),
+        first_length: 99,
+        first_index: Some(7),
+        writer: "5f0c1e2d3a4b6978".to_owned(),
+        ..Position::default()
+    };
+    assert_eq!(String::from_utf8(header().encode(&position)).unwrap(), vector);
+    let decode = |text: &str, index| {
+        header().decode_position("sources/web1/1", index, Some(text.as_bytes()))
+    };
+    assert_eq!(decode(vector, 50).unwrap(), Position { last_index: Some(49), ..position });
+    for (text, index, words) in [
+        (vector.replace(":1,", ":2,"), 50, "has version 2"),
+        (vector.replace("audit/app", "audit/b"), 50, "sends to audit/b"),
+        (vector.replace("--lines", "--csv"), 50, "splits its files with `--csv`"),
+        (vector.replace(r#"{"events":2}"#, r#"{"events":43}"#), 50, "contradict"),
+        (vector.to_owned(), 1, "contradict"),
+        ("hello".to_owned(), 50, "another value"),
+    ] {
+        assert!(
+            matches!(decode(&text, index), Err(Error::Refused { rule, .. }) if rule.contains(words)),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn file_that_is_cut_and_refilled_between_two_reads_joins_no_lines() {
+    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    let log = folder.path().join("audit.log");
+    append(&log, &lines(0..20_000));
+    let (refilled, mut is_first) = (log.clone(), true);
+    ledger.before_each_request(move |is_commit| {
+        if is_commit && std::mem::take(&mut is_first) {
+            fs::copy(&refilled, refilled.with_extension("log.1")).unwrap();
+            fs::write(&refilled, lines(20_000..50_000)).unwrap();
+        }
+        Ok(())
+    });
+    sender(&ledger, folder.path()).catch_up().unwrap();
+    assert!(ledger.events().concat() == lines(0..50_000).replace('\n', ""));
+    assert_eq!(ledger.gaps().len(), 1);
+}
+
+#[test]
+fn idle_follower_writes_nothing_and_a_rotation_costs_it_no_receipts() {
+    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    let log = folder.path().join("audit.log");
+    append(&log, &(lines(0..2_500) + "half a li"));
+    let mut sender = sender(&ledger, folder.path());
+    sender.catch_up().unwrap();
+    let size = ledger.size();
+    // One pass for each second of an hour.
+    (0..3_600).for_each(|_| sender.catch_up().unwrap());
+    assert_eq!((ledger.size(), ledger.events().len()), (size, 2_500));
+    append(&log, "ne\n");
+    fs::copy(&log, folder.path().join("audit.log.1")).unwrap();
+    fs::remove_file(&log).unwrap();
+    sender.catch_up().unwrap();
+    assert_eq!(ledger.events().last().unwrap(), "half a line");
+    assert_eq!((ledger.receipts.get(), ledger.gaps().len()), (0, 0));
+}
+
+#[test]
+fn restart_compares_the_end_of_a_grown_log_and_all_of_another_inode() {
+    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    let log = folder.path().join("audit.log");
+    let run = || {
+        sender(&ledger, folder.path()).catch_up().unwrap();
+        ledger.receipts.take()
+    };
+    append(&log, &lines(0..10_000));
+    assert_eq!([run(), run()], [0, 0]);
+    append(&log, &lines(10_000..10_001));
+    assert_eq!(run(), 1_001);
+    fs::copy(&log, folder.path().join("audit.log.1")).unwrap();
+    fs::remove_file(&log).unwrap();
+    assert_eq!([run(), run()], [10_001, 0]);
+    assert_eq!((ledger.events().len(), ledger.gaps().len()), (10_001, 0));
+}
+
+#[test]
+fn second_sender_ends_at_its_second_conflict_and_doubles_nothing() {
+    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    let log = folder.path().join("audit.log");
+    let [mut one, mut other] = [(); 2].map(|()| sender(&ledger, folder.path()));
+    append(&log, &lines(0..5));
+    one.catch_up().unwrap();
+    // That may have been the last request of a process that has died.
+    other.catch_up().unwrap();
+    append(&log, &lines(5..10));
+    one.catch_up().unwrap();
+    assert!(matches!(other.catch_up(), Err(Error::SecondSender)));
+    assert_eq!(ledger.events().concat(), lines(0..10).replace('\n', ""));
+}

@@ -1,0 +1,162 @@
+//! A ledger in memory.
+
+use std::cell::{Cell, RefCell};
+use std::ops::Range;
+
+use scribe_proof::{Opening, commitment};
+
+use super::header;
+use crate::sources::error::Error;
+use crate::sources::ledger::{Commit, Commitment, Ledger, Order, Transaction, Version};
+use crate::sources::position::{Gap, Position};
+
+const STREAM: &str = "audit/app";
+
+type Hook = Box<dyn FnMut(bool) -> Result<(), Error>>;
+
+#[derive(Default)]
+pub(super) struct MemoryLedger {
+    /// Key and value.
+    entries: RefCell<Vec<(String, Vec<u8>)>>,
+    /// The size after each transaction.
+    pub(super) boundaries: RefCell<Vec<usize>>,
+    /// How many receipts were asked for.
+    pub(super) receipts: Cell<usize>,
+    /// The next commit is appended, and its sender gets this error.
+    pub(super) after_commit: RefCell<Option<Error>>,
+    hook: RefCell<Option<Hook>>,
+}
+
+impl MemoryLedger {
+    /// The hook is told whether the request is a commit.
+    pub(super) fn before_each_request(
+        &self,
+        hook: impl FnMut(bool) -> Result<(), Error> + 'static,
+    ) {
+        *self.hook.borrow_mut() = Some(Box::new(hook));
+    }
+
+    fn call_hook(&self, is_commit: bool) -> Result<(), Error> {
+        self.hook.borrow_mut().as_mut().map_or(Ok(()), |hook| hook(is_commit))
+    }
+
+    pub(super) fn size(&self) -> usize {
+        self.entries.borrow().len()
+    }
+
+    /// Goes back to the end of a transaction. Other writers then take the next indexes.
+    pub(super) fn restore(&self, transactions: usize, others: usize) {
+        self.boundaries.borrow_mut().truncate(transactions);
+        let mut entries = self.entries.borrow_mut();
+        entries.truncate(self.boundaries.borrow().last().copied().unwrap_or(0));
+        entries.extend(vec![("other".to_owned(), Vec::new()); others]);
+    }
+
+    fn values(&self, key: &str) -> Vec<Vec<u8>> {
+        self.entries
+            .borrow()
+            .iter()
+            .filter(|entry| entry.0 == key)
+            .map(|entry| entry.1.clone())
+            .collect()
+    }
+
+    pub(super) fn events(&self) -> Vec<String> {
+        self.values(STREAM).into_iter().map(|value| String::from_utf8(value).unwrap()).collect()
+    }
+
+    pub(super) fn gaps(&self) -> Vec<Gap> {
+        let decode = |value: &Vec<u8>| header().decode("gaps", Some(value)).unwrap();
+        self.values(&header().gaps_key()).iter().map(decode).collect()
+    }
+
+    /// Each version of each position: its number, itself, and the events of its transaction.
+    pub(super) fn positions(&self) -> Vec<(usize, Position, Vec<String>)> {
+        let entries = self.entries.borrow();
+        let version = |(index, (key, value)): (usize, &(String, Vec<u8>))| {
+            let number = key.strip_prefix(&header().prefix())?.parse().ok()?;
+            let position = header().decode_position(key, index as u64, Some(value)).unwrap();
+            let events = &entries[index - position.batch.entries() as usize..index];
+            Some((
+                number,
+                position,
+                events.iter().map(|entry| String::from_utf8(entry.1.clone()).unwrap()).collect(),
+            ))
+        };
+        entries.iter().enumerate().filter_map(version).collect()
+    }
+
+    fn newest(&self, key: &str) -> Option<Version> {
+        let entries = self.entries.borrow();
+        let index = entries.iter().rposition(|entry| entry.0 == key)?;
+        Some(Version { index: index as u64, value: Some(entries[index].1.clone()) })
+    }
+}
+
+impl Ledger for MemoryLedger {
+    fn latest(&self, keys: &[String]) -> Result<Vec<Option<Version>>, Error> {
+        self.call_hook(false)?;
+        // Positions have no holes, so no key after an absent one has a version.
+        let found = keys.iter().map_while(|key| self.newest(key)).map(Some);
+        Ok(found.chain(std::iter::repeat(None)).take(keys.len()).collect())
+    }
+
+    fn history(
+        &self,
+        key: &str,
+        indexes: Range<u64>,
+        order: Order,
+        limit: u64,
+    ) -> Result<Vec<Version>, Error> {
+        self.call_hook(false)?;
+        let entries = self.entries.borrow();
+        if indexes.end > entries.len() as u64 {
+            return Err(Error::Outdated);
+        }
+        let own = indexes.filter(|index| entries[*index as usize].0 == key);
+        let mut versions: Vec<_> = own
+            .map(|index| Version { index, value: Some(entries[index as usize].1.clone()) })
+            .collect();
+        if order == Order::NewestFirst {
+            versions.reverse();
+        }
+        versions.truncate(limit as usize);
+        Ok(versions)
+    }
+
+    fn commitments(&self, indexes: &[u64]) -> Result<Vec<Option<Commitment>>, Error> {
+        self.call_hook(false)?;
+        self.receipts.set(self.receipts.get() + indexes.len());
+        let entries = self.entries.borrow();
+        let of = |index: &u64| {
+            let (_, value) = entries
+                .get(*index as usize)
+                .filter(|entry| entry.0 == STREAM)
+                .ok_or(Error::Outdated)?;
+            let opening = Opening { salt: u128::from(*index).to_be_bytes(), metadata: Vec::new() };
+            Ok(Some(Commitment {
+                hash: commitment(&opening.salt, &opening.metadata, value),
+                opening,
+            }))
+        };
+        indexes.iter().map(of).collect()
+    }
+
+    fn commit(&self, transaction: &Transaction<'_>) -> Result<Commit, Error> {
+        self.call_hook(true)?;
+        let index_of = |key: &str| self.newest(key).map(|version| version.index);
+        if index_of(&transaction.key) != transaction.if_index
+            || transaction.check.as_ref().is_some_and(|(key, index)| index_of(key) != Some(*index))
+        {
+            return Err(Error::Outdated);
+        }
+        let mut entries = self.entries.borrow_mut();
+        entries.extend(transaction.gap.clone());
+        entries.extend(
+            transaction.entries.iter().map(|entry| (STREAM.to_owned(), entry.value.to_vec())),
+        );
+        entries.push((transaction.key.clone(), transaction.value.clone()));
+        self.boundaries.borrow_mut().push(entries.len());
+        self.after_commit.take().map_or(Ok(Commit::Appended(entries.len() as u64 - 1)), Err)
+    }
+}

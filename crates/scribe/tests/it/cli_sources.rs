@@ -1,0 +1,473 @@
+//! `scribe append --source` before a real node: ordinary bad days, erasures, and what it refuses.
+
+use std::fs;
+use std::process::{Child, Stdio};
+
+use crate::cli_append::stored;
+use crate::cli_files::expect;
+use crate::cli_node::Served;
+use crate::processes::{NodeProcess, command, get, ok, ready};
+use crate::test_cluster::eventually;
+
+const SEND: &str = "scribe append s 'log*' --source web1";
+
+/// Runs a line of a shell, in which `SEND` stands for the usual command, and `n 1 3` prints numbered lines.
+#[track_caller]
+fn step(node: &Served, code: i32, text: &str, line: &str) {
+    let line = format!("n() {{ seq -f 'line %06g' \"$@\"; }}; {}", line.replace("SEND", SEND));
+    expect(node, code, text, &line);
+}
+
+fn numbered(numbers: std::ops::RangeInclusive<u32>) -> Vec<String> {
+    numbers.map(|number| format!("line {number:06}")).collect()
+}
+
+fn gaps(url: &str) -> Vec<String> {
+    let kind = |gap: &String| {
+        serde_json::from_str::<serde_json::Value>(gap).unwrap()["kind"].as_str().unwrap().to_owned()
+    };
+    stored(url, "sources/web1/gaps").iter().map(kind).collect()
+}
+
+fn tree_size(url: &str) -> u64 {
+    serde_json::from_slice::<serde_json::Value>(&get(url, "/v1/ledger").1).unwrap()["tree_size"]
+        .as_u64()
+        .unwrap()
+}
+
+/// A follower that ends with the test.
+struct Follower(Child);
+
+impl Follower {
+    fn start(folder: &std::path::Path, url: &str, flags: &[&str]) -> Follower {
+        let mut follow = command(
+            folder,
+            &["append", "s", "log*", "--source", "web1", "--follow", "--server", url],
+        );
+        let said =
+            fs::File::options().append(true).create(true).open(folder.join("follower")).unwrap();
+        Follower(
+            follow
+                .args(flags)
+                .stdin(Stdio::null())
+                .stdout(said.try_clone().unwrap())
+                .stderr(said)
+                .spawn()
+                .unwrap(),
+        )
+    }
+}
+
+impl Drop for Follower {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and_then(|()| self.0.wait());
+    }
+}
+
+async fn has_said(folder: &std::path::Path, words: &str) {
+    eventually(words, async || {
+        fs::read_to_string(folder.join("follower")).unwrap().contains(words)
+    })
+    .await;
+}
+
+#[test]
+fn rotation_and_compression_during_an_outage_lose_nothing() {
+    let node = Served::start();
+    step(
+        &node,
+        0,
+        "log: 1200 lines, all new; the first is line 000001\nnothing was written",
+        "n 1200 >log; SEND --dry-run",
+    );
+    step(&node, 0, "1200 events appended to s\n", "SEND");
+    step(&node, 0, "0 events appended to s; 1 file was in already", "SEND");
+    // The gzip file is still being written, and may be the rotated log.
+    let rotate = "n 1201 1300 >>log; gzip <log >whole; head -c 99 whole >log.2.gz; rm log; SEND";
+    step(&node, 0, "1 incomplete file waits", rotate);
+    let later = "cat whole >log.2.gz; n 1301 1400 | gzip >log.1.gz; n 1401 1410 >log";
+    let size = tree_size(&node.url);
+    step(
+        &node,
+        0,
+        "log.2.gz: 1300 lines, 100 new; the first is line 001201",
+        &format!("{later}; SEND --dry-run"),
+    );
+    step(&node, 3, "1200 are there once, 210 missing, 0 differ; 0 gaps", "SEND --check");
+    assert_eq!(tree_size(&node.url), size);
+    step(&node, 0, "210 events appended", "SEND");
+    // Another machine, a year later.
+    let moved =
+        "mkdir new; cp log* new; rm log*; cd new; touch -d '-400 days' *; HOME=/nonexistent SEND";
+    step(&node, 0, "0 events appended to s; 3 files were in already", moved);
+    let proved = format!("cd new; SEND --check --proved --vkey '{}'", node.vkey);
+    step(
+        &node,
+        0,
+        "3 files, 1410 events: 1410 are there once, 0 missing, 0 differ; 0 gaps\nverified",
+        &proved,
+    );
+    assert_eq!((stored(&node.url, "s"), gaps(&node.url).len()), (numbered(1..=1410), 0));
+}
+
+#[test]
+fn truncation_and_deletion_each_record_one_gap() {
+    let node = Served::start();
+    step(&node, 0, "5 events", "n 5 >log; SEND");
+    step(&node, 0, "3 events", "n 6 7 >>log; mv log log.1; n 8 8 >log; SEND");
+    // copytruncate, and the file is longer than before.
+    step(
+        &node,
+        0,
+        "a gap would be recorded",
+        "n 9 9 >>log; cp log log.0; n 10 15 >log; SEND --dry-run",
+    );
+    step(&node, 3, "was cut or rewritten; lines after event 1 (byte 12) may be missing", "SEND");
+    step(&node, 0, "0 events", "SEND");
+    step(
+        &node,
+        3,
+        "cannot be found; lines after event 6",
+        "n 16 16 >>log; mkdir away; mv log away; SEND",
+    );
+    step(&node, 0, "; 2 gaps\ngap: ", "SEND --check");
+    step(&node, 0, "1 event appended", "mv away/log log.back; SEND");
+    assert_eq!(
+        (stored(&node.url, "s"), gaps(&node.url).join(" ")),
+        (numbered(1..=16), "cut missing".to_owned())
+    );
+    // A name without a star: the renamed file is still read, but a file between the two is not.
+    let named = "scribe append t one --source other";
+    step(&node, 0, "1 event", &format!("n 1 >one; {named}"));
+    step(&node, 0, "2 events", &format!("n 2 2 >>one; mv one one.1; n 3 3 >one; {named}"));
+    step(
+        &node,
+        3,
+        "also finds the rotated files",
+        &format!("mv one one.2; n 4 4 >one.1; n 5 5 >one; {named}"),
+    );
+}
+
+#[test]
+fn exports_that_differ_in_one_line_are_both_sent() {
+    let node = Served::start();
+    step(&node, 0, "3000 events", "n 3000 >log-mon; SEND");
+    step(&node, 0, "has 2999 events in common", "n 3000 | sed '1777s/line/LINE/' >log-tue; SEND");
+    step(&node, 0, "log-copy is a copy", "cp log-tue log-copy; SEND");
+    step(
+        &node,
+        0,
+        "6000 are there once, 0 missing, 0 differ; 0 gaps; 1 other file with only copies",
+        "SEND --check",
+    );
+    let edit = "rm log-copy; sed -i '5s/line/lime/' log-mon; SEND --check";
+    step(&node, 3, "log-mon: the ledger has other bytes for 1 event, first for event 5", edit);
+    step(&node, 0, "differs in event 5", "SEND || test $? = 3");
+    step(&node, 3, "2999 are there twice", "SEND --check");
+    // Overwritten in place, with the same length and the same ends.
+    step(&node, 3, "3000 events appended", "n 3000 | sed '1500s/line/LINE/' >log-mon; SEND");
+}
+
+#[test]
+fn unfinished_line_waits_and_its_remainder_is_noted() {
+    let node = Served::start();
+    step(
+        &node,
+        0,
+        "1 event appended to s; 1 unfinished line waits",
+        r"printf '[{},1]\nha' >log; SEND",
+    );
+    step(&node, 0, "0 events", r"printf 'lf\0\0\0' >>log; SEND");
+    // NFS fills the zeros in.
+    step(
+        &node,
+        0,
+        "1 event appended",
+        r"printf '!\r\n' | dd of=log bs=1 seek=11 conv=notrunc; printf 'die' >>log; SEND",
+    );
+    step(&node, 0, "1 event appended", "touch -d '-6 minutes' log; SEND");
+    step(&node, 0, "is stored as two events", r"printf 'd\nlast' >>log; SEND");
+    step(&node, 0, "1 event appended", "gzip log; SEND");
+    step(&node, 0, "5 are there once, 0 missing, 0 differ; 1 gap", "SEND --check");
+    assert_eq!(stored(&node.url, "s"), ["[{},1]", "half!", "die", "d", "last"]);
+    assert_eq!(gaps(&node.url), ["split_line"]);
+}
+
+#[test]
+fn folders_links_and_saved_forms_give_the_same_events() {
+    let node = Served::start();
+    let records = r#"echo "{\"Records\":[{\"n\":$1},{\"n\":$2}]}" | gzip"#;
+    let aws = format!(
+        "r() {{ {records}; }}; mkdir -p in/a in/b; r 1 2 >in/a/x.gz; r 9 9 >in/.part; ln -s ../a/x.gz in/b/link"
+    );
+    let send = "scribe append aws in/ --source aws";
+    step(&node, 1, "--events-in Records", &format!("{aws}; {send}"));
+    step(&node, 0, "2 events appended", &format!("{send} --events-in Records"));
+    let more = format!(
+        "r() {{ {records}; }}; r 3 4 >in/b/y.gz; echo '{{}}' | gzip >in/digest.gz; {send} --events-in Records"
+    );
+    step(&node, 1, "2 events appended to aws; 1 file was in already; 1 file is held back", &more);
+    assert_eq!(stored(&node.url, "aws"), [1, 2, 3, 4].map(|n| format!("{{\"n\":{n}}}")));
+
+    let rows = [r#"{"id":"1","text":"Zoë\nsaid"}"#, r#"{"id":"2","text":"a;b"}"#];
+    for (number, (make, flags)) in [
+        (r#"printf 'id,text\n1,"Zoë\nsaid"\n2,a;b'"#, ""),
+        (r#"printf 'Report\r\n\r\nid;text\r\n1;"Zoë\nsaid"\r\n2;"a;b"\r\n' | iconv -t utf-16"#, ""),
+        (
+            r#"printf '#TYPE Row\n"id"\t"text"\n"1"\t"Zo\xeb\nsaid"\n"2"\t"a;b"\n' | gzip"#,
+            "--encoding windows-1252",
+        ),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let send = format!("scribe append hr{number} hr.csv --csv {flags}");
+        step(
+            &node,
+            0,
+            "2 events",
+            &format!("{make} >hr.csv; {send} --source hr{number} && {send}"),
+        );
+        assert_eq!(stored(&node.url, &format!("hr{number}")), rows.repeat(2), "{make}");
+    }
+    step(&node, 0, "3 events", r"printf 'a\nb\nc\n' >log; SEND");
+    for form in [
+        r"printf 'a\r\nb\r\nc\r\n' | iconv -t utf-16",
+        r"printf '\xef\xbb\xbfa\n\n\xef\xbb\xbfb\nc\n'",
+        r"printf 'a\rb\rc\r'",
+    ] {
+        step(
+            &node,
+            0,
+            "0 events appended to s; 2 files were in already",
+            &format!("{form} >log-again; SEND"),
+        );
+    }
+    step(
+        &node,
+        0,
+        "2 events appended",
+        r"yes same | head -2 >>log; (gzip <log; head -c 512 /dev/zero) >log.gz; SEND",
+    );
+}
+
+#[test]
+fn refusals_name_their_cause_and_write_nothing() {
+    let node = Served::start();
+    step(&node, 0, "1 event", "n 1 >log; mkfifo pipe; SEND; n 2 2 >>log");
+    let size = tree_size(&node.url);
+    for (words, line) in [
+        ("found only stdin", "n 1 | scribe append s --source web1"),
+        ("found the pipe or device `pipe`", "scribe append s pipe --source web1"),
+        ("cannot be used with", "SEND --idempotency-key x"),
+        ("sends to s, found t", "scribe append t log --source web1"),
+        ("splits its files with `--lines`, found `--csv`", "SEND --csv"),
+        ("found `--lines --encoding windows-1252`", "SEND --encoding latin1"),
+        ("found `a/b`", "scribe append s log --source a/b"),
+        ("are for positions", "scribe append sources/x log --source new"),
+        ("no file matches `lgo`", "scribe append s lgo --source web1"),
+        (
+            "--events-in Records",
+            r#"echo '{"Records":[{"a":1},{"a":2}]}' >x; scribe append s log x --source new"#,
+        ),
+        (
+            "--events-in . opens",
+            r#"printf '[{"a":1},{"a":2}]' >x.json; scribe append s x.json --source new"#,
+        ),
+        (
+            "JSON of several lines",
+            r#"printf '[\n {"a":1}\n]\n' >x; scribe append s x --source new"#,
+        ),
+        (
+            "--csv stores each row",
+            r#"printf 'a,b,c\n1,2,"x\ny"\n' >x; scribe append s x --source new"#,
+        ),
+        (
+            "found a value without it",
+            "echo '{}' | gzip >x; scribe append s x --events-in Records --source new",
+        ),
+        (
+            "found data compressed with xz",
+            r"printf '\xfd7zXZ\0\0' >x; scribe append s x --source new",
+        ),
+        (
+            "cut off or damaged",
+            "n 999 | gzip | head -c 99 >x; touch -d '-1 hour' x; scribe append s x --source new",
+        ),
+    ] {
+        step(&node, 1, words, line);
+    }
+    assert_eq!(tree_size(&node.url), size);
+    step(&node, 0, "include positions", "scribe retention set --prefix sources/ --after 30d --yes");
+    step(&node, 0, "will erase this source's positions", "SEND");
+    step(
+        &node,
+        1,
+        "sources/web1/1 is erased or deleted",
+        "scribe erase sources/web1/1 --yes && SEND",
+    );
+}
+
+#[test]
+fn erased_events_stay_erased_and_no_stored_byte_confirms_one() {
+    let node = Served::start();
+    step(&node, 0, "305 events", "n 300 >log.1; n 301 305 >log; SEND");
+    step(
+        &node,
+        0,
+        "1 are erased",
+        r#"scribe erase --prefix s --filter '"line 000001"' --yes && SEND --check"#,
+    );
+    step(&node, 0, "0 events", "gzip log.1; SEND");
+    // As retention does it.
+    step(
+        &node,
+        0,
+        "0 are there once, 305 are erased",
+        "scribe erase s --no-delete --yes --wait && SEND --check",
+    );
+    step(
+        &node,
+        0,
+        "0 events",
+        "mkdir new; cp -p log.1.gz new/log.9.gz; cp log new/; rm log*; mv new/* .; SEND",
+    );
+    step(&node, 0, "1 event appended", "n 306 306 >>log; SEND");
+    step(&node, 1, "exactly as long as an earlier file", "n 401 700 >log-other; SEND");
+    let guess = scribe_proof::sha256(b"line 000007");
+    let hex = guess.to_string();
+    let mut folders = vec![node.path("scribe-data")];
+    while let Some(folder) = folders.pop() {
+        for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+            folders.extend(path.is_dir().then(|| path.clone()));
+            let bytes = fs::read(&path).unwrap_or_default();
+            for trace in [&b"line 000007"[..], &guess.0[..8], &hex.as_bytes()[..16]] {
+                assert!(memchr::memmem::find(&bytes, trace).is_none(), "{}", path.display());
+            }
+        }
+    }
+    // A source that has sent other lines of the same lengths stores the same.
+    step(&node, 0, "300 events", "scribe append s log-other --source twin");
+    let first = |name: &str| {
+        let mut position: serde_json::Value =
+            serde_json::from_str(&stored(&node.url, &format!("sources/{name}/1"))[0]).unwrap();
+        for field in ["file", "inode", "born_ns", "modified_ns", "writer", "state"] {
+            position[field].take();
+        }
+        position
+    };
+    assert_eq!(first("web1"), first("twin"));
+}
+
+#[test]
+fn from_end_skips_once_and_knows_its_files_again() {
+    let node = Served::start();
+    step(
+        &node,
+        0,
+        "7 events were left out by --from-end",
+        "n 3 >log.1; n 4 7 >log; SEND --from-end",
+    );
+    step(
+        &node,
+        0,
+        "3 events appended",
+        "n 8 9 >>log; mv log.1 log.2; mv log log.1; gzip log.[12]; n 10 10 >log; SEND --from-end",
+    );
+    step(
+        &node,
+        0,
+        "3 are there once, 7 were left out by --from-end, 0 missing, 0 differ; 0 gaps",
+        "SEND --check",
+    );
+    assert_eq!(stored(&node.url, "s"), numbered(8..=10));
+}
+
+#[test]
+fn long_lines_become_pieces_or_several_events() {
+    let settings = ["serve", "--http-addr", "127.0.0.1:0", "--value-length-max", "100000"];
+    let node = Served::start_with(tempfile::tempdir().unwrap(), ".", &settings);
+    let long =
+        "x() { head -c $1 /dev/zero | tr '\\0' x; echo; }; (n 1; x 250000; n 2 2) >log; SEND";
+    step(&node, 0, "3 events", long);
+    let lengths: Vec<_> = stored(&node.url, "s").iter().map(String::len).collect();
+    assert_eq!(lengths, [11, 65_536, 65_536, 65_536, 53_392, 11]);
+    step(&node, 0, "0 events", "gzip log; SEND");
+    step(
+        &node,
+        0,
+        "is stored as several events",
+        "(head -c 16000000 /dev/zero | tr '\\0' y; echo) >log; SEND",
+    );
+    step(&node, 0, "5 are there once, 0 missing", "SEND --check");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn follower_outlasts_a_new_token_a_small_limit_and_a_file_that_it_refuses() {
+    let node = Served::start();
+    let folder = node.path(".");
+    step(&node, 0, "", "scribe access add web1 --write s --status --keep-open >token");
+    let command =
+        "scribe access change web1 --write s --write sources/web1/ --read sources/web1/ --status";
+    step(&node, 1, command, "n 300 >log; SEND --token-file token");
+    step(&node, 0, "", &format!("{command} --write-bytes 200KiB"));
+    let mut follower = Follower::start(
+        &folder,
+        &node.url,
+        &["--token-file", "token", "--metrics-addr", "127.0.0.1:0"],
+    );
+    has_said(&folder, "300 events appended to s; following 1 file").await;
+    // The file gets the new token only after the old one is revoked.
+    step(
+        &node,
+        0,
+        "",
+        r#"scribe access token web1 >next; scribe access revoke "$(cat token)"; n 301 302 >>log"#,
+    );
+    has_said(&folder, "trying again").await;
+    step(
+        &node,
+        0,
+        "",
+        r#"mv next token; echo '{"Records":[{"a":1},{"a":2}]}' | gzip >log.gz; n 303 303 >>log"#,
+    );
+    has_said(&folder, "log.gz is not sent").await;
+    eventually("the lines arrive", async || stored(&node.url, "s") == numbered(1..=303)).await;
+    let said = fs::read_to_string(folder.join("follower")).unwrap();
+    let address = said.split("http://").nth(1).unwrap().split('/').next().unwrap();
+    let metrics = String::from_utf8(get(address, "/metrics").1).unwrap();
+    assert!(metrics.contains("scribe_source_lag_seconds{source=\"web1\"} "), "{metrics}");
+    step(&node, 0, "", &format!("rm log.gz; n 304 304 >>log; kill {}", follower.0.id()));
+    assert!(follower.0.wait().unwrap().success());
+    assert_eq!(stored(&node.url, "s"), numbered(1..=304));
+    let successor =
+        "scribe access add web2 --write s --write sources/ --read sources/ --keep-open >token";
+    step(&node, 1, "add --read s", &format!("{successor}; gzip log; SEND --token-file token"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn follower_sends_again_what_a_restore_has_taken_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut node = NodeProcess::new(dir.path().join("node"));
+    let (url, home) = (node.url(), node.home.clone());
+    let shell =
+        |line: &str| ok(std::process::Command::new("bash").args(["-ec", line]).current_dir(&home));
+    shell("seq -f 'line %06g' 5 >log");
+    let _follower = Follower::start(&home, &url, &[]);
+    node.start(&[]);
+    ready(&url).await;
+    eventually("the first lines arrive", async || stored(&url, "s").len() == 5).await;
+    node.terminate().await;
+    shell(
+        "mkdir backup; cp -a data keys backup; seq -f 'line %06g' 6 7 >>log; mv log log.1; seq -f 'line %06g' 8 9 >log",
+    );
+    node.start(&[]);
+    ready(&url).await;
+    eventually("the later lines arrive", async || stored(&url, "s").len() == 9).await;
+    node.kill();
+    shell("rm -r data keys; mv backup/* .");
+    node.start(&[]);
+    ready(&url).await;
+    eventually("the idle follower notices", async || stored(&url, "s") == numbered(1..=9)).await;
+    assert!(gaps(&url).is_empty());
+}
