@@ -265,7 +265,10 @@ fn find_header(start: &[u8], delimiter: Option<u8>, wanted: &[&str]) -> Option<u
                 wanted.iter().all(|name| names.iter().any(|found| found == name.as_bytes()))
             };
             if is_header {
-                let is_title = |line: &&[u8]| filled_cells(line, delimiter).len() < names.len();
+                // Without names to look for, a header that is too short must not pass for a title.
+                let title_cells_max = if wanted.is_empty() { 1 } else { names.len() - 1 };
+                let is_title =
+                    |line: &&[u8]| filled_cells(line, delimiter).len() <= title_cells_max;
                 return (!lines_above.is_empty() && lines_above.iter().all(is_title))
                     .then_some(offset);
             }

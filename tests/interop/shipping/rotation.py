@@ -126,7 +126,7 @@ def rerun_after_400_days(log: Log) -> None:
     """The second time, retention has erased each event, and the files have come back from a backup."""
     said = log.run(*log.command, days_later=400)
     assert said.startswith("0 events appended"), said
-    log.run("retention", "set", "--prefix", "audit/", "--after", "1s", "--yes")
+    log.run("retention", "set", "audit/", "--after", "1s", "--yes")
 
     def is_erased() -> bool:
         log.run("retention", "run", "--yes")

@@ -121,6 +121,10 @@ pub struct Arguments {
 }
 
 impl Arguments {
+    fn writes(&self) -> bool {
+        !self.check && !self.dry_run
+    }
+
     fn retry_limit(&self) -> Duration {
         self.retry_for.unwrap_or(RETRY_FOR_DEFAULT)
     }

@@ -18,8 +18,8 @@ use crate::limits::MIB;
 const EVENT_LENGTH_MAX: usize = STREAM_BODY_LENGTH_MAX - 8;
 /// The longest envelope.
 const ENVELOPE_LENGTH_MAX: usize = 256 * MIB;
-/// One endless line must not fill the memory. With a whole number of events in it, each but the last is full.
-const WINDOW_LENGTH_MAX: usize = 2 * EVENT_LENGTH_MAX;
+/// One endless line must not fill the memory. The reader must still see that it is too long for an event.
+const WINDOW_LENGTH_MAX: usize = STREAM_BODY_LENGTH_MAX + MIB;
 
 /// How the user wants a file read.
 #[derive(Debug, Clone, Default)]

@@ -190,9 +190,7 @@ impl Committer {
             self.unconfirmed.take().filter(|update| update.number <= source.catalog.len())
         {
             let known = source.catalog.get(update.number);
-            if Some(known.index) > before
-                && update.position.clone().committed_at(known.index) == known.position
-            {
+            if Some(known.index) > before && known.position.writer == self.writer {
                 let index = known.index;
                 record(source, update, index);
             }

@@ -6,6 +6,8 @@ use scribe_convert::input::without_mark;
 
 /// A byte order mark before a line, and CRLF after it.
 const FRAMING_LENGTH_MAX: usize = 5;
+/// The rest of a line comes in events of this length, so that an endless line needs little memory. It is a part of the format.
+const REMAINDER_LENGTH_MAX: usize = 4 << 20;
 
 /// What ends an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,6 +66,7 @@ impl Lines {
             self.is_before_first = self.start == self.window.len() && self.fill()?;
         }
         loop {
+            let limit = if self.is_inside_line { limit.min(REMAINDER_LENGTH_MAX) } else { limit };
             let (length, ending) = self.find_end(limit + FRAMING_LENGTH_MAX)?;
             let mut line = &self.window[self.start..self.start + length];
             if ending == Ending::File {
@@ -92,6 +95,9 @@ impl Lines {
             });
             self.is_inside_line = ending != Ending::Whole;
             self.skip(taken);
+            if taken > REMAINDER_LENGTH_MAX {
+                self.window = self.window.split_off(std::mem::take(&mut self.start));
+            }
             if line.is_some() {
                 return Ok(line);
             }

@@ -119,7 +119,7 @@ pub(super) struct Position {
     /// The last entry of an event. Absent in a transaction that has entries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) last_index: Option<u64>,
-    /// An earlier position that has many of the same events at the same places.
+    /// An earlier position of the same path that has many of the same events at the same places.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) repeats: Option<Number>,
     /// Random for each process.

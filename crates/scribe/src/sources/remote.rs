@@ -21,8 +21,8 @@ use super::status::Status;
 use crate::access::reach::{may_read, may_write};
 
 pub(crate) const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// A longer text travels as base64: as a JSON string, it could grow sixfold and pass the limit of a request.
-const TEXT_LENGTH_MAX: usize = 1 << 20;
+/// As a JSON string, a text with many escapes could grow sixfold, and pass the limit of a request.
+const ESCAPES_MAX: usize = 1 << 19;
 
 pub(crate) struct Remote {
     pub(crate) client: Client,
@@ -164,7 +164,7 @@ impl Remote {
             .extend(transaction.gap.iter().map(|(key, value)| Operation::Put(record(key, value))));
         let (key, key_base64) = to_members(&self.stream);
         for entry in &transaction.entries {
-            let (value, value_base64) = if entry.value.len() > TEXT_LENGTH_MAX {
+            let (value, value_base64) = if has_many_escapes(entry.value) {
                 (None, Some(base64::Engine::encode(&base64::prelude::BASE64_STANDARD, entry.value)))
             } else {
                 to_members(entry.value)
@@ -272,6 +272,11 @@ impl Ledger for Remote {
             _ => Err(Error::Ledger(error)),
         }
     }
+}
+
+fn has_many_escapes(value: &[u8]) -> bool {
+    value.len() > ESCAPES_MAX
+        && value.iter().filter(|byte| matches!(byte, ..b' ' | b'"' | b'\\')).count() > ESCAPES_MAX
 }
 
 fn version(entry: &EntryView) -> Version {

@@ -287,6 +287,7 @@ impl<'a> Sender<'a> {
             return Ok(surveyed);
         }
         for snapshot in files {
+            self.source.status.counts().surveyed_bytes += snapshot.file.stamp.size;
             let file = self.source.survey(snapshot.clone(), Depth::Whole);
             let problem = match &file {
                 Ok(file) => file.whole.as_ref().and_then(|whole| whole.objection.as_ref()),
@@ -410,11 +411,11 @@ impl<'a> Sender<'a> {
             ));
         }
         let number = self.source.catalog.len() + 1;
-        let position = Position {
-            file: listed.name().into_owned(),
-            repeats: similar.map(|(number, _)| number),
-            ..Position::default()
-        };
+        let has_same_path =
+            |earlier: &Number| self.source.catalog.get(*earlier).position.file == listed.name();
+        let repeats = similar.map(|(earlier, _)| earlier).filter(has_same_path);
+        let position =
+            Position { file: listed.name().into_owned(), repeats, ..Position::default() };
         self.send(number, position, file, Progress::default(), listing)
     }
 

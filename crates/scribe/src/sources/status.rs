@@ -34,6 +34,9 @@ pub(crate) struct Counts {
     pub(crate) bytes_to_read: u64,
     #[serde(skip)]
     pub(crate) unread_bytes: u64,
+    /// Bytes of files that a new source has begun to read through, before it sends any.
+    #[serde(skip)]
+    pub(crate) surveyed_bytes: u64,
     /// When the last whole pass began.
     #[serde(skip)]
     pub(crate) complete_at: Option<Instant>,

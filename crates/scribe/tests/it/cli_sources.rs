@@ -298,7 +298,7 @@ fn refusals_name_their_cause_and_write_nothing() {
         step(&node, 1, words, line);
     }
     assert_eq!(tree_size(&node.url), size);
-    step(&node, 0, "include positions", "scribe retention set --prefix sources/ --after 30d --yes");
+    step(&node, 0, "include positions", "scribe retention set sources/ --after 30d --yes");
     step(&node, 0, "will erase this source's positions", "SEND");
     step(
         &node,
@@ -324,7 +324,7 @@ fn erased_events_stay_erased_and_no_stored_byte_confirms_one() {
         &node,
         0,
         "0 are there once, 305 are erased",
-        "scribe erase s --no-delete --yes --wait && SEND --check",
+        "scribe erase s --no-delete --yes && SEND --check",
     );
     step(
         &node,

@@ -75,7 +75,7 @@ pub(super) async fn run(
     };
     tokio::select! {
         sent = send(probe, None, &retries) => drop(sent.map_err(failure_at_start)?),
-        () = &mut signal => stop.signal.cancel(),
+        () = &mut signal => stop.asked.cancel(),
     }
     let bar = progress(inputs.length(), ProgressUnit::Bytes);
     retries.bar = bar.clone();
@@ -84,10 +84,10 @@ pub(super) async fn run(
     let batches = Batches::start(inputs, bar.clone(), name.events_max(), name.is_given())?;
     let (mut summary, confirmed) = (Summary::default(), AtomicU64::new(0));
     let interrupted = async {
-        stop.signal.run_until_cancelled(signal).await;
+        stop.asked.run_until_cancelled(signal).await;
         let mut again = std::pin::pin!(stop_signal()?);
         stop.asked.cancel();
-        if has_pipe && !stop.signal.is_cancelled() && !io::stdin().is_terminal() {
+        if has_pipe && !io::stdin().is_terminal() {
             let seconds = WRITER_GRACE.as_secs();
             bar.suspend(|| say(format_args!("stopping: the pipe is read until its writer ends, for at most {seconds} s; a second signal ends that")));
             tokio::select! {

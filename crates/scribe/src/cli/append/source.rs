@@ -53,6 +53,7 @@ pub(super) async fn run(
     let header =
         Header::new(name, &key, splitting(&format)).map_err(|error| failure(error, name))?;
     let (is_following, output) = (arguments.follow, arguments.client.output());
+    let writes = arguments.writes();
     let mut signal = std::pin::pin!(stop_signal()?);
     // A rotation's script may send it to each reader of the log.
     let _hangup = is_following.then(hangup_signal).transpose()?;
@@ -121,7 +122,8 @@ pub(super) async fn run(
         say("stopped before the last lines were sent; the next start sends them");
         return output.print(summary(&counts, &stream, false), &counts);
     }
-    Err(with_progress(Failure::unexpected("a signal stopped the command"), &counts))
+    let stopped = failure(Error::Stopped, name);
+    Err(if writes { with_progress(stopped, &counts) } else { stopped })
 }
 
 /// The flags that decide which events a file has. CSV must be valid text, so its encoding can differ from file to file.
@@ -140,26 +142,36 @@ async fn show_progress(bar: &ProgressBar, status: &Status) {
     let mut said = Instant::now();
     loop {
         tokio::time::sleep(BAR_INTERVAL).await;
-        let Counts { events, bytes_to_read, unread_bytes, complete_at, is_ledger_away, .. } =
-            *status.counts();
-        if complete_at.is_none() {
-            bar.set_length(bytes_to_read);
-            bar.set_position(bytes_to_read.saturating_sub(unread_bytes));
-            bar.set_message(if events == 0 {
-                "reading".to_owned()
-            } else {
-                count_of(events, "event")
-            });
-        }
+        let Counts {
+            events,
+            bytes_to_read,
+            unread_bytes,
+            surveyed_bytes,
+            complete_at,
+            is_ledger_away,
+            ..
+        } = *status.counts();
+        let is_surveying = events == 0 && surveyed_bytes > 0;
+        let done =
+            if is_surveying { surveyed_bytes } else { bytes_to_read.saturating_sub(unread_bytes) };
+        let state = if is_surveying {
+            "checking; nothing is written yet".to_owned()
+        } else {
+            count_of(events, "event") + " appended"
+        };
+        let has_bar = io::stderr().is_terminal() && complete_at.is_none();
         let is_long =
             complete_at.is_none_or(|at| at.elapsed() > PROGRESS_LINE_INTERVAL) && unread_bytes > 0;
-        let has_bar = io::stderr().is_terminal() && complete_at.is_none();
-        if is_long && !has_bar && !is_ledger_away && said.elapsed() >= PROGRESS_LINE_INTERVAL {
+        if has_bar {
+            bar.set_length(bytes_to_read);
+            bar.set_position(done);
+            bar.set_message(state);
+        } else if is_long && !is_ledger_away && said.elapsed() >= PROGRESS_LINE_INTERVAL {
             said = Instant::now();
-            let (left, all) = (HumanBytes(unread_bytes), HumanBytes(bytes_to_read));
             say(format_args!(
-                "{} appended so far; {left} of {all} are left to read",
-                count_of(events, "event")
+                "{} of {} read; {state}",
+                HumanBytes(done),
+                HumanBytes(bytes_to_read)
             ));
         }
     }
@@ -168,10 +180,10 @@ async fn show_progress(bar: &ProgressBar, status: &Status) {
 impl Job {
     fn run(&self) -> Result<(), Failure> {
         let Job { arguments, header, remote, .. } = self;
-        let (output, writes) = (arguments.client.output(), !arguments.check && !arguments.dry_run);
+        let output = arguments.client.output();
         let failed = |error: Error| failure(error, &header.name);
         let mut source = self.source().map_err(failed)?;
-        let daily_limit = remote.expect_rights(header, writes).map_err(failed)?;
+        let daily_limit = remote.expect_rights(header, arguments.writes()).map_err(failed)?;
         if arguments.check {
             return self.check(source);
         }
