@@ -1,6 +1,7 @@
-//! Streams, queries, field indexes and evidence files.
+//! Streams, sources, queries, field indexes and evidence files.
 
 use std::fs;
+use std::io::Write as _;
 
 use scribe_oracle::Rule;
 use scribe_proof::Hash;
@@ -107,6 +108,41 @@ pub fn stream(life: &mut Life<'_>) -> Done {
         })?;
         life.chronicle.acknowledged(index, leaf, STREAM, None)?;
         life.events.push(Event { index, leaf, user, day, text });
+    }
+    Ok(())
+}
+
+/// A log grows and is sometimes rotated, and a source sends it. Its files outlive each restore and import of the ledger.
+pub fn source(life: &mut Life<'_>) -> Done {
+    let folder = life.dir.join("logs");
+    fs::create_dir_all(&folder)?;
+    let log = folder.join("app.log");
+    if log.exists() && life.one_in(2) {
+        // A copy has another inode, so the source needs its receipts.
+        fs::copy(&log, folder.join(format!("app.log.{}", life.fresh())))?;
+        fs::remove_file(&log)?;
+    }
+    let lines: String = (0..=life.below(6)).map(|_| format!("line {}\n", life.fresh())).collect();
+    fs::File::options().append(true).create(true).open(&log)?.write_all(lines.as_bytes())?;
+    let (n, command) =
+        (life.any_running(), format!("append log {} --source life", folder.display()));
+    life.insist(n, &command)?;
+    let n = life.any_running();
+    life.insist(n, &format!("{command} --check"))?;
+    let mut written = Vec::new();
+    for file in fs::read_dir(&folder)? {
+        written.extend(fs::read_to_string(file?.path())?.lines().map(str::to_owned));
+    }
+    let found = life.insist(n, "query log --limit 1000 --output json")?.out;
+    let value = |line: &str| {
+        Some(serde_json::from_str::<serde_json::Value>(line).ok()?["value"].as_str()?.to_owned())
+    };
+    let mut stored: Vec<String> = found.lines().filter_map(value).collect();
+    stored.sort();
+    written.sort();
+    if stored != written {
+        let evidence = format!("the files have {written:?}, the ledger has {stored:?}");
+        return Err(Rule::Kept.breach("a source has not sent each line once", evidence).into());
     }
     Ok(())
 }

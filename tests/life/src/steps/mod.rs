@@ -48,6 +48,7 @@ pub static STEPS: &[Step] = &[
     step("delete-derived", 1, &[], &[AllLost], ledger::delete_derived),
     step("check-stopped", 2, &[], &[AllLost], ledger::check_stopped),
     step("stream", 3, &[], &[AllLost, Release], events::stream),
+    step("source", 5, &[], &[AllLost, Release, StoreAway, StoreDamaged], events::source),
     step("query", 5, &[], &[AllLost, Release], events::query),
     step("add-index", 12, &[], &[AllLost, Release, Indexed], events::add_index),
     step("index-too-early", 4, &[Mixed], &[], events::add_index_too_early),
