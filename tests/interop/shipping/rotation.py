@@ -157,11 +157,12 @@ def loads_without_a_source(log: Log) -> None:
     log.write(9_000)
     token = log.folder / "token"
     operator = ["--key-dir", "node/scribe-keys"]
-    token.write_text(log.run("access", "add", "app", "--write", "audit/app", "--write-bytes", "1MiB", "--keep-open", *operator))
+    rights = ["app", "--write", "audit/app", *operator]
+    token.write_text(log.run("access", "add", *rights, "--write-bytes", "1MiB", "--keep-open"))
     load = ["append", "audit/app", "audit.log", "--token-file", str(token)]
     hint = re.search(r"--idempotency-key \S+", log.run(*load, "--retry-for", "1s", status=2))
     assert hint and 0 < len(log.values("audit/app")) < log.written
-    log.run("access", "change", "app", "--write", "audit/app", *operator)
+    log.run("access", "change", *rights)
     log.run(*load, *hint[0].split())
     log.expect_each_line_once()
     named = ["append", "audit/old", "audit.log", "--idempotency-key", "old-logs"]

@@ -54,7 +54,8 @@ class Recipe(ABC):
         self.rights += ["--write", stream, "--write", f"sources/{self.name}/", "--read", f"sources/{self.name}/"]
         self.ledger.access("change", self.name, *self.rights)
         variables = [f"SCRIBE_TOKEN={self.token}", f"SCRIBE_SERVER={self.ledger.url(1)}", f"SCRIBE_CACERT={self.ledger.ca}"]
-        self.ledger.start(f"{self.name}-follower", "env", *variables, self.ledger.scribe, verb, stream, files or pattern, *flags)
+        command = [self.ledger.scribe, verb, stream, files or pattern, *flags]
+        self.ledger.start(f"{self.name}-follower", "env", *variables, *command)
 
     @abstractmethod
     def start(self) -> None: ...

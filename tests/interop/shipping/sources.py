@@ -142,7 +142,8 @@ class SyslogNgFile(FileSource):
     def start(self) -> None:
         self.send([])
         settings = self.from_page(self.name)
-        path = f'log {{ source {{ file("{self.work / self.file}" flags(no-parse)); }}; destination(d_file); flags(flow-control); }};'
+        source = f'source {{ file("{self.work / self.file}" flags(no-parse)); }};'
+        path = f"log {{ {source} destination(d_file); flags(flow-control); }};"
         settings.write_text(f"@version: current\n{settings.read_text()}{path}\n")
         files = [f"--{kind}={self.work}/{self.name}.{kind}" for kind in ("control", "persist-file", "pidfile")]
         self.ledger.start(self.name, "syslog-ng", "--foreground", "--stderr", "--no-caps", f"--cfgfile={settings}", *files)

@@ -89,6 +89,9 @@ pub struct Arguments {
     /// Take each row of a CSV file as one event: a JSON object with the names of the header
     #[arg(long, conflicts_with_all = ["lines", "events_in"])]
     csv: bool,
+    /// The header that a CSV file lacks, with the file's delimiter, such as time,user,action
+    #[arg(long, value_name = "NAMES", requires = "csv")]
+    header: Option<String>,
     /// Character between the fields of CSV, or `tab` [default: the header's comma, semicolon, tab or |]
     #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter, requires = "csv", hide_short_help = true)]
     delimiter: Option<u8>,
@@ -140,7 +143,12 @@ impl Arguments {
         options.delimiter = self.delimiter;
         options.quotes = self.quotes;
         let layout = Layout { only_lines: self.lines, events_in, is_otlp: false };
-        Ok(InputFormat { encoding: self.encoding, layout, csv: self.csv.then_some(options) })
+        Ok(InputFormat {
+            encoding: self.encoding,
+            layout,
+            csv: self.csv.then_some(options),
+            csv_header: self.header.clone(),
+        })
     }
 }
 

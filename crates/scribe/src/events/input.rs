@@ -21,6 +21,9 @@ const ENVELOPE_LENGTH_MAX: usize = 256 * MIB;
 /// One endless line must not fill the memory. The reader must still see that it is too long for an event.
 const WINDOW_LENGTH_MAX: usize = STREAM_BODY_LENGTH_MAX + MIB;
 
+const HEADER_HINT: &str =
+    "if the file has no header, name its columns: --header 'time,user,action'";
+
 /// How the user wants a file read.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct InputFormat {
@@ -28,6 +31,8 @@ pub(crate) struct InputFormat {
     pub(crate) layout: Layout,
     /// Each row of a table is an event.
     pub(crate) csv: Option<rows::Options>,
+    /// The first line that a table lacks.
+    pub(crate) csv_header: Option<String>,
 }
 
 #[derive(Debug)]
@@ -42,7 +47,7 @@ pub(crate) enum Fault {
 /// # Errors
 /// Also if the text cannot be read, or ends inside a JSON document.
 pub(crate) fn read(
-    mut text: impl BufRead,
+    text: impl BufRead,
     format: &InputFormat,
     is_strict: bool,
     take: &mut dyn FnMut(Bytes),
@@ -51,7 +56,9 @@ pub(crate) fn read(
     let (error, has_ended) = (&Cell::new(None), &Cell::new(false));
     let mut events = Fitter { is_strict, take, warn, error, has_ended };
     if let Some(options) = &format.csv {
-        return read_rows(&mut text, options, &mut events);
+        let header =
+            format.csv_header.as_ref().map(|names| format!("{names}\n")).unwrap_or_default();
+        return read_rows(&mut io::Read::chain(header.as_bytes(), text), options, &mut events);
     }
     let layout = &format.layout;
     let opens_lists = layout.events_in.is_some();
@@ -89,7 +96,17 @@ fn read_rows(
             }),
         },
     };
-    let mut objects = rows::CsvObjects::open(text, options).map_err(fault)?;
+    let mut objects = rows::CsvObjects::open(text, options).map_err(|mut error| {
+        error.hint = Some(
+            error
+                .hint
+                .map_or_else(|| HEADER_HINT.to_owned(), |hint| format!("{hint}; {HEADER_HINT}")),
+        );
+        fault(error)
+    })?;
+    for note in objects.take_notes() {
+        (events.warn)(Warning::new(note).hint(HEADER_HINT));
+    }
     loop {
         let object = objects.read().map_err(fault)?;
         objects.take_notes().into_iter().map(Warning::new).for_each(&mut *events.warn);

@@ -222,7 +222,7 @@ fn record(source: &mut Source<'_>, update: Update, index: u64) {
             counts.events += events;
             counts.first_index.get_or_insert(index - entries);
             counts.last_index = Some(index - 1);
-        } else {
+        } else if let Batch::Skipped(_) = position.batch {
             counts.skipped += events;
         }
         counts.gaps += u64::from(gap.as_ref().is_some_and(|gap| gap.kind != GapKind::SplitLine));

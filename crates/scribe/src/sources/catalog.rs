@@ -227,7 +227,7 @@ impl Catalog {
     }
 
     /// For each position that has such an entry, unless it is erased.
-    fn commitments(
+    pub(super) fn commitments(
         &self,
         ledger: &dyn Ledger,
         numbers: &[Number],

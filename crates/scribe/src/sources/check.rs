@@ -7,9 +7,10 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::compare::Comparison;
+use super::edits::Overlap;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::{History, Order};
-use super::listing::{Listing, shown};
+use super::listing::{Listing, is_in_place, shown};
 use super::position::{Gap, Number};
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
@@ -73,6 +74,14 @@ impl Source<'_> {
         self.load()?;
         let listing = self.list();
         self.expect_matches(&listing)?;
+        if listing.files.is_empty()
+            && self.catalog.open().any(|(_, position)| is_in_place(position))
+        {
+            return Err(Error::refused(
+                "there is no file to check, but the source's files are still there",
+                "check the name",
+            ));
+        }
         let mut report = CheckReport::default();
         listing.problems.iter().for_each(|(path, problem)| report.add_unchecked(path, problem));
         let mut snapshots = Vec::new();
@@ -127,24 +136,52 @@ impl Source<'_> {
                     report.copies += 1;
                     continue;
                 }
-                // An earlier form of this file, such as before an edit.
-                Identity::Known(number, found) => {
-                    match self.catalog.get(*number).position.repeats {
-                        Some(earlier)
-                            if (1..*number).contains(&earlier) && !claimed.contains(&earlier) =>
-                        {
-                            (*found, self.compare(earlier, file)?.equal)
+                Identity::Known(number, found) => self.with_earlier_forms(*number, file, *found)?,
+                Identity::New(similar) => {
+                    let similar = similar.filter(|(number, _)| !claimed.contains(number));
+                    // With changed lines, the comparison place by place says which they are.
+                    match self.earlier_form(file, similar.map(|(number, _)| number), &listing)? {
+                        Some((_, overlap)) if overlap.changed == 0 => {
+                            let Overlap { equal, erased, end, .. } = overlap;
+                            (Comparison { equal, erased, end, ..Comparison::default() }, 0)
                         }
-                        _ => (*found, 0),
+                        _ => (similar.map(|(_, found)| found).unwrap_or_default(), 0),
                     }
                 }
-                Identity::New(Some((number, found))) if !claimed.contains(number) => (*found, 0),
-                Identity::New(_) => (Comparison::default(), 0),
             };
             count_file(&mut report, file, &found, doubled.min(found.equal));
         }
         report.gaps = self.recorded_gaps()?;
         Ok(report)
+    }
+
+    /// Adds what the positions of the file's earlier forms have. Also returns how many events are there twice.
+    fn with_earlier_forms(
+        &self,
+        number: Number,
+        file: &Surveyed,
+        mut found: Comparison,
+    ) -> Result<(Comparison, u64), Error> {
+        let position = &self.catalog.get(number).position;
+        let is_earlier = |earlier: &Number| (1..number).contains(earlier);
+        if let Some(earlier) = position.edited_from.filter(is_earlier) {
+            let known = std::mem::take(&mut found.skipped);
+            let overlap = self.overlap(earlier, file, known, true)?;
+            found.equal += overlap.equal;
+            found.erased += overlap.erased;
+            let rest = known.saturating_sub(overlap.equal + overlap.erased);
+            let erased_since = rest.min(overlap.erased_after);
+            found.erased += erased_since;
+            found.differing += rest - erased_since;
+            found.first_difference = found
+                .first_difference
+                .or((rest > erased_since).then_some(overlap.end.cursor().events.min(known)));
+        }
+        let doubled = position
+            .repeats
+            .filter(is_earlier)
+            .map(|earlier| self.overlap(earlier, file, u64::MAX, true));
+        Ok((found, doubled.transpose()?.map_or(0, |overlap| overlap.equal)))
     }
 
     fn identify_whole(

@@ -25,7 +25,7 @@ const PENDING_LENGTH_MAX: usize = 8 * MIB;
 pub(super) struct Comparison {
     pub(super) equal: u64,
     pub(super) erased: u64,
-    /// `--from-end` has left them out.
+    /// The position has no entries for them.
     pub(super) skipped: u64,
     pub(super) differing: u64,
     /// The number of the first event that differs, from 1.
@@ -173,7 +173,7 @@ impl Run<'_> {
                 Batch::Pieces { length, .. } => {
                     (first..index, usize::try_from(length).unwrap_or(usize::MAX))
                 }
-                Batch::Skipped(_) => {
+                Batch::Skipped(_) | Batch::Known(_) => {
                     self.found.skipped += 1;
                     continue;
                 }

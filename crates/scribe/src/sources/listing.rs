@@ -143,7 +143,7 @@ impl Listing {
     }
 
     /// Whether the file's writer has moved on to a newer one. `old_name` is the path that the file's position has.
-    pub(super) fn is_rotated(&self, file: &ListedFile, old_name: &str) -> bool {
+    fn is_rotated(&self, file: &ListedFile, old_name: &str) -> bool {
         let has_successor = |name: &str| {
             self.filled.get(&private_hash(name)).is_some_and(|inode| *inode != file.stamp.inode)
         };

@@ -13,6 +13,7 @@
 //! check.rs      --check
 //! preview.rs    --dry-run
 //! source.rs     what these three share: which position a file belongs to; compare.rs compares it with one
+//! edits.rs      knows a file again that has lost lines
 //! catalog.rs    the positions in memory
 //! survey.rs     a file's length and faults, before it is sent
 //! reading.rs    the events of a file, from any place; lines.rs and snapshot.rs are below it
@@ -27,6 +28,7 @@ mod batches;
 mod catalog;
 pub(crate) mod check;
 mod compare;
+mod edits;
 pub(crate) mod error;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;

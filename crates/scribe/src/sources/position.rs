@@ -74,12 +74,14 @@ pub(super) enum Batch {
     Pieces { entries: u64, length: u64 },
     /// `--from-end` has left them out.
     Skipped(u64),
+    /// The position `edited_from` has them.
+    Known(u64),
 }
 
 impl Batch {
     pub(super) fn events(self) -> u64 {
         match self {
-            Batch::Events(events) | Batch::Skipped(events) => events,
+            Batch::Events(events) | Batch::Skipped(events) | Batch::Known(events) => events,
             Batch::Pieces { .. } => 1,
         }
     }
@@ -88,7 +90,7 @@ impl Batch {
     pub(super) fn entries(self) -> u64 {
         match self {
             Batch::Events(entries) | Batch::Pieces { entries, .. } => entries,
-            Batch::Skipped(_) => 0,
+            Batch::Skipped(_) | Batch::Known(_) => 0,
         }
     }
 }
@@ -119,7 +121,10 @@ pub(super) struct Position {
     /// The last entry of an event. Absent in a transaction that has entries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) last_index: Option<u64>,
-    /// An earlier position of the same path that has many of the same events at the same places.
+    /// The position of this file before it lost lines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) edited_from: Option<Number>,
+    /// The position of this file before its lines were changed. Their common events are in the ledger twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) repeats: Option<Number>,
     /// Random for each process.

@@ -87,6 +87,9 @@ impl Source<'_> {
     pub(crate) fn preview(&mut self, from_end: bool) -> Result<Preview, Error> {
         self.load()?;
         let listing = self.list();
+        if from_end && self.begins_at_end() {
+            Source::expect_old_files(&listing)?;
+        }
         self.expect_matches(&listing)?;
         let sorted = self.sort(&listing);
         let mut plan = Plan {
@@ -156,16 +159,26 @@ impl Source<'_> {
         let Some(whole) = &file.whole else { return Ok(preview) };
         preview.events = file.length().0;
         preview.unfinished_lines = u64::from(whole.has_unfinished_line);
-        let mut known = None;
+        let (mut known, mut similar) = (None, None);
         if let Some(number) = number {
             known = self.resume(number, &file)?;
-            plan.gaps
-                .extend(self.gap_of_replaced(number, &file, listing).filter(|_| known.is_none()));
-        } else if preview.events > 0
-            && let Identity::Known(number, found) = self.identify(&file, listing)?
+            plan.gaps.extend(self.gap_of_replaced(number).filter(|_| known.is_none()));
+        }
+        if known.is_none() && preview.events > 0 {
+            match self.identify(&file, listing)? {
+                Identity::Known(number, found) => {
+                    plan.continued.extend((!found.is_shorter).then_some(number));
+                    known = Some(if found.is_shorter { whole.end } else { found.end });
+                }
+                Identity::New(found) => similar = found.map(|(number, _)| number),
+            }
+        }
+        if known.is_none()
+            && let Some((earlier, overlap)) = self.earlier_form(&file, similar, listing)?
         {
-            plan.continued.extend((!found.is_shorter).then_some(number));
-            known = Some(if found.is_shorter { whole.end } else { found.end });
+            let name = shown(self.catalog.get(earlier).position.file.as_ref());
+            known = Some(overlap.known_part(&file, &name).map_err(Error::File)?)
+                .filter(|_| overlap.changed == 0);
         }
         if let Some(objection) = whole.objection.as_ref().filter(|_| known.is_none()) {
             return Err(Error::File(objection.clone()));

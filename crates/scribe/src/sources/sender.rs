@@ -41,6 +41,8 @@ pub(crate) struct Sender<'a> {
     restarts: HashMap<PathBuf, u32>,
     /// The files that have had new events since the last whole pass.
     sent: HashSet<FileId>,
+    /// The files without a position that the last whole pass has held back.
+    held: Vec<ListedFile>,
     contents: ContentCounts,
     /// Bytes of the files that this pass has not begun.
     later_bytes: u64,
@@ -65,6 +67,7 @@ impl<'a> Sender<'a> {
             verdicts: Verdicts::default(),
             restarts: HashMap::new(),
             sent: HashSet::new(),
+            held: Vec::new(),
             contents: ContentCounts::default(),
             later_bytes: 0,
         })
@@ -168,6 +171,9 @@ impl<'a> Sender<'a> {
 
     fn pass(&mut self) -> Result<(), Error> {
         let listing = &self.source.list();
+        if self.is_from_end {
+            Source::expect_old_files(listing)?;
+        }
         self.source.expect_matches(listing)?;
         self.verdicts.refresh(&self.source, listing);
         let files = self.source.sort(listing);
@@ -252,6 +258,7 @@ impl<'a> Sender<'a> {
             let hint = "hint: a pattern such as 'audit.log*' also finds the rotated files; a file that turns up later is still read";
             self.source.status.say_once(hint, hint);
         }
+        self.record_unsent_files(listing)?;
         for warning in std::mem::take(&mut self.contents).warnings() {
             // The numbers differ each time, and the words do not.
             let subject: String =
@@ -277,6 +284,43 @@ impl<'a> Sender<'a> {
         counts.held_files = held as u64;
         counts.incomplete_files = (problems.len() - held) as u64;
         counts.unread_bytes = 0;
+        Ok(())
+    }
+
+    /// Records a gap for each file that was held back, and is gone now. It has no position yet, so it gets one.
+    fn record_unsent_files(&mut self, listing: &Listing) -> Result<(), Error> {
+        // Compression keeps a file's time.
+        let is_gone = |held: &ListedFile| {
+            !listing
+                .files
+                .iter()
+                .any(|file| file.id() == held.id() || file.stamp.has_time_of(&held.stamp))
+        };
+        while let Some(place) = self.held.iter().position(is_gone) {
+            let held = self.held.swap_remove(place);
+            let (number, file) = (self.source.catalog.len() + 1, held.name().into_owned());
+            let unread_bytes = Some(held.stamp.size);
+            let gap = Gap {
+                kind: GapKind::Missing,
+                position: number,
+                file: file.clone(),
+                events: 0,
+                offset: 0,
+                unread_bytes,
+            };
+            let position =
+                Position { file, stamp: held.stamp, state: State::Missing, ..Position::default() };
+            let update =
+                Update { number, position, progress: None, first_hash: None, gap: Some(gap) };
+            self.committer
+                .commit(&mut self.source, update, &[])
+                .inspect_err(|_| self.held.push(held))?;
+        }
+        let is_held = |file: &&ListedFile| {
+            matches!(self.verdicts.get(file), Some(Reason::Problem(problem)) if problem.kind != ProblemKind::Incomplete)
+                && self.source.catalog.of_file(file).is_none()
+        };
+        self.held = listing.files.iter().filter(is_held).cloned().collect();
         Ok(())
     }
 
@@ -367,7 +411,7 @@ impl<'a> Sender<'a> {
         let position = position.clone();
         let file = self.source.survey(Snapshot::take(listed)?, Depth::Known)?;
         let Some(sent) = self.source.resume(number, &file)? else {
-            let gap = self.source.gap_of_replaced(number, &file, listing);
+            let gap = self.source.gap_of_replaced(number);
             self.set_state(number, State::Replaced, gap)?;
             // A copy of the old content may have appeared since the listing.
             return Err(Error::FileChanged);
@@ -380,14 +424,13 @@ impl<'a> Sender<'a> {
         let listed = &file.snapshot.file;
         let Some(whole) = &file.whole else { return Ok(()) };
         let is_new = file.length().0 == 0 || self.is_from_end;
-        let similar = match if is_new {
-            Identity::New(None)
-        } else {
-            self.source.identify(file, listing)?
-        } {
-            Identity::Known(number, found) => return self.take_over(number, &found, file, listing),
-            Identity::New(similar) => similar.filter(|(_, found)| found.equal > SHARED_EVENTS_MAX),
-        };
+        let similar =
+            match if is_new { Identity::New(None) } else { self.source.identify(file, listing)? } {
+                Identity::Known(number, found) => {
+                    return self.take_over(number, &found, file, listing);
+                }
+                Identity::New(similar) => similar,
+            };
         if let Some(objection) = &whole.objection {
             return Err(Error::File(objection.clone()));
         }
@@ -396,27 +439,41 @@ impl<'a> Sender<'a> {
             self.verdicts.set(listed, reason, (!file.is_final).then_some(POLL_INTERVAL));
             return Ok(());
         }
-        if let Some((earlier, found)) = similar {
-            let (name, earlier) = (
-                shown(&listed.path),
-                shown(self.source.catalog.get(earlier).position.file.as_ref()),
-            );
-            let at = found
-                .first_difference
-                .map(|event| format!(" in event {event}"))
-                .unwrap_or_default();
-            self.source.status.say(format_args!(
-                "warning: {name} has {} events in common with what was sent from {earlier}, but differs{at}; it is a new file, and is sent from its first line",
-                found.equal
-            ));
+        let mut position = Position { file: listed.name().into_owned(), ..Position::default() };
+        let edited = if is_new {
+            None
+        } else {
+            self.source.earlier_form(file, similar.map(|(number, _)| number), listing)?
+        };
+        let name = shown(&listed.path);
+        let name_of =
+            |number: Number| shown(self.source.catalog.get(number).position.file.as_ref());
+        let mut sent = Progress::default();
+        match (edited, similar) {
+            (Some((earlier, overlap)), _) => {
+                let (earlier_name, common) = (name_of(earlier), count_of(overlap.equal, "event"));
+                sent = overlap.known_part(file, &earlier_name).map_err(Error::File)?;
+                if overlap.changed == 0 {
+                    position.edited_from = Some(earlier);
+                    self.source.status.say(format_args!(
+                        "note: {name} is what was sent from {earlier_name}, less some lines; its {common} from there are not sent again"
+                    ));
+                } else {
+                    position.repeats = Some(earlier);
+                    self.source.status.say(format_args!(
+                        "warning: {name} has {common} in common with what was sent from {earlier_name}, and {} among them; it is a new file, and is sent from its first line",
+                        count_of(overlap.changed, "other")
+                    ));
+                }
+            }
+            (None, Some((earlier, found))) if found.equal > SHARED_EVENTS_MAX => self.source.status.say(format_args!(
+                "warning: {name} has {} events in common with {}, but differs; it is a new file, and is sent from its first line",
+                found.equal,
+                name_of(earlier)
+            )),
+            (None, _) => {}
         }
-        let number = self.source.catalog.len() + 1;
-        let has_same_path =
-            |earlier: &Number| self.source.catalog.get(*earlier).position.file == listed.name();
-        let repeats = similar.map(|(earlier, _)| earlier).filter(has_same_path);
-        let position =
-            Position { file: listed.name().into_owned(), repeats, ..Position::default() };
-        self.send(number, position, file, Progress::default(), listing)
+        self.send(self.source.catalog.len() + 1, position, file, sent, listing)
     }
 
     /// Lets a file continue a position whose events it has.
@@ -441,9 +498,9 @@ impl<'a> Sender<'a> {
             self.verdicts.set(listed, Reason::Copy { of: number, is_beside_original }, wait);
             return Ok(());
         }
-        if found.equal == 0 {
+        if found.equal == 0 && found.uncompared() > 0 {
             self.source.status.say(format_args!(
-                "note: {name} is taken for the earlier {original} by its name or time, and by its length: its {} are erased or left out, and cannot be compared",
+                "note: {name} is taken for the earlier {original} by its name or time, and by its length: its {} are erased, left out or of an earlier form, and cannot be compared",
                 count_of(found.uncompared(), "event")
             ));
         }
@@ -460,6 +517,10 @@ impl<'a> Sender<'a> {
         listing: &Listing,
     ) -> Result<(), Error> {
         let Sender { source, committer, later_bytes, .. } = self;
+        let listed = &file.snapshot.file;
+        let has_grown = position.at_end
+            && FileId::of(&position) == listed.id()
+            && (position.state == State::Open || position.stamp.size < listed.stamp.size);
         let transfer = Transfer {
             source,
             committer,
@@ -468,6 +529,7 @@ impl<'a> Sender<'a> {
             number,
             position,
             sent,
+            is_written_once: file.is_compressed || file.is_written_once && !has_grown,
             later_bytes: *later_bytes,
         };
         if self.is_from_end {

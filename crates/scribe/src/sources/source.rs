@@ -3,10 +3,11 @@
 //! 1. A file with a position's inode, birth, size and time of change is that position's, and is not read.
 //! 2. A log with that inode that has grown is the same if its first and its last known events are.
 //! 3. Any other file is compared with each candidate in all its events. Name and first event only choose the candidates.
+//!    A file that none has is searched for the events of a position that has lost its file (`edits.rs`).
 //! 4. Where erasures have left nothing to compare, lengths must fit, and so must inode, name or time.
 
 use std::collections::{HashMap, HashSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::catalog::{Catalog, FirstEvent};
 use super::compare::{Comparer, Comparison, SHARED_EVENTS_MAX};
@@ -107,7 +108,7 @@ impl<'a> Source<'a> {
                 || self
                     .catalog
                     .open()
-                    .any(|(_, position)| std::path::Path::new(&position.file).starts_with(&path))
+                    .any(|(_, position)| Path::new(&position.file).starts_with(&path))
         };
         for argument in &listing.unmatched {
             let rule = format!("no file matches `{}`", argument.display());
@@ -120,6 +121,20 @@ impl<'a> Source<'a> {
             self.status.say_once(&rule, format_args!("warning: {rule}"));
         }
         Ok(())
+    }
+
+    /// # Errors
+    /// An argument names nothing, so it may be mistyped.
+    pub(super) fn expect_old_files(listing: &Listing) -> Result<(), Error> {
+        let found = match listing.unmatched.first() {
+            Some(argument) => format!("none for `{}`", argument.display()),
+            None if listing.files.is_empty() => "none".to_owned(),
+            None => return Ok(()),
+        };
+        Err(Error::refused(
+            format!("--from-end starts after the files that are there now, found {found}"),
+            "check the name; if there are no old lines, leave --from-end out",
+        ))
     }
 
     pub(super) fn sort<'b>(&self, listing: &'b Listing) -> SortedFiles<'b> {
@@ -158,15 +173,13 @@ impl<'a> Source<'a> {
         listing: &Listing,
         problems: &[(PathBuf, FileProblem)],
     ) -> Vec<Number> {
-        let may_hide =
-            |(path, problem): &(PathBuf, FileProblem), old: &std::path::Path| match problem.kind {
-                ProblemKind::Incomplete => path.parent() == old.parent(),
-                ProblemKind::Unreadable => {
-                    old.starts_with(path)
-                        || path.to_string_lossy().starts_with(&*old.to_string_lossy())
-                }
-                ProblemKind::Unfit | ProblemKind::OtherSplitting => false,
-            };
+        let may_hide = |(path, problem): &(PathBuf, FileProblem), old: &Path| match problem.kind {
+            ProblemKind::Incomplete => path.parent() == old.parent(),
+            ProblemKind::Unreadable => {
+                old.starts_with(path) || path.to_string_lossy().starts_with(&*old.to_string_lossy())
+            }
+            ProblemKind::Unfit | ProblemKind::OtherSplitting => false,
+        };
         let lost = self.catalog.open().filter(|(_, position)| {
             !listing.has(FileId::of(position))
                 && !is_in_place(position)
@@ -189,19 +202,10 @@ impl<'a> Source<'a> {
         Gap { kind, position: number, file: position.file.clone(), events, offset, unread_bytes }
     }
 
-    /// The gap to record if a position's own file has other content now. An export may be replaced by the next one.
-    pub(super) fn gap_of_replaced(
-        &self,
-        number: Number,
-        file: &Surveyed,
-        listing: &Listing,
-    ) -> Option<Gap> {
-        let position = &self.catalog.get(number).position;
-        let is_quiet_log = position.state == State::Closed
-            && position.stamp.born_ns.is_some()
-            && !file.is_written_once
-            && !listing.is_rotated(&file.snapshot.file, &position.file);
-        (position.state == State::Open || is_quiet_log).then(|| self.gap(GapKind::Cut, number))
+    /// The gap to record if a position's own file has other content now.
+    pub(super) fn gap_of_replaced(&self, number: Number) -> Option<Gap> {
+        (self.catalog.get(number).position.state == State::Open)
+            .then(|| self.gap(GapKind::Cut, number))
     }
 
     /// Where a position's own file goes on; `None` if it has other content now.
@@ -347,6 +351,7 @@ impl<'a> Source<'a> {
                     let known = self.catalog.get(*number);
                     !matches!(known.first, FirstEvent::Opaque { has_last: false })
                         || known.position.cursor.bytes == bytes
+                        || self.may_be_compressed_form(*number, file, listing)
                 });
             }
             for number in candidates.drain(..).filter(|number| tried.insert(*number)) {
@@ -383,6 +388,15 @@ impl<'a> Source<'a> {
         }
     }
 
+    /// Whether the file may be what rotation has made of an open position's file, under any name.
+    fn may_be_compressed_form(&self, number: Number, file: &Surveyed, listing: &Listing) -> bool {
+        let position = &self.catalog.get(number).position;
+        file.is_compressed
+            && position.state == State::Open
+            && !self.has_its_file(number, listing)
+            && Path::new(&position.file).parent() == file.snapshot.file.path.parent()
+    }
+
     fn judge(
         &self,
         number: Number,
@@ -396,7 +410,16 @@ impl<'a> Source<'a> {
         }
         let is_all = file.length().1 == position.cursor.bytes;
         let has_moved = !self.has_its_file(number, listing);
+        // A log that has only its start lines is rotated, and its successor begins with the same ones.
+        let is_successor = !has_moved
+            && position.cursor.events <= SHARED_EVENTS_MAX
+            && position.file.starts_with(&*listed.name())
+            && listed.stamp.born_ns > position.stamp.born_ns;
+        if is_successor {
+            return Verdict::Other;
+        }
         let is_same = found.equal > 0
+            || self.may_be_compressed_form(number, file, listing)
             || self.catalog.of_file(listed) == Some(number)
             || is_all && listed.stamp.has_time_of(&position.stamp)
             || has_moved && is_all && self.catalog.of_same_name(listed) == Some(number)

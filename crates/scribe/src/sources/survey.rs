@@ -24,6 +24,7 @@ pub(super) struct Surveyed {
     pub(super) is_final: bool,
     /// It is compressed or a document, and so not expected to grow.
     pub(super) is_written_once: bool,
+    pub(super) is_compressed: bool,
     pub(super) is_verbatim: bool,
     /// `None` for a known log, which is read only from its position on.
     pub(super) whole: Option<WholeFile>,
@@ -97,6 +98,7 @@ impl Surveyed {
             Some(read_lines(&mut events, first, &snapshot, format, is_final)?)
         };
         let is_verbatim = events.is_verbatim && !is_written_once;
+        let is_compressed = events.is_compressed;
         drop(events);
         Ok(Surveyed {
             snapshot,
@@ -104,6 +106,7 @@ impl Surveyed {
             first_hash,
             is_final,
             is_written_once,
+            is_compressed,
             is_verbatim,
             whole,
         })

@@ -31,6 +31,8 @@ pub(super) struct Transfer<'t, 'a> {
     pub(super) position: Position,
     /// After the events that are in the ledger.
     pub(super) sent: Progress,
+    /// The file is compressed, or is a document that was never seen to grow.
+    pub(super) is_written_once: bool,
     /// Bytes of the files that come after this one in the pass.
     pub(super) later_bytes: u64,
 }
@@ -47,6 +49,9 @@ struct Queue {
 impl Transfer<'_, '_> {
     pub(super) fn send(mut self, contents: &mut ContentCounts) -> Result<FileEnd, Error> {
         let file = self.file;
+        if self.number > self.source.catalog.len() && self.position.edited_from.is_some() {
+            self.note_known_events()?;
+        }
         let has_more = file.whole.as_ref().is_none_or(|whole| {
             whole.has_unfinished_line || file.length().1 > self.sent.cursor().bytes
         });
@@ -71,6 +76,13 @@ impl Transfer<'_, '_> {
         let Some(whole) = &self.file.whole else { return Ok(()) };
         let mut update = self.update(whole.end, !whole.has_unfinished_line);
         update.position.batch = Batch::Skipped(whole.end.cursor().events);
+        self.commit(update, &[]).map(drop)
+    }
+
+    /// Writes the first position of an edited file, after the events that its earlier position has.
+    fn note_known_events(&mut self) -> Result<(), Error> {
+        let mut update = self.update(self.sent, false);
+        update.position.batch = Batch::Known(self.sent.cursor().events);
         self.commit(update, &[]).map(drop)
     }
 
@@ -153,7 +165,7 @@ impl Transfer<'_, '_> {
         let Transfer { listing, file, position: earlier, .. } = self;
         let listed = &file.snapshot.file;
         let is_closed =
-            at_end && (file.is_written_once || listing.has_ended(listed, &earlier.file));
+            at_end && (self.is_written_once || listing.has_ended(listed, &earlier.file));
         let position = Position {
             // A renamed file may still grow until its old name has a successor.
             file: if is_closed { listed.name().into_owned() } else { earlier.file.clone() },

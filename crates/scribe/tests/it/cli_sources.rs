@@ -4,7 +4,7 @@ use std::fs;
 use std::process::{Child, Stdio};
 
 use crate::cli_append::stored;
-use crate::cli_files::expect;
+use crate::cli_files::{expect, versions};
 use crate::cli_node::Served;
 use crate::processes::{NodeProcess, command, get, ok, ready};
 use crate::test_cluster::eventually;
@@ -162,10 +162,59 @@ fn exports_that_differ_in_one_line_are_both_sent() {
     );
     let edit = "rm log-copy; sed -i '5s/line/lime/' log-mon; SEND --check";
     step(&node, 3, "log-mon: the ledger has other bytes for 1 event, first for event 5", edit);
-    step(&node, 0, "differs in event 5", "SEND || test $? = 3");
+    step(&node, 0, "and 1 other among them", "SEND || test $? = 3");
     step(&node, 3, "2999 are there twice", "SEND --check");
     // Overwritten in place, with the same length and the same ends.
     step(&node, 3, "3000 events appended", "n 3000 | sed '1500s/line/LINE/' >log-mon; SEND");
+}
+
+#[test]
+fn file_that_has_lost_lines_is_not_sent_again() {
+    let node = Served::start();
+    step(
+        &node,
+        0,
+        "600 events",
+        "n 300 >log; SEND; mv log log.1; n 301 600 >log; SEND; mv log.1 log.2; SEND --check",
+    );
+    // A person is forgotten, in the ledger and in the files. The first line of one file is theirs.
+    let forget = r#"scribe erase --prefix s --filter '"line 000001" OR "line 000350"' --yes; sed -i '/000001\|000350/d' log*"#;
+    step(&node, 0, "log: 299 lines, none new", &format!("{forget}; SEND --dry-run"));
+    step(&node, 3, "1 event appended", "n 601 601 >>log; SEND");
+    step(&node, 0, "599 events: 599 are there once, 0 missing, 0 differ", "SEND --check");
+    // Its head is cut off, in place.
+    step(
+        &node,
+        3,
+        "1 event appended",
+        "tail -n 150 log >rest; n 602 602 >>rest; cat rest >log; SEND",
+    );
+    step(&node, 0, "450 are there once, 0 missing, 0 differ", "SEND --check");
+    // A backup lacks the last lines, has an erased one, and grows.
+    let backup = r#"scribe erase --prefix s --filter '"line 000500"' --yes; head -n -2 log >rest; n 603 604 >>rest; mv rest log"#;
+    step(&node, 3, "2 events appended", &format!("{backup}; SEND"));
+    step(&node, 3, "may have lines that are erased", "sed -i 's/line 000550/changed/' log; SEND");
+    assert_eq!(versions(&node, "s"), 604);
+}
+
+#[test]
+fn only_a_file_that_may_have_grown_leaves_a_gap() {
+    let node = Served::start();
+    // A log for each day of the week, which is overwritten a week later.
+    step(&node, 0, "4 events", "n 2 >log-mon; touch -d '-6 days' log-mon; n 3 4 >log-sun; SEND");
+    step(&node, 0, "1 event", "n 5 5 >log-mon; SEND");
+    let table = "scribe append t t.csv --csv --header id,user --source table";
+    step(&node, 0, "1 event", &format!("echo 1,ann >t.csv; {table}; echo 2,bob >t.csv; {table}"));
+    step(&node, 3, "was cut", &format!("echo 3,cy >>t.csv; {table}; echo 4,di >t.csv; {table}"));
+    assert_eq!(stored(&node.url, "t")[0], r#"{"id":"1","user":"ann"}"#);
+    // A log that has only its start line is rotated.
+    let banner = "scribe append b 'out*' --source banner";
+    step(
+        &node,
+        0,
+        "2 events",
+        &format!("echo start >out; {banner}; mv out out.1; printf 'start\\nx\\n' >out; {banner}"),
+    );
 }
 
 #[test]
@@ -362,6 +411,7 @@ fn erased_events_stay_erased_and_no_stored_byte_confirms_one() {
 #[test]
 fn from_end_skips_once_and_knows_its_files_again() {
     let node = Served::start();
+    step(&node, 1, "found none for `log*`", "SEND --from-end --follow");
     step(
         &node,
         0,
@@ -381,6 +431,14 @@ fn from_end_skips_once_and_knows_its_files_again() {
         "SEND --check",
     );
     assert_eq!(stored(&node.url, "s"), numbered(8..=10));
+    // Rotation can give any name.
+    let app = "scribe append t 'app*' --source app --from-end";
+    step(
+        &node,
+        0,
+        "1 event appended",
+        &format!("n 3 >app.log; {app}; n 4 | gzip >app-1.gz; rm app.log; {app}"),
+    );
 }
 
 #[test]
@@ -429,7 +487,7 @@ async fn follower_outlasts_a_new_token_a_small_limit_and_a_file_that_it_refuses(
         &node,
         0,
         "",
-        r#"mv next token; echo '{"Records":[{"a":1},{"a":2}]}' | gzip >log.gz; n 303 303 >>log"#,
+        r#"mv next token; echo '{"Records":[{"a":1},{"a":2}]}' | gzip >log.gz; touch -d '-1 minute' log.gz; n 303 303 >>log"#,
     );
     has_said(&folder, "log.gz is not sent").await;
     eventually("the lines arrive", async || stored(&node.url, "s") == numbered(1..=303)).await;
@@ -440,6 +498,7 @@ async fn follower_outlasts_a_new_token_a_small_limit_and_a_file_that_it_refuses(
     step(&node, 0, "", &format!("rm log.gz; n 304 304 >>log; kill {}", follower.0.id()));
     assert!(follower.0.wait().unwrap().success());
     assert_eq!(stored(&node.url, "s"), numbered(1..=304));
+    assert_eq!(gaps(&node.url), ["missing"], "the file that it held back is gone");
     let successor =
         "scribe access add web2 --write s --write sources/ --read sources/ --keep-open >token";
     step(&node, 1, "add --read s", &format!("{successor}; gzip log; SEND --token-file token"));
