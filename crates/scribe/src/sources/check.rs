@@ -136,11 +136,15 @@ impl Source<'_> {
                     report.copies += 1;
                     continue;
                 }
-                Identity::Known(number, found) => self.with_earlier_forms(*number, file, *found)?,
+                Identity::Known(number, found) => (*found, self.doubled(*number, file)?),
                 Identity::New(similar) => {
                     let similar = similar.filter(|(number, _)| !claimed.contains(number));
                     // With changed lines, the comparison place by place says which they are.
-                    match self.earlier_form(file, similar.map(|(number, _)| number), &listing)? {
+                    match self.walker().earlier_form(
+                        file,
+                        similar.map(|(number, _)| number),
+                        &listing,
+                    )? {
                         Some((_, overlap)) if overlap.changed == 0 => {
                             let Overlap { equal, erased, end, .. } = overlap;
                             (Comparison { equal, erased, end, ..Comparison::default() }, 0)
@@ -155,33 +159,17 @@ impl Source<'_> {
         Ok(report)
     }
 
-    /// Adds what the positions of the file's earlier forms have. Also returns how many events are there twice.
-    fn with_earlier_forms(
-        &self,
-        number: Number,
-        file: &Surveyed,
-        mut found: Comparison,
-    ) -> Result<(Comparison, u64), Error> {
-        let position = &self.catalog.get(number).position;
-        let is_earlier = |earlier: &Number| (1..number).contains(earlier);
-        if let Some(earlier) = position.edited_from.filter(is_earlier) {
-            let known = std::mem::take(&mut found.skipped);
-            let overlap = self.overlap(earlier, file, known, true)?;
-            found.equal += overlap.equal;
-            found.erased += overlap.erased;
-            let rest = known.saturating_sub(overlap.equal + overlap.erased);
-            let erased_since = rest.min(overlap.erased_after);
-            found.erased += erased_since;
-            found.differing += rest - erased_since;
-            found.first_difference = found
-                .first_difference
-                .or((rest > erased_since).then_some(overlap.end.cursor().events.min(known)));
-        }
-        let doubled = position
+    /// How many events of a file an earlier position has, too, from before its lines were changed.
+    fn doubled(&self, number: Number, file: &Surveyed) -> Result<u64, Error> {
+        let earlier = self
+            .catalog
+            .get(number)
+            .position
             .repeats
-            .filter(is_earlier)
-            .map(|earlier| self.overlap(earlier, file, u64::MAX, true));
-        Ok((found, doubled.transpose()?.map_or(0, |overlap| overlap.equal)))
+            .filter(|earlier| (1..number).contains(earlier));
+        earlier.map_or(Ok(0), |earlier| {
+            Ok(self.walker().overlap(earlier, file, u64::MAX, true)?.equal)
+        })
     }
 
     fn identify_whole(
@@ -230,9 +218,13 @@ fn count_file(report: &mut CheckReport, file: &Surveyed, found: &Comparison, dou
     report.doubled += doubled;
     report.unfinished_lines += u64::from(is_waiting);
     let mut findings = Vec::new();
-    if let Some(first) = found.first_difference {
+    if found.differing > 0 {
+        let first = found
+            .first_difference
+            .map(|event| format!(", first for event {event}"))
+            .unwrap_or_default();
         findings.push(format!(
-            "the ledger has other bytes for {}, first for event {first}",
+            "the ledger has other bytes for {}{first}",
             count_of(found.differing, "event")
         ));
     }

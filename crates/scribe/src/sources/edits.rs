@@ -8,14 +8,15 @@
 use std::collections::VecDeque;
 use std::path::Path;
 
+use super::catalog::Catalog;
 use super::compare::SHARED_EVENTS_MAX;
 use super::error::{Error, FileProblem, ProblemKind};
-use super::ledger::{Commitment, History, Order};
+use super::ledger::{Commitment, History, Ledger, Order};
 use super::listing::{Listing, is_in_place};
-use super::position::{Batch, Number, State};
+use super::position::{Batch, Header, Number, State};
 use super::reading::{Event, Events, Progress};
-use super::source::Source;
 use super::survey::Surveyed;
+use crate::events::input::InputFormat;
 use crate::limits::{MIB, RECEIPTS_MAX};
 
 /// So many changed lines in a row are noticed as changes, and so many erased ones are passed.
@@ -119,7 +120,15 @@ impl Walk<'_> {
     }
 }
 
-impl Source<'_> {
+/// Walks the entries of a source's positions.
+pub(super) struct Walker<'a> {
+    pub(super) ledger: &'a dyn Ledger,
+    pub(super) header: &'a Header,
+    pub(super) format: &'a InputFormat,
+    pub(super) catalog: &'a Catalog,
+}
+
+impl Walker<'_> {
     /// The position of which this new file is a later form, if that position's own file is gone. `similar` has some of
     /// its events at the same places.
     pub(super) fn earlier_form(
@@ -132,7 +141,7 @@ impl Source<'_> {
             let position = &self.catalog.get(*number).position;
             // Before a dry run or a check, no sender has noted that this very file is rewritten.
             self.catalog.of_file(&file.snapshot.file) == Some(*number)
-                || !self.has_its_file(*number, listing)
+                || !self.catalog.has_its_file(*number, listing)
                     && (position.state == State::Replaced || !is_in_place(position))
         };
         let same_name = self.catalog.of_same_name(&file.snapshot.file).filter(has_no_file);
@@ -177,7 +186,7 @@ impl Source<'_> {
             return Ok(None);
         }
         let (mut events, mut last) =
-            (Events::open(&file.snapshot, &self.format, Progress::default())?, None);
+            (Events::open(&file.snapshot, self.format, Progress::default())?, None);
         let own = same_name.and_then(|number| lasts.get(&number));
         while let Some(event) = events.read()? {
             if own.is_some_and(|own| own.is_of(&event.bytes)) {
@@ -199,7 +208,7 @@ impl Source<'_> {
         last_event: u64,
         is_thorough: bool,
     ) -> Result<Overlap, Error> {
-        let events = Events::open(&file.snapshot, &self.format, Progress::default())?;
+        let events = Events::open(&file.snapshot, self.format, Progress::default())?;
         let mut walk = Walk {
             file,
             events,

@@ -174,7 +174,7 @@ impl Source<'_> {
             }
         }
         if known.is_none()
-            && let Some((earlier, overlap)) = self.earlier_form(&file, similar, listing)?
+            && let Some((earlier, overlap)) = self.walker().earlier_form(&file, similar, listing)?
         {
             let name = shown(self.catalog.get(earlier).position.file.as_ref());
             known = Some(overlap.known_part(&file, &name).map_err(Error::File)?)

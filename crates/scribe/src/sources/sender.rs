@@ -270,7 +270,8 @@ impl<'a> Sender<'a> {
         let is_known = |file: &&ListedFile| {
             let has_position = || {
                 self.source.catalog.of_file(file).is_some_and(|number| {
-                    self.source.catalog.get(number).position.last_index.is_some()
+                    let position = &self.source.catalog.get(number).position;
+                    position.last_index.is_some() || position.edited_from.is_some()
                 })
             };
             !self.sent.contains(&file.id())
@@ -443,7 +444,7 @@ impl<'a> Sender<'a> {
         let edited = if is_new {
             None
         } else {
-            self.source.earlier_form(file, similar.map(|(number, _)| number), listing)?
+            self.source.walker().earlier_form(file, similar.map(|(number, _)| number), listing)?
         };
         let name = shown(&listed.path);
         let name_of =
@@ -487,7 +488,7 @@ impl<'a> Sender<'a> {
         let (listed, name) = (&file.snapshot.file, shown(&file.snapshot.file.path));
         let position = &self.source.catalog.get(number).position;
         let original = shown(position.file.as_ref());
-        let is_beside_original = self.source.has_its_file(number, listing);
+        let is_beside_original = self.source.catalog.has_its_file(number, listing);
         if found.is_shorter || is_beside_original && file.length().1 <= found.end.cursor().bytes {
             let note = format!("note: {name} is a copy: its events were sent from {original}");
             self.source.status.say_once(&note, &note);
@@ -500,7 +501,7 @@ impl<'a> Sender<'a> {
         }
         if found.equal == 0 && found.uncompared() > 0 {
             self.source.status.say(format_args!(
-                "note: {name} is taken for the earlier {original} by its name or time, and by its length: its {} are erased, left out or of an earlier form, and cannot be compared",
+                "note: {name} is taken for the earlier {original} by its name or time, and by its length: its {} are erased or left out, and cannot be compared",
                 count_of(found.uncompared(), "event")
             ));
         }

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use super::catalog::{Catalog, FirstEvent};
 use super::compare::{Comparer, Comparison, SHARED_EVENTS_MAX};
+use super::edits::Walker;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::Ledger;
 use super::listing::{FileId, ListedFile, Lister, Listing, is_in_place};
@@ -161,10 +162,13 @@ impl<'a> Source<'a> {
         Surveyed::new(snapshot, &self.format, depth, !self.is_following)
     }
 
-    /// Whether the position's own file is in the listing.
-    pub(super) fn has_its_file(&self, number: Number, listing: &Listing) -> bool {
-        let position = &self.catalog.get(number).position;
-        position.state != State::Replaced && listing.has(FileId::of(position))
+    pub(super) fn walker(&self) -> Walker<'_> {
+        Walker {
+            ledger: self.ledger,
+            header: &self.header,
+            format: &self.format,
+            catalog: &self.catalog,
+        }
     }
 
     /// The open positions whose files cannot be found. A file that cannot be read yet may be one of them.
@@ -322,7 +326,19 @@ impl<'a> Source<'a> {
         {
             return Ok(Comparison { equal: end.cursor().events, end, ..Comparison::default() });
         }
-        self.comparer(number, file).all()
+        let mut found = self.comparer(number, file).all()?;
+        let earlier = known.position.edited_from.filter(|earlier| (1..number).contains(earlier));
+        if let Some(earlier) = earlier.filter(|_| found.agrees()) {
+            // Its first events are entries of the file's earlier form.
+            let first_events = std::mem::take(&mut found.skipped);
+            let overlap = self.walker().overlap(earlier, file, first_events, true)?;
+            let rest = first_events - overlap.equal - overlap.erased;
+            let differing = rest.saturating_sub(overlap.erased_after).max(overlap.changed);
+            found.equal += overlap.equal;
+            found.erased += overlap.erased + rest - differing;
+            found.differing += differing;
+        }
+        Ok(found)
     }
 
     /// `file` must be surveyed whole.
@@ -393,7 +409,7 @@ impl<'a> Source<'a> {
         let position = &self.catalog.get(number).position;
         file.is_compressed
             && position.state == State::Open
-            && !self.has_its_file(number, listing)
+            && !self.catalog.has_its_file(number, listing)
             && Path::new(&position.file).parent() == file.snapshot.file.path.parent()
     }
 
@@ -409,7 +425,7 @@ impl<'a> Source<'a> {
             return Verdict::Other;
         }
         let is_all = file.length().1 == position.cursor.bytes;
-        let has_moved = !self.has_its_file(number, listing);
+        let has_moved = !self.catalog.has_its_file(number, listing);
         // A log that has only its start lines is rotated, and its successor begins with the same ones.
         let is_successor = !has_moved
             && position.cursor.events <= SHARED_EVENTS_MAX

@@ -54,7 +54,7 @@ impl Verdicts {
             let applies = |(_, verdict): &(PathBuf, Verdict)| {
                 let has_same_original = match verdict.reason {
                     Reason::Copy { of, is_beside_original } => {
-                        source.has_its_file(of, listing) == is_beside_original
+                        source.catalog.has_its_file(of, listing) == is_beside_original
                     }
                     _ => true,
                 };

@@ -182,6 +182,12 @@ fn file_that_has_lost_lines_is_not_sent_again() {
     step(&node, 0, "log: 299 lines, none new", &format!("{forget}; SEND --dry-run"));
     step(&node, 3, "1 event appended", "n 601 601 >>log; SEND");
     step(&node, 0, "599 events: 599 are there once, 0 missing, 0 differ", "SEND --check");
+    step(
+        &node,
+        0,
+        "0 events appended to s; 2 files were in already",
+        "mv log.2 old; gzip <old >log.9.gz; SEND",
+    );
     // Its head is cut off, in place.
     step(
         &node,
