@@ -133,7 +133,8 @@ def rerun_after_400_days(log: Log) -> None:
         return f"{log.written} are erased" in log.run(*log.command, "--check")
 
     wait_for("retention has erased all events", is_erased)
-    subprocess.run("mkdir backup; cp -p audit.log* backup; rm audit.log*; mv backup/* .", shell=True, cwd=log.folder, check=True)
+    restore = "mkdir backup; cp -p audit.log* backup; rm audit.log*; mv backup/* ."
+    subprocess.run(restore, shell=True, cwd=log.folder, check=True)
     said = log.run(*log.command, days_later=400)
     assert said.startswith("0 events appended"), said
 

@@ -205,8 +205,8 @@ fn the_follower_is_only_a_client() {
 
 #[test]
 fn time_and_chance_come_through_one_door() {
-    // The simulation replaces these, and tokio's timers.
-    let doors = ["world/", "keys/", "cli/", "http/"];
+    // The simulation replaces these, and tokio's timers. It runs no command, and so no source.
+    let doors = ["world/", "keys/", "cli/", "sources/", "http/"];
     let mut broken =
         Report::new("wall clock and randomness come from `world/` (keys are made by the system's)");
     for file in node_files() {
