@@ -10,7 +10,7 @@ use super::compare::Comparison;
 use super::edits::Overlap;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::{History, Order};
-use super::listing::{Listing, is_in_place, shown};
+use super::listing::{Listing, shown};
 use super::position::{Gap, Number};
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
@@ -74,14 +74,6 @@ impl Source<'_> {
         self.load()?;
         let listing = self.list();
         self.expect_matches(&listing)?;
-        if listing.files.is_empty()
-            && self.catalog.open().any(|(_, position)| is_in_place(position))
-        {
-            return Err(Error::refused(
-                "there is no file to check, but the source's files are still there",
-                "check the name",
-            ));
-        }
         let mut report = CheckReport::default();
         listing.problems.iter().for_each(|(path, problem)| report.add_unchecked(path, problem));
         let mut snapshots = Vec::new();

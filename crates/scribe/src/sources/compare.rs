@@ -44,11 +44,8 @@ impl Comparison {
     }
 
     /// Whether the file has no other events than the position, as far as both reach.
-    ///
-    /// A line that was erased in the ledger may have been blanked in the file, too. So other lengths count only where
-    /// little else can be compared.
     pub(super) fn agrees(&self) -> bool {
-        self.differing == 0 && (!self.has_other_lengths || self.equal > self.uncompared())
+        self.differing == 0 && !self.has_other_lengths
     }
 
     /// Whether the file is plainly another one, and not the same with a few changes.

@@ -17,12 +17,15 @@ use super::position::{Batch, Header, Number, State};
 use super::reading::{Event, Events, Progress};
 use super::survey::Surveyed;
 use crate::events::input::InputFormat;
+use crate::events::review::Warning;
 use crate::limits::{MIB, RECEIPTS_MAX};
 
 /// So many changed lines in a row are noticed as changes, and so many erased ones are passed.
 const CHANGED_AHEAD: usize = 16;
 const ERASED_AHEAD_MAX: usize = 200;
 const AHEAD_LENGTH_MAX: usize = 8 * MIB;
+/// So many entries are looked for beyond the next lines. Each such search may read the whole file.
+const SEARCHES_MAX: u32 = 8;
 /// A walk ends after so many entries that the file lacks, unless the file is known to have the last one.
 const ABSENT_MAX: u64 = 2_000;
 
@@ -66,22 +69,29 @@ impl Overlap {
         Ok(if self.changed == 0 { self.end } else { Progress::default() })
     }
 
-    /// Whether it is more than two files share by chance.
-    fn is_telling(&self) -> bool {
+    /// Whether it is more than two files share by chance, as a banner or a footer.
+    fn is_telling(&self, file: &Surveyed) -> bool {
+        let is_all = self.end.cursor().events >= file.length().0;
+        let has_lost_lines = self.removed + self.erased > 0;
         self.equal > SHARED_EVENTS_MAX
-            || self.removed > 0 && self.equal > self.removed + self.changed + 1
+            || has_lost_lines && self.changed == 0 && (self.equal > 1 || is_all)
+            || has_lost_lines && self.equal > self.removed + self.changed + 1
     }
 }
 
 /// The file's next lines, while entries are offered to them.
 struct Walk<'a> {
     file: &'a Surveyed,
+    format: &'a InputFormat,
     events: Events<'a>,
     ahead: VecDeque<Event>,
     /// The walk looks at no line after this one.
     last_event: u64,
     /// Entries since the last common one that the file lacks.
     absent: u64,
+    /// The file has the position's last event, so its first may be anywhere before that.
+    is_thorough: bool,
+    searches: u32,
     found: Overlap,
 }
 
@@ -102,21 +112,48 @@ impl Walk<'_> {
             let Some(event) = self.events.read()?.filter(is_wanted) else { break };
             self.ahead.push_back(event);
         }
-        let Some(place) =
-            self.ahead.iter().take(wanted).position(|event| entry.is_of(&event.bytes))
-        else {
+        let near = self.ahead.iter().take(wanted).position(|event| entry.is_of(&event.bytes));
+        let end = match near {
+            Some(place) => self.ahead.drain(..=place).next_back().map(|event| event.after),
+            None => self.search(entry)?,
+        };
+        let Some(end) = end else {
             self.absent += 1;
             return Ok(());
         };
+        let passed = end.cursor().events - self.found.end.cursor().events - 1;
         let found = &mut self.found;
         let erased = std::mem::take(&mut found.erased_after);
-        found.erased += erased.min(place as u64);
-        found.changed += (place as u64).saturating_sub(erased);
-        found.removed += std::mem::take(&mut self.absent) + erased.saturating_sub(place as u64);
+        found.erased += erased.min(passed);
+        found.changed += passed.saturating_sub(erased);
+        found.removed += std::mem::take(&mut self.absent) + erased.saturating_sub(passed);
         found.equal += 1;
-        found.end = self.ahead[place].after;
-        self.ahead.drain(..=place);
+        found.end = end;
         Ok(())
+    }
+
+    /// Looks further for an entry that follows many erased ones, or that new lines may precede. Goes on after it.
+    fn search(&mut self, entry: &Commitment) -> Result<Option<Progress>, Error> {
+        let from = self.found.end;
+        let reach = match self.found.erased_after {
+            _ if self.searches == SEARCHES_MAX => return Ok(None),
+            _ if self.is_thorough && self.found.equal == 0 => u64::MAX,
+            erased if erased > ERASED_AHEAD_MAX as u64 => erased + 1 + CHANGED_AHEAD as u64,
+            _ => return Ok(None),
+        };
+        self.searches += 1;
+        let last_event = self.last_event.min(from.cursor().events.saturating_add(reach));
+        let mut events = Events::open(&self.file.snapshot, self.format, from)?;
+        while let Some(event) =
+            events.read()?.filter(|event| event.after.cursor().events <= last_event)
+        {
+            if entry.is_of(&event.bytes) && !self.file.is_unfinished(&event) {
+                self.events = events;
+                self.ahead.clear();
+                return Ok(Some(event.after));
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -151,11 +188,7 @@ impl Walker<'_> {
             position.cursor.bytes > file.length().1
                 && Path::new(&position.file).parent() == file.snapshot.file.path.parent()
         };
-        let newest = (1..=self.catalog.len()).rev().take(if file.length().0 > SHARED_EVENTS_MAX {
-            RECEIPTS_MAX
-        } else {
-            0
-        });
+        let newest = (1..=self.catalog.len()).rev().take(RECEIPTS_MAX);
         let neighbours: Vec<Number> =
             newest.filter(is_longer_neighbour).filter(has_no_file).collect();
         let with_last_event = self.with_last_event_in(file, same_name, neighbours)?;
@@ -165,11 +198,18 @@ impl Walker<'_> {
         candidates.dedup();
         for number in candidates {
             let overlap = self.overlap(number, file, u64::MAX, with_last_event == Some(number))?;
-            if overlap.is_telling() {
+            if overlap.is_telling(file) {
                 return Ok(Some((number, overlap)));
             }
         }
         Ok(None)
+    }
+
+    /// The newest position, if a new table has its last row. Exports of "the last seven days" overlap like that.
+    pub(super) fn overlapping_export(&self, file: &Surveyed) -> Result<Option<Number>, Error> {
+        let newest =
+            Some(self.catalog.len()).filter(|number| *number > 0 && self.format.csv.is_some());
+        self.with_last_event_in(file, newest, Vec::new())
     }
 
     /// `same_name` if its last event is any line of the file, or else a neighbour whose last event is the file's last.
@@ -211,6 +251,9 @@ impl Walker<'_> {
         let events = Events::open(&file.snapshot, self.format, Progress::default())?;
         let mut walk = Walk {
             file,
+            format: self.format,
+            is_thorough,
+            searches: 0,
             events,
             ahead: VecDeque::new(),
             last_event,
@@ -265,4 +308,10 @@ impl Walker<'_> {
         let commitments = self.ledger.commitments(&std::mem::take(indexes))?;
         commitments.iter().try_for_each(|entry| walk.offer(entry.as_ref()))
     }
+}
+
+/// The warning for [`Walker::overlapping_export`].
+pub(super) fn overlap_warning(earlier_name: &str) -> Warning {
+    Warning::new(format!("it has the last row of {earlier_name}, too; the rows that two exports share are stored twice"))
+        .hint("export each row once, or let one file grow at its end")
 }

@@ -159,7 +159,9 @@ impl fmt::Display for Gap {
         let place = format!("after event {events} (byte {offset})");
         match self.kind {
             GapKind::Cut => write!(f, "{file} was cut or rewritten; lines {place} may be missing"),
-            GapKind::Missing => write!(f, "{file} cannot be found; lines {place} may be missing"),
+            GapKind::Missing => {
+                write!(f, "{file} is gone or replaced; lines {place} may be missing")
+            }
             GapKind::SplitLine => {
                 write!(f, "a line of {file} is stored as two events: its rest came {place}")
             }

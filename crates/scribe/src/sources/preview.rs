@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
+use super::edits::overlap_warning;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::listing::{ListedFile, Listing, shown};
 use super::position::{Gap, GapKind, Number};
@@ -86,6 +87,7 @@ impl Source<'_> {
     /// The ledger refuses, or a file is rotated meanwhile.
     pub(crate) fn preview(&mut self, from_end: bool) -> Result<Preview, Error> {
         self.load()?;
+        self.say_if_new(from_end);
         let listing = self.list();
         if from_end && self.begins_at_end() {
             Source::expect_old_files(&listing)?;
@@ -208,6 +210,12 @@ impl Source<'_> {
                 .chain(&contents.warnings())
                 .map(ToString::to_string)
                 .collect();
+            if let Some(earlier) =
+                self.walker().overlapping_export(&file)?.filter(|_| known.is_none())
+            {
+                let name = shown(self.catalog.get(earlier).position.file.as_ref());
+                preview.warnings.push(overlap_warning(&name).to_string());
+            }
             plan.sent.entry(file.first_hash).or_default().push(file);
         }
         Ok(preview)

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use super::batches::{Committer, Update};
 use super::catalog::FirstEvent;
 use super::compare::{Comparison, SHARED_EVENTS_MAX};
+use super::edits::overlap_warning;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::listing::{FileId, ListedFile, Listing, shown};
 use super::position::{Batch, Gap, GapKind, Number, Position, State};
@@ -60,6 +61,7 @@ impl<'a> Sender<'a> {
     ) -> Result<Sender<'a>, Error> {
         source.load()?;
         let is_from_end = from_end && source.begins_at_end();
+        source.say_if_new(from_end);
         Ok(Sender {
             source,
             committer: Committer::new(daily_limit),
@@ -255,7 +257,7 @@ impl<'a> Sender<'a> {
         for number in self.source.lost(listing, &problems) {
             let gap = self.source.gap(GapKind::Missing, number);
             self.set_state(number, State::Missing, Some(gap))?;
-            let hint = "hint: a pattern such as 'audit.log*' also finds the rotated files; a file that turns up later is still read";
+            let hint = "hint: if it was rotated, a pattern such as 'audit.log*' also finds the rotated files; a file that turns up later is still read";
             self.source.status.say_once(hint, hint);
         }
         self.record_unsent_files(listing)?;
@@ -472,7 +474,11 @@ impl<'a> Sender<'a> {
                 found.equal,
                 name_of(earlier)
             )),
-            (None, _) => {}
+            (None, _) => {
+                if let Some(earlier) = self.source.walker().overlapping_export(file)?.filter(|_| !is_new) {
+                    self.source.status.say(format_args!("warning: {name}: {}", overlap_warning(&name_of(earlier))));
+                }
+            }
         }
         self.send(self.source.catalog.len() + 1, position, file, sent, listing)
     }

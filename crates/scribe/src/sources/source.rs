@@ -90,6 +90,16 @@ impl<'a> Source<'a> {
             && self.catalog.all().all(|(_, known)| known.position.last_index.is_none())
     }
 
+    /// A mistyped name makes a new source.
+    pub(super) fn say_if_new(&self, from_end: bool) {
+        if self.catalog.len() == 0 && !self.catalog.has_start && !from_end {
+            self.status.say(format_args!(
+                "note: the source {} is new: it sends each file from its first line, also if another source has sent it",
+                self.header.name
+            ));
+        }
+    }
+
     pub(super) fn list(&mut self) -> Listing {
         let mut listing = self.lister.list();
         for (_, position) in self.catalog.open() {
@@ -103,9 +113,15 @@ impl<'a> Source<'a> {
     /// # Errors
     /// An argument names nothing. A pattern may, once the source has files.
     pub(super) fn expect_matches(&self, listing: &Listing) -> Result<(), Error> {
+        let seems_mistyped = || {
+            listing.files.is_empty()
+                && self.catalog.open().any(|(_, position)| is_in_place(position))
+        };
         let is_known = |argument: &PathBuf| {
             let path = std::path::absolute(argument).unwrap_or_default();
-            self.catalog.len() > 0 && super::listing::pattern(argument).is_some()
+            self.catalog.len() > 0
+                && super::listing::pattern(argument).is_some()
+                && !seems_mistyped()
                 || self
                     .catalog
                     .open()
@@ -393,13 +409,18 @@ impl<'a> Source<'a> {
         }
         match same {
             Some((number, found)) => Ok(Identity::Known(number, found)),
-            None if is_undecidable => Err(Error::File(FileProblem::new(
-                ProblemKind::Unfit,
-                format!(
-                    "it is exactly as long as an earlier file whose {events} events are all erased or left out, so it may be that file"
-                ),
-                "if it is, move it away; if it is new, send it with another --source",
-            ))),
+            // An edited file is known by its later events, if only the first ones are erased.
+            None if is_undecidable
+                && self.walker().earlier_form(file, None, listing)?.is_none() =>
+            {
+                Err(Error::File(FileProblem::new(
+                    ProblemKind::Unfit,
+                    format!(
+                        "by its length or its name, it may be an earlier file whose events are erased or left out"
+                    ),
+                    "if it is, move it away; if it is new, send it with another --source",
+                )))
+            }
             None => Ok(Identity::New(similar)),
         }
     }
@@ -422,7 +443,14 @@ impl<'a> Source<'a> {
     ) -> Verdict {
         let (listed, position) = (&file.snapshot.file, &self.catalog.get(number).position);
         if !found.agrees() || found.equal == 0 && found.is_shorter {
-            return Verdict::Other;
+            // Lines were perhaps removed from it. An export, in contrast, is expected to be replaced by a shorter one.
+            let may_be_edited = found.equal + found.differing == 0
+                && (position.state == State::Closed || file.is_compressed)
+                && position.file == listed.name()
+                && self.format.csv.is_none()
+                && (position.cursor.events / 2..position.cursor.events).contains(&file.length().0)
+                && position.cursor.events > SHARED_EVENTS_MAX;
+            return if may_be_edited { Verdict::Undecidable } else { Verdict::Other };
         }
         let is_all = file.length().1 == position.cursor.bytes;
         let has_moved = !self.catalog.has_its_file(number, listing);

@@ -4,7 +4,7 @@ use std::fs;
 use std::process::{Child, Stdio};
 
 use crate::cli_append::stored;
-use crate::cli_files::{expect, versions};
+use crate::cli_files::expect;
 use crate::cli_node::Served;
 use crate::processes::{NodeProcess, command, get, ok, ready};
 use crate::test_cluster::eventually;
@@ -127,7 +127,7 @@ fn truncation_and_deletion_each_record_one_gap() {
     step(
         &node,
         3,
-        "cannot be found; lines after event 6",
+        "is gone or replaced; lines after event 6",
         "n 16 16 >>log; mkdir away; mv log away; SEND",
     );
     step(&node, 0, "; 2 gaps\ngap: ", "SEND --check");
@@ -200,7 +200,62 @@ fn file_that_has_lost_lines_is_not_sent_again() {
     let backup = r#"scribe erase --prefix s --filter '"line 000500"' --yes; head -n -2 log >rest; n 603 604 >>rest; mv rest log"#;
     step(&node, 3, "2 events appended", &format!("{backup}; SEND"));
     step(&node, 3, "may have lines that are erased", "sed -i 's/line 000550/changed/' log; SEND");
-    assert_eq!(versions(&node, "s"), 604);
+    assert_eq!(node.ok(&["history", "s", "--all"]).lines().count(), 604);
+}
+
+#[test]
+fn erased_places_take_no_new_lines_and_give_no_old_ones_back() {
+    let node = Served::start();
+    let run = |code: i32, words: &str, name: &str, before: &str| {
+        let erase = format!("e() {{ scribe erase --prefix {name} --filter \"$1\" --yes; }}");
+        let send = format!("s() {{ scribe append {name} '{name}*' --source {name} \"$@\"; }}");
+        step(&node, code, words, &format!("{erase}; {send}; {before}"));
+    };
+    // The erased lines were the last ones, and others stand in their place.
+    run(
+        3,
+        "3 events appended",
+        "a",
+        "(n 200; echo bob; echo bob) >a; s; e bob; sed -i /bob/d a; n 201 203 >>a; s",
+    );
+    // A line is blanked in a small file.
+    run(
+        3,
+        "1 event appended",
+        "b",
+        "(n 2; echo bob; n 3 4) >b; s; e bob; sed -i 's/bob/-/' b; n 5 5 >>b; s",
+    );
+    // Retention has erased the first lines, or all.
+    run(
+        3,
+        "0 events appended",
+        "c",
+        "(seq -f 'old %g' 300; n 200) >c; s; e old; sed -i '/ 7$/d; /000100/d' c; s",
+    );
+    run(
+        1,
+        "it may be an earlier file",
+        "d",
+        "n 300 | gzip >d.gz; s; e line; n 2 300 | gzip >d.gz; s",
+    );
+    // A small file that was renamed has lost its first line.
+    run(
+        0,
+        "0 events appended to f; 1 file",
+        "f",
+        "n 9 | gzip >f.1.gz; s; rm f.1.gz; n 2 9 | gzip >f.2.gz; s",
+    );
+    // Exports that overlap.
+    let newest_first =
+        "(echo id; n 200 -1 1) >g; s --csv; e '\"line 000007\"'; (echo id; n 230 -1 1) >g; s --csv";
+    run(1, "may have lines that are erased", "g", newest_first);
+    run(
+        0,
+        "two exports share",
+        "h",
+        "(echo id; n 9) >h1; s --csv; (echo id; n 5 14) >h2; s --csv --dry-run",
+    );
+    run(0, "the source i is new", "i", "n 1 >i; s");
 }
 
 #[test]
@@ -320,6 +375,7 @@ fn refusals_name_their_cause_and_write_nothing() {
         ("found `--lines --encoding windows-1252`", "SEND --encoding latin1"),
         ("found `a/b`", "scribe append s log --source a/b"),
         ("are for positions", "scribe append sources/x log --source new"),
+        ("no file matches `lgo*`", "scribe append s 'lgo*' --source web1"),
         ("no file matches `lgo`", "scribe append s lgo --source web1"),
         (
             "--events-in Records",
@@ -388,7 +444,7 @@ fn erased_events_stay_erased_and_no_stored_byte_confirms_one() {
         "mkdir new; cp -p log.1.gz new/log.9.gz; cp log new/; rm log*; mv new/* .; SEND",
     );
     step(&node, 0, "1 event appended", "n 306 306 >>log; SEND");
-    step(&node, 1, "exactly as long as an earlier file", "n 401 700 >log-other; SEND");
+    step(&node, 1, "it may be an earlier file", "n 401 700 >log-other; SEND");
     let guess = scribe_proof::sha256(b"line 000007");
     let hex = guess.to_string();
     let mut folders = vec![node.path("scribe-data")];
