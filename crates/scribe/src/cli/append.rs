@@ -109,8 +109,9 @@ pub struct Arguments {
     /// Without --source: do not ask at a terminal whether to go on after a warning
     #[arg(long, hide_short_help = true)]
     yes: bool,
-    /// Give up when the ledger has taken no event for this long [default: 5m; with --follow, never]
+    /// Give up when the ledger has taken no event for this long. With --follow, only if this option is given
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    #[arg(default_value = "5m", default_value_if("follow", "true", None))]
     retry_for: Option<Duration>,
     /// Serve the source's Prometheus metrics, such as its lag, at http://ADDRESS/metrics, without a token
     #[arg(long, value_name = "ADDRESS", requires = "source")]

@@ -415,9 +415,7 @@ impl<'a> Source<'a> {
             {
                 Err(Error::File(FileProblem::new(
                     ProblemKind::Unfit,
-                    format!(
-                        "by its length or its name, it may be an earlier file whose events are erased or left out"
-                    ),
+                    "by its length or its name, it may be an earlier file whose events are erased or left out",
                     "if it is, move it away; if it is new, send it with another --source",
                 )))
             }

@@ -84,7 +84,7 @@ pub(super) async fn run(
         verifying,
         stream: key,
         runtime: Handle::current(),
-        retry_for: if is_following { arguments.retry_for } else { Some(arguments.retry_limit()) },
+        retry_for: arguments.retry_for,
         has_token_file: arguments.client.trust.has_token_file(),
         has_reached_ledger: Cell::new(false),
         abort: abort.clone(),
