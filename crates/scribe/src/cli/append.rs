@@ -24,7 +24,6 @@ use crate::events::reader::Layout;
 use crate::sources::preview::{FilePreview, Preview};
 use crate::sources::status::count_of;
 
-const RETRY_FOR_DEFAULT: Duration = Duration::from_secs(5 * 60);
 /// A dry run names the files that have nothing new only if they are few.
 const KNOWN_FILES_SHOWN_MAX: usize = 20;
 
@@ -130,7 +129,7 @@ impl Arguments {
     }
 
     fn retry_limit(&self) -> Duration {
-        self.retry_for.unwrap_or(RETRY_FOR_DEFAULT)
+        self.retry_for.unwrap_or(Duration::MAX)
     }
 
     fn format(&self) -> Result<InputFormat, Failure> {

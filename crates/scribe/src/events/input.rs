@@ -11,7 +11,7 @@ use scribe_convert::rows;
 use super::extent::Text;
 use super::found::{Found, ROOM_MAX};
 use super::reader::{self, Doubt, Layout, Sink};
-use super::review::Warning;
+use super::review::InputWarning;
 use crate::limits::MIB;
 
 /// An event and its line ends fit into a request.
@@ -51,7 +51,7 @@ pub(crate) fn read(
     format: &InputFormat,
     is_strict: bool,
     take: &mut dyn FnMut(Bytes),
-    warn: &mut dyn FnMut(Warning),
+    warn: &mut dyn FnMut(InputWarning),
 ) -> Result<(), Fault> {
     let (error, has_ended) = (&Cell::new(None), &Cell::new(false));
     let mut events = Fitter { is_strict, take, warn, error, has_ended };
@@ -105,11 +105,11 @@ fn read_rows(
         fault(error)
     })?;
     for note in objects.take_notes() {
-        (events.warn)(Warning::new(note).hint(HEADER_HINT));
+        (events.warn)(InputWarning::new(note).hint(HEADER_HINT));
     }
     loop {
         let object = objects.read().map_err(fault)?;
-        objects.take_notes().into_iter().map(Warning::new).for_each(&mut *events.warn);
+        objects.take_notes().into_iter().map(InputWarning::new).for_each(&mut *events.warn);
         let Some(object) = object else { return Ok(()) };
         events.event(object.as_bytes())?;
     }
@@ -184,7 +184,7 @@ impl<R: BufRead> Text for Window<'_, R> {
 struct Fitter<'a> {
     is_strict: bool,
     take: &'a mut dyn FnMut(Bytes),
-    warn: &'a mut dyn FnMut(Warning),
+    warn: &'a mut dyn FnMut(InputWarning),
     error: &'a Cell<Option<io::Error>>,
     has_ended: &'a Cell<bool>,
 }
@@ -204,7 +204,7 @@ impl Fitter<'_> {
         if self.is_strict {
             return Err(Fault::Content { rule, hint: hint.to_owned() });
         }
-        (self.warn)(Warning { instead: Some(instead), ..Warning::new(rule).hint(hint) });
+        (self.warn)(InputWarning { instead: Some(instead), ..InputWarning::new(rule).hint(hint) });
         Ok(())
     }
 }
@@ -227,7 +227,7 @@ impl Sink for Fitter<'_> {
             let mut part = part.to_vec();
             // A request has lines, or valid JSON.
             if !is_line(&part) && !is_element(&part) {
-                (self.warn)(Warning::new(
+                (self.warn)(InputWarning::new(
                     "an event of several lines is no JSON; its line ends are stored as spaces",
                 ));
                 part.iter_mut()
@@ -258,13 +258,13 @@ impl Sink for Fitter<'_> {
                 let hint = format!(
                     "--events-in {path} opens such a list, and drops all fields around it: not if they say who acted, or when"
                 );
-                (self.warn)(Warning::new("what seems to be a list of events is taken as one event").hint(hint));
+                (self.warn)(InputWarning::new("what seems to be a list of events is taken as one event").hint(hint));
                 Ok(())
             }
             Doubt::Dropped(names) => {
                 let rule = format!("--events-in drops the fields around the list: {names}");
                 let hint = "if they say who acted or where, first copy them into each event, as with jq";
-                (self.warn)(Warning::new(rule).hint(hint));
+                (self.warn)(InputWarning::new(rule).hint(hint));
                 Ok(())
             }
             Doubt::NoList => self.refuse_or_warn(

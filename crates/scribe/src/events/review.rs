@@ -1,4 +1,4 @@
-//! What a user should know about an input before it is stored for ever.
+//! Warnings about an input. The user sees them first, because a stored event cannot be changed.
 
 use std::fmt;
 use std::path::Path;
@@ -13,25 +13,25 @@ const COLUMN_NAME_LENGTH_MAX: usize = 64;
 
 /// Something in the input that may not be stored as its writer meant it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) struct Warning {
+pub(crate) struct InputWarning {
     pub(crate) rule: String,
     pub(crate) hint: Option<String>,
     /// What is stored in place of the right events. Only a fault has it: a file with one is refused if it can be mended.
     pub(crate) instead: Option<&'static str>,
 }
 
-impl Warning {
-    pub(crate) fn new(rule: impl Into<String>) -> Warning {
-        Warning { rule: rule.into(), hint: None, instead: None }
+impl InputWarning {
+    pub(crate) fn new(rule: impl Into<String>) -> InputWarning {
+        InputWarning { rule: rule.into(), hint: None, instead: None }
     }
 
     #[must_use]
-    pub(crate) fn hint(self, hint: impl Into<String>) -> Warning {
-        Warning { hint: Some(hint.into()), ..self }
+    pub(crate) fn hint(self, hint: impl Into<String>) -> InputWarning {
+        InputWarning { hint: Some(hint.into()), ..self }
     }
 }
 
-impl fmt::Display for Warning {
+impl fmt::Display for InputWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.instead, &self.hint) {
             (Some(instead), _) => write!(f, "{}; {instead}", self.rule),
@@ -62,18 +62,18 @@ impl ContentCounts {
         content_type
     }
 
-    pub(crate) fn warnings(&self) -> Vec<Warning> {
+    pub(crate) fn warnings(&self) -> Vec<InputWarning> {
         let ContentCounts { events, not_json, not_utf8, seems_json } = *self;
         let mut warnings = Vec::new();
         if not_json > 0 && (not_json < events || seems_json) {
-            warnings.push(Warning::new(format!(
+            warnings.push(InputWarning::new(format!(
                 "{not_json} of {events} events are no JSON; they are stored as they are, and have no fields"
             )));
         }
         if not_utf8 > 0 {
             let rule = format!("{not_utf8} events are not UTF-8; their bytes are stored");
             let hint = ENCODING_HINT.split(';').next().unwrap_or_default();
-            warnings.push(Warning::new(rule).hint(hint));
+            warnings.push(InputWarning::new(rule).hint(hint));
         }
         warnings
     }
@@ -92,12 +92,12 @@ pub(crate) fn excerpt(event: &[u8]) -> String {
 }
 
 /// Warns if a file that is split into lines has the name or the first line of a table.
-pub(crate) fn csv_warning(path: &Path, first_line: &[u8]) -> Option<Warning> {
+pub(crate) fn csv_warning(path: &Path, first_line: &[u8]) -> Option<InputWarning> {
     let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     let name = name.trim_end_matches(".gz").trim_end_matches(".zst");
     let has_name = name.ends_with(".csv") || name.ends_with(".tsv");
     (!seems_json(first_line) && (has_name || is_header(first_line))).then(|| {
-        Warning::new("the input seems to be CSV, and each of its lines is taken as one event of text")
+        InputWarning::new("the input seems to be CSV, and each of its lines is taken as one event of text")
             .hint("--csv stores each row as a JSON object, also a row of several lines; --lines says that lines are right")
     })
 }

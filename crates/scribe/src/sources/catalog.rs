@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::error::Error;
 use super::ledger::{Commitment, Ledger};
-use super::listing::{FileId, ListedFile, Listing, private_hash};
+use super::listing::{FileId, FileListing, ListedFile, private_hash};
 use super::position::{Header, Number, Position, Start, State};
 use super::reading::Progress;
 use crate::limits::KEYS_GET_MAX;
@@ -167,7 +167,7 @@ impl Catalog {
     }
 
     /// Whether the position's own file is in the listing.
-    pub(super) fn has_its_file(&self, number: Number, listing: &Listing) -> bool {
+    pub(super) fn has_its_file(&self, number: Number, listing: &FileListing) -> bool {
         let position = &self.get(number).position;
         position.state != State::Replaced && listing.has(FileId::of(position))
     }

@@ -10,12 +10,12 @@ use super::compare::Comparison;
 use super::edits::Overlap;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::{History, Order};
-use super::listing::{Listing, shown};
+use super::listing::{FileListing, shown};
 use super::position::{Gap, Number};
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
 use super::status::count_of;
-use super::survey::{Depth, Surveyed};
+use super::survey::{Depth, SurveyedFile};
 
 /// A follower has sent each line that is older than this.
 const FOLLOWER_LAG: Duration = Duration::from_secs(3);
@@ -114,7 +114,7 @@ impl Source<'_> {
         }
         // The longest of several files with the same events is the original.
         files.sort_by_key(|(file, _)| std::cmp::Reverse(file.length()));
-        let own = |(_, identity): &(Surveyed, Identity)| match identity {
+        let own = |(_, identity): &(SurveyedFile, Identity)| match identity {
             Identity::Known(number, _) => Some(*number),
             Identity::New(_) => None,
         };
@@ -152,7 +152,7 @@ impl Source<'_> {
     }
 
     /// How many events of a file an earlier position has, too, from before its lines were changed.
-    fn doubled(&self, number: Number, file: &Surveyed) -> Result<u64, Error> {
+    fn doubled(&self, number: Number, file: &SurveyedFile) -> Result<u64, Error> {
         let earlier = self
             .catalog
             .get(number)
@@ -167,8 +167,8 @@ impl Source<'_> {
     fn identify_whole(
         &mut self,
         snapshot: Snapshot,
-        listing: &Listing,
-    ) -> Result<(Surveyed, Identity), Error> {
+        listing: &FileListing,
+    ) -> Result<(SurveyedFile, Identity), Error> {
         let file = self.survey(snapshot, Depth::Whole)?;
         let identity =
             if file.length().0 == 0 { Identity::New(None) } else { self.identify(&file, listing)? };
@@ -188,7 +188,7 @@ impl Source<'_> {
     }
 }
 
-fn count_file(report: &mut CheckReport, file: &Surveyed, found: &Comparison, doubled: u64) {
+fn count_file(report: &mut CheckReport, file: &SurveyedFile, found: &Comparison, doubled: u64) {
     let compared = found.equal + found.uncompared() + found.differing;
     // A line that was sent in two parts counts as two events.
     let is_all = !found.is_shorter && found.end.cursor().bytes >= file.length().1;

@@ -6,10 +6,10 @@
 use super::catalog::KnownPosition;
 use super::error::Error;
 use super::ledger::{History, Ledger, Order};
-use super::lines::Ending;
+use super::lines::EventEnd;
 use super::position::{Batch, Cursor, Header, Position};
 use super::reading::{Events, Progress};
-use super::survey::Surveyed;
+use super::survey::SurveyedFile;
 use crate::events::input::InputFormat;
 use crate::limits::{MIB, RECEIPTS_MAX};
 
@@ -71,7 +71,7 @@ pub(super) struct Comparer<'a> {
     pub(super) format: &'a InputFormat,
     pub(super) key: String,
     pub(super) known: &'a KnownPosition,
-    pub(super) file: &'a Surveyed,
+    pub(super) file: &'a SurveyedFile,
 }
 
 impl Comparer<'_> {
@@ -176,7 +176,7 @@ impl Run<'_> {
                 }
             };
             self.length += event.bytes.len();
-            let may_be_cut = event.ending == Ending::File && !was_cut;
+            let may_be_cut = event.ending == EventEnd::File && !was_cut;
             self.pending.push(PendingEvent {
                 number: event.after.cursor().events,
                 bytes: event.bytes,

@@ -12,12 +12,12 @@ use super::catalog::Catalog;
 use super::compare::SHARED_EVENTS_MAX;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::{Commitment, History, Ledger, Order};
-use super::listing::{Listing, is_in_place};
+use super::listing::{FileListing, is_in_place};
 use super::position::{Batch, Header, Number, State};
 use super::reading::{Event, Events, Progress};
-use super::survey::Surveyed;
+use super::survey::SurveyedFile;
 use crate::events::input::InputFormat;
-use crate::events::review::Warning;
+use crate::events::review::InputWarning;
 use crate::limits::{MIB, RECEIPTS_MAX};
 
 /// So many changed lines in a row are noticed as changes, and so many erased ones are passed.
@@ -38,7 +38,7 @@ pub(super) struct Overlap {
     pub(super) erased: u64,
     /// Other lines among them.
     pub(super) changed: u64,
-    /// Entries before the last common one that the file lacks.
+    /// Entries that the file lacks. Only those before the last common event count.
     pub(super) removed: u64,
     /// Erased entries after the last common one.
     pub(super) erased_after: u64,
@@ -53,7 +53,7 @@ impl Overlap {
     /// Lines that are erased in the ledger would be sent.
     pub(super) fn known_part(
         &self,
-        file: &Surveyed,
+        file: &SurveyedFile,
         earlier_name: &str,
     ) -> Result<Progress, FileProblem> {
         let has_more = file.length().0 > self.end.cursor().events;
@@ -70,7 +70,7 @@ impl Overlap {
     }
 
     /// Whether it is more than two files share by chance, as a banner or a footer.
-    fn is_telling(&self, file: &Surveyed) -> bool {
+    fn is_telling(&self, file: &SurveyedFile) -> bool {
         let is_all = self.end.cursor().events >= file.length().0;
         let has_lost_lines = self.removed + self.erased > 0;
         self.equal > SHARED_EVENTS_MAX
@@ -81,13 +81,13 @@ impl Overlap {
 
 /// The file's next lines, while entries are offered to them.
 struct Walk<'a> {
-    file: &'a Surveyed,
+    file: &'a SurveyedFile,
     format: &'a InputFormat,
     events: Events<'a>,
     ahead: VecDeque<Event>,
     /// The walk looks at no line after this one.
     last_event: u64,
-    /// Entries since the last common one that the file lacks.
+    /// Entries that the file lacks. Only those after the last common event count.
     absent: u64,
     /// The file has the position's last event, so its first may be anywhere before that.
     is_thorough: bool,
@@ -170,9 +170,9 @@ impl Walker<'_> {
     /// its events at the same places.
     pub(super) fn earlier_form(
         &self,
-        file: &Surveyed,
+        file: &SurveyedFile,
         similar: Option<Number>,
-        listing: &Listing,
+        listing: &FileListing,
     ) -> Result<Option<(Number, Overlap)>, Error> {
         let has_no_file = |number: &Number| {
             let position = &self.catalog.get(*number).position;
@@ -206,7 +206,7 @@ impl Walker<'_> {
     }
 
     /// The newest position, if a new table has its last row. Exports of "the last seven days" overlap like that.
-    pub(super) fn overlapping_export(&self, file: &Surveyed) -> Result<Option<Number>, Error> {
+    pub(super) fn overlapping_export(&self, file: &SurveyedFile) -> Result<Option<Number>, Error> {
         let newest =
             Some(self.catalog.len()).filter(|number| *number > 0 && self.format.csv.is_some());
         self.with_last_event_in(file, newest, Vec::new())
@@ -215,7 +215,7 @@ impl Walker<'_> {
     /// `same_name` if its last event is any line of the file, or else a neighbour whose last event is the file's last.
     fn with_last_event_in(
         &self,
-        file: &Surveyed,
+        file: &SurveyedFile,
         same_name: Option<Number>,
         mut neighbours: Vec<Number>,
     ) -> Result<Option<Number>, Error> {
@@ -244,7 +244,7 @@ impl Walker<'_> {
     pub(super) fn overlap(
         &self,
         number: Number,
-        file: &Surveyed,
+        file: &SurveyedFile,
         last_event: u64,
         is_thorough: bool,
     ) -> Result<Overlap, Error> {
@@ -311,7 +311,7 @@ impl Walker<'_> {
 }
 
 /// The warning for [`Walker::overlapping_export`].
-pub(super) fn overlap_warning(earlier_name: &str) -> Warning {
-    Warning::new(format!("it has the last row of {earlier_name}, too; the rows that two exports share are stored twice"))
+pub(super) fn overlap_warning(earlier_name: &str) -> InputWarning {
+    InputWarning::new(format!("it has the last row of {earlier_name}, too; the rows that two exports share are stored twice"))
         .hint("export each row once, or let one file grow at its end")
 }

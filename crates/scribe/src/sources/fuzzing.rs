@@ -2,7 +2,7 @@
 
 use std::io::{BufReader, Cursor};
 
-use super::lines::{Ending, Lines};
+use super::lines::{EventEnd, Lines};
 use super::position::{Gap, Header, Start};
 
 /// The bytes as each record, and as a log that is read again from the end of each of its lines.
@@ -29,6 +29,6 @@ pub(crate) fn source_input(data: &[u8]) {
     let all = read(0, false, 4_096);
     for (place, (bytes, ending, offset)) in all.iter().enumerate() {
         assert!((1..=16).contains(&bytes.len()) && !bytes.contains(&b'\n'));
-        assert_eq!(read(*offset, *ending != Ending::Whole, 4_096), all[place + 1..]);
+        assert_eq!(read(*offset, *ending != EventEnd::Whole, 4_096), all[place + 1..]);
     }
 }

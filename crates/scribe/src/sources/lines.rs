@@ -11,7 +11,7 @@ const REMAINDER_LENGTH_MAX: usize = 4 << 20;
 
 /// What ends an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Ending {
+pub(super) enum EventEnd {
     /// Its line or its record is whole.
     Whole,
     /// It has the greatest length that was asked for, and its line goes on.
@@ -22,7 +22,7 @@ pub(super) enum Ending {
 
 pub(super) struct Line {
     pub(super) bytes: Vec<u8>,
-    pub(super) ending: Ending,
+    pub(super) ending: EventEnd,
     /// It is the rest of a line whose beginning is another event.
     pub(super) is_remainder: bool,
 }
@@ -69,23 +69,23 @@ impl Lines {
             let limit = if self.is_inside_line { limit.min(REMAINDER_LENGTH_MAX) } else { limit };
             let (length, ending) = self.find_end(limit + FRAMING_LENGTH_MAX)?;
             let mut line = &self.window[self.start..self.start + length];
-            if ending == Ending::File {
+            if ending == EventEnd::File {
                 line = &line[..line.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)];
             }
-            if ending != Ending::Limit {
+            if ending != EventEnd::Limit {
                 // At the end of the file, a CR may be the first half of a CRLF.
                 line = line.strip_suffix(b"\r").unwrap_or(line);
             }
             let content = if self.is_inside_line { line } else { without_mark(line) };
             let (content, taken, ending) = match ending {
                 _ if content.len() > limit => {
-                    (&content[..limit], line.len() - content.len() + limit, Ending::Limit)
+                    (&content[..limit], line.len() - content.len() + limit, EventEnd::Limit)
                 }
-                Ending::Whole => (content, length + 1, ending),
+                EventEnd::Whole => (content, length + 1, ending),
                 _ => (content, line.len(), ending),
             };
             let is_blank = content.iter().all(|byte| byte.is_ascii_whitespace() || *byte == 0);
-            if is_blank && ending == Ending::File {
+            if is_blank && ending == EventEnd::File {
                 return Ok(None);
             }
             let line = (!is_blank).then(|| Line {
@@ -93,7 +93,7 @@ impl Lines {
                 ending,
                 is_remainder: self.is_inside_line,
             });
-            self.is_inside_line = ending != Ending::Whole;
+            self.is_inside_line = ending != EventEnd::Whole;
             self.skip(taken);
             if taken > REMAINDER_LENGTH_MAX {
                 self.window = self.window.split_off(std::mem::take(&mut self.start));
@@ -105,19 +105,19 @@ impl Lines {
     }
 
     /// The length of the next line in the window, without its LF. It reads no further than it must to see `most` bytes.
-    fn find_end(&mut self, most: usize) -> io::Result<(usize, Ending)> {
+    fn find_end(&mut self, most: usize) -> io::Result<(usize, EventEnd)> {
         let mut searched = 0;
         loop {
             let rest = &self.window[self.start..];
             if let Some(end) = memchr::memchr(b'\n', &rest[searched..]) {
-                return Ok((searched + end, Ending::Whole));
+                return Ok((searched + end, EventEnd::Whole));
             }
             searched = rest.len();
             if searched >= most {
-                return Ok((searched, Ending::Limit));
+                return Ok((searched, EventEnd::Limit));
             }
             if !self.fill()? {
-                return Ok((searched, Ending::File));
+                return Ok((searched, EventEnd::File));
             }
         }
     }

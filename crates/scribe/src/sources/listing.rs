@@ -124,7 +124,7 @@ pub(super) fn shown(path: &Path) -> String {
 }
 
 #[derive(Default)]
-pub(super) struct Listing {
+pub(super) struct FileListing {
     /// Oldest first.
     pub(super) files: Vec<ListedFile>,
     /// Files and folders that cannot be examined.
@@ -137,7 +137,7 @@ pub(super) struct Listing {
     newest_ns: i64,
 }
 
-impl Listing {
+impl FileListing {
     pub(super) fn has(&self, id: FileId) -> bool {
         self.ids.contains(&id)
     }
@@ -240,8 +240,8 @@ impl Lister {
 
     /// A folder that is read during a rename may show the file under neither name. So a listing counts only if it still
     /// has each file of the one before.
-    pub(super) fn list(&mut self) -> Listing {
-        let mut listing = Listing::default();
+    pub(super) fn list(&mut self) -> FileListing {
+        let mut listing = FileListing::default();
         for _ in 0..LISTINGS_MAX {
             listing = self.list_once();
             let names: HashSet<u64> = listing
@@ -266,7 +266,7 @@ impl Lister {
         listing
     }
 
-    fn list_once(&self) -> Listing {
+    fn list_once(&self) -> FileListing {
         let mut walk = Walk::default();
         for argument in &self.arguments {
             let mut has_match = false;
@@ -301,7 +301,7 @@ pub(super) fn pattern(argument: &Path) -> Option<&str> {
 
 #[derive(Default)]
 struct Walk {
-    listing: Listing,
+    listing: FileListing,
     /// The place in `listing.files` by device and inode, because links give a file several names.
     places: HashMap<(u64, u64), usize>,
 }

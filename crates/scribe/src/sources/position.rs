@@ -180,7 +180,7 @@ pub(super) struct Start {
 
 /// Any value of a source.
 #[derive(Serialize, Deserialize)]
-struct Stored<T> {
+struct StoredRecord<T> {
     version: u32,
     stream: String,
     splitting: String,
@@ -232,7 +232,7 @@ impl Header {
     pub(super) fn encode(&self, record: &impl Serialize) -> Vec<u8> {
         let (stream, splitting) = (self.stream.clone(), self.splitting.clone());
         // Numbers and texts always have a JSON form.
-        serde_json::to_vec(&Stored { version: VERSION, stream, splitting, record })
+        serde_json::to_vec(&StoredRecord { version: VERSION, stream, splitting, record })
             .unwrap_or_default()
     }
 
@@ -256,7 +256,7 @@ impl Header {
             let rule = format!("{key} has version {version}, this program reads version {VERSION}");
             return Err(Error::refused(rule, crate::ledger::level::NEWER_HINT));
         }
-        let stored: Stored<T> =
+        let stored: StoredRecord<T> =
             serde_json::from_slice(value).map_err(|error| foreign(key, error))?;
         let name = &self.name;
         let [stream, splitting] =

@@ -7,13 +7,13 @@ use serde::Serialize;
 
 use super::edits::overlap_warning;
 use super::error::{Error, FileProblem, ProblemKind};
-use super::listing::{ListedFile, Listing, shown};
+use super::listing::{FileListing, ListedFile, shown};
 use super::position::{Gap, GapKind, Number};
 use super::reading::{Events, Progress, is_document};
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
 use super::status::count_of;
-use super::survey::{Depth, Surveyed};
+use super::survey::{Depth, SurveyedFile};
 use crate::events::review::{ContentCounts, excerpt};
 
 #[derive(Debug, Default, Serialize)]
@@ -74,7 +74,7 @@ pub(crate) struct Preview {
 #[derive(Default)]
 struct Plan {
     /// The files with new events, by the hash of their first event.
-    sent: HashMap<u64, Vec<Surveyed>>,
+    sent: HashMap<u64, Vec<SurveyedFile>>,
     /// The positions that another file would continue.
     continued: HashSet<Number>,
     problems: Vec<(PathBuf, FileProblem)>,
@@ -147,7 +147,7 @@ impl Source<'_> {
         &mut self,
         number: Option<Number>,
         listed: &ListedFile,
-        listing: &Listing,
+        listing: &FileListing,
         plan: &mut Plan,
     ) -> Result<FilePreview, Error> {
         let mut preview = FilePreview { new_events: Some(0), ..self.blank_preview(&listed.path) };
@@ -224,8 +224,8 @@ impl Source<'_> {
     /// The place in `file` up to which the two have the same events, if one of them ends there.
     fn end_of_common_part(
         &self,
-        file: &Surveyed,
-        earlier: &Surveyed,
+        file: &SurveyedFile,
+        earlier: &SurveyedFile,
     ) -> Result<Option<Progress>, Error> {
         let common = file.length().0.min(earlier.length().0);
         let mut ends = [Progress::default(); 2];

@@ -7,17 +7,17 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use bytes::Bytes;
 
 use super::error::{Error, FileProblem, ProblemKind};
-use super::lines::{Ending, Line, Lines};
+use super::lines::{EventEnd, Line, Lines};
 use super::listing::private_hash;
 use super::position::Cursor;
 use super::snapshot::{Snapshot, SnapshotReader};
 use crate::events::input::{self, Fault, InputFormat};
-use crate::events::review::Warning;
+use crate::events::review::InputWarning;
 use crate::events::text::{self, BUFFER_LENGTH, Scrutiny};
 use crate::limits::TRANSACTION_BYTES_MAX;
 
-/// A longer line is several events. The rest of a transaction is for keys, metadata and the position. A file must give
-/// the same events for ever, so this number is a part of the format.
+/// A longer line is several events. The rest of a transaction is for keys, metadata and the position. Each release must
+/// split a file into the same events, so this number is a part of the format.
 pub(super) const EVENT_LENGTH_MAX: usize = 15 << 20;
 const _: () = assert!(EVENT_LENGTH_MAX < TRANSACTION_BYTES_MAX);
 /// Bytes of events that the thread of a document hands over at once.
@@ -62,7 +62,7 @@ impl Progress {
 
 pub(super) struct Event {
     pub(super) bytes: Vec<u8>,
-    pub(super) ending: Ending,
+    pub(super) ending: EventEnd,
     /// It is the rest of a line whose beginning is another event.
     pub(super) is_remainder: bool,
     pub(super) after: Progress,
@@ -134,7 +134,8 @@ impl<'a> Events<'a> {
                 line.map(|line| line.map(|line| (line, lines.offset())))
             }
             Splitter::Document(document) => {
-                let whole = |bytes| (Line { bytes, ending: Ending::Whole, is_remainder: false }, 0);
+                let whole =
+                    |bytes| (Line { bytes, ending: EventEnd::Whole, is_remainder: false }, 0);
                 document.read().map(|event| event.map(whole))
             }
         };
@@ -145,7 +146,7 @@ impl<'a> Events<'a> {
             events: before.cursor.events + 1,
             bytes: before.cursor.bytes + bytes.len() as u64,
             offset,
-            inside_line: ending != Ending::Whole,
+            inside_line: ending != EventEnd::Whole,
         };
         self.progress.end = Mark { cursor, digest: private_hash((before.digest, &bytes)) };
         self.progress.before_last = Some(before);
@@ -161,7 +162,7 @@ impl<'a> Events<'a> {
     }
 
     /// After the last event.
-    pub(super) fn take_warnings(&mut self) -> Vec<Warning> {
+    pub(super) fn take_warnings(&mut self) -> Vec<InputWarning> {
         match &mut self.splitter {
             Splitter::Lines(_) => Vec::new(),
             Splitter::Document(document) => std::mem::take(&mut document.warnings),
@@ -171,7 +172,7 @@ impl<'a> Events<'a> {
 
 enum Parcel {
     Events(Vec<Vec<u8>>),
-    End { warnings: Vec<Warning>, ends_with_line_end: bool },
+    End { warnings: Vec<InputWarning>, ends_with_line_end: bool },
     Fault(Fault),
 }
 
@@ -180,7 +181,7 @@ struct Document {
     parcels: Receiver<Parcel>,
     events: std::vec::IntoIter<Vec<u8>>,
     has_ended: bool,
-    warnings: Vec<Warning>,
+    warnings: Vec<InputWarning>,
     ends_with_line_end: bool,
 }
 
@@ -247,7 +248,7 @@ fn split(
             is_wanted.set(sender.send(Parcel::Events(std::mem::take(&mut parcel))).is_ok());
         }
     };
-    let warn = &mut |warning: Warning| {
+    let warn = &mut |warning: InputWarning| {
         if warnings.len() < WARNINGS_MAX && !warnings.contains(&warning) {
             warnings.push(warning);
         }

@@ -30,7 +30,7 @@ pub(crate) struct Remote {
     pub(crate) verifying: Option<VerifyingClient>,
     pub(crate) stream: Vec<u8>,
     pub(crate) runtime: Handle,
-    /// How long a request is repeated; `None` is for ever.
+    /// How long the sender retries a request. `None` means no limit.
     pub(crate) retry_for: Option<Duration>,
     /// The token is in a file, so a refused one may still be replaced.
     pub(crate) has_token_file: bool,

@@ -1,4 +1,4 @@
-//! Sends what is new in the files of a source, once or for ever.
+//! Sends the new events of a source's files. With `--follow`, it repeats this until it is stopped.
 //!
 //! A *pass* lists the files, and goes on with each position's own file. Then it identifies the other files, oldest
 //! first. Last, it records a gap for each open position whose file it has not found. Whenever a file changes under it,
@@ -14,13 +14,13 @@ use super::catalog::FirstEvent;
 use super::compare::{Comparison, SHARED_EVENTS_MAX};
 use super::edits::overlap_warning;
 use super::error::{Error, FileProblem, ProblemKind};
-use super::listing::{FileId, ListedFile, Listing, shown};
+use super::listing::{FileId, FileListing, ListedFile, shown};
 use super::position::{Batch, Gap, GapKind, Number, Position, State};
 use super::reading::Progress;
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
 use super::status::count_of;
-use super::survey::{Depth, Surveyed};
+use super::survey::{Depth, SurveyedFile};
 use super::transfer::{FileEnd, Transfer};
 use super::verdicts::{Reason, Verdicts};
 use crate::events::review::ContentCounts;
@@ -221,7 +221,7 @@ impl<'a> Sender<'a> {
         self.finish(listing)
     }
 
-    fn finish(&mut self, listing: &Listing) -> Result<(), Error> {
+    fn finish(&mut self, listing: &FileListing) -> Result<(), Error> {
         let (mut problems, mut unfinished_lines) = (listing.problems.clone(), 0);
         for (path, reason) in self.verdicts.all() {
             match reason {
@@ -291,7 +291,7 @@ impl<'a> Sender<'a> {
     }
 
     /// Records a gap for each file that was held back, and is gone now. It has no position yet, so it gets one.
-    fn record_unsent_files(&mut self, listing: &Listing) -> Result<(), Error> {
+    fn record_unsent_files(&mut self, listing: &FileListing) -> Result<(), Error> {
         // Compression keeps a file's time.
         let is_gone = |held: &ListedFile| {
             !listing
@@ -327,8 +327,11 @@ impl<'a> Sender<'a> {
         Ok(())
     }
 
-    /// A source's first position fixes its splitting for ever. So a single run reads all files before it writes one.
-    fn survey_first_files(&self, files: &[Snapshot]) -> Result<HashMap<PathBuf, Surveyed>, Error> {
+    /// The first position fixes a source's splitting permanently. So a single run reads all files before it writes.
+    fn survey_first_files(
+        &self,
+        files: &[Snapshot],
+    ) -> Result<HashMap<PathBuf, SurveyedFile>, Error> {
         let mut surveyed = HashMap::new();
         if self.source.is_following || self.source.catalog.len() > 0 {
             return Ok(surveyed);
@@ -399,7 +402,7 @@ impl<'a> Sender<'a> {
         &mut self,
         number: Number,
         listed: &ListedFile,
-        listing: &Listing,
+        listing: &FileListing,
     ) -> Result<(), Error> {
         let position = &self.source.catalog.get(number).position;
         if position.state == State::Closed && self.source.is_sent(number, listed) {
@@ -423,7 +426,7 @@ impl<'a> Sender<'a> {
     }
 
     /// Sends a file that no position was read from.
-    fn take_file(&mut self, file: &Surveyed, listing: &Listing) -> Result<(), Error> {
+    fn take_file(&mut self, file: &SurveyedFile, listing: &FileListing) -> Result<(), Error> {
         let listed = &file.snapshot.file;
         let Some(whole) = &file.whole else { return Ok(()) };
         let is_new = file.length().0 == 0 || self.is_from_end;
@@ -488,8 +491,8 @@ impl<'a> Sender<'a> {
         &mut self,
         number: Number,
         found: &Comparison,
-        file: &Surveyed,
-        listing: &Listing,
+        file: &SurveyedFile,
+        listing: &FileListing,
     ) -> Result<(), Error> {
         let (listed, name) = (&file.snapshot.file, shown(&file.snapshot.file.path));
         let position = &self.source.catalog.get(number).position;
@@ -519,9 +522,9 @@ impl<'a> Sender<'a> {
         &mut self,
         number: Number,
         position: Position,
-        file: &Surveyed,
+        file: &SurveyedFile,
         sent: Progress,
-        listing: &Listing,
+        listing: &FileListing,
     ) -> Result<(), Error> {
         let Sender { source, committer, later_bytes, .. } = self;
         let listed = &file.snapshot.file;

@@ -14,12 +14,12 @@ use super::compare::{Comparer, Comparison, SHARED_EVENTS_MAX};
 use super::edits::Walker;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::Ledger;
-use super::listing::{FileId, ListedFile, Lister, Listing, is_in_place};
+use super::listing::{FileId, FileListing, ListedFile, Lister, is_in_place};
 use super::position::{Gap, GapKind, Header, Number, State};
 use super::reading::{Events, Progress};
 use super::snapshot::Snapshot;
 use super::status::Status;
-use super::survey::{Depth, Surveyed};
+use super::survey::{Depth, SurveyedFile};
 use crate::events::input::InputFormat;
 
 pub(crate) struct Source<'a> {
@@ -100,7 +100,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    pub(super) fn list(&mut self) -> Listing {
+    pub(super) fn list(&mut self) -> FileListing {
         let mut listing = self.lister.list();
         for (_, position) in self.catalog.open() {
             if !listing.has(FileId::of(position)) && !is_in_place(position) {
@@ -112,7 +112,7 @@ impl<'a> Source<'a> {
 
     /// # Errors
     /// An argument names nothing. A pattern may, once the source has files.
-    pub(super) fn expect_matches(&self, listing: &Listing) -> Result<(), Error> {
+    pub(super) fn expect_matches(&self, listing: &FileListing) -> Result<(), Error> {
         let seems_mistyped = || {
             listing.files.is_empty()
                 && self.catalog.open().any(|(_, position)| is_in_place(position))
@@ -142,7 +142,7 @@ impl<'a> Source<'a> {
 
     /// # Errors
     /// An argument names nothing, so it may be mistyped.
-    pub(super) fn expect_old_files(listing: &Listing) -> Result<(), Error> {
+    pub(super) fn expect_old_files(listing: &FileListing) -> Result<(), Error> {
         let found = match listing.unmatched.first() {
             Some(argument) => format!("none for `{}`", argument.display()),
             None if listing.files.is_empty() => "none".to_owned(),
@@ -154,7 +154,7 @@ impl<'a> Source<'a> {
         ))
     }
 
-    pub(super) fn sort<'b>(&self, listing: &'b Listing) -> SortedFiles<'b> {
+    pub(super) fn sort<'b>(&self, listing: &'b FileListing) -> SortedFiles<'b> {
         let mut sorted = SortedFiles::default();
         let mut own: HashMap<Number, &ListedFile> = HashMap::new();
         for file in &listing.files {
@@ -174,8 +174,8 @@ impl<'a> Source<'a> {
         position.at_end && position.stamp == file.stamp
     }
 
-    pub(super) fn survey(&self, snapshot: Snapshot, depth: Depth) -> Result<Surveyed, Error> {
-        Surveyed::new(snapshot, &self.format, depth, !self.is_following)
+    pub(super) fn survey(&self, snapshot: Snapshot, depth: Depth) -> Result<SurveyedFile, Error> {
+        SurveyedFile::new(snapshot, &self.format, depth, !self.is_following)
     }
 
     pub(super) fn walker(&self) -> Walker<'_> {
@@ -190,7 +190,7 @@ impl<'a> Source<'a> {
     /// The open positions whose files cannot be found. A file that cannot be read yet may be one of them.
     pub(super) fn lost(
         &self,
-        listing: &Listing,
+        listing: &FileListing,
         problems: &[(PathBuf, FileProblem)],
     ) -> Vec<Number> {
         let may_hide = |(path, problem): &(PathBuf, FileProblem), old: &Path| match problem.kind {
@@ -232,7 +232,7 @@ impl<'a> Source<'a> {
     pub(super) fn resume(
         &mut self,
         number: Number,
-        file: &Surveyed,
+        file: &SurveyedFile,
     ) -> Result<Option<Progress>, Error> {
         let known = self.catalog.get(number);
         let (progress, stamp) = (known.progress, known.position.stamp);
@@ -258,7 +258,7 @@ impl<'a> Source<'a> {
     /// The same progress, if the file still has its last event there.
     fn read_last_again(
         &self,
-        file: &Surveyed,
+        file: &SurveyedFile,
         progress: Progress,
     ) -> Result<Option<Progress>, Error> {
         let Some(before) = progress.before_last else { return Ok(None) };
@@ -269,7 +269,7 @@ impl<'a> Source<'a> {
     /// Reads the events between two places again. Returns the later one, if they are the same as before.
     fn read_again(
         &self,
-        file: &Surveyed,
+        file: &SurveyedFile,
         from: Progress,
         to: Progress,
     ) -> Result<Option<Progress>, Error> {
@@ -296,7 +296,7 @@ impl<'a> Source<'a> {
     fn beginning_like(
         &mut self,
         numbers: &[Number],
-        file: &Surveyed,
+        file: &SurveyedFile,
     ) -> Result<Vec<Number>, Error> {
         self.catalog.ask_for_first_events(self.ledger, numbers)?;
         let mut first_event = None;
@@ -321,7 +321,7 @@ impl<'a> Source<'a> {
         Ok(alike)
     }
 
-    fn comparer<'b>(&'b self, number: Number, file: &'b Surveyed) -> Comparer<'b> {
+    fn comparer<'b>(&'b self, number: Number, file: &'b SurveyedFile) -> Comparer<'b> {
         let Source { ledger, header, format, catalog, .. } = self;
         Comparer {
             ledger: *ledger,
@@ -334,7 +334,7 @@ impl<'a> Source<'a> {
     }
 
     /// Compares all events. A file that this process has read before, under any name, needs no receipts.
-    pub(super) fn compare(&self, number: Number, file: &Surveyed) -> Result<Comparison, Error> {
+    pub(super) fn compare(&self, number: Number, file: &SurveyedFile) -> Result<Comparison, Error> {
         let known = self.catalog.get(number);
         if let Some(progress) = known.progress.filter(|progress| !progress.is_partial)
             && matches!(known.first, FirstEvent::Hash(hash) if hash == file.first_hash)
@@ -363,8 +363,8 @@ impl<'a> Source<'a> {
     /// Also if erasures leave it open whether the file is new.
     pub(super) fn identify(
         &mut self,
-        file: &Surveyed,
-        listing: &Listing,
+        file: &SurveyedFile,
+        listing: &FileListing,
     ) -> Result<Identity, Error> {
         let (listed, (events, bytes)) = (&file.snapshot.file, file.length());
         let mut candidates = Vec::from_iter(self.catalog.of_file(listed));
@@ -424,7 +424,12 @@ impl<'a> Source<'a> {
     }
 
     /// Whether the file may be what rotation has made of an open position's file, under any name.
-    fn may_be_compressed_form(&self, number: Number, file: &Surveyed, listing: &Listing) -> bool {
+    fn may_be_compressed_form(
+        &self,
+        number: Number,
+        file: &SurveyedFile,
+        listing: &FileListing,
+    ) -> bool {
         let position = &self.catalog.get(number).position;
         file.is_compressed
             && position.state == State::Open
@@ -435,9 +440,9 @@ impl<'a> Source<'a> {
     fn judge(
         &self,
         number: Number,
-        file: &Surveyed,
+        file: &SurveyedFile,
         found: &Comparison,
-        listing: &Listing,
+        listing: &FileListing,
     ) -> Verdict {
         let (listed, position) = (&file.snapshot.file, &self.catalog.get(number).position);
         if !found.agrees() || found.equal == 0 && found.is_shorter {

@@ -3,20 +3,20 @@
 use std::time::Duration;
 
 use super::error::{Error, FileProblem, ProblemKind};
-use super::lines::Ending;
+use super::lines::EventEnd;
 use super::listing::private_hash;
 use super::reading::{Event, Events, Progress, is_document};
 use super::snapshot::Snapshot;
 use crate::events::input::InputFormat;
 use crate::events::reader::{list_in_line, opens_json_of_several_lines};
-use crate::events::review::{Warning, csv_warning};
+use crate::events::review::{InputWarning, csv_warning};
 
 /// A single run waits so long for a document that was just saved, before it takes the document's end as final.
 const SAVED_AFTER: Duration = Duration::from_secs(2);
 const LINES_HINT: &str = "--lines says that each line is one event";
 
 /// A file that can be read.
-pub(super) struct Surveyed {
+pub(super) struct SurveyedFile {
     pub(super) snapshot: Snapshot,
     pub(super) first_length: u64,
     pub(super) first_hash: u64,
@@ -35,7 +35,7 @@ pub(super) struct WholeFile {
     /// After the last event that can be sent now.
     pub(super) end: Progress,
     pub(super) has_unfinished_line: bool,
-    pub(super) warnings: Vec<Warning>,
+    pub(super) warnings: Vec<InputWarning>,
     /// Why the file must not be sent as a new one.
     pub(super) objection: Option<FileProblem>,
 }
@@ -47,7 +47,7 @@ pub(super) enum Depth {
     Whole,
 }
 
-impl Surveyed {
+impl SurveyedFile {
     /// `may_sleep` is for a command that will not come back to the file.
     ///
     /// # Errors
@@ -57,9 +57,9 @@ impl Surveyed {
         format: &InputFormat,
         depth: Depth,
         may_sleep: bool,
-    ) -> Result<Surveyed, Error> {
+    ) -> Result<SurveyedFile, Error> {
         let is_quiet = snapshot.is_quiet();
-        let surveyed = Surveyed::read(snapshot.clone(), format, depth, is_quiet);
+        let surveyed = SurveyedFile::read(snapshot.clone(), format, depth, is_quiet);
         // A fault in a document that was just changed may be its unfinished end.
         let problem = match &surveyed {
             Err(Error::File(problem)) if is_document(format) && !is_quiet => problem,
@@ -71,7 +71,7 @@ impl Surveyed {
         if may_sleep {
             std::thread::sleep(SAVED_AFTER.saturating_sub(snapshot.age()));
             if Snapshot::take(&snapshot.file)?.file.stamp == snapshot.file.stamp {
-                return Surveyed::read(snapshot, format, depth, true);
+                return SurveyedFile::read(snapshot, format, depth, true);
             }
         }
         Err(Error::File(FileProblem { kind: ProblemKind::Incomplete, ..problem.clone() }))
@@ -82,7 +82,7 @@ impl Surveyed {
         format: &InputFormat,
         depth: Depth,
         is_quiet: bool,
-    ) -> Result<Surveyed, Error> {
+    ) -> Result<SurveyedFile, Error> {
         let mut events = Events::open(&snapshot, format, Progress::default())?;
         let is_final = is_quiet || events.is_compressed;
         let is_written_once = events.is_compressed || is_document(format);
@@ -100,7 +100,7 @@ impl Surveyed {
         let is_verbatim = events.is_verbatim && !is_written_once;
         let is_compressed = events.is_compressed;
         drop(events);
-        Ok(Surveyed {
+        Ok(SurveyedFile {
             snapshot,
             first_length,
             first_hash,
@@ -121,7 +121,7 @@ impl Surveyed {
 
     /// Whether an event must wait for the rest of its line.
     pub(super) fn is_unfinished(&self, event: &Event) -> bool {
-        event.ending == Ending::File && !self.is_final
+        event.ending == EventEnd::File && !self.is_final
     }
 }
 
@@ -163,7 +163,7 @@ fn read_lines(
     // A log's first line may be a list by chance. Each of its lines is not.
     let mut list = list_in_line(&first.bytes).filter(|_| guesses);
     // A line of a log has a line end. An array that a program has saved seldom has one.
-    let may_be_log = first.ending == Ending::Whole && !snapshot.file.name().contains(".json")
+    let may_be_log = first.ending == EventEnd::Whole && !snapshot.file.name().contains(".json")
         || snapshot.file.name().contains(".jsonl");
     list.take_if(|path| path == "." && may_be_log && first.bytes.trim_ascii().starts_with(b"["));
     if guesses
@@ -176,7 +176,9 @@ fn read_lines(
             "a source takes text, found binary data",
             hint,
         ));
-    } else if guesses && first.ending == Ending::Whole && opens_json_of_several_lines(&first.bytes)
+    } else if guesses
+        && first.ending == EventEnd::Whole
+        && opens_json_of_several_lines(&first.bytes)
     {
         whole.objection = objection(
             "a source takes each line as one event, found JSON of several lines",
@@ -185,18 +187,18 @@ fn read_lines(
     }
     let mut next = Some(first);
     while let Some(event) = next {
-        if event.ending == Ending::File && !is_final {
+        if event.ending == EventEnd::File && !is_final {
             whole.has_unfinished_line = true;
             break;
         }
         whole.end = event.after;
         list.take_if(|_| list_in_line(&event.bytes).is_none());
-        if event.ending == Ending::Limit && whole.warnings.is_empty() {
+        if event.ending == EventEnd::Limit && whole.warnings.is_empty() {
             let rule = format!(
                 "a line has more than {} bytes, and is stored as several events",
                 event.bytes.len()
             );
-            whole.warnings.push(Warning::new(rule));
+            whole.warnings.push(InputWarning::new(rule));
         }
         if csv.is_some() && memchr::memchr_iter(b'"', &event.bytes).count() % 2 == 1 {
             whole.objection = objection(

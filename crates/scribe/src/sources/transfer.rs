@@ -2,11 +2,11 @@
 
 use super::batches::{Committer, QueuedEvent, Update};
 use super::error::Error;
-use super::listing::{FileId, Listing, shown};
+use super::listing::{FileId, FileListing, shown};
 use super::position::{Batch, GapKind, Number, Position, State};
 use super::reading::{Events, Progress};
 use super::source::Source;
-use super::survey::Surveyed;
+use super::survey::SurveyedFile;
 use crate::events::review::ContentCounts;
 
 /// What follows the last event that a file had to send.
@@ -23,8 +23,8 @@ pub(super) enum FileEnd {
 pub(super) struct Transfer<'t, 'a> {
     pub(super) source: &'t mut Source<'a>,
     pub(super) committer: &'t mut Committer,
-    pub(super) listing: &'t Listing,
-    pub(super) file: &'t Surveyed,
+    pub(super) listing: &'t FileListing,
+    pub(super) file: &'t SurveyedFile,
     /// That of the file's position, or the next one.
     pub(super) number: Number,
     /// Has what stays the same in the position's later versions.

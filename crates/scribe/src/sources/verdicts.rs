@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::error::FileProblem;
-use super::listing::{ListedFile, Listing};
+use super::listing::{FileListing, ListedFile};
 use super::position::{Number, Stamp};
 use super::source::Source;
 
@@ -48,7 +48,7 @@ impl Verdicts {
     }
 
     /// Forgets those that no longer apply.
-    pub(super) fn refresh(&mut self, source: &Source<'_>, listing: &Listing) {
+    pub(super) fn refresh(&mut self, source: &Source<'_>, listing: &FileListing) {
         let mut earlier = std::mem::take(&mut self.0);
         for file in &listing.files {
             let applies = |(_, verdict): &(PathBuf, Verdict)| {

@@ -14,7 +14,7 @@ use sha2::{Digest as _, Sha256};
 use super::stoppable::{Stop, Stoppable};
 use crate::cli::output::{Failure, Output, ProgressUnit, progress, say};
 use crate::events::input::{self, Fault, InputFormat};
-use crate::events::review::{ContentCounts, Warning, csv_warning, excerpt};
+use crate::events::review::{ContentCounts, InputWarning, csv_warning, excerpt};
 use crate::events::text::{self, Scrutiny};
 use crate::sources::preview::{FilePreview, Preview};
 use crate::world::blocking;
@@ -35,7 +35,7 @@ pub(super) struct Inputs {
 /// Prints each warning once.
 pub(super) struct Warnings<'a> {
     bar: &'a ProgressBar,
-    said: HashSet<Warning>,
+    said: HashSet<InputWarning>,
 }
 
 impl<'a> Warnings<'a> {
@@ -47,7 +47,7 @@ impl<'a> Warnings<'a> {
         self.said.is_empty()
     }
 
-    fn say(&mut self, warning: Warning) {
+    fn say(&mut self, warning: InputWarning) {
         let text = format!("warning: {warning}");
         if self.said.len() < WARNINGS_MAX && self.said.insert(warning) {
             self.bar.suspend(|| text.lines().for_each(say));
@@ -155,7 +155,7 @@ impl Inputs {
             first.get_or_insert_with(|| excerpt(&event));
             contents.add(&event);
         };
-        let warn = &mut |warning: Warning| {
+        let warn = &mut |warning: InputWarning| {
             if warnings.len() < WARNINGS_MAX && !warnings.contains(&warning) {
                 warnings.push(warning);
             }
@@ -181,7 +181,7 @@ impl Inputs {
         bar: &ProgressBar,
         is_strict: bool,
         take: &mut dyn FnMut(Bytes),
-        warn: &mut dyn FnMut(Warning),
+        warn: &mut dyn FnMut(InputWarning),
     ) -> Result<(), Failure> {
         let read = self.open(input, bar).map_err(Fault::Io).and_then(|mut text| {
             if self.format.csv.is_none() && !self.format.layout.only_lines {

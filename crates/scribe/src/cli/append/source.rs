@@ -304,7 +304,7 @@ impl Job {
     }
 }
 
-/// A rule of retention that covers these keys, unless a hold keeps them for ever.
+/// Finds a retention rule that covers the keys below `prefix`. Returns `None` if a permanent hold protects them.
 async fn retention_over(client: &Client, prefix: &str) -> Option<String> {
     let own = Keys::prefix(prefix.as_bytes());
     let in_force = async |action: &str| {
