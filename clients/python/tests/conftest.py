@@ -106,8 +106,10 @@ def connect(request: pytest.FixtureRequest) -> Iterator[Callable[..., Any]]:
 
 
 @pytest.fixture
-def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    found = Node(tmp_path_factory.mktemp("node"))
+def node(tmp_path: Path) -> Iterator[Node]:
+    # A node reserves 128 MiB, and pytest removes only `tmp_path` after each test.
+    (tmp_path / "node").mkdir()
+    found = Node(tmp_path / "node")
     yield found
     found.stop()
 
