@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use super::edits::Ends;
 use super::error::Error;
 use super::ledger::{Commitment, Ledger};
 use super::listing::{FileId, FileListing, ListedFile, private_hash};
@@ -230,6 +231,20 @@ impl Catalog {
             }
         }
         Ok(())
+    }
+
+    /// # Errors
+    /// The ledger refuses.
+    pub(super) fn ends(&self, ledger: &dyn Ledger, numbers: &[Number]) -> Result<Vec<Ends>, Error> {
+        let positions = || numbers.iter().map(|number| &self.get(*number).position);
+        let both = positions().flat_map(|position| [position.first_index, position.last_index]);
+        let mut found = ledger.commitments(&Vec::from_iter(both.flatten()))?.into_iter();
+        let mut next = |index: Option<u64>| index.and_then(|_| found.next().flatten());
+        let ends = |position: &Position| Ends {
+            first: next(position.first_index),
+            last: next(position.last_index),
+        };
+        Ok(positions().map(ends).collect())
     }
 
     /// For each position that has such an entry, unless it is erased.

@@ -7,7 +7,6 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::compare::Comparison;
-use super::edits::Overlap;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::{History, Order};
 use super::listing::{FileListing, shown};
@@ -121,6 +120,7 @@ impl Source<'_> {
         let (claimed, mut counted): (HashSet<Number>, _) =
             (files.iter().filter_map(own).collect(), HashSet::new());
         for (file, identity) in &files {
+            let mut first_missing = None;
             let (found, doubled) = match identity {
                 Identity::Known(number, found)
                     if !counted.insert(*number) && file.length().1 <= found.end.cursor().bytes =>
@@ -132,20 +132,20 @@ impl Source<'_> {
                 Identity::New(similar) => {
                     let similar = similar.filter(|(number, _)| !claimed.contains(number));
                     // With changed lines, the comparison place by place says which they are.
-                    match self.walker().earlier_form(
-                        file,
-                        similar.map(|(number, _)| number),
-                        &listing,
-                    )? {
-                        Some((_, overlap)) if overlap.changed == 0 => {
-                            let Overlap { equal, erased, end, .. } = overlap;
-                            (Comparison { equal, erased, end, ..Comparison::default() }, 0)
+                    let similar_number = similar.map(|(number, _)| number);
+                    match self.walker().relation(file, similar_number, &listing)? {
+                        Some((_, relation)) if relation.is_shared() => {
+                            let overlap = relation.overlap;
+                            let (equal, skipped) = (overlap.equal, overlap.skipped());
+                            let erased = overlap.uncompared - skipped;
+                            first_missing = Some(overlap.first_unknown());
+                            (Comparison { equal, erased, skipped, ..Comparison::default() }, 0)
                         }
                         _ => (similar.map(|(_, found)| found).unwrap_or_default(), 0),
                     }
                 }
             };
-            count_file(&mut report, file, &found, doubled.min(found.equal));
+            count_file(&mut report, file, &found, doubled.min(found.equal), first_missing);
         }
         report.gaps = self.recorded_gaps()?;
         Ok(report)
@@ -159,9 +159,7 @@ impl Source<'_> {
             .position
             .repeats
             .filter(|earlier| (1..number).contains(earlier));
-        earlier.map_or(Ok(0), |earlier| {
-            Ok(self.walker().overlap(earlier, file, u64::MAX, true)?.equal)
-        })
+        earlier.map_or(Ok(0), |earlier| Ok(self.walker().overlap(earlier, file, true)?.equal))
     }
 
     fn identify_whole(
@@ -188,7 +186,13 @@ impl Source<'_> {
     }
 }
 
-fn count_file(report: &mut CheckReport, file: &SurveyedFile, found: &Comparison, doubled: u64) {
+fn count_file(
+    report: &mut CheckReport,
+    file: &SurveyedFile,
+    found: &Comparison,
+    doubled: u64,
+    first_missing: Option<u64>,
+) {
     let compared = found.equal + found.uncompared() + found.differing;
     // A line that was sent in two parts counts as two events.
     let is_all = !found.is_shorter && found.end.cursor().bytes >= file.length().1;
@@ -224,7 +228,7 @@ fn count_file(report: &mut CheckReport, file: &SurveyedFile, found: &Comparison,
         findings.push(format!(
             "the ledger lacks {}, from event {} on",
             count_of(missing, "event"),
-            compared + 1
+            first_missing.unwrap_or(compared + 1)
         ));
     }
     if doubled > 0 {

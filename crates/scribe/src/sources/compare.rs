@@ -5,9 +5,9 @@
 
 use super::catalog::KnownPosition;
 use super::error::Error;
-use super::ledger::{History, Ledger, Order};
+use super::ledger::{History, Ledger, Order, StoredEvent};
 use super::lines::EventEnd;
-use super::position::{Batch, Cursor, Header, Position};
+use super::position::{Batch, Cursor, Header, Position, Span};
 use super::reading::{Events, Progress};
 use super::survey::SurveyedFile;
 use crate::events::input::InputFormat;
@@ -59,8 +59,7 @@ impl Comparison {
 struct PendingEvent {
     bytes: Vec<u8>,
     number: u64,
-    indexes: std::ops::Range<u64>,
-    piece_length: usize,
+    place: Span,
     /// The file ends inside its line, and the ledger's line was whole.
     may_be_cut: bool,
 }
@@ -152,9 +151,8 @@ impl Run<'_> {
     /// Reads the events of the version at `index`, whose lengths add up to `length`. Returns whether to go on.
     fn add_batch(&mut self, index: u64, version: &Position, length: u64) -> Result<bool, Error> {
         let (batch, mut read) = (version.batch, 0);
-        let first = index - batch.entries();
-        for place in 0..batch.events() {
-            let was_cut = place + 1 == batch.events() && version.cursor.inside_line;
+        for (place, number) in version.spans(index).into_iter().flat_map(Span::places).zip(1..) {
+            let was_cut = number == batch.events() && version.cursor.inside_line;
             let event = if was_cut {
                 self.events.read_up_to(length.saturating_sub(read))
             } else {
@@ -165,23 +163,16 @@ impl Run<'_> {
                 return Ok(false);
             };
             read += event.bytes.len() as u64;
-            let (indexes, piece_length) = match batch {
-                Batch::Events(_) => (first + place..first + place + 1, usize::MAX),
-                Batch::Pieces { length, .. } => {
-                    (first..index, usize::try_from(length).unwrap_or(usize::MAX))
-                }
-                Batch::Skipped(_) | Batch::Known(_) => {
-                    self.found.skipped += 1;
-                    continue;
-                }
-            };
+            if let Batch::Skipped(_) = place.batch {
+                self.found.skipped += 1;
+                continue;
+            }
             self.length += event.bytes.len();
             let may_be_cut = event.ending == EventEnd::File && !was_cut;
             self.pending.push(PendingEvent {
                 number: event.after.cursor().events,
                 bytes: event.bytes,
-                indexes,
-                piece_length,
+                place,
                 may_be_cut,
             });
             if (self.pending.len() >= self.wanted || self.length >= PENDING_LENGTH_MAX)
@@ -200,21 +191,11 @@ impl Run<'_> {
 
     /// Compares the pending events. Returns whether to go on.
     fn fetch(&mut self) -> Result<bool, Error> {
-        let indexes: Vec<u64> =
-            self.pending.iter().flat_map(|event| event.indexes.clone()).collect();
-        let commitments = self.comparer.ledger.commitments(&indexes)?;
-        let mut rest = &commitments[..];
-        for event in self.pending.drain(..) {
-            let (own, later) =
-                rest.split_at_checked(event.indexes.clone().count()).ok_or(Error::Outdated)?;
-            rest = later;
-            let pieces = event.bytes.chunks(event.piece_length);
-            let is_equal = pieces.len() == own.len()
-                && pieces.zip(own).all(|(piece, commitment)| {
-                    commitment.as_ref().is_none_or(|it| it.is_of(piece))
-                });
-            let found = &mut self.found;
-            if is_equal && own.iter().all(Option::is_none) {
+        let places: Vec<Span> = self.pending.iter().map(|event| event.place).collect();
+        let stored = StoredEvent::fetch(self.comparer.ledger, &places)?;
+        for (event, stored) in self.pending.drain(..).zip(stored) {
+            let (is_equal, found) = (stored.is_of(&event.bytes), &mut self.found);
+            if is_equal && stored.is_erased() {
                 found.erased += 1;
             } else if is_equal {
                 found.equal += 1;

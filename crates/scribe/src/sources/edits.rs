@@ -1,160 +1,99 @@
-//! Knows a file again that has lost lines: a person's lines were removed, its head was cut off, or it came back from a
-//! backup and then grew.
+//! Which events of a new file the source has sent from another one.
 //!
-//! Its lines are no longer at their places, so a comparison place by place finds little, and the file would be sent again
-//! whole, erased lines included. Here the entries of a position are walked in order instead, and each is looked for
-//! among the file's next lines. With the entries `a b c d` and the file `a c d x`, `b` is passed over, and `x` is new.
+//! People remove a person's lines from a log, cut its head off, or restore it from a backup. And exports of "the last
+//! seven days" overlap. Such a file gets a position of its own, which names the entries of the events that it shares.
 
-use std::collections::VecDeque;
+use std::collections::HashSet;
 use std::path::Path;
 
 use super::catalog::Catalog;
 use super::compare::SHARED_EVENTS_MAX;
 use super::error::{Error, FileProblem, ProblemKind};
-use super::ledger::{Commitment, History, Ledger, Order};
-use super::listing::{FileListing, is_in_place};
-use super::position::{Batch, Header, Number, State};
-use super::reading::{Event, Events, Progress};
+use super::ledger::{Commitment, History, Ledger, Order, StoredEvent};
+use super::listing::{FileListing, is_in_place, private_hash};
+use super::position::{Batch, Header, Number, Span, State};
+use super::reading::{Events, Progress, is_document};
+use super::status::count_of;
 use super::survey::SurveyedFile;
+use super::walk::{Beginning, Overlap, Walk};
 use crate::events::input::InputFormat;
-use crate::events::review::InputWarning;
-use crate::limits::{MIB, RECEIPTS_MAX};
+use crate::limits::RECEIPTS_MAX;
 
-/// So many changed lines in a row are noticed as changes, and so many erased ones are passed.
-const CHANGED_AHEAD: usize = 16;
-const ERASED_AHEAD_MAX: usize = 200;
-const AHEAD_LENGTH_MAX: usize = 8 * MIB;
-/// So many entries are looked for beyond the next lines. Each such search may read the whole file.
-const SEARCHES_MAX: u32 = 8;
-/// A walk ends after so many entries that the file lacks, unless the file is known to have the last one.
-const ABSENT_MAX: u64 = 2_000;
+/// A new file may overlap one of so many newest positions.
+const RECENT_POSITIONS: usize = 3;
+/// So many events of an export are searched for two equal ones.
+const DISTINCT_SAMPLE: usize = 100_000;
 
-/// How the events of a position lie in a file.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Overlap {
-    /// Events that both have, in the same order.
-    pub(super) equal: u64,
-    /// Lines in the place of erased entries.
-    pub(super) erased: u64,
-    /// Other lines among them.
-    pub(super) changed: u64,
-    /// Entries that the file lacks. Only those before the last common event count.
-    pub(super) removed: u64,
-    /// Erased entries after the last common one.
-    pub(super) erased_after: u64,
-    /// After the last common event.
-    pub(super) end: Progress,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kinship {
+    /// The file is the earlier one, less some lines, and perhaps with more at its end.
+    Edited,
+    /// The two are exports of periods that overlap.
+    Overlapping,
+    /// The file is the earlier one, with changed lines. It is sent whole.
+    Changed,
+    /// The two overlap in a few rows, but the file has equal rows, so these may be other events. It is sent whole.
+    Unclear,
 }
 
-impl Overlap {
-    /// The part of the file that is not sent again. With changed lines, the file is a new one, and there is none.
+/// What a new file has in common with an earlier one.
+pub(super) struct Relation {
+    pub(super) kinship: Kinship,
+    pub(super) overlap: Overlap,
+}
+
+impl Relation {
+    /// Whether the common events are left out.
+    pub(super) fn is_shared(&self) -> bool {
+        matches!(self.kinship, Kinship::Edited | Kinship::Overlapping)
+    }
+
+    /// What the user is told, after the file's name.
     ///
     /// # Errors
-    /// Lines that are erased in the ledger would be sent.
-    pub(super) fn known_part(
-        &self,
-        file: &SurveyedFile,
-        earlier_name: &str,
-    ) -> Result<Progress, FileProblem> {
-        let has_more = file.length().0 > self.end.cursor().events;
-        if self.erased > 0 && (self.changed > 0 || self.erased_after > 0 && has_more) {
+    /// Lines that are erased in the ledger might be sent.
+    pub(super) fn in_words(&self, earlier_name: &str) -> Result<String, FileProblem> {
+        let overlap = &self.overlap;
+        if overlap.may_renew_erased || !self.is_shared() && overlap.uncompared > 0 {
             return Err(FileProblem::new(
                 ProblemKind::Unfit,
                 format!(
-                    "it is a changed form of what was sent from {earlier_name}, and may have lines that are erased in the ledger"
+                    "it has events that were sent from {earlier_name}, and may have lines that are erased in the ledger"
                 ),
-                "remove those lines from it; or go on after it, with a new --source and --from-end",
+                "remove the erased lines from it, and those that were sent; or go on after it, with a new --source and --from-end",
             ));
         }
-        Ok(if self.changed == 0 { self.end } else { Progress::default() })
-    }
-
-    /// Whether it is more than two files share by chance, as a banner or a footer.
-    fn is_telling(&self, file: &SurveyedFile) -> bool {
-        let is_all = self.end.cursor().events >= file.length().0;
-        let has_lost_lines = self.removed + self.erased > 0;
-        self.equal > SHARED_EVENTS_MAX
-            || has_lost_lines && self.changed == 0 && (self.equal > 1 || is_all)
-            || has_lost_lines && self.equal > self.removed + self.changed + 1
-    }
-}
-
-/// The file's next lines, while entries are offered to them.
-struct Walk<'a> {
-    file: &'a SurveyedFile,
-    format: &'a InputFormat,
-    events: Events<'a>,
-    ahead: VecDeque<Event>,
-    /// The walk looks at no line after this one.
-    last_event: u64,
-    /// Entries that the file lacks. Only those after the last common event count.
-    absent: u64,
-    /// The file has the position's last event, so its first may be anywhere before that.
-    is_thorough: bool,
-    searches: u32,
-    found: Overlap,
-}
-
-impl Walk<'_> {
-    /// `None` is an entry that cannot be compared.
-    fn offer(&mut self, entry: Option<&Commitment>) -> Result<(), Error> {
-        let Some(entry) = entry else {
-            self.found.erased_after += 1;
-            return Ok(());
-        };
-        let wanted = CHANGED_AHEAD + 1 + ERASED_AHEAD_MAX.min(self.found.erased_after as usize);
-        while self.ahead.len() < wanted
-            && self.ahead.iter().map(|event| event.bytes.len()).sum::<usize>() < AHEAD_LENGTH_MAX
-        {
-            let is_wanted = |event: &Event| {
-                !self.file.is_unfinished(event) && event.after.cursor().events <= self.last_event
-            };
-            let Some(event) = self.events.read()?.filter(is_wanted) else { break };
-            self.ahead.push_back(event);
-        }
-        let near = self.ahead.iter().take(wanted).position(|event| entry.is_of(&event.bytes));
-        let end = match near {
-            Some(place) => self.ahead.drain(..=place).next_back().map(|event| event.after),
-            None => self.search(entry)?,
-        };
-        let Some(end) = end else {
-            self.absent += 1;
-            return Ok(());
-        };
-        let passed = end.cursor().events - self.found.end.cursor().events - 1;
-        let found = &mut self.found;
-        let erased = std::mem::take(&mut found.erased_after);
-        found.erased += erased.min(passed);
-        found.changed += passed.saturating_sub(erased);
-        found.removed += std::mem::take(&mut self.absent) + erased.saturating_sub(passed);
-        found.equal += 1;
-        found.end = end;
-        Ok(())
-    }
-
-    /// Looks further for an entry that follows many erased ones, or that new lines may precede. Goes on after it.
-    fn search(&mut self, entry: &Commitment) -> Result<Option<Progress>, Error> {
-        let from = self.found.end;
-        let reach = match self.found.erased_after {
-            _ if self.searches == SEARCHES_MAX => return Ok(None),
-            _ if self.is_thorough && self.found.equal == 0 => u64::MAX,
-            erased if erased > ERASED_AHEAD_MAX as u64 => erased + 1 + CHANGED_AHEAD as u64,
-            _ => return Ok(None),
-        };
-        self.searches += 1;
-        let last_event = self.last_event.min(from.cursor().events.saturating_add(reach));
-        let mut events = Events::open(&self.file.snapshot, self.format, from)?;
-        while let Some(event) =
-            events.read()?.filter(|event| event.after.cursor().events <= last_event)
-        {
-            if entry.is_of(&event.bytes) && !self.file.is_unfinished(&event) {
-                self.events = events;
-                self.ahead.clear();
-                return Ok(Some(event.after));
+        let common = count_of(overlap.equal, "event");
+        Ok(match self.kinship {
+            Kinship::Edited => format!(
+                "is what was sent from {earlier_name}, less some lines; its {common} from there are not sent again"
+            ),
+            Kinship::Overlapping => {
+                format!("overlaps {earlier_name} in {common}; only its other events are sent")
             }
-        }
-        Ok(None)
+            Kinship::Changed => format!(
+                "has {common} in common with what was sent from {earlier_name}, and {} among them; it is a new file, and is sent from its first line",
+                count_of(overlap.changed, "other")
+            ),
+            Kinship::Unclear => format!(
+                "may overlap {earlier_name} in {common}, but some of its own events are equal, too; it is sent whole"
+            ),
+        })
     }
+}
+
+/// Whether it is more than two files share by chance, as a banner or a footer.
+fn is_telling(overlap: &Overlap) -> bool {
+    let has_lost_lines = overlap.removed + overlap.uncompared > 0;
+    overlap.equal > SHARED_EVENTS_MAX
+        || has_lost_lines && overlap.changed == 0 && (overlap.equal > 1 || !overlap.has_more)
+        || has_lost_lines && overlap.equal > overlap.removed + overlap.changed + 1
+}
+
+/// The first and the last event of an earlier file, unless they are erased.
+pub(super) struct Ends {
+    pub(super) first: Option<Commitment>,
+    pub(super) last: Option<Commitment>,
 }
 
 /// Walks the entries of a source's positions.
@@ -166,8 +105,106 @@ pub(super) struct Walker<'a> {
 }
 
 impl Walker<'_> {
-    /// The position of which this new file is a later form, if that position's own file is gone. `similar` has some of
-    /// its events at the same places.
+    /// The position with which a new file shares events. `similar` has some of them at the same places.
+    pub(super) fn relation(
+        &self,
+        file: &SurveyedFile,
+        similar: Option<Number>,
+        listing: &FileListing,
+    ) -> Result<Option<(Number, Relation)>, Error> {
+        if let Some((number, overlap)) = self.earlier_form(file, similar, listing)? {
+            let kinship = match overlap.changed {
+                0 => Kinship::Edited,
+                _ if self.as_window(file, &overlap)? == Some(Kinship::Overlapping) => {
+                    Kinship::Overlapping
+                }
+                _ => Kinship::Changed,
+            };
+            return Ok(Some((number, Relation { kinship, overlap })));
+        }
+        if !is_document(self.format) && file.length().0 <= SHARED_EVENTS_MAX {
+            return Ok(None);
+        }
+        let mut numbers = Vec::from_iter((1..=self.catalog.len()).rev().take(RECENT_POSITIONS));
+        let same_name = self.catalog.of_same_name(&file.snapshot.file);
+        numbers.extend(same_name.filter(|number| !numbers.contains(number)));
+        let ends = self.catalog.ends(self.ledger, &numbers)?;
+        let found = self.window(file, &ends, |place| self.overlap(numbers[place], file, true))?;
+        Ok(found.map(|(place, relation)| (numbers[place], relation)))
+    }
+
+    /// As [`Walker::relation`], with a file that a dry run would have sent before.
+    pub(super) fn relation_to_file(
+        &self,
+        file: &SurveyedFile,
+        earlier: &SurveyedFile,
+        ends: &Ends,
+    ) -> Result<Option<Relation>, Error> {
+        let overlap = |_| {
+            let mut walk = Walk::new(file, self.format, true)?;
+            let mut events = Events::open(&earlier.snapshot, self.format, Progress::default())?;
+            while let Some(event) = events.read()?.filter(|event| !earlier.is_unfinished(event)) {
+                walk.offer(&StoredEvent::unsent(event.after.cursor().events, &event.bytes))?;
+            }
+            walk.finish()
+        };
+        Ok(self.window(file, std::slice::from_ref(ends), overlap)?.map(|(_, relation)| relation))
+    }
+
+    /// The first of several earlier files that this one overlaps. Only one with an end inside this file is walked.
+    fn window(
+        &self,
+        file: &SurveyedFile,
+        ends: &[Ends],
+        overlap_with: impl Fn(usize) -> Result<Overlap, Error>,
+    ) -> Result<Option<(usize, Relation)>, Error> {
+        let is_unknown = |ends: &Ends| ends.first.is_none() || ends.last.is_none();
+        let mut is_inside: Vec<bool> =
+            ends.iter().map(|ends| is_unknown(ends) && is_document(self.format)).collect();
+        let mut events = Events::open(&file.snapshot, self.format, Progress::default())?;
+        while is_inside.contains(&false)
+            && let Some(event) = events.read()?
+        {
+            let is_first = event.after.cursor().events == 1;
+            for (ends, is_inside) in ends.iter().zip(&mut is_inside) {
+                let mut both = ends.last.iter().chain(ends.first.iter().filter(|_| !is_first));
+                *is_inside = *is_inside || both.any(|end| end.is_of(&event.bytes));
+            }
+        }
+        for place in (0..ends.len()).filter(|place| is_inside[*place]) {
+            let overlap = overlap_with(place)?;
+            if let Some(kinship) = self.as_window(file, &overlap)? {
+                return Ok(Some((place, Relation { kinship, overlap })));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether one of the two begins inside the other, and they go on together until one ends.
+    fn as_window(&self, file: &SurveyedFile, overlap: &Overlap) -> Result<Option<Kinship>, Error> {
+        let late_rows = overlap.changed - overlap.spans.first().map_or(0, |(before, _)| *before);
+        if overlap.beginning == Beginning::Level
+            || overlap.has_more && overlap.removed_after > 0
+            || overlap.equal <= late_rows
+        {
+            return Ok(None);
+        }
+        // Equal bytes are the same event only where events differ, as rows with an id or a time do.
+        let (mut all, mut common, mut has_equal_events) = (HashSet::new(), HashSet::new(), false);
+        let mut events = Events::open(&file.snapshot, self.format, Progress::default())?;
+        while let Some(event) = events.read()? {
+            let hash = private_hash(&event.bytes);
+            has_equal_events |= all.len() < DISTINCT_SAMPLE && !all.insert(hash);
+            common.extend(overlap.place_of(event.after.cursor().events).map(|_| hash));
+            if common.len() as u64 > SHARED_EVENTS_MAX {
+                return Ok(Some(Kinship::Overlapping));
+            }
+        }
+        let kinship = if has_equal_events { Kinship::Unclear } else { Kinship::Overlapping };
+        Ok(is_document(self.format).then_some(kinship))
+    }
+
+    /// The position of which this new file is a later form, if that position's own file is gone.
     pub(super) fn earlier_form(
         &self,
         file: &SurveyedFile,
@@ -197,19 +234,12 @@ impl Walker<'_> {
         );
         candidates.dedup();
         for number in candidates {
-            let overlap = self.overlap(number, file, u64::MAX, with_last_event == Some(number))?;
-            if overlap.is_telling(file) {
+            let overlap = self.overlap(number, file, with_last_event == Some(number))?;
+            if is_telling(&overlap) {
                 return Ok(Some((number, overlap)));
             }
         }
         Ok(None)
-    }
-
-    /// The newest position, if a new table has its last row. Exports of "the last seven days" overlap like that.
-    pub(super) fn overlapping_export(&self, file: &SurveyedFile) -> Result<Option<Number>, Error> {
-        let newest =
-            Some(self.catalog.len()).filter(|number| *number > 0 && self.format.csv.is_some());
-        self.with_last_event_in(file, newest, Vec::new())
     }
 
     /// `same_name` if its last event is any line of the file, or else a neighbour whose last event is the file's last.
@@ -240,78 +270,44 @@ impl Walker<'_> {
         Ok(neighbours.into_iter().find(ends_file))
     }
 
-    /// Looks for the events of a position among the file's first `last_event` ones.
+    /// Looks for the events of a position in the file.
     pub(super) fn overlap(
         &self,
         number: Number,
         file: &SurveyedFile,
-        last_event: u64,
         is_thorough: bool,
     ) -> Result<Overlap, Error> {
-        let events = Events::open(&file.snapshot, self.format, Progress::default())?;
-        let mut walk = Walk {
-            file,
-            format: self.format,
-            is_thorough,
-            searches: 0,
-            events,
-            ahead: VecDeque::new(),
-            last_event,
-            absent: 0,
-            found: Overlap::default(),
-        };
-        // A file that was edited before has its first events in earlier positions.
-        let earlier = |number: &Number| {
-            self.catalog
-                .get(*number)
-                .position
-                .edited_from
-                .filter(|earlier| (1..*number).contains(earlier))
-        };
-        let chain: Vec<Number> = std::iter::successors(Some(number), earlier).collect();
-        let mut indexes = Vec::new();
-        for number in chain.into_iter().rev() {
-            let key = self.header.position_key(number);
-            let mut history = History::new(
-                self.ledger,
-                &key,
-                0..self.catalog.get(number).index + 1,
-                Order::OldestFirst,
-            );
-            while let Some(version) = history.read()? {
-                let batch = self
-                    .header
-                    .decode_position(&key, version.index, version.value.as_deref())?
-                    .batch;
-                let entries = version.index - batch.entries()..version.index;
-                match batch {
-                    Batch::Events(_) => indexes.extend(entries),
-                    Batch::Known(_) => {}
-                    Batch::Pieces { .. } | Batch::Skipped(_) => {
-                        self.offer_all(&mut walk, &mut indexes)?;
-                        walk.found.erased_after += batch.events();
-                    }
+        let mut walk = Walk::new(file, self.format, is_thorough)?;
+        let (key, versions) =
+            (self.header.position_key(number), 0..self.catalog.get(number).index + 1);
+        let mut history = History::new(self.ledger, &key, versions, Order::OldestFirst);
+        let mut places = Vec::new();
+        while let Some(version) = history.read()? {
+            let position =
+                self.header.decode_position(&key, version.index, version.value.as_deref())?;
+            for span in position.spans(version.index) {
+                if let Batch::Skipped(_) = span.batch {
+                    self.offer_all(&mut walk, &mut places)?;
+                    walk.offer_erased(span);
+                    continue;
                 }
-                if indexes.len() >= RECEIPTS_MAX {
-                    self.offer_all(&mut walk, &mut indexes)?;
-                    if walk.absent > ABSENT_MAX && !is_thorough {
-                        return Ok(walk.found);
+                for place in span.places() {
+                    places.push(place);
+                    if places.len() >= RECEIPTS_MAX {
+                        self.offer_all(&mut walk, &mut places)?;
+                    }
+                    if walk.is_hopeless() {
+                        return walk.finish();
                     }
                 }
             }
         }
-        self.offer_all(&mut walk, &mut indexes)?;
-        Ok(walk.found)
+        self.offer_all(&mut walk, &mut places)?;
+        walk.finish()
     }
 
-    fn offer_all(&self, walk: &mut Walk<'_>, indexes: &mut Vec<u64>) -> Result<(), Error> {
-        let commitments = self.ledger.commitments(&std::mem::take(indexes))?;
-        commitments.iter().try_for_each(|entry| walk.offer(entry.as_ref()))
+    fn offer_all(&self, walk: &mut Walk<'_>, places: &mut Vec<Span>) -> Result<(), Error> {
+        let stored = StoredEvent::fetch(self.ledger, &std::mem::take(places))?;
+        stored.iter().try_for_each(|stored| walk.offer(stored))
     }
-}
-
-/// The warning for [`Walker::overlapping_export`].
-pub(super) fn overlap_warning(earlier_name: &str) -> InputWarning {
-    InputWarning::new(format!("it has the last row of {earlier_name}, too; the rows that two exports share are stored twice"))
-        .hint("export each row once, or let one file grow at its end")
 }

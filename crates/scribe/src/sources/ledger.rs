@@ -5,6 +5,7 @@ use std::ops::Range;
 use scribe_proof::{Hash, Leaf, Opening, Receipt, commitment};
 
 use super::error::Error;
+use super::position::{Batch, Span};
 
 /// One version of a key below `sources/`.
 #[derive(Debug, Clone)]
@@ -34,8 +35,59 @@ impl Commitment {
         Some(Commitment { opening: receipt.opening?, hash })
     }
 
+    /// Of a value that is in no ledger.
+    pub(super) fn unsalted(value: &[u8]) -> Commitment {
+        let opening = Opening { salt: Default::default(), metadata: Vec::new() };
+        Commitment { hash: commitment(&opening.salt, &opening.metadata, value), opening }
+    }
+
     pub(crate) fn is_of(&self, value: &[u8]) -> bool {
         commitment(&self.opening.salt, &self.opening.metadata, value) == self.hash
+    }
+}
+
+/// Tells whether an event in the ledger has given bytes.
+pub(super) struct StoredEvent {
+    pub(super) place: Span,
+    /// One for each of its entries; `None` for an erased one.
+    commitments: Vec<Option<Commitment>>,
+}
+
+impl StoredEvent {
+    /// Each place is that of one event.
+    pub(super) fn fetch(ledger: &dyn Ledger, places: &[Span]) -> Result<Vec<StoredEvent>, Error> {
+        let indexes: Vec<u64> = places.iter().flat_map(|place| place.indexes()).collect();
+        let mut commitments = ledger.commitments(&indexes)?.into_iter();
+        if commitments.len() != indexes.len() {
+            return Err(Error::Outdated);
+        }
+        let stored = |place: &Span| StoredEvent {
+            place: *place,
+            commitments: commitments.by_ref().take(place.indexes().count()).collect(),
+        };
+        Ok(places.iter().map(stored).collect())
+    }
+
+    /// An event that a dry run takes as stored.
+    pub(super) fn unsent(index: u64, bytes: &[u8]) -> StoredEvent {
+        let place = Span { index, batch: Batch::Events(1) };
+        StoredEvent { place, commitments: vec![Some(Commitment::unsalted(bytes))] }
+    }
+
+    pub(super) fn is_erased(&self) -> bool {
+        self.commitments.iter().all(Option::is_none)
+    }
+
+    /// An erased entry passes for any bytes.
+    pub(super) fn is_of(&self, bytes: &[u8]) -> bool {
+        let pieces = bytes.chunks(match self.place.batch {
+            Batch::Pieces { length, .. } => usize::try_from(length).unwrap_or(usize::MAX),
+            _ => usize::MAX,
+        });
+        pieces.len() == self.commitments.len()
+            && pieces
+                .zip(&self.commitments)
+                .all(|(piece, commitment)| commitment.as_ref().is_none_or(|it| it.is_of(piece)))
     }
 }
 
@@ -70,6 +122,9 @@ pub(crate) enum Commit {
 }
 
 pub(crate) trait Ledger {
+    /// The sources that this token can list.
+    fn source_names(&self) -> Result<Vec<String>, Error>;
+
     /// The newest version of each key.
     fn latest(&self, keys: &[String]) -> Result<Vec<Option<Version>>, Error>;
 

@@ -99,8 +99,8 @@ impl ListedFile {
         ends.take_while(|end| *end > folder + 1).map(|end| name[..end].to_owned()).collect()
     }
 
-    /// Oldest first. A clock's tick can be longer than a rotation, so then `log.2` precedes `log.1`, and that `log`.
-    fn age_order(&self) -> (i64, &[u8], Reverse<Option<u32>>, &[u8]) {
+    /// The name of the log, and then oldest first by the usual names of rotation: `log.2`, `log.1`, `log`.
+    fn name_order(&self) -> (&[u8], Reverse<Option<u32>>, &[u8]) {
         let path = self.path.as_os_str().as_bytes();
         let unpacked = path.strip_suffix(b".gz").or(path.strip_suffix(b".zst")).unwrap_or(path);
         let digits = unpacked.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
@@ -112,7 +112,31 @@ impl ListedFile {
                 ([stem @ .., b'.' | b'-'], _) if digits > 4 => (stem, Some(u32::MAX)),
                 _ => (unpacked, None),
             };
-        (self.stamp.modified_ns, stem, Reverse(turn), path)
+        (stem, Reverse(turn), path)
+    }
+}
+
+/// Oldest first. Names decide within one tick of the clock, and where the times cannot be those of the writing.
+fn sort_by_age(files: &mut [ListedFile]) {
+    files.sort_by(|one, other| {
+        let by_time = one.stamp.modified_ns.cmp(&other.stamp.modified_ns);
+        by_time.then_with(|| one.name_order().cmp(&other.name_order()))
+    });
+    let mut logs: HashMap<u64, Vec<usize>> = HashMap::new();
+    for (place, file) in files.iter().enumerate() {
+        logs.entry(private_hash(file.name_order().0)).or_default().push(place);
+    }
+    for places in logs.into_values().filter(|places| places.len() > 1) {
+        let mut log: Vec<ListedFile> = places.iter().map(|place| files[*place].clone()).collect();
+        let is_live = |file: &ListedFile| file.name_order().0 == file.path.as_os_str().as_bytes();
+        match log.iter().rev().position(is_live) {
+            None | Some(0) => continue,
+            // One rotated file may be written late, or be compressed then.
+            Some(1) => log.sort_by_key(is_live),
+            // The files were copied without their times.
+            Some(_) => log.sort_by(|one, other| one.name_order().cmp(&other.name_order())),
+        }
+        places.into_iter().zip(log).for_each(|(place, file)| files[place] = file);
     }
 }
 
@@ -255,7 +279,7 @@ impl Lister {
                 break;
             }
         }
-        listing.files.sort_by(|one, other| one.age_order().cmp(&other.age_order()));
+        sort_by_age(&mut listing.files);
         for file in &listing.files {
             listing.ids.insert(file.id());
             listing.newest_ns = listing.newest_ns.max(file.stamp.modified_ns);

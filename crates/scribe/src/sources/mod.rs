@@ -13,8 +13,8 @@
 //! check.rs      --check
 //! preview.rs    --dry-run
 //! source.rs     what these three share: which position a file belongs to; compare.rs compares it with one
-//! edits.rs      knows a file again that has lost lines
-//! catalog.rs    the positions in memory
+//! edits.rs      which events a new file shares with an earlier one; walk.rs looks for them
+//! catalog.rs    the positions in memory; other_sources.rs asks those of other sources
 //! survey.rs     a file's length and faults, before it is sent
 //! reading.rs    the events of a file, from any place; lines.rs and snapshot.rs are below it
 //! listing.rs    which files there are
@@ -35,6 +35,7 @@ pub(crate) mod fuzzing;
 pub(crate) mod ledger;
 mod lines;
 mod listing;
+mod other_sources;
 pub(crate) mod position;
 pub(crate) mod preview;
 mod reading;
@@ -48,3 +49,4 @@ mod survey;
 mod tests;
 mod transfer;
 mod verdicts;
+mod walk;

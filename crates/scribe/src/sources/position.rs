@@ -1,6 +1,7 @@
 //! What a source stores: positions, gaps, and the mark of `--from-end`. `docs/format-sources.md` describes each field.
 
 use std::fmt;
+use std::ops::Range;
 
 use scribe_client::wire::TRANSACTION_OPERATIONS_MAX;
 use serde::{Deserialize, Serialize};
@@ -74,7 +75,7 @@ pub(super) enum Batch {
     Pieces { entries: u64, length: u64 },
     /// `--from-end` has left them out.
     Skipped(u64),
-    /// The position `edited_from` has them.
+    /// They were sent from another file. The position's `known` has their entries.
     Known(u64),
 }
 
@@ -101,6 +102,69 @@ impl Default for Batch {
     }
 }
 
+/// Events that follow each other in a file and in the ledger.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Span {
+    /// Of the first entry; 0 if there is none.
+    pub(super) index: u64,
+    /// Never `Known`.
+    #[serde(flatten)]
+    pub(super) batch: Batch,
+}
+
+impl Span {
+    pub(super) fn indexes(self) -> Range<u64> {
+        self.index..self.index + self.batch.entries()
+    }
+
+    /// The span without its first events, unless none is left.
+    pub(super) fn after(self, events: u64) -> Option<Span> {
+        let rest = self.batch.events().checked_sub(events).filter(|rest| *rest > 0)?;
+        Some(match self.batch {
+            Batch::Events(_) => Span { index: self.index + events, batch: Batch::Events(rest) },
+            Batch::Pieces { .. } => self,
+            Batch::Skipped(_) | Batch::Known(_) => Span { index: 0, batch: Batch::Skipped(rest) },
+        })
+    }
+
+    /// The span of one event, which so many others precede.
+    pub(super) fn place(self, before: u64) -> Span {
+        match self.batch {
+            Batch::Events(_) => Span { index: self.index + before, batch: Batch::Events(1) },
+            Batch::Pieces { .. } => self,
+            Batch::Skipped(_) | Batch::Known(_) => Span { index: 0, batch: Batch::Skipped(1) },
+        }
+    }
+
+    pub(super) fn places(self) -> impl Iterator<Item = Span> {
+        (0..self.batch.events()).map(move |before| self.place(before))
+    }
+
+    /// Adds the events of `next` if they directly follow. Returns whether they do.
+    pub(super) fn extend(&mut self, next: Span) -> bool {
+        match (&mut self.batch, next.batch) {
+            (Batch::Events(own), Batch::Events(more)) if self.index + *own == next.index => {
+                *own += more
+            }
+            (Batch::Skipped(own), Batch::Skipped(more)) => *own += more,
+            _ => return false,
+        }
+        true
+    }
+
+    /// Whether its numbers make sense in a position at this index.
+    fn fits_before(self, index: u64) -> bool {
+        let is_stored = match self.batch {
+            Batch::Pieces { entries, length } => {
+                length > 0 && (1..=ENTRIES_MAX as u64).contains(&entries)
+            }
+            Batch::Events(_) | Batch::Skipped(_) => true,
+            Batch::Known(_) => false,
+        };
+        is_stored && self.index.checked_add(self.batch.entries()).is_some_and(|end| end <= index)
+    }
+}
+
 /// How far one file is in the ledger.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Position {
@@ -114,6 +178,9 @@ pub(super) struct Position {
     pub(super) at_end: bool,
     pub(super) state: State,
     pub(super) batch: Batch,
+    /// Where the events of a `Known` batch are.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) known: Vec<Span>,
     pub(super) first_length: u64,
     /// The entry of the first event, unless no single entry has it. Absent in the transaction that has that entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -121,9 +188,9 @@ pub(super) struct Position {
     /// The last entry of an event. Absent in a transaction that has entries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) last_index: Option<u64>,
-    /// The position of this file before it lost lines.
+    /// A position that has some of the file's events after `cursor`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) edited_from: Option<Number>,
+    pub(super) shares_with: Option<Number>,
     /// The position of this file before its lines were changed. Their common events are in the ledger twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) repeats: Option<Number>,
@@ -291,10 +358,12 @@ impl Header {
     ) -> Result<Position, Error> {
         let position: Position = self.decode(key, value)?;
         let Position { batch, cursor, .. } = position;
-        let has_empty_pieces =
-            matches!(batch, Batch::Pieces { entries: 0, .. } | Batch::Pieces { length: 0, .. });
-        if has_empty_pieces
-            || batch.entries() > index.min(ENTRIES_MAX as u64)
+        let events_in = |spans: &[Span]| {
+            spans.iter().try_fold(0_u64, |sum, span| sum.checked_add(span.batch.events()))
+        };
+        if batch.entries() > index.min(ENTRIES_MAX as u64)
+            || !position.spans(index).iter().all(|span| span.fits_before(index))
+            || events_in(&position.spans(index)) != Some(batch.events())
             || batch.events() > cursor.events
             || cursor.events > cursor.bytes
             || position.first_index.max(position.last_index) >= Some(index)
@@ -324,6 +393,34 @@ fn foreign(key: &str, cause: impl fmt::Display) -> Error {
 }
 
 impl Position {
+    /// Where the events of this version are, if it is the entry at `index`.
+    pub(super) fn spans(&self, index: u64) -> Vec<Span> {
+        match self.batch {
+            Batch::Known(_) => self.known.clone(),
+            Batch::Skipped(_) => vec![Span { index: 0, batch: self.batch }],
+            batch => vec![Span { index: index - batch.entries(), batch }],
+        }
+    }
+
+    /// The next version, so far without events.
+    pub(super) fn next(&self) -> Position {
+        Position { batch: Batch::default(), known: Vec::new(), ..self.clone() }
+    }
+
+    /// Makes this the version for events that the ledger has from another file.
+    pub(super) fn set_known(&mut self, spans: Vec<Span>) {
+        let events = spans.iter().map(|span| span.batch.events()).sum();
+        if let Some(Span { index, batch: Batch::Events(_) }) = spans.first()
+            && events == self.cursor.events
+        {
+            self.first_index = Some(*index);
+        }
+        self.last_index =
+            spans.iter().rev().find_map(|span| span.indexes().last()).or(self.last_index);
+        self.batch = Batch::Known(events);
+        self.known = spans;
+    }
+
     /// The position with the indexes that its transaction has got.
     pub(super) fn committed_at(mut self, index: u64) -> Position {
         let entries = self.batch.entries();

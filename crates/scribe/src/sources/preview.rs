@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-use super::edits::overlap_warning;
+use super::edits::{Ends, Relation};
 use super::error::{Error, FileProblem, ProblemKind};
+use super::ledger::Commitment;
 use super::listing::{FileListing, ListedFile, shown};
 use super::position::{Gap, GapKind, Number};
 use super::reading::{Events, Progress, is_document};
@@ -14,6 +15,7 @@ use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
 use super::status::count_of;
 use super::survey::{Depth, SurveyedFile};
+use super::walk::Overlap;
 use crate::events::review::{ContentCounts, excerpt};
 
 #[derive(Debug, Default, Serialize)]
@@ -75,6 +77,8 @@ pub(crate) struct Preview {
 struct Plan {
     /// The files with new events, by the hash of their first event.
     sent: HashMap<u64, Vec<SurveyedFile>>,
+    /// The hash of the first event of the last of them, and its ends.
+    last_sent: Option<(u64, Ends)>,
     /// The positions that another file would continue.
     continued: HashSet<Number>,
     problems: Vec<(PathBuf, FileProblem)>,
@@ -87,7 +91,9 @@ impl Source<'_> {
     /// The ledger refuses, or a file is rotated meanwhile.
     pub(crate) fn preview(&mut self, from_end: bool) -> Result<Preview, Error> {
         self.load()?;
-        self.say_if_new(from_end);
+        if !from_end {
+            self.expect_no_other_sender()?;
+        }
         let listing = self.list();
         if from_end && self.begins_at_end() {
             Source::expect_old_files(&listing)?;
@@ -175,13 +181,6 @@ impl Source<'_> {
                 Identity::New(found) => similar = found.map(|(number, _)| number),
             }
         }
-        if known.is_none()
-            && let Some((earlier, overlap)) = self.walker().earlier_form(&file, similar, listing)?
-        {
-            let name = shown(self.catalog.get(earlier).position.file.as_ref());
-            known = Some(overlap.known_part(&file, &name).map_err(Error::File)?)
-                .filter(|_| overlap.changed == 0);
-        }
         if let Some(objection) = whole.objection.as_ref().filter(|_| known.is_none()) {
             return Err(Error::File(objection.clone()));
         }
@@ -195,30 +194,61 @@ impl Source<'_> {
                 .filter(|end| end.cursor().bytes > from.cursor().bytes)
                 .unwrap_or(from);
         }
+        let related = if from.cursor().events == 0 && preview.events > 0 {
+            self.planned_relation(&file, similar, listing, plan)?
+        } else {
+            None
+        };
+        let mut shared = Overlap::default();
+        if let Some((earlier_name, relation)) = related {
+            let words = relation.in_words(&earlier_name).map_err(Error::File)?;
+            if relation.is_shared() {
+                shared = relation.overlap;
+            } else {
+                preview.warnings.push(format!("it {words}"));
+            }
+        }
         let (mut events, mut contents) =
             (Events::open(&file.snapshot, &self.format, from)?, ContentCounts::default());
+        let mut last = None;
         while let Some(event) = events.read()?.filter(|event| !file.is_unfinished(event)) {
-            preview.first.get_or_insert_with(|| excerpt(&event.bytes));
-            contents.add(&event.bytes);
+            if shared.place_of(event.after.cursor().events).is_none() {
+                preview.first.get_or_insert_with(|| excerpt(&event.bytes));
+                contents.add(&event.bytes);
+            }
+            last = Some(event);
         }
         drop(events);
         preview.new_events = Some(contents.events);
         if contents.events > 0 {
-            preview.warnings = whole
-                .warnings
-                .iter()
-                .chain(&contents.warnings())
-                .map(ToString::to_string)
-                .collect();
-            if let Some(earlier) =
-                self.walker().overlapping_export(&file)?.filter(|_| known.is_none())
-            {
-                let name = shown(self.catalog.get(earlier).position.file.as_ref());
-                preview.warnings.push(overlap_warning(&name).to_string());
-            }
+            let warnings = whole.warnings.iter().cloned().chain(contents.warnings());
+            preview.warnings.extend(warnings.map(|warning| warning.to_string()));
+            let first = Events::open(&file.snapshot, &self.format, Progress::default())?.read()?;
+            let [first, last] =
+                [first, last].map(|event| event.map(|event| Commitment::unsalted(&event.bytes)));
+            plan.last_sent = Some((file.first_hash, Ends { first, last }));
             plan.sent.entry(file.first_hash).or_default().push(file);
         }
         Ok(preview)
+    }
+
+    /// The name of the file, sent or to be sent, with which a new one shares events.
+    fn planned_relation(
+        &self,
+        file: &SurveyedFile,
+        similar: Option<Number>,
+        listing: &FileListing,
+        plan: &Plan,
+    ) -> Result<Option<(String, Relation)>, Error> {
+        if let Some((hash, ends)) = &plan.last_sent
+            && let Some(earlier) = plan.sent.get(hash).and_then(|files| files.last())
+            && let Some(relation) = self.walker().relation_to_file(file, earlier, ends)?
+        {
+            return Ok(Some((shown(&earlier.snapshot.file.path), relation)));
+        }
+        let name_of = |number| shown(self.catalog.get(number).position.file.as_ref());
+        let related = self.walker().relation(file, similar, listing)?;
+        Ok(related.map(|(number, relation)| (name_of(number), relation)))
     }
 
     /// The place in `file` up to which the two have the same events, if one of them ends there.

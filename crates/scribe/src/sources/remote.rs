@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::error::Error;
 use super::ledger::{Commit, Commitment, Ledger, Order, Transaction, Version};
-use super::position::Header;
+use super::position::{Header, PREFIX};
 use super::status::Status;
 use crate::access::reach::{may_read, may_write};
 
@@ -195,6 +195,32 @@ impl Remote {
 }
 
 impl Ledger for Remote {
+    fn source_names(&self) -> Result<Vec<String>, Error> {
+        // `0` is the byte after `/`, so each request passes over all keys of one source.
+        let after = |folder: &str| format!("{}0", folder.trim_end_matches('/'));
+        let (mut names, mut start) = (Vec::new(), PREFIX.to_owned());
+        loop {
+            let list = || self.client.list().start(&start).end(after(PREFIX)).limit(1);
+            let page = match self.ask(async || list().send().await) {
+                // Such a token is for some sources, and is refused under a mistyped name.
+                Err(Error::Ledger(error)) if error.code() == Some(ErrorCode::Forbidden) => {
+                    return Ok(names);
+                }
+                page => page?,
+            };
+            let Some(key) = page.keys.first().and_then(|found| found.key.as_deref()) else {
+                return Ok(names);
+            };
+            start = match key.strip_prefix(PREFIX).and_then(|rest| rest.split_once('/')) {
+                Some((name, _)) => {
+                    names.push(name.to_owned());
+                    after(&format!("{PREFIX}{name}"))
+                }
+                None => format!("{key}\0"),
+            };
+        }
+    }
+
     fn latest(&self, keys: &[String]) -> Result<Vec<Option<Version>>, Error> {
         let found = self.ask(async || self.client.get_many(keys).send().await)?.entries;
         if found.len() != keys.len() {

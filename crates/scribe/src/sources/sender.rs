@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 use super::batches::{Committer, Update};
 use super::catalog::FirstEvent;
 use super::compare::{Comparison, SHARED_EVENTS_MAX};
-use super::edits::overlap_warning;
+use super::edits::Kinship;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::listing::{FileId, FileListing, ListedFile, shown};
-use super::position::{Batch, Gap, GapKind, Number, Position, State};
+use super::position::{Gap, GapKind, Number, Position, State};
 use super::reading::Progress;
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
@@ -23,6 +23,7 @@ use super::status::count_of;
 use super::survey::{Depth, SurveyedFile};
 use super::transfer::{FileEnd, Transfer};
 use super::verdicts::{Reason, Verdicts};
+use super::walk::Overlap;
 use crate::events::review::ContentCounts;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -61,7 +62,9 @@ impl<'a> Sender<'a> {
     ) -> Result<Sender<'a>, Error> {
         source.load()?;
         let is_from_end = from_end && source.begins_at_end();
-        source.say_if_new(from_end);
+        if !from_end {
+            source.expect_no_other_sender()?;
+        }
         Ok(Sender {
             source,
             committer: Committer::new(daily_limit),
@@ -272,8 +275,7 @@ impl<'a> Sender<'a> {
         let is_known = |file: &&ListedFile| {
             let has_position = || {
                 self.source.catalog.of_file(file).is_some_and(|number| {
-                    let position = &self.source.catalog.get(number).position;
-                    position.last_index.is_some() || position.edited_from.is_some()
+                    self.source.catalog.get(number).position.last_index.is_some()
                 })
             };
             !self.sent.contains(&file.id())
@@ -422,7 +424,7 @@ impl<'a> Sender<'a> {
             // A copy of the old content may have appeared since the listing.
             return Err(Error::FileChanged);
         };
-        self.send(number, position, &file, sent, listing)
+        self.send(number, position, &file, (sent, None), listing)
     }
 
     /// Sends a file that no position was read from.
@@ -446,30 +448,24 @@ impl<'a> Sender<'a> {
             return Ok(());
         }
         let mut position = Position { file: listed.name().into_owned(), ..Position::default() };
-        let edited = if is_new {
+        let related = if is_new {
             None
         } else {
-            self.source.walker().earlier_form(file, similar.map(|(number, _)| number), listing)?
+            self.source.walker().relation(file, similar.map(|(number, _)| number), listing)?
         };
         let name = shown(&listed.path);
         let name_of =
             |number: Number| shown(self.source.catalog.get(number).position.file.as_ref());
-        let mut sent = Progress::default();
-        match (edited, similar) {
-            (Some((earlier, overlap)), _) => {
-                let (earlier_name, common) = (name_of(earlier), count_of(overlap.equal, "event"));
-                sent = overlap.known_part(file, &earlier_name).map_err(Error::File)?;
-                if overlap.changed == 0 {
-                    position.edited_from = Some(earlier);
-                    self.source.status.say(format_args!(
-                        "note: {name} is what was sent from {earlier_name}, less some lines; its {common} from there are not sent again"
-                    ));
-                } else {
-                    position.repeats = Some(earlier);
-                    self.source.status.say(format_args!(
-                        "warning: {name} has {common} in common with what was sent from {earlier_name}, and {} among them; it is a new file, and is sent from its first line",
-                        count_of(overlap.changed, "other")
-                    ));
+        let mut shared = None;
+        match (related, similar) {
+            (Some((earlier, relation)), _) => {
+                let words = relation.in_words(&name_of(earlier)).map_err(Error::File)?;
+                let level = if relation.is_shared() { "note" } else { "warning" };
+                self.source.status.say(format_args!("{level}: {name} {words}"));
+                position.repeats = (relation.kinship == Kinship::Changed).then_some(earlier);
+                if relation.is_shared() {
+                    position.shares_with = Some(earlier);
+                    shared = Some(relation.overlap);
                 }
             }
             (None, Some((earlier, found))) if found.equal > SHARED_EVENTS_MAX => self.source.status.say(format_args!(
@@ -477,13 +473,10 @@ impl<'a> Sender<'a> {
                 found.equal,
                 name_of(earlier)
             )),
-            (None, _) => {
-                if let Some(earlier) = self.source.walker().overlapping_export(file)?.filter(|_| !is_new) {
-                    self.source.status.say(format_args!("warning: {name}: {}", overlap_warning(&name_of(earlier))));
-                }
-            }
+            (None, _) => {}
         }
-        self.send(self.source.catalog.len() + 1, position, file, sent, listing)
+        let number = self.source.catalog.len() + 1;
+        self.send(number, position, file, (Progress::default(), shared), listing)
     }
 
     /// Lets a file continue a position whose events it has.
@@ -515,18 +508,27 @@ impl<'a> Sender<'a> {
             ));
         }
         let position = Position { file: listed.name().into_owned(), ..position.clone() };
-        self.send(number, position, file, found.end, listing)
+        self.send(number, position, file, (found.end, None), listing)
     }
 
+    /// Sends the events after `sent`, but for those that the ledger has from another file.
     fn send(
         &mut self,
         number: Number,
         position: Position,
         file: &SurveyedFile,
-        sent: Progress,
+        (sent, shared): (Progress, Option<Overlap>),
         listing: &FileListing,
     ) -> Result<(), Error> {
         let Sender { source, committer, later_bytes, .. } = self;
+        let shared = match (shared, position.shares_with) {
+            (Some(shared), _) => shared,
+            // An earlier run has ended among the common events.
+            (None, Some(earlier)) if (1..number).contains(&earlier) => {
+                source.walker().overlap(earlier, file, true)?
+            }
+            (None, _) => Overlap::default(),
+        };
         let listed = &file.snapshot.file;
         let has_grown = position.at_end
             && FileId::of(&position) == listed.id()
@@ -539,6 +541,7 @@ impl<'a> Sender<'a> {
             number,
             position,
             sent,
+            shared,
             is_written_once: file.is_compressed || file.is_written_once && !has_grown,
             later_bytes: *later_bytes,
         };
@@ -560,7 +563,7 @@ impl<'a> Sender<'a> {
 
     fn set_state(&mut self, number: Number, state: State, gap: Option<Gap>) -> Result<(), Error> {
         let known = self.source.catalog.get(number);
-        let position = Position { state, batch: Batch::default(), ..known.position.clone() };
+        let position = Position { state, ..known.position.next() };
         let first_hash = match known.first {
             FirstEvent::Hash(hash) => Some(hash),
             _ => None,

@@ -3,7 +3,7 @@
 //! 1. A file with a position's inode, birth, size and time of change is that position's, and is not read.
 //! 2. A log with that inode that has grown is the same if its first and its last known events are.
 //! 3. Any other file is compared with each candidate in all its events. Name and first event only choose the candidates.
-//!    A file that none has is searched for the events of a position that has lost its file (`edits.rs`).
+//!    A file that none has is searched for the events of an earlier file (`edits.rs`).
 //! 4. Where erasures have left nothing to compare, lengths must fit, and so must inode, name or time.
 
 use std::collections::{HashMap, HashSet};
@@ -88,16 +88,6 @@ impl<'a> Source<'a> {
     pub(super) fn begins_at_end(&self) -> bool {
         !self.catalog.has_start
             && self.catalog.all().all(|(_, known)| known.position.last_index.is_none())
-    }
-
-    /// A mistyped name makes a new source.
-    pub(super) fn say_if_new(&self, from_end: bool) {
-        if self.catalog.len() == 0 && !self.catalog.has_start && !from_end {
-            self.status.say(format_args!(
-                "note: the source {} is new: it sends each file from its first line, also if another source has sent it",
-                self.header.name
-            ));
-        }
     }
 
     pub(super) fn list(&mut self) -> FileListing {
@@ -342,19 +332,7 @@ impl<'a> Source<'a> {
         {
             return Ok(Comparison { equal: end.cursor().events, end, ..Comparison::default() });
         }
-        let mut found = self.comparer(number, file).all()?;
-        let earlier = known.position.edited_from.filter(|earlier| (1..number).contains(earlier));
-        if let Some(earlier) = earlier.filter(|_| found.agrees()) {
-            // Its first events are entries of the file's earlier form.
-            let first_events = std::mem::take(&mut found.skipped);
-            let overlap = self.walker().overlap(earlier, file, first_events, true)?;
-            let rest = first_events - overlap.equal - overlap.erased;
-            let differing = rest.saturating_sub(overlap.erased_after).max(overlap.changed);
-            found.equal += overlap.equal;
-            found.erased += overlap.erased + rest - differing;
-            found.differing += differing;
-        }
-        Ok(found)
+        self.comparer(number, file).all()
     }
 
     /// `file` must be surveyed whole.
@@ -408,6 +386,17 @@ impl<'a> Source<'a> {
             }
         }
         match same {
+            // An erased entry passes for any line, also for one that has moved up in a file that has lost lines.
+            Some((number, found))
+                if found.is_shorter
+                    && found.erased > 0
+                    && self
+                        .walker()
+                        .earlier_form(file, Some(number), listing)?
+                        .is_some_and(|(_, overlap)| overlap.equal > found.equal) =>
+            {
+                Ok(Identity::New(same))
+            }
             Some((number, found)) => Ok(Identity::Known(number, found)),
             // An edited file is known by its later events, if only the first ones are erased.
             None if is_undecidable

@@ -3,11 +3,15 @@
 use super::batches::{Committer, QueuedEvent, Update};
 use super::error::Error;
 use super::listing::{FileId, FileListing, shown};
-use super::position::{Batch, GapKind, Number, Position, State};
+use super::position::{Batch, GapKind, Number, Position, Span, State};
 use super::reading::{Events, Progress};
 use super::source::Source;
 use super::survey::SurveyedFile;
+use super::walk::Overlap;
 use crate::events::review::ContentCounts;
+
+/// A position with so many spans has about 4 kB.
+const SPANS_MAX: usize = 100;
 
 /// What follows the last event that a file had to send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,6 +35,8 @@ pub(super) struct Transfer<'t, 'a> {
     pub(super) position: Position,
     /// After the events that are in the ledger.
     pub(super) sent: Progress,
+    /// The events that the ledger has from another file.
+    pub(super) shared: Overlap,
     /// The file is compressed, or is a document that was never seen to grow.
     pub(super) is_written_once: bool,
     /// Bytes of the files that come after this one in the pass.
@@ -49,9 +55,6 @@ struct Queue {
 impl Transfer<'_, '_> {
     pub(super) fn send(mut self, contents: &mut ContentCounts) -> Result<FileEnd, Error> {
         let file = self.file;
-        if self.number > self.source.catalog.len() && self.position.edited_from.is_some() {
-            self.note_known_events()?;
-        }
         let has_more = file.whole.as_ref().is_none_or(|whole| {
             whole.has_unfinished_line || file.length().1 > self.sent.cursor().bytes
         });
@@ -79,11 +82,19 @@ impl Transfer<'_, '_> {
         self.commit(update, &[]).map(drop)
     }
 
-    /// Writes the first position of an edited file, after the events that its earlier position has.
-    fn note_known_events(&mut self) -> Result<(), Error> {
-        let mut update = self.update(self.sent, false);
-        update.position.batch = Batch::Known(self.sent.cursor().events);
-        self.commit(update, &[]).map(drop)
+    /// Writes a position after events that the ledger has from another file.
+    fn note_known(&mut self, known: &mut Vec<Span>, after: Progress) -> Result<(), Error> {
+        let mut update = self.update(after, false);
+        update.position.set_known(std::mem::take(known));
+        self.commit(update, &[])?;
+        self.advance(after);
+        Ok(())
+    }
+
+    fn advance(&mut self, after: Progress) {
+        self.sent = after;
+        self.position = self.source.catalog.get(self.number).position.clone();
+        self.source.status.counts().unread_bytes = self.later_bytes + self.unread_bytes();
     }
 
     fn send_full_batches(
@@ -97,6 +108,7 @@ impl Transfer<'_, '_> {
             self.source.status.say_once(&warning.rule, format_args!("warning: {name}: {warning}"));
         }
         let mut events = Events::open(&file.snapshot, &self.source.format, self.sent)?;
+        let mut known: Vec<Span> = Vec::new();
         loop {
             let (event, after_text) = match events.read()? {
                 Some(event) if file.is_unfinished(&event) => (None, true),
@@ -107,6 +119,19 @@ impl Transfer<'_, '_> {
                 let end = if after_text { FileEnd::UnfinishedLine } else { FileEnd::Nothing };
                 return Ok(if has_zeros { FileEnd::Zeros { after_text } } else { end });
             };
+            let number = event.after.cursor().events;
+            if let Some(place) = self.shared.place_of(number) {
+                while !queue.events.is_empty() {
+                    self.send_batch(queue, false)?;
+                }
+                if !known.last_mut().is_some_and(|last| last.extend(place)) {
+                    known.push(place);
+                }
+                if known.len() == SPANS_MAX || self.shared.place_of(number + 1).is_none() {
+                    self.note_known(&mut known, event.after)?;
+                }
+                continue;
+            }
             queue.bytes += event.bytes.len();
             queue.events.push(QueuedEvent { content_type: contents.add(&event.bytes), event });
             while !queue.events.is_empty()
@@ -130,9 +155,7 @@ impl Transfer<'_, '_> {
             queue.bytes -=
                 queue.events.drain(..count).map(|queued| queued.event.bytes.len()).sum::<usize>();
             queue.has_begun = true;
-            self.sent = after;
-            self.position = self.source.catalog.get(self.number).position.clone();
-            self.source.status.counts().unread_bytes = self.later_bytes + self.unread_bytes();
+            self.advance(after);
         }
         Ok(())
     }
@@ -173,11 +196,11 @@ impl Transfer<'_, '_> {
             cursor: after.cursor(),
             at_end,
             state: if is_closed { State::Closed } else { State::Open },
-            batch: Batch::default(),
+            shares_with: earlier.shares_with.filter(|_| after.cursor().events < self.shared.end()),
             first_length: file.first_length,
             // A first line that was sent unfinished may have grown since.
             first_index: earlier.first_index.filter(|_| earlier.first_length == file.first_length),
-            ..earlier.clone()
+            ..earlier.next()
         };
         Update {
             number: self.number,

@@ -245,17 +245,80 @@ fn erased_places_take_no_new_lines_and_give_no_old_ones_back() {
         "f",
         "n 9 | gzip >f.1.gz; s; rm f.1.gz; n 2 9 | gzip >f.2.gz; s",
     );
-    // Exports that overlap.
-    let newest_first =
-        "(echo id; n 200 -1 1) >g; s --csv; e '\"line 000007\"'; (echo id; n 230 -1 1) >g; s --csv";
-    run(1, "may have lines that are erased", "g", newest_first);
-    run(
-        0,
-        "two exports share",
-        "h",
-        "(echo id; n 9) >h1; s --csv; (echo id; n 5 14) >h2; s --csv --dry-run",
+    // The last lines of a small file move up into erased places.
+    let small = "(n 1; echo bob; n 2 2) | gzip >g.gz; s; e bob; n 2 | gzip >g.gz; s; s --check";
+    run(0, "2 events: 2 are there once, 0 missing", "g", small);
+    // The lines that --from-end has left out are not erased.
+    let skipped = "n 200 >h; s --from-end; n 201 400 >>h; s; sed -i /000300/d h; s; s --check";
+    run(0, "199 are there once, 200 were left out by --from-end, 0 missing", "h", skipped);
+}
+
+#[test]
+fn exports_that_overlap_are_stored_once() {
+    let node = Served::start();
+    let run = |code: i32, words: &str, name: &str, line: &str| {
+        let erase = format!("e() {{ scribe erase --prefix {name} --filter \"id=$1\" --yes; }}");
+        let send =
+            format!("s() {{ scribe append {name} '{name}*' --source {name} --csv \"$@\"; }}");
+        step(&node, code, words, &format!("{erase}; {send}; x() {{ echo id; seq $@; }}; {line}"));
+    };
+    let ids = |name: &str| {
+        let id = |row: &String| row.split('"').nth(3).unwrap().parse::<u32>().unwrap();
+        stored(&node.url, name).iter().map(id).collect::<Vec<_>>()
+    };
+    // Oldest first. Two exports share one row, and a row comes late.
+    let three = "x 2500 >a1; x 1201 2600 >a2; x 2600 2700 >a3; s --dry-run";
+    run(0, r#"a2: 1400 rows, 100 new; the first is {"id":"2501"}"#, "a", three);
+    run(0, "a3 overlaps a2 in 1 event; only", "a", "s");
+    let late = "x 2650 2710 | sed '/2680/a 9999' >a4; s --check";
+    run(3, "a4: the ledger lacks 11 events, from event 32 on", "a", late);
+    run(0, "4063 are there once, 0 missing", "a", "s; s --check");
+    assert_eq!(ids("a"), Vec::from_iter((1..=2700).chain([9999]).chain(2701..=2710)));
+    // Newest first, under one name.
+    run(0, "", "b", "for d in 0 1 2; do x $((50+d*20)) -1 $((1+d*20)) >b; s; done; s --check");
+    assert_eq!(
+        ids("b"),
+        Vec::from_iter([1..=50, 51..=70, 71..=90].into_iter().flat_map(Iterator::rev))
     );
-    run(0, "the source i is new", "i", "n 1 >i; s");
+    // Erased rows stay away, also where an export begins or ends with one.
+    run(0, "5 events appended", "b", "e 60; e 46; x 95 -1 46 >b; s");
+    run(0, "48 are there once, 2 are erased", "b", "s --check");
+    run(0, "3 events appended", "c", "x 9 >c1; s; e 1; e 5; x 5 12 >c2; s");
+    run(1, "may have lines that are erased", "c", "e 12; x 10 15 >c3; s");
+    run(0, "3 events appended", "c", "x 13 15 >c3; s");
+    // Rows without an id or a time can be equal and still be two events.
+    let equal = "x 3 >d1; s; (x 3 4; echo 4) >d2; s";
+    run(0, "it is sent whole", "d", equal);
+    assert_eq!(ids("d"), [1, 2, 3, 3, 4, 4]);
+    // So can a few lines of two logs, but not many.
+    step(&node, 0, "204 events", "n 2 >log-1; n 2 203 >log-2; SEND");
+    step(&node, 0, "7 events", "n 50 210 >log-3; SEND");
+}
+
+#[test]
+fn new_source_refuses_the_files_of_another() {
+    let node = Served::start();
+    step(&node, 0, "the source web1 is new", "n 3 >log; SEND");
+    let mistyped = "n 4 4 >>log; scribe append s log --source wbe1";
+    step(&node, 1, "hint: use --source web1", mistyped);
+    step(
+        &node,
+        1,
+        "the source web1 has sent log to s",
+        "scribe append s log --source wbe1 --dry-run",
+    );
+    step(&node, 0, "4 events", "scribe append t log --source second-stream");
+    step(&node, 0, "4 events were left out", "scribe append s log --source web2 --from-end");
+    // Another machine from the same image.
+    step(&node, 0, "3 events", "n 7 9 >log; scribe append s log --source web3");
+}
+
+#[test]
+fn logs_that_were_copied_without_their_times_are_sent_in_order() {
+    let node = Served::start();
+    let copy = "for f in :4 .1:3 .10.gz:1 .2:2; do n ${f#*:} ${f#*:} >log${f%:*}; touch -d \"-$((s=${s:-9}-1)) seconds\" log${f%:*}; done";
+    step(&node, 0, "4 events", &format!("{copy}; SEND"));
+    assert_eq!(stored(&node.url, "s"), numbered(1..=4));
 }
 
 #[test]
@@ -379,7 +442,7 @@ fn refusals_name_their_cause_and_write_nothing() {
         ("no file matches `lgo`", "scribe append s lgo --source web1"),
         (
             "--events-in Records",
-            r#"echo '{"Records":[{"a":1},{"a":2}]}' >x; scribe append s log x --source new"#,
+            r#"echo '{"Records":[{"a":1},{"a":2}]}' >x; scribe append t log x --source new"#,
         ),
         (
             "--events-in . opens",

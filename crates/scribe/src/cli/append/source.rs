@@ -190,7 +190,7 @@ impl Job {
         if arguments.check {
             return self.check(source);
         }
-        self.warn_of_retention();
+        self.warn_of_retention().map_err(failed)?;
         if arguments.dry_run {
             let preview = source.preview(arguments.from_end).map_err(failed)?;
             self.bar.finish_and_clear();
@@ -290,34 +290,45 @@ impl Job {
         }
     }
 
-    fn warn_of_retention(&self) {
+    fn warn_of_retention(&self) -> Result<(), Error> {
         let prefix = self.header.prefix();
-        // Only the message depends on this request.
-        if let Ok(Some(rule)) =
-            self.remote.ask(async || Ok(retention_over(&self.remote.client, &prefix).await))
+        if let Some(rule) =
+            self.remote.ask(async || retention_over(&self.remote.client, &prefix).await)?
         {
             self.remote.status.say(format_args!(
                 "warning: a rule of retention ({rule}) will erase this source's positions, and the source then stops\nhint: keep them: scribe hold add --prefix {}",
                 shell_word(&prefix)
             ));
         }
+        Ok(())
     }
 }
 
 /// Finds a retention rule that covers the keys below `prefix`. Returns `None` if a permanent hold protects them.
-async fn retention_over(client: &Client, prefix: &str) -> Option<String> {
+async fn retention_over(
+    client: &Client,
+    prefix: &str,
+) -> Result<Option<String>, scribe_client::Error> {
     let own = Keys::prefix(prefix.as_bytes());
     let in_force = async |action: &str| {
-        let (rules, _) = entries(client, Some(action)).await.unwrap_or_default();
+        let rules = match entries(client, Some(action)).await {
+            // A node of a release without erasures has no such route, and no rules.
+            Err(error) if error.problem().is_some_and(|problem| problem.status == 404) => {
+                Vec::new()
+            }
+            listed => listed?.0,
+        };
         let rules = rules.into_iter().filter(|rule| rule.state == "in_force");
-        rules.filter_map(|rule| Some((rule.keys().ok()??, rule))).collect::<Vec<_>>()
+        let with_keys = rules.filter_map(|rule| Some((rule.keys().ok()??, rule)));
+        Ok::<_, scribe_client::Error>(with_keys.collect::<Vec<_>>())
     };
-    let (_, rule) = in_force("retain").await.into_iter().find(|(keys, _)| keys.overlaps(&own))?;
-    let is_held = in_force("hold")
-        .await
-        .iter()
-        .any(|(keys, hold)| hold.age_ms.is_none() && keys.contains(&own));
-    (!is_held).then(|| in_words(&rule))
+    let rules = in_force("retain").await?;
+    let Some((_, rule)) = rules.iter().find(|(keys, _)| keys.overlaps(&own)) else {
+        return Ok(None);
+    };
+    let holds = in_force("hold").await?;
+    let is_held = holds.iter().any(|(keys, hold)| hold.age_ms.is_none() && keys.contains(&own));
+    Ok((!is_held).then(|| in_words(rule)))
 }
 
 fn summary(counts: &Counts, stream: &str, is_following: bool) -> String {

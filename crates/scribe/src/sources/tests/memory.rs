@@ -94,6 +94,10 @@ impl MemoryLedger {
 }
 
 impl Ledger for MemoryLedger {
+    fn source_names(&self) -> Result<Vec<String>, Error> {
+        Ok(vec![header().name])
+    }
+
     fn latest(&self, keys: &[String]) -> Result<Vec<Option<Version>>, Error> {
         self.call_hook(false)?;
         // Positions have no holes, so no key after an absent one has a version.

@@ -146,6 +146,32 @@ fn restart_compares_the_end_of_a_grown_log_and_all_of_another_inode() {
 }
 
 #[test]
+fn sender_that_dies_at_any_commit_stores_no_common_event_twice() {
+    // New lines come before, among and after the common ones, which lie in more spans than one position takes.
+    let common = String::from_iter((0..500).map(|half| lines(2 * half..2 * half + 1)));
+    let later = lines(5_000..5_003) + &common + "late\n" + &lines(1_000..1_200) + "last\n";
+    for commits in 0.. {
+        let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+        append(&folder.path().join("audit.log-1"), &lines(0..1_200));
+        sender(&ledger, folder.path()).catch_up().unwrap();
+        append(&folder.path().join("audit.log-2"), &later);
+        let mut left = commits;
+        ledger.before_each_request(move |is_commit| {
+            left -= i32::from(is_commit);
+            if left < 0 { Err(Error::Stopped) } else { Ok(()) }
+        });
+        let has_ended = sender(&ledger, folder.path()).catch_up().is_ok();
+        ledger.before_each_request(|_| Ok(()));
+        sender(&ledger, folder.path()).catch_up().unwrap();
+        assert_eq!(ledger.events()[1_200..].join("\n"), lines(5_000..5_003) + "late\nlast");
+        if has_ended {
+            assert!(commits > 8);
+            return;
+        }
+    }
+}
+
+#[test]
 fn second_sender_ends_at_its_second_conflict_and_doubles_nothing() {
     let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
     let log = folder.path().join("audit.log");

@@ -1,0 +1,71 @@
+//! A mistyped name makes a new source, which would send all files again. So a new source looks at the others first.
+
+use super::catalog::Catalog;
+use super::compare::Comparer;
+use super::error::Error;
+use super::listing::{FileListing, shown};
+use super::position::Header;
+use super::snapshot::Snapshot;
+use super::source::Source;
+use super::survey::Depth;
+
+impl Source<'_> {
+    /// # Errors
+    /// This source is new, and another one has sent one of these very files to the same stream.
+    pub(super) fn expect_no_other_sender(&mut self) -> Result<(), Error> {
+        if self.catalog.len() > 0 || self.catalog.has_start {
+            return Ok(());
+        }
+        let (own, listing) = (self.header.name.clone(), self.list());
+        for name in self.ledger.source_names()?.into_iter().filter(|name| *name != own) {
+            match self.file_sent_by(&Header { name: name.clone(), ..self.header.clone() }, &listing)
+            {
+                Ok(Some(file)) => {
+                    return Err(Error::refused(
+                        format!(
+                            "a file is sent once, found that the source {name} has sent {file} to {}, and {own} is a new source",
+                            self.header.stream
+                        ),
+                        format!("use --source {name}; or go on under the new name with --from-end"),
+                    ));
+                }
+                // That source has another stream or splitting, or this token may not look at it.
+                Ok(None) | Err(Error::Refused { .. } | Error::File(_) | Error::FileChanged) => {}
+                Err(Error::Ledger(error))
+                    if error.code() == Some(scribe_client::ErrorCode::Forbidden) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        self.status.say(format_args!(
+            "note: the source {own} is new: it sends each file from its first line"
+        ));
+        Ok(())
+    }
+
+    /// The name of a file that has the inode and the last events of one of that source's positions.
+    fn file_sent_by(
+        &self,
+        header: &Header,
+        listing: &FileListing,
+    ) -> Result<Option<String>, Error> {
+        let mut catalog = Catalog::default();
+        catalog.load(self.ledger, header)?;
+        for listed in &listing.files {
+            let Some(number) = catalog.of_file(listed) else { continue };
+            // Machines that are made from one image have the same inodes.
+            let found = Comparer {
+                ledger: self.ledger,
+                header,
+                format: &self.format,
+                key: header.position_key(number),
+                known: catalog.get(number),
+                file: &self.survey(Snapshot::take(listed)?, Depth::Known)?,
+            }
+            .last_events()?;
+            if found.agrees() && !found.is_shorter && found.equal + found.erased > 0 {
+                return Ok(Some(shown(&listed.path)));
+            }
+        }
+        Ok(None)
+    }
+}
