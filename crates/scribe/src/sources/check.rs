@@ -134,7 +134,7 @@ impl Source<'_> {
                     // With changed lines, the comparison place by place says which they are.
                     let similar_number = similar.map(|(number, _)| number);
                     match self.walker().relation(file, similar_number, &listing)? {
-                        Some((_, relation)) if relation.is_shared() => {
+                        Some(relation) if relation.is_shared() => {
                             let overlap = relation.overlap;
                             let (equal, skipped) = (overlap.equal, overlap.skipped());
                             let erased = overlap.uncompared - skipped;

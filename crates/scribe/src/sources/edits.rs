@@ -19,8 +19,8 @@ use super::walk::{Beginning, Overlap, Walk};
 use crate::events::input::InputFormat;
 use crate::limits::RECEIPTS_MAX;
 
-/// A new file may overlap one of so many newest positions.
-const RECENT_POSITIONS: usize = 3;
+/// A new file may overlap so many newest positions.
+pub(super) const RECENT_POSITIONS: usize = 8;
 /// So many events of an export are searched for two equal ones.
 const DISTINCT_SAMPLE: usize = 100_000;
 
@@ -32,13 +32,15 @@ pub(super) enum Kinship {
     Overlapping,
     /// The file is the earlier one, with changed lines. It is sent whole.
     Changed,
-    /// The two overlap in a few rows, but the file has equal rows, so these may be other events. It is sent whole.
+    /// The two are exports with common rows, but also with changed rows, or with rows that are all alike. It is sent whole.
     Unclear,
 }
 
 /// What a new file has in common with an earlier one.
 pub(super) struct Relation {
     pub(super) kinship: Kinship,
+    /// The numbers of the earlier files, the closest first. There is at least one.
+    pub(super) earlier: Vec<Number>,
     pub(super) overlap: Overlap,
 }
 
@@ -76,7 +78,7 @@ impl Relation {
                 count_of(overlap.changed, "other")
             ),
             Kinship::Unclear => format!(
-                "may overlap {earlier_name} in {common}, but some of its own events are equal, too; it is sent whole"
+                "has {common} in common with {earlier_name}, but also changed or repeated ones; it is sent whole"
             ),
         })
     }
@@ -111,7 +113,7 @@ impl Walker<'_> {
         file: &SurveyedFile,
         similar: Option<Number>,
         listing: &FileListing,
-    ) -> Result<Option<(Number, Relation)>, Error> {
+    ) -> Result<Option<Relation>, Error> {
         if let Some((number, overlap)) = self.earlier_form(file, similar, listing)? {
             let kinship = match overlap.changed {
                 0 => Kinship::Edited,
@@ -120,73 +122,106 @@ impl Walker<'_> {
                 }
                 _ => Kinship::Changed,
             };
-            return Ok(Some((number, Relation { kinship, overlap })));
+            return Ok(Some(Relation { kinship, earlier: vec![number], overlap }));
         }
         if !is_document(self.format) && file.length().0 <= SHARED_EVENTS_MAX {
             return Ok(None);
         }
         let mut numbers = Vec::from_iter((1..=self.catalog.len()).rev().take(RECENT_POSITIONS));
         let same_name = self.catalog.of_same_name(&file.snapshot.file);
-        numbers.extend(same_name.filter(|number| !numbers.contains(number)));
+        for number in similar.into_iter().chain(same_name) {
+            numbers.extend((!numbers.contains(&number)).then_some(number));
+        }
         let ends = self.catalog.ends(self.ledger, &numbers)?;
-        let found = self.window(file, &ends, |place| self.overlap(numbers[place], file, true))?;
-        Ok(found.map(|(place, relation)| (numbers[place], relation)))
+        let earlier = Vec::from_iter(numbers.into_iter().zip(&ends));
+        self.windows(file, &earlier, |number| self.overlap(number, file, true))
     }
 
-    /// As [`Walker::relation`], with a file that a dry run would have sent before.
-    pub(super) fn relation_to_file(
+    /// As [`Walker::relation`], with the files that a dry run would have sent before. Their numbers count from 0.
+    pub(super) fn relation_to_files(
         &self,
         file: &SurveyedFile,
-        earlier: &SurveyedFile,
-        ends: &Ends,
+        unsent: &[(&SurveyedFile, &Ends)],
     ) -> Result<Option<Relation>, Error> {
-        let overlap = |_| {
-            let mut walk = Walk::new(file, self.format, true)?;
+        let overlap = |number: Number| {
+            let (earlier, mut walk) = (unsent[number].0, Walk::new(file, self.format, true)?);
             let mut events = Events::open(&earlier.snapshot, self.format, Progress::default())?;
             while let Some(event) = events.read()?.filter(|event| !earlier.is_unfinished(event)) {
                 walk.offer(&StoredEvent::unsent(event.after.cursor().events, &event.bytes))?;
             }
             walk.finish()
         };
-        Ok(self.window(file, std::slice::from_ref(ends), overlap)?.map(|(_, relation)| relation))
+        self.windows(
+            file,
+            &Vec::from_iter(unsent.iter().map(|(_, ends)| *ends).enumerate()),
+            overlap,
+        )
     }
 
-    /// The first of several earlier files that this one overlaps. Only one with an end inside this file is walked.
-    fn window(
+    /// What this file shares with the earlier ones that it overlaps. Only one with an end among its unknown lines is walked.
+    fn windows(
         &self,
         file: &SurveyedFile,
-        ends: &[Ends],
-        overlap_with: impl Fn(usize) -> Result<Overlap, Error>,
-    ) -> Result<Option<(usize, Relation)>, Error> {
-        let is_unknown = |ends: &Ends| ends.first.is_none() || ends.last.is_none();
-        let mut is_inside: Vec<bool> =
-            ends.iter().map(|ends| is_unknown(ends) && is_document(self.format)).collect();
+        earlier: &[(Number, &Ends)],
+        overlap_with: impl Fn(Number) -> Result<Overlap, Error>,
+    ) -> Result<Option<Relation>, Error> {
+        let mut lines_of_ends = vec![[None; 2]; earlier.len()];
         let mut events = Events::open(&file.snapshot, self.format, Progress::default())?;
-        while is_inside.contains(&false)
+        while !earlier.is_empty()
             && let Some(event) = events.read()?
         {
-            let is_first = event.after.cursor().events == 1;
-            for (ends, is_inside) in ends.iter().zip(&mut is_inside) {
-                let mut both = ends.last.iter().chain(ends.first.iter().filter(|_| !is_first));
-                *is_inside = *is_inside || both.any(|end| end.is_of(&event.bytes));
+            for ((_, ends), lines) in earlier.iter().zip(&mut lines_of_ends) {
+                for (end, line) in [&ends.first, &ends.last].into_iter().zip(lines) {
+                    if end.as_ref().is_some_and(|end| end.is_of(&event.bytes)) {
+                        line.get_or_insert(event.after.cursor().events);
+                    }
+                }
             }
         }
-        for place in (0..ends.len()).filter(|place| is_inside[*place]) {
-            let overlap = overlap_with(place)?;
-            if let Some(kinship) = self.as_window(file, &overlap)? {
-                return Ok(Some((place, Relation { kinship, overlap })));
+        let (mut shared, mut unclear) = (None::<Relation>, None);
+        for ((number, ends), [first, last]) in earlier.iter().zip(lines_of_ends) {
+            let is_unknown = |line: u64| {
+                shared.as_ref().is_none_or(|known| known.overlap.place_of(line).is_none())
+            };
+            // Logs often begin alike.
+            let first = first.filter(|line| *line > 1 || is_document(self.format));
+            let may_be_inside = is_document(self.format)
+                && shared.is_none()
+                && (ends.first.is_none() || ends.last.is_none());
+            if !may_be_inside && !first.into_iter().chain(last).any(is_unknown) {
+                continue;
+            }
+            let overlap = overlap_with(*number)?;
+            match (self.as_window(file, &overlap)?, &mut shared) {
+                (None, _) => {}
+                (Some(Kinship::Overlapping), Some(known)) => {
+                    known.earlier.extend(known.overlap.merge(&overlap).then_some(*number));
+                }
+                (Some(kinship), _) => {
+                    let found =
+                        if kinship == Kinship::Overlapping { &mut shared } else { &mut unclear };
+                    found.get_or_insert(Relation { kinship, earlier: vec![*number], overlap });
+                }
             }
         }
-        Ok(None)
+        Ok(shared.or(unclear))
     }
 
-    /// Whether one of the two begins inside the other, and they go on together until one ends.
+    /// Whether the two go on together from the beginning of one to the end of one.
     fn as_window(&self, file: &SurveyedFile, overlap: &Overlap) -> Result<Option<Kinship>, Error> {
+        let (is_table, is_level) =
+            (is_document(self.format), overlap.beginning == Beginning::Level);
         let late_rows = overlap.changed - overlap.spans.first().map_or(0, |(before, _)| *before);
-        if overlap.beginning == Beginning::Level
+        // Two files that begin alike and then differ are two records, each of which is kept whole.
+        let differences = if is_table { overlap.replaced } else { overlap.changed };
+        if is_level && differences > 0
             || overlap.has_more && overlap.removed_after > 0
             || overlap.equal <= late_rows
         {
+            return Ok((is_table && is_telling(overlap)).then_some(Kinship::Unclear));
+        }
+        // A header and a footer alone make no overlap.
+        if is_level && overlap.equal <= 2 {
             return Ok(None);
         }
         // Equal bytes are the same event only where events differ, as rows with an id or a time do.
@@ -201,7 +236,7 @@ impl Walker<'_> {
             }
         }
         let kinship = if has_equal_events { Kinship::Unclear } else { Kinship::Overlapping };
-        Ok(is_document(self.format).then_some(kinship))
+        Ok(is_table.then_some(kinship))
     }
 
     /// The position of which this new file is a later form, if that position's own file is gone.

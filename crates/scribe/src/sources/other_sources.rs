@@ -1,7 +1,7 @@
 //! A mistyped name makes a new source, which would send all files again. So a new source looks at the others first.
 
 use super::catalog::Catalog;
-use super::compare::Comparer;
+use super::compare::{Comparer, SHARED_EVENTS_MAX};
 use super::error::Error;
 use super::listing::{FileListing, shown};
 use super::position::Header;
@@ -11,7 +11,7 @@ use super::survey::Depth;
 
 impl Source<'_> {
     /// # Errors
-    /// This source is new, and another one has sent one of these very files to the same stream.
+    /// This source is new, and another one has sent one of its files to the same stream.
     pub(super) fn expect_no_other_sender(&mut self) -> Result<(), Error> {
         if self.catalog.len() > 0 || self.catalog.has_start {
             return Ok(());
@@ -42,7 +42,7 @@ impl Source<'_> {
         Ok(())
     }
 
-    /// The name of a file that has the inode and the last events of one of that source's positions.
+    /// The name of a file that has the inode or name, and the last events of one of that source's positions.
     fn file_sent_by(
         &self,
         header: &Header,
@@ -51,8 +51,10 @@ impl Source<'_> {
         let mut catalog = Catalog::default();
         catalog.load(self.ledger, header)?;
         for listed in &listing.files {
-            let Some(number) = catalog.of_file(listed) else { continue };
-            // Machines that are made from one image have the same inodes.
+            // Machines that are made from one image have the same inodes, and all have the same names.
+            let own = catalog.of_file(listed).map(|number| (number, 0));
+            let copy = || catalog.of_same_name(listed).map(|number| (number, SHARED_EVENTS_MAX));
+            let Some((number, by_chance)) = own.or_else(copy) else { continue };
             let found = Comparer {
                 ledger: self.ledger,
                 header,
@@ -62,7 +64,7 @@ impl Source<'_> {
                 file: &self.survey(Snapshot::take(listed)?, Depth::Known)?,
             }
             .last_events()?;
-            if found.agrees() && !found.is_shorter && found.equal + found.erased > 0 {
+            if found.agrees() && !found.is_shorter && found.equal + found.erased > by_chance {
                 return Ok(Some(shown(&listed.path)));
             }
         }

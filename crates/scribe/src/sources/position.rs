@@ -188,9 +188,9 @@ pub(super) struct Position {
     /// The last entry of an event. Absent in a transaction that has entries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) last_index: Option<u64>,
-    /// A position that has some of the file's events after `cursor`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) shares_with: Option<Number>,
+    /// The positions that have some of the file's events after `cursor`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) shares_with: Vec<Number>,
     /// The position of this file before its lines were changed. Their common events are in the ledger twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) repeats: Option<Number>,

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-use super::edits::{Ends, Relation};
+use super::edits::{Ends, RECENT_POSITIONS, Relation};
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::Commitment;
 use super::listing::{FileListing, ListedFile, shown};
@@ -77,8 +77,8 @@ pub(crate) struct Preview {
 struct Plan {
     /// The files with new events, by the hash of their first event.
     sent: HashMap<u64, Vec<SurveyedFile>>,
-    /// The hash of the first event of the last of them, and its ends.
-    last_sent: Option<(u64, Ends)>,
+    /// The last few of them, newest first: each one's place in `sent`, and its ends.
+    recent: Vec<((u64, usize), Ends)>,
     /// The positions that another file would continue.
     continued: HashSet<Number>,
     problems: Vec<(PathBuf, FileProblem)>,
@@ -226,8 +226,10 @@ impl Source<'_> {
             let first = Events::open(&file.snapshot, &self.format, Progress::default())?.read()?;
             let [first, last] =
                 [first, last].map(|event| event.map(|event| Commitment::unsalted(&event.bytes)));
-            plan.last_sent = Some((file.first_hash, Ends { first, last }));
-            plan.sent.entry(file.first_hash).or_default().push(file);
+            let alike = plan.sent.entry(file.first_hash).or_default();
+            plan.recent.insert(0, ((file.first_hash, alike.len()), Ends { first, last }));
+            plan.recent.truncate(RECENT_POSITIONS);
+            alike.push(file);
         }
         Ok(preview)
     }
@@ -240,15 +242,18 @@ impl Source<'_> {
         listing: &FileListing,
         plan: &Plan,
     ) -> Result<Option<(String, Relation)>, Error> {
-        if let Some((hash, ends)) = &plan.last_sent
-            && let Some(earlier) = plan.sent.get(hash).and_then(|files| files.last())
-            && let Some(relation) = self.walker().relation_to_file(file, earlier, ends)?
-        {
-            return Ok(Some((shown(&earlier.snapshot.file.path), relation)));
+        let unsent =
+            plan.recent.iter().map(|((hash, place), ends)| (&plan.sent[hash][*place], ends));
+        let unsent = Vec::from_iter(unsent);
+        let planned = self.walker().relation_to_files(file, &unsent)?;
+        let sent = self.walker().relation(file, similar, listing)?.map(|relation| {
+            (shown(self.catalog.get(relation.earlier[0]).position.file.as_ref()), relation)
+        });
+        let Some(mut planned) = planned else { return Ok(sent) };
+        if let Some((_, sent)) = sent.filter(|(_, sent)| sent.is_shared() && planned.is_shared()) {
+            planned.overlap.merge(&sent.overlap);
         }
-        let name_of = |number| shown(self.catalog.get(number).position.file.as_ref());
-        let related = self.walker().relation(file, similar, listing)?;
-        Ok(related.map(|(number, relation)| (name_of(number), relation)))
+        Ok(Some((shown(&unsent[planned.earlier[0]].0.snapshot.file.path), planned)))
     }
 
     /// The place in `file` up to which the two have the same events, if one of them ends there.

@@ -33,6 +33,9 @@ const POLL_INTERVAL_MAX: Duration = Duration::from_secs(10);
 const RECHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// A file that changes under so many passes in a row is left for later, so that it does not starve the others.
 const RESTARTS_MAX: u32 = 10;
+/// A follower waits until a new table has been quiet for so long, but not for ever.
+const TABLE_QUIET: Duration = Duration::from_secs(5);
+const TABLE_WAIT_MAX: Duration = Duration::from_secs(60);
 const RESTART_PAUSE: Duration = Duration::from_millis(10);
 
 pub(crate) struct Sender<'a> {
@@ -45,6 +48,8 @@ pub(crate) struct Sender<'a> {
     sent: HashSet<FileId>,
     /// The files without a position that the last whole pass has held back.
     held: Vec<ListedFile>,
+    /// When each table was first seen that is still being written.
+    new_tables: HashMap<FileId, Instant>,
     contents: ContentCounts,
     /// Bytes of the files that this pass has not begun.
     later_bytes: u64,
@@ -73,6 +78,7 @@ impl<'a> Sender<'a> {
             restarts: HashMap::new(),
             sent: HashSet::new(),
             held: Vec::new(),
+            new_tables: HashMap::new(),
             contents: ContentCounts::default(),
             later_bytes: 0,
         })
@@ -431,6 +437,11 @@ impl<'a> Sender<'a> {
     fn take_file(&mut self, file: &SurveyedFile, listing: &FileListing) -> Result<(), Error> {
         let listed = &file.snapshot.file;
         let Some(whole) = &file.whole else { return Ok(()) };
+        if self.is_table_being_written(file) {
+            let reason = Reason::NothingNew { has_unfinished_line: false };
+            self.verdicts.set(listed, reason, Some(POLL_INTERVAL));
+            return Ok(());
+        }
         let is_new = file.length().0 == 0 || self.is_from_end;
         let similar =
             match if is_new { Identity::New(None) } else { self.source.identify(file, listing)? } {
@@ -458,13 +469,14 @@ impl<'a> Sender<'a> {
             |number: Number| shown(self.source.catalog.get(number).position.file.as_ref());
         let mut shared = None;
         match (related, similar) {
-            (Some((earlier, relation)), _) => {
+            (Some(relation), _) => {
+                let earlier = relation.earlier[0];
                 let words = relation.in_words(&name_of(earlier)).map_err(Error::File)?;
                 let level = if relation.is_shared() { "note" } else { "warning" };
                 self.source.status.say(format_args!("{level}: {name} {words}"));
                 position.repeats = (relation.kinship == Kinship::Changed).then_some(earlier);
                 if relation.is_shared() {
-                    position.shares_with = Some(earlier);
+                    position.shares_with = relation.earlier;
                     shared = Some(relation.overlap);
                 }
             }
@@ -477,6 +489,23 @@ impl<'a> Sender<'a> {
         }
         let number = self.source.catalog.len() + 1;
         self.send(number, position, file, (Progress::default(), shared), listing)
+    }
+
+    /// Only a whole export shows whether it overlaps an earlier one. A table that never rests is a log, and is sent after a minute.
+    fn is_table_being_written(&mut self, file: &SurveyedFile) -> bool {
+        let source = &self.source;
+        let may_overlap =
+            source.is_following && source.format.csv.is_some() && source.catalog.len() > 0;
+        let id = file.snapshot.file.id();
+        let waits = may_overlap
+            && !self.is_from_end
+            && !file.is_compressed
+            && file.snapshot.age() < TABLE_QUIET
+            && self.new_tables.entry(id).or_insert_with(Instant::now).elapsed() < TABLE_WAIT_MAX;
+        if !waits {
+            self.new_tables.remove(&id);
+        }
+        waits
     }
 
     /// Lets a file continue a position whose events it has.
@@ -501,12 +530,7 @@ impl<'a> Sender<'a> {
             self.verdicts.set(listed, Reason::Copy { of: number, is_beside_original }, wait);
             return Ok(());
         }
-        if found.equal == 0 && found.uncompared() > 0 {
-            self.source.status.say(format_args!(
-                "note: {name} is taken for the earlier {original} by its name or time, and by its length: its {} are erased or left out, and cannot be compared",
-                count_of(found.uncompared(), "event")
-            ));
-        }
+        self.source.say_if_uncompared(number, listed, found);
         let position = Position { file: listed.name().into_owned(), ..position.clone() };
         self.send(number, position, file, (found.end, None), listing)
     }
@@ -521,14 +545,12 @@ impl<'a> Sender<'a> {
         listing: &FileListing,
     ) -> Result<(), Error> {
         let Sender { source, committer, later_bytes, .. } = self;
-        let shared = match (shared, position.shares_with) {
-            (Some(shared), _) => shared,
-            // An earlier run has ended among the common events.
-            (None, Some(earlier)) if (1..number).contains(&earlier) => {
-                source.walker().overlap(earlier, file, true)?
-            }
-            (None, _) => Overlap::default(),
-        };
+        // An earlier run may have ended among the common events.
+        let unwalked = if shared.is_none() { &position.shares_with[..] } else { &[] };
+        let mut shared = shared.unwrap_or_default();
+        for earlier in unwalked.iter().filter(|earlier| (1..number).contains(*earlier)) {
+            shared.merge(&source.walker().overlap(*earlier, file, true)?);
+        }
         let listed = &file.snapshot.file;
         let has_grown = position.at_end
             && FileId::of(&position) == listed.id()

@@ -14,11 +14,11 @@ use super::compare::{Comparer, Comparison, SHARED_EVENTS_MAX};
 use super::edits::Walker;
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::Ledger;
-use super::listing::{FileId, FileListing, ListedFile, Lister, is_in_place};
+use super::listing::{FileId, FileListing, ListedFile, Lister, is_in_place, shown};
 use super::position::{Gap, GapKind, Header, Number, State};
 use super::reading::{Events, Progress};
 use super::snapshot::Snapshot;
-use super::status::Status;
+use super::status::{Status, count_of};
 use super::survey::{Depth, SurveyedFile};
 use crate::events::input::InputFormat;
 
@@ -242,7 +242,23 @@ impl<'a> Source<'a> {
             }
         }
         let comparison = self.compare(number, file)?;
-        Ok((comparison.agrees() && !comparison.is_shorter).then_some(comparison.end))
+        let is_same = comparison.agrees() && !comparison.is_shorter;
+        if is_same && !has_grown {
+            self.say_if_uncompared(number, &file.snapshot.file, &comparison);
+        }
+        Ok(is_same.then_some(comparison.end))
+    }
+
+    /// Says so if only lengths tell that a file is a position's.
+    pub(super) fn say_if_uncompared(&self, number: Number, file: &ListedFile, found: &Comparison) {
+        if found.equal == 0 && found.uncompared() > 0 {
+            let [name, original] =
+                [&*file.path, self.catalog.get(number).position.file.as_ref()].map(shown);
+            self.status.say(format_args!(
+                "note: {name} is taken for the earlier {original} by its name or time, and by its length: its {} are erased or left out, and cannot be compared",
+                count_of(found.uncompared(), "event")
+            ));
+        }
     }
 
     /// The same progress, if the file still has its last event there.

@@ -196,7 +196,10 @@ impl Transfer<'_, '_> {
             cursor: after.cursor(),
             at_end,
             state: if is_closed { State::Closed } else { State::Open },
-            shares_with: earlier.shares_with.filter(|_| after.cursor().events < self.shared.end()),
+            shares_with: match after.cursor().events < self.shared.end() {
+                true => earlier.shares_with.clone(),
+                false => Vec::new(),
+            },
             first_length: file.first_length,
             // A first line that was sent unfinished may have grown since.
             first_index: earlier.first_index.filter(|_| earlier.first_length == file.first_length),

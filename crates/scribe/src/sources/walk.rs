@@ -4,6 +4,7 @@
 //! the file's next lines. With the stored events `a b c d` and the file `a c d x`, `b` is passed over, and `x` is new.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 
 use super::error::Error;
 use super::ledger::StoredEvent;
@@ -43,6 +44,8 @@ pub(super) struct Overlap {
     pub(super) uncompared: u64,
     /// Other lines before the last common event.
     pub(super) changed: u64,
+    /// Those of them that stand in the place of a stored event.
+    pub(super) replaced: u64,
     /// Stored events that the file lacks, before the last common event and after it.
     pub(super) removed: u64,
     pub(super) removed_after: u64,
@@ -53,6 +56,8 @@ pub(super) struct Overlap {
     pub(super) may_renew_erased: bool,
     /// The entries of the lines that are equal or uncompared. Each span follows so many events of the file.
     pub(super) spans: Vec<(u64, Span)>,
+    /// The numbers of the uncompared lines, ascending.
+    uncompared_lines: Vec<RangeInclusive<u64>>,
 }
 
 impl Overlap {
@@ -83,6 +88,27 @@ impl Overlap {
         skipped.map(|(_, span)| span.batch.events()).sum()
     }
 
+    /// Adds the lines that only `other` knows, from another earlier file. Returns whether there are any.
+    pub(super) fn merge(&mut self, other: &Overlap) -> bool {
+        let (mut all, known) = (Overlap::default(), self.equal + self.uncompared);
+        for event in 1..=self.end().max(other.end()) {
+            let own = self.place_of(event);
+            let Some(place) = own.or(other.place_of(event)) else { continue };
+            all.add(event - 1, place);
+            if own.is_none() {
+                let next = other.uncompared_lines.partition_point(|lines| *lines.end() < event);
+                match other.uncompared_lines.get(next).is_some_and(|lines| lines.contains(&event)) {
+                    true => self.uncompared += 1,
+                    false => self.equal += 1,
+                }
+            }
+        }
+        self.spans = all.spans;
+        let has_added = self.equal + self.uncompared > known;
+        self.may_renew_erased |= has_added && other.may_renew_erased;
+        has_added
+    }
+
     fn add(&mut self, before: u64, span: Span) {
         let is_next = self.end() == before;
         if !(is_next && self.spans.last_mut().is_some_and(|(_, last)| last.extend(span))) {
@@ -94,6 +120,7 @@ impl Overlap {
     fn add_uncompared(&mut self, mut before: u64, events: u64, erased: &[Span]) {
         let mut unused = erased.iter().map(|span| span.batch.events()).sum::<u64>() - events;
         self.uncompared += events;
+        self.uncompared_lines.extend((events > 0).then_some(before + 1..=before + events));
         for span in erased {
             let left_out = unused.min(span.batch.events());
             unused -= left_out;
@@ -194,6 +221,7 @@ impl<'a> Walk<'a> {
         found.may_renew_erased |= erased > 0 && passed > erased;
         self.has_lost_erased |= erased > passed && absent == 0;
         found.changed += passed - uncompared;
+        found.replaced += absent.min(passed - uncompared);
         found.removed += absent + erased - uncompared;
         found.equal += 1;
         found.add(before, stored.place);

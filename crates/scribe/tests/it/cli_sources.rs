@@ -286,6 +286,19 @@ fn exports_that_overlap_are_stored_once() {
     run(0, "3 events appended", "c", "x 9 >c1; s; e 1; e 5; x 5 12 >c2; s");
     run(1, "may have lines that are erased", "c", "e 12; x 10 15 >c3; s");
     run(0, "3 events appended", "c", "x 13 15 >c3; s");
+    // Whole tables, from which rows are deleted, and into which rows are sorted.
+    run(0, "2 events appended", "e", "x 9 >e1; s; e 4; x 11 | sed '/^[24]$/d' >e2; s");
+    run(0, "1 event appended", "e", "x 11 | sed '/^[24]$/d; /^5$/a 55' >e3; s");
+    run(
+        0,
+        "changed or repeated ones; it is sent whole",
+        "f",
+        "x 9 >f1; s; x 9 | sed 's/^5$/55/' >f2; s",
+    );
+    // An export that makes up for a missed day has the rows of several.
+    run(0, "g3: 30 rows, 10 new", "g", "x 10 >g1; x 21 30 >g2; x 30 >g3; s --dry-run");
+    run(0, "50 are there once", "g", "s; s --check");
+    assert_eq!(ids("g"), Vec::from_iter([1..=10, 21..=30, 11..=20].into_iter().flatten()));
     // Rows without an id or a time can be equal and still be two events.
     let equal = "x 3 >d1; s; (x 3 4; echo 4) >d2; s";
     run(0, "it is sent whole", "d", equal);
@@ -293,6 +306,20 @@ fn exports_that_overlap_are_stored_once() {
     // So can a few lines of two logs, but not many.
     step(&node, 0, "204 events", "n 2 >log-1; n 2 203 >log-2; SEND");
     step(&node, 0, "7 events", "n 50 210 >log-3; SEND");
+    step(&node, 0, "0 events", "sed -i.bak /000077/d log-3; SEND");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn follower_waits_for_the_whole_of_a_new_table() {
+    let node = Served::start();
+    step(&node, 0, "", "(echo id; seq 30) >log-1");
+    let _follower = Follower::start(&node.path("."), &node.url, &["--csv"]);
+    has_said(&node.path("."), "30 events appended").await;
+    // The pauses are the slow writer.
+    step(&node, 0, "", "(echo id; seq 11 20; sleep 2; seq 21 40) >log-2");
+    eventually("the new rows", async || stored(&node.url, "s").last().unwrap().contains("40"))
+        .await;
+    assert_eq!(stored(&node.url, "s").len(), 40);
 }
 
 #[test]
@@ -309,6 +336,8 @@ fn new_source_refuses_the_files_of_another() {
     );
     step(&node, 0, "4 events", "scribe append t log --source second-stream");
     step(&node, 0, "4 events were left out", "scribe append s log --source web2 --from-end");
+    let rebuilt = "n 200 >old; scribe append s old --source old1; mkdir new; cp old new; scribe append s new --source old2";
+    step(&node, 1, "hint: use --source old1", rebuilt);
     // Another machine from the same image.
     step(&node, 0, "3 events", "n 7 9 >log; scribe append s log --source web3");
 }
