@@ -212,6 +212,8 @@ pub fn take_new_keys(
 }
 
 pub use crate::node::api::watching::WatchPages;
+pub use crate::node::survivor::SurvivorLog;
+pub use scribe_store::internal::without_archive;
 
 /// Brings the evicted ones of these entries into the cache together, before the caller reads them one by one. Blocks.
 ///

@@ -26,6 +26,7 @@ mod serving;
 mod start;
 pub mod stats;
 pub mod status;
+pub(crate) mod survivor;
 pub(crate) mod writing;
 
 #[doc(hidden)]

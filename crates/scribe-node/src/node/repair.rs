@@ -99,7 +99,7 @@ fn open(options: &NodeOptions, make_keys: bool) -> Result<Option<Opened>, StartE
     }
 }
 
-fn no_ledger(options: &NodeOptions) -> StartError {
+pub(super) fn no_ledger(options: &NodeOptions) -> StartError {
     StartError::Identity {
         rule: format!("`{}` holds no ledger", options.data_dir.display()),
         hint: "--data-dir names the directory of a ledger; `scribe serve` makes a new one"

@@ -21,7 +21,7 @@ use super::error::AppendError;
 use super::job::{ForwardAnswer, ForwardRequest, JOBS_MAX, Job, JobMessage, OutcomeMessage};
 use super::order::{Order, stopped};
 use crate::cluster::messages::{code, kind};
-use crate::cluster::peer::{CallError, Lane, Wait};
+use crate::cluster::peer::{CallError, LONG_FORWARD_LENGTH, Lane, Wait};
 use crate::consensus::{ConsensusNode, NodeId};
 use crate::limits;
 
@@ -62,6 +62,12 @@ struct Item {
     leader: NodeId,
     job: Job,
     reply: oneshot::Sender<UnitOutcome>,
+}
+
+impl Item {
+    fn is_long(&self) -> bool {
+        self.job.byte_length() >= LONG_FORWARD_LENGTH
+    }
 }
 
 /// The queue of the forwarding task. Cheap to clone.
@@ -125,7 +131,7 @@ impl Forwarder {
                 // Waiting jobs share a message, without a timer: while one message travels, the next one fills.
                 while taken.len() < limits::FORWARD_JOBS_MAX && bytes < limits::FRAME_BYTES_TARGET {
                     let Ok(item) = receiver.try_recv() else { break };
-                    if item.leader != taken[0].leader {
+                    if item.leader != taken[0].leader || item.is_long() != taken[0].is_long() {
                         left_over = Some(item);
                         break;
                     }

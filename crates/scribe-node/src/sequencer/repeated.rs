@@ -36,11 +36,12 @@ impl Unit {
         size.is_some()
     }
 
-    /// Compares the unit with the applied state, before it is submitted. May wait for the disk or the archive.
+    /// Compares the unit with the applied state, before it is submitted. May wait for the disk.
     pub(super) async fn compare(&mut self, store: &Store) {
         let Some(prepared) = self.unless_repeated() else { return };
         let size = store.applied_size();
-        let same = match store.read_latest(&prepared.key, size, may_be_same(prepared)).await {
+        let same = match store.read_latest(&prepared.key, size, may_be_same(prepared, store)).await
+        {
             Ok(Some(entry)) => repeats(prepared, &self.writer, &entry),
             other => other.map(|_| None),
         };
@@ -82,7 +83,7 @@ impl Unit {
                 compared.same()
             }
             // Written since `compare`, so it is in the log's cache, or else in the system's.
-            (newest, _) => match newest.filter(may_be_same(prepared)) {
+            (newest, _) => match newest.filter(may_be_same(prepared, store)) {
                 Some(newest) => repeats(prepared, &self.writer, &store.entry_of(&newest)?),
                 None => Ok(None),
             },
@@ -105,13 +106,16 @@ impl Content {
 }
 
 /// A test of a version. It fails if kind or length shows that the write changes the key.
-fn may_be_same(prepared: &Prepared) -> impl FnOnce(&Version) -> bool + Send + use<> {
+///
+/// It also fails for an evicted version, because a write never waits for the archive.
+fn may_be_same(prepared: &Prepared, store: &Store) -> impl FnOnce(&Version) -> bool + Send + use<> {
     let sent = prepared.content.opening().map(|(kind, _, value)| (kind, value.len()));
+    let log = store.log().clone();
     // A frame is longer than the values in it.
     move |newest| {
         sent.is_some_and(|(kind, length)| {
             newest.kind == kind && newest.position.length as usize >= length
-        })
+        }) && !log.is_evicted(newest.position.segment)
     }
 }
 

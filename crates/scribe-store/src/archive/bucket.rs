@@ -1,6 +1,7 @@
 //! The object store that holds an archive. Only this module and `service` name the library.
 
 mod encrypted;
+mod environment;
 mod listing;
 mod owner;
 mod packed;
@@ -215,6 +216,9 @@ impl Bucket {
         if bucket.is_empty() && scheme != "file" {
             return Err(wrong("it names no bucket"));
         }
+        if !bucket.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:".contains(&byte)) {
+            return Err(wrong("a bucket's name has letters, digits, `-`, `.` and `_`"));
+        }
         let refused = |error: Error| BucketError {
             message: format!("the archive `{url}` cannot be used: {}", reason_of(&error)),
             hint: None,
@@ -223,23 +227,32 @@ impl Bucket {
             Path::parse(folder.trim_matches('/')).map_err(|error| wrong(&error.to_string()))?;
         let store: Arc<dyn ObjectStore> = match scheme {
             "s3" => {
-                let mut builder = AmazonS3Builder::from_env()
+                let mut builder = environment::settings("AWS_", environment::variables())?
+                    .into_iter()
+                    .fold(AmazonS3Builder::from_env(), |builder, (key, value)| {
+                        builder.with_config(key, value)
+                    })
                     .with_bucket_name(bucket)
                     .with_checksum_algorithm(Checksum::SHA256)
                     .with_retry(retry)
                     .with_http_connector(connector);
                 if let Some(endpoint) = endpoint {
                     // This key comes first. So the setting also wins over AWS_ENDPOINT_URL_S3.
-                    builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, endpoint);
+                    builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, endpoint.trim());
                 }
                 let endpoint = [AmazonS3ConfigKey::S3Endpoint, AmazonS3ConfigKey::Endpoint]
                     .iter()
                     .find_map(|key| builder.get_config_value(key));
+                endpoint.as_deref().map(environment::expect_url).transpose()?;
                 let plain = endpoint.is_some_and(|endpoint| endpoint.starts_with("http://"));
                 Arc::new(builder.with_allow_http(plain).build().map_err(refused)?)
             }
             "gs" => Arc::new(
-                GoogleCloudStorageBuilder::from_env()
+                environment::settings("GOOGLE_", environment::variables())?
+                    .into_iter()
+                    .fold(GoogleCloudStorageBuilder::from_env(), |builder, (key, value)| {
+                        builder.with_config(key, value)
+                    })
                     .with_bucket_name(bucket)
                     .with_retry(retry)
                     .with_http_connector(connector)
@@ -247,7 +260,11 @@ impl Bucket {
                     .map_err(refused)?,
             ),
             "az" => Arc::new(
-                MicrosoftAzureBuilder::from_env()
+                environment::settings("AZURE_", environment::variables())?
+                    .into_iter()
+                    .fold(MicrosoftAzureBuilder::from_env(), |builder, (key, value)| {
+                        builder.with_config(key, value)
+                    })
                     .with_container_name(bucket)
                     .with_retry(retry)
                     .with_http_connector(connector)

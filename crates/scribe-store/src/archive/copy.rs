@@ -18,7 +18,7 @@ use super::erase::{Eraser, erase_segment};
 use super::fetch::{FetchError, Pieces};
 use super::note_text::ErasedNote;
 use super::walk::{Orders, Seen, Walk, stopped};
-use crate::ledger::level::Feature;
+use crate::ledger::level::{Feature, FormatLevel};
 use crate::limits;
 use crate::store::pass::Pass;
 use crate::world::blocking;
@@ -94,7 +94,8 @@ pub async fn copy(
     let there = to.pieces_from(0).await?;
     to.owner().await?;
     expect_part_of(&Pieces::list(from).await?, &there, to)?;
-    to.claim(owner).await?;
+    let level = from.owner_and_level().await?.map_or(FormatLevel::BASE, |(_, level)| level);
+    to.claim_at(owner, level).await?;
     let checked =
         survey(from, owner, Vec::new(), |done, total| progress(Stage::Check, done, total));
     let (mut pieces, mut first) = checked.await?;

@@ -73,7 +73,7 @@ impl Pieces {
         bucket: &Bucket,
         segment: u32,
     ) -> Result<(Self, Option<Place>), BucketError> {
-        let mut pieces = bucket.pieces_from(segment).await?;
+        let mut pieces = list_to_end(bucket, segment).await?;
         let mut next = Place { segment, offset: 0 };
         let mut gap = None;
         for (count, (place, length)) in pieces.iter().enumerate() {
@@ -92,7 +92,7 @@ impl Pieces {
 
     /// Lists the pieces from a segment on, also those after a missing one.
     pub async fn list_with_gaps(bucket: &Bucket, segment: u32) -> Result<Self, BucketError> {
-        Ok(Self(Arc::new(bucket.pieces_from(segment).await?)))
+        Ok(Self(Arc::new(list_to_end(bucket, segment).await?)))
     }
 
     /// Those that begin at this place or later.
@@ -160,6 +160,46 @@ impl Pieces {
             }
         });
         receiver
+    }
+}
+
+/// A store may answer a page of a list with status 200 and an error, which looks like the list's end. So a list counts
+/// only if no object has a name that could follow its last one.
+async fn list_to_end(bucket: &Bucket, segment: u32) -> Result<Vec<(Place, u64)>, BucketError> {
+    let mut pieces = bucket.pieces_from(segment).await?;
+    loop {
+        let last = pieces.last().copied();
+        let next_places = match last {
+            Some((place, length)) => vec![
+                Place { offset: place.offset + length.max(1), ..place },
+                Place { segment: place.segment.saturating_add(1), offset: 0 },
+            ],
+            None => vec![Place { segment, offset: 0 }],
+        };
+        let mut next = None;
+        for place in next_places {
+            if next.is_none() && bucket.has(&place.name()).await? {
+                next = Some(place);
+            }
+        }
+        let Some(next) = next else { return Ok(pieces) };
+        // A ledger that runs may also have created it since.
+        let mut more = match last {
+            Some((place, _)) => bucket.pieces_after(place).await?,
+            None => bucket.pieces_from(segment).await?,
+        };
+        more.retain(|(place, _)| *place >= next);
+        if more.is_empty() {
+            return Err(BucketError {
+                message: format!(
+                    "the list of {} ends before `{}`, which exists",
+                    bucket.url(),
+                    next.name()
+                ),
+                hint: Some("the store has answered with a part of the list: try again"),
+            });
+        }
+        pieces.extend(more);
     }
 }
 

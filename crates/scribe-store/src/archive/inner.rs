@@ -1,6 +1,6 @@
 //! What a node needs of a bucket, and no release promises.
 
-use super::bucket::{Bucket, BucketError};
+use super::bucket::{Bucket, BucketError, Owner};
 use super::cursor::Place;
 use crate::ledger::level::FormatLevel;
 
@@ -10,6 +10,18 @@ use crate::ledger::level::FormatLevel;
 /// As [`Bucket::owner`].
 pub async fn archive_level(bucket: &Bucket) -> Result<Option<FormatLevel>, BucketError> {
     Ok(bucket.owner_and_level().await?.map(|(_, level)| level))
+}
+
+/// As [`Bucket::claim`]. A new archive begins at this format level.
+///
+/// # Errors
+/// As that function.
+pub async fn claim_at(
+    bucket: &Bucket,
+    owner: &Owner,
+    level: FormatLevel,
+) -> Result<(), BucketError> {
+    bucket.claim_at(owner, level).await
 }
 
 /// The same place, with the setting `archive_pack`.

@@ -37,6 +37,7 @@ pub mod fetch;
 pub mod fuzzing;
 pub(crate) mod inner;
 pub mod keyring;
+pub(crate) mod local_reads;
 pub(crate) mod note_text;
 pub(crate) mod notes;
 pub mod progress;

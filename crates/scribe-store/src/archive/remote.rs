@@ -168,6 +168,9 @@ impl Remote {
         if items.is_empty() {
             return Ok(Vec::new());
         }
+        if !super::local_reads::may_wait() {
+            return Err(unreachable_archive(&"this read must not wait for it"));
+        }
         let bucket = self.bucket.clone();
         let requests = stream::iter(items).map(move |item| request(item, bucket.clone()));
         let all = requests.buffered(limits::ARCHIVE_REQUESTS_AT_ONCE).try_collect::<Vec<T>>();

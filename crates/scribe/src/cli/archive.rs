@@ -51,7 +51,7 @@ enum Verb {
         #[command(flatten)]
         client: ClientArgs,
     },
-    /// Read a whole archive and check every byte; without one, check that the store can hold one
+    /// Check every byte of an archive's log; without one, check that the store can hold one
     ///
     /// Needs no node. Compares the entries with the archive's own checkpoint. Names the first object that is missing or damaged (exit 3).
     ///
@@ -164,6 +164,8 @@ struct Checked {
     not_erased_entries: Vec<u64>,
     /// Always false: a bucket may keep erased values in old versions of its objects.
     old_versions_checked: bool,
+    /// Always false: only `scribe audit` reads them.
+    tiles_checked: bool,
 }
 
 fn read_checkpoint(path: &Path) -> Result<(String, Checkpoint), Failure> {
@@ -337,10 +339,14 @@ async fn check_whole(bucket: &Bucket, demands: Demands, output: Output) -> Resul
     let locked = locked_until
         .as_ref()
         .map_or(String::new(), |until| format!("\nits log cannot be deleted before {until}"));
+    let tiles = match bucket.has(CHECKPOINT).await? {
+        true => "\nits tiles for auditors were not read: `scribe audit` checks them",
+        false => "",
+    };
     let verdict = if values.left_after_done == 0 { "is good" } else { "has erased values" };
     output.print(
         format!(
-            "{url} {verdict}: {} entries of {}, {} bytes; root hash {}{keys}{locked}{erased}",
+            "{url} {verdict}: {} entries of {}, {} bytes; root hash {}{tiles}{keys}{locked}{erased}",
             checked.size, owner.origin, checked.bytes, checked.root
         ),
         &Checked {
@@ -355,6 +361,7 @@ async fn check_whole(bucket: &Bucket, demands: Demands, output: Output) -> Resul
             not_erased_yet: values.left,
             not_erased_entries: values.named.iter().map(|left| left.index.get()).collect(),
             old_versions_checked: false,
+            tiles_checked: false,
         },
     )?;
     match values.left_after_done {

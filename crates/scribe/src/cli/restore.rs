@@ -46,6 +46,7 @@ use crate::world::disk::real::RealDisk;
   $ scribe serve --archive s3://my-bucket/ledger
 
 Example: practise it every month; the live ledger notices nothing
+  $ rm -rf /tmp/drill
   $ scribe restore s3://my-bucket/ledger --data-dir /tmp/drill/data --key-dir /tmp/drill/keys
   $ scribe repair --check --data-dir /tmp/drill/data")]
 pub struct Arguments {
@@ -92,6 +93,8 @@ struct Shown {
     lost: Vec<u64>,
     /// Later objects that could not be searched for erasures.
     unread_objects: Vec<String>,
+    /// Bytes that the directory had from an earlier restore. The archive may have lost them since.
+    not_read_bytes: u64,
 }
 
 impl From<RestoreError> for Failure {
@@ -202,6 +205,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (signed, by) = known_outside(&config, &bucket, note.as_deref()).await?;
     let pieces_before = places(&bucket, LOG_PREFIX, None).await?.len();
     let bar = progress(Some(0), ProgressUnit::Bytes);
+    let mut kept_bytes = None;
     let restored = restore_with_erasures(
         &options,
         &bucket,
@@ -209,6 +213,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         until,
         signed,
         |done, total| {
+            kept_bytes.get_or_insert(done);
             bar.set_length(total);
             bar.set_position(done);
         },
@@ -292,7 +297,14 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
              new ones: {new_keys}"
         ),
     };
-    let text = format!("{}\nnext: {next}", describe(&restored, &carried));
+    let not_read_bytes = kept_bytes.unwrap_or(0);
+    let not_read = match not_read_bytes {
+        0 => String::new(),
+        bytes => format!(
+            "\nthe first {bytes} bytes are from an earlier restore into this directory, and were not read again: a drill needs an empty one"
+        ),
+    };
+    let text = format!("{}{not_read}\nnext: {next}", describe(&restored, &carried));
     let shown = Shown {
         origin: restored.origin,
         size: restored.size.get(),
@@ -307,6 +319,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         not_repeated: carried.not_repeated.iter().map(|(index, _)| index.get()).collect(),
         lost: carried.lost.iter().map(|index| index.get()).collect(),
         unread_objects: carried.unread,
+        not_read_bytes,
     };
     Output::new(arguments.output.output).print(text, &shown)
 }

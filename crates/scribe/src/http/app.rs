@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use http::HeaderMap;
+use scribe_node::internal::without_archive;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -42,6 +43,7 @@ pub(crate) struct AppInner {
     pub(crate) watchers: Arc<Places>,
     pub(crate) tile_readers: Semaphore,
     pub(crate) page_readers: Semaphore,
+    pub(crate) evicted_page_readers: Semaphore,
     /// Pages of queries.
     pub(crate) scans: Turns,
     /// Requests of each principal that has a limit.
@@ -79,12 +81,30 @@ impl App {
     }
 
     /// Reads several values. Few requests do this at once, because each value may have megabytes.
+    ///
+    /// A read that needs the archive begins again among its kind. So a store that hangs holds up no other read.
     pub(crate) async fn read_page<T: Send + 'static>(
         &self,
-        read: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
+        read: impl FnOnce() -> Result<T, ApiError> + Clone + Send + 'static,
+    ) -> Result<T, ApiError> {
+        if self.node.evicted().is_none() {
+            return self.make_page(read).await;
+        }
+        let first = read.clone();
+        if let Some(found) = self.make_page(move || without_archive(first).transpose()).await? {
+            return Ok(found);
+        }
+        let _reading = self.evicted_page_readers.acquire().await;
+        blocking::run(read).await.map_err(ApiError::task_failed)?
+    }
+
+    /// As [`App::read_page`], for work that needs no archive.
+    pub(crate) async fn make_page<T: Send + 'static>(
+        &self,
+        make: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
     ) -> Result<T, ApiError> {
         let _reading = self.page_readers.acquire().await;
-        blocking::run(read).await.map_err(ApiError::task_failed)?
+        blocking::run(make).await.map_err(ApiError::task_failed)?
     }
 }
 

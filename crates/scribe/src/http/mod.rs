@@ -232,6 +232,7 @@ impl Server {
             watchers: Places::new(limits::WATCHERS_MAX),
             tile_readers: Semaphore::new(limits::TILE_READERS_MAX),
             page_readers: Semaphore::new(limits::PAGE_READERS_MAX),
+            evicted_page_readers: Semaphore::new(limits::PAGE_READERS_MAX),
             scans: rates::Turns::new(rates::SCANS_MAX, rates::SCAN_WAIT_MS),
             requests: Rates::new(),
             wrong_tokens: Rates::new(),

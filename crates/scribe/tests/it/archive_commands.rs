@@ -237,3 +237,63 @@ async fn drill_passes_while_the_ledger_signs_more() {
     let (code, said) = run_on_s3(home.path(), &endpoint, &restore).await;
     assert!(code == 0 && said.contains("restored 5 entries"), "{said}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn list_that_ends_early_gives_no_short_restore() {
+    let (home, folder, _ledger) = archive_in_folder().await;
+    std::fs::remove_file(folder.join("checkpoint")).unwrap();
+    let (first, size) = objects(&folder).pop_first().unwrap();
+    assert!(objects(&folder).len() > 1);
+    let short = move |uri: &Uri| {
+        let page = format!(
+            "<ListBucketResult><Contents><Key>{first}</Key><Size>{size}</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents></ListBucketResult>"
+        );
+        uri.query().is_some_and(|query| query.contains("list-type")).then(|| page.into_response())
+    };
+    let endpoint = serve_s3(folder, "", short).await;
+    for arguments in [
+        &["restore", "s3://bucket", "--data-dir", "data"][..],
+        &["archive", "check", "s3://bucket"],
+    ] {
+        let (code, said) = run_on_s3(home.path(), &endpoint, arguments).await;
+        assert!(code == 2 && said.contains("which exists"), "{said}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_and_check_name_what_they_have_not_read() {
+    let home = tempfile::tempdir().unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let archive = crate::archive_support::in_folder(folder.path(), false)
+        .map(|archive| ArchiveOptions { tiles: true, ..archive });
+    let ledger = TestLedger::start_with(|options| options.archive = archive).await;
+    crate::archive_support::fill(&ledger, 0..300).await;
+    ledger.node.mirror(&publish(&ledger.node, "last").await).await.unwrap();
+    let url = url_of(folder.path());
+    for is_second in [false, true] {
+        let (code, said) = run(home.path(), &["restore", &url, "--data-dir", "drill"]);
+        assert!(code == 0 && said.contains("were not read again") == is_second, "{said}");
+    }
+    let (code, said) = run(home.path(), &["archive", "check", &url]);
+    assert!(code == 0 && said.contains("tiles for auditors were not read"), "{said}");
+}
+
+/// A write-once store would refuse to replace the object.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn new_archive_begins_at_the_level_of_its_ledger() {
+    let folder = tempfile::tempdir().unwrap();
+    let archive = crate::archive_support::in_folder(folder.path(), false);
+    let owner = folder.path().join("ledger");
+    let first_text = tokio::task::spawn_blocking(move || {
+        let began = std::time::Instant::now();
+        std::iter::repeat_with(|| std::fs::read_to_string(&owner))
+            .take_while(|_| began.elapsed().as_secs() < 60)
+            .find_map(Result::ok)
+    });
+    let cluster = TestCluster::with(3, |options| options.archive.clone_from(&archive)).await;
+    let first_text = first_text.await.unwrap().unwrap();
+    let node = cluster.node(cluster.leader().await);
+    let size = publish(node, "key").await.size;
+    node.wait_archived(size).await.unwrap();
+    assert!(first_text.starts_with("scribe-archive/v6"), "{first_text}");
+}

@@ -180,3 +180,36 @@ async fn watch_of_few_keys_reads_only_their_entries_and_misses_none() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn store_that_hangs_holds_up_no_write_and_no_recent_page() {
+    use object_store::throttle::{ThrottleConfig, ThrottledStore};
+
+    let throttled = std::sync::Arc::new(ThrottledStore::new(store(), ThrottleConfig::default()));
+    let bucket = Bucket::in_store(throttled.clone());
+    let mut ledger = TestLedger::start_with(|options| {
+        options.archive =
+            archive(&store()).map(|it| ArchiveOptions { bucket, keep_bytes: Some(1), ..it });
+        (options.segment_leaves_max, options.segment_bytes_max) = (2_000, 512 << 10);
+    })
+    .await;
+    append_all(&ledger.node, (0..100).map(|number| put(&format!("old/{number}"), "open"))).await;
+    evict(&ledger.node).await;
+    ledger.restart().await;
+    let server = crate::support::TestServer::over(&ledger.node).await;
+    let status = async |method, path: &str, body| server.send(method, path, &[], body).await.status;
+    assert_eq!(status("GET", "/v1/entries?from=5&limit=2", None).await, 200);
+    throttled.config_mut(|config| config.wait_get_per_call = std::time::Duration::from_secs(15));
+    let gets = || ledger.node.archive_stats().unwrap().gets.load(Relaxed);
+    let before = gets();
+    let old_pages = (0..12).map(|_| status("GET", "/v1/entries?from=50&limit=2", None));
+    let recent = async {
+        eventually("old pages wait for the store", async || gets() >= before + 8).await;
+        let newest = format!("/v1/entries?from={}", ledger.node.applied_size().get());
+        [status("PUT", "/v1/keys/old%2F7", Some(b"paid")).await, status("GET", &newest, None).await]
+    };
+    tokio::select! {
+        statuses = recent => assert_eq!(statuses, [201, 200]),
+        _ = futures::future::select_all(old_pages.map(Box::pin)) => panic!("an old page has ended first"),
+    }
+}

@@ -519,3 +519,25 @@ async fn strangers_on_the_raft_port_take_little_memory() {
     cluster.all_ready().await;
     assert_eq!(cluster.leader().await, leader, "strangers cause no election");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn survivor_exports_its_whole_log_and_can_still_rejoin() {
+    let mut cluster = Processes::start().await;
+    let leader = cluster.leader().await;
+    let [survivor, other] = cluster.all_but(leader)[..] else { unreachable!() };
+    cluster.node_mut(other).kill();
+    cluster.ok(&["put", "orders/2", "paid-7732", "--server", &cluster.node(leader).url()]);
+    cluster.node_mut(survivor).kill();
+    cluster.node_mut(leader).kill();
+    let node = cluster.node(survivor);
+    let [data, keys] = [node.data_dir(), node.key_dir()].map(|path| path.display().to_string());
+    let export = ["export", "--data-dir", &data, "--key-dir", &keys, "--out", "-"];
+    let (code, _, said) = cluster.run(&export);
+    assert!(code == 1 && said.contains("add --stale"), "{said}");
+    let (code, lines, said) = cluster.run(&[&export[..], &["--stale"]].concat());
+    assert!(code == 0 && lines.contains("paid-7732") && said.contains("highest term"), "{said}");
+    cluster.nodes.values_mut().for_each(|node| node.start(&[]));
+    cluster.all_ready().await;
+    cluster.same_everywhere().await;
+    cluster.stop_and_check().await;
+}

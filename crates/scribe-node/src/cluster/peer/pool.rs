@@ -15,6 +15,9 @@ use super::connection::{Dial, Patience};
 use super::slot::{Slot, Target};
 use super::{CallError, Lane, NodeId, PeerOptions, PeerTimeouts, Security, Wait};
 
+/// Forwarded messages of this length share a further connection, so that short ones do not wait behind them.
+pub(crate) const LONG_FORWARD_LENGTH: usize = 256 * 1_024;
+
 /// Connections to other nodes. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Pool {
@@ -82,7 +85,7 @@ impl Pool {
         let patience = Patience::from(wait);
         let node = Arc::clone(self.inner.targets.lock().entry(target).or_default());
         node.calls.fetch_add(1, Relaxed);
-        let slot = self.slot(&node, address, lane);
+        let slot = self.slot(&node, address, lane, parts.iter().map(Bytes::len).sum());
         let dial = || self.dial(target, address, lane);
         let answer = match slot.connection(&node, dial, patience).await {
             Ok(connection) => connection.call(kind, parts, patience).await,
@@ -138,8 +141,9 @@ impl Pool {
             .collect()
     }
 
-    fn slot(&self, node: &Target, address: &str, lane: Lane) -> Arc<Slot> {
+    fn slot(&self, node: &Target, address: &str, lane: Lane, length: usize) -> Arc<Slot> {
         let number = match lane {
+            Lane::Forward if length >= LONG_FORWARD_LENGTH => usize::MAX,
             Lane::Forward => {
                 self.inner.next_forward.fetch_add(1, Relaxed)
                     % self.inner.options.forward_connections.max(1)

@@ -67,19 +67,23 @@ fn stored_membership(bytes: &[u8]) -> io::Result<StoredMembershipOf<TypeConfig>>
 
 /// Applies the rest of the log, committed or not, to look at a stopped node's data. So it may seal nothing.
 pub fn replay(store: &Store) -> io::Result<()> {
+    replay_before(store, u64::MAX)
+}
+
+/// As [`replay`], up to a log index.
+pub(crate) fn replay_before(store: &Store, end: u64) -> io::Result<()> {
     store.stop_sealing();
     let state_machine = StateMachine::new(store.clone());
     let mut next = store.applied().last_log_id.map_or(0, |id| id.index.0 + 1);
-    loop {
-        let frames = store.log().read(next..u64::MAX, APPLY_BYTES_MAX)?;
-        let Some(last) = frames.last() else {
-            return Ok(());
-        };
+    while next < end {
+        let frames = store.log().read(next..end, APPLY_BYTES_MAX)?;
+        let Some(last) = frames.last() else { break };
         next = last.log_id.index.0 + 1;
         for frame in &frames {
             state_machine.apply_frame(frame, &entry_of(frame)?.payload)?;
         }
     }
+    Ok(())
 }
 
 impl StateMachine {

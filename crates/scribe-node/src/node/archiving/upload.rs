@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use prost::Message as _;
 use scribe_proof::index::TreeSize;
+use scribe_store::internal::claim_at;
 use tokio::time::Instant;
 
 use super::Archiving;
@@ -41,6 +42,8 @@ const NOTE_INTERVAL: Duration = Duration::from_secs(1);
 const GAP_PAUSE: Duration = Duration::from_secs(10 * 60);
 /// After a failed upload, the leader lists the whole archive again, but not more often than this.
 const LIST_INTERVAL: Duration = Duration::from_secs(60 * 60);
+/// How long a new ledger may take to record its archive.
+const RECORD_WAIT: Duration = Duration::from_secs(3);
 /// How often a follower asks the leader.
 const ASK_INTERVAL: Duration = Duration::from_secs(5);
 /// How often each node checks that it could write to the archive. So a failover is not what finds out.
@@ -132,7 +135,14 @@ impl Duty<Archiving> for Upload {
                 };
                 let _ = store.watch_applied().wait_for(is_recorded).await;
             }
-            archive.options.bucket.claim(owner).await?;
+            if archiving.state.began_ledger.load(Ordering::Relaxed) {
+                // A new ledger raises its format level when it records its archive, unless the settings differ.
+                let mut applied = store.watch_applied();
+                let _ = applied.wait_for(|applied| applied.tree_size > TreeSize::EMPTY).await;
+                let recorded = applied.wait_for(|applied| applied.archive.is_some());
+                let _ = tokio::time::timeout(RECORD_WAIT, recorded).await;
+            }
+            claim_at(&archive.options.bucket, owner, store.applied().level).await?;
             match now {
                 Leadership::Leading { .. } => {
                     if let Some(keys) = archive.options.bucket.keys() {

@@ -267,7 +267,7 @@ impl Writing {
                 if is_ready { Some(unit) } else { unit.look_up_rest(store).await }
             });
             let mut compared = compared.buffered(READS_IN_FLIGHT);
-            // The newest version may be in an archive that does not answer.
+            // The disk may hang.
             while let Ok(Some(Some(unit))) =
                 tokio::time::timeout_at(deadline, compared.next()).await
             {

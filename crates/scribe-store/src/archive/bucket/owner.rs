@@ -56,8 +56,7 @@ impl Bucket {
         match self.owner_and_level().await? {
             Some((owner, found)) if found < level => {
                 if level >= FormatLevel::SWEEPS {
-                    // So each backup has a note, which replaces a later one if the backup is copied over the archive.
-                    self.create(ERASED_NAME, ErasedNote::default().to_text().into()).await?;
+                    self.create_erased_note().await?;
                 }
                 self.replace(OWNER_NAME, owner.to_text(level, self.keys.is_some()).into()).await?;
                 self.known.may_pack.fetch_or(level >= FormatLevel::PACKING, Relaxed);
@@ -65,6 +64,11 @@ impl Bucket {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Each backup needs a note, which replaces a later one if the backup is copied over the archive.
+    async fn create_erased_note(&self) -> Result<(), BucketError> {
+        self.create(ERASED_NAME, ErasedNote::default().to_text().into()).await.map(drop)
     }
 
     pub(in crate::archive) async fn owner_and_level(
@@ -99,8 +103,17 @@ impl Bucket {
     /// # Errors
     /// The place is another ledger's, the store ignores the condition, refuses, or does not answer.
     pub async fn claim(&self, owner: &Owner) -> Result<(), BucketError> {
-        let encrypted = self.keys.is_some();
-        let level = if encrypted { Feature::ARCHIVE_ENCRYPTION.level } else { FormatLevel::BASE };
+        self.claim_at(owner, FormatLevel::BASE).await
+    }
+
+    /// As [`Bucket::claim`]. A new archive begins at this level, because a write-once store refuses [`Bucket::raise`].
+    pub(crate) async fn claim_at(
+        &self,
+        owner: &Owner,
+        level: FormatLevel,
+    ) -> Result<(), BucketError> {
+        let (encrypted, has_note) = (self.keys.is_some(), level >= FormatLevel::SWEEPS);
+        let level = if encrypted { level.max(Feature::ARCHIVE_ENCRYPTION.level) } else { level };
         let text = Bytes::from(owner.to_text(level, encrypted));
         let found = self.owner_and_level().await?;
         let described = match &found {
@@ -117,6 +130,9 @@ impl Bucket {
             Some((found, level)) => found.to_text(*level, encrypted).into(),
             None => {
                 self.form_of_pieces().await?.map(|form| self.accept(form)).transpose()?;
+                if has_note {
+                    self.create_erased_note().await?;
+                }
                 self.create(OWNER_NAME, text.clone()).await?;
                 text
             }

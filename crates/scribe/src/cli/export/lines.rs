@@ -3,21 +3,26 @@
 use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use scribe_audit::export::checked::Checked;
 use scribe_audit::export::lines::{End, Header, Line};
 use scribe_audit::export::missing::Lost;
 use scribe_client::wire::{HexHash, WithFormat};
+use scribe_node::internal::SurvivorLog;
 use scribe_proof::{Checkpoint, LeafIndex, SignedCheckpoint, TreeSize};
 use serde::Serialize;
 
 use super::super::common::searching::summary::say_gone;
 use super::super::output::{Failure, ProgressUnit, progress, say};
 use super::source::{
-    Read, known_level, later_erasures, or_newer, served_entries, served_level, stored_entries,
+    Read, entries_on_disk, known_level, later_erasures, or_newer, served_entries, served_level,
+    stored_entries,
 };
-use super::{Arguments, expect_values, offline, temporary_failed};
+use super::{Arguments, expect_values, offline, stopped_node, temporary_failed};
+use crate::cli::common::serving::node::{node_options, start_failure};
 use crate::ledger::level::{Feature, FormatLevel};
+use crate::world::blocking;
 
 #[derive(Serialize)]
 struct Exported {
@@ -31,6 +36,13 @@ struct Exported {
     /// Those of them that the ledger records as lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     lost: Option<u64>,
+    /// Of a stopped member: the entries that it knew to be committed, and the end of its log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    committed_size: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_term: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_log_index: Option<u64>,
     #[serde(skip)]
     missing: Lost,
 }
@@ -49,6 +61,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
     };
     let mut writer = Writer::new(BufWriter::with_capacity(1 << 20, file), path);
     let exported = match arguments.directory.data_dir.is_some() {
+        true if arguments.stale => from_survivor(arguments, &mut writer).await,
         true => from_directory(arguments, &mut writer).await,
         false => from_server(arguments, &mut writer).await,
     };
@@ -76,12 +89,27 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
     };
     let shown = match exported.checkpoint_size {
         Some(size) => format!("checked against the checkpoint of tree size {size}"),
+        None if exported.committed_size.is_some() => "not checked against a checkpoint".to_owned(),
         None => "not checked against a checkpoint: there is none yet".to_owned(),
     };
     say(format_args!(
         "{} entries of {}\nroot hash {}\n{shown}",
         exported.tree_size, exported.origin, exported.root_hash
     ));
+    if let (Some(committed), Some(term), Some(index)) =
+        (exported.committed_size, exported.last_term, exported.last_log_index)
+    {
+        say(format_args!(
+            "the last {} entries are not known to be committed; acknowledged writes may be among them\n\
+             the log ends in term {term} at log index {index}: of several exports, import the one with the highest term, then the highest index",
+            exported.tree_size - committed
+        ));
+    } else if arguments.stale {
+        say(
+            "log entries that the node has not applied are left out, and may be acknowledged writes\n\
+             hint: to save them, stop the node, and run this command with --data-dir and --key-dir",
+        );
+    }
     say_gone(exported.erased.unwrap_or(0), exported.missing.recorded);
     if arguments.client.output().is_json() && path.as_os_str() != "-" {
         arguments.client.output().print("", &exported)?;
@@ -151,6 +179,27 @@ async fn from_directory(arguments: &Arguments, writer: &mut Writer) -> Result<Ex
     .await;
     node.shutdown().await;
     exported
+}
+
+async fn from_survivor(arguments: &Arguments, writer: &mut Writer) -> Result<Exported, Failure> {
+    let options = node_options(&stopped_node(&arguments.directory)?)?;
+    let opened = blocking::run(move || SurvivorLog::open(&options)).await;
+    let opened =
+        opened.map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?;
+    let log = Arc::new(opened.map_err(|error| start_failure(&error))?);
+    let size = log.size();
+    writer.begin(&log.origin, size, log.level(), None)?;
+    let page = |from| {
+        let log = Arc::clone(&log);
+        entries_on_disk(from, size.get(), move |from, limit, bytes| log.entries(from, limit, bytes))
+    };
+    writer.copy(size, page).await?;
+    Ok(Exported {
+        committed_size: Some(log.committed_size.get()),
+        last_term: Some(log.last_log_id.0),
+        last_log_index: Some(log.last_log_id.1),
+        ..writer.end(log.origin.clone(), Vec::new())?
+    })
 }
 
 /// Checks entries and writes them to the file.
@@ -257,6 +306,9 @@ impl Writer {
             checkpoint_size: self.reached.map(TreeSize::get),
             erased: Some(self.checked.missing.count - lost.count).filter(|erased| *erased > 0),
             lost: Some(lost.recorded).filter(|lost| *lost > 0),
+            committed_size: None,
+            last_term: None,
+            last_log_index: None,
             missing: lost,
         })
     }

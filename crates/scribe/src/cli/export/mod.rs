@@ -14,6 +14,7 @@ use super::args::{ClientArgs, DirectoryArgs, expect_no_member};
 use super::common::serving::node::{node_options, start_node};
 use super::logging::start_logging;
 use super::output::Failure;
+use super::settings::Config;
 use crate::node::Node;
 use crate::node::options::NodeOptions;
 
@@ -31,8 +32,8 @@ use crate::node::options::NodeOptions;
 /// An erased entry is exported without its value. Each run with --tiles also takes erased values out of the directory.
 ///
 /// With --data-dir, the command reads the directory of a stopped node instead of --server, and signs the checkpoint
-/// with the keys in --key-dir. With --stale, it saves what one node has when the majority of its cluster is lost for
-/// good. Formats: docs/format-export.md
+/// with the keys in --key-dir. With --stale as well, it saves the whole log of a stopped member whose cluster has lost
+/// its majority for good. Formats: docs/format-export.md
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: a copy of the ledger, compressed
   $ scribe export --out - | zstd > ledger.ndjson.zst
@@ -56,8 +57,8 @@ pub struct Arguments {
     /// With --tiles: policy file that says whose signatures the checkpoint needs
     #[arg(long, value_name = "FILE", requires = "tiles")]
     policy: Option<PathBuf>,
-    /// With --out: export what this node has applied, even if a majority of its cluster is away
-    #[arg(long, conflicts_with_all = ["data_dir", "tiles"])]
+    /// With --out: export what one node has, even if a majority of its cluster is away
+    #[arg(long, conflicts_with = "tiles")]
     stale: bool,
     #[command(flatten)]
     client: ClientArgs,
@@ -87,8 +88,8 @@ fn temporary_failed(error: std::io::Error) -> Failure {
         .hint("TMPDIR names a directory with room for the keys of all erased values")
 }
 
-/// Starts the stopped node of these directories, to read from it.
-async fn offline(directory: &DirectoryArgs) -> Result<Node, Failure> {
+/// The settings of a stopped node whose directories exist.
+fn stopped_node(directory: &DirectoryArgs) -> Result<Config, Failure> {
     let config = directory.load()?;
     start_logging(&config)?;
     // A missing directory would become a new ledger.
@@ -96,10 +97,16 @@ async fn offline(directory: &DirectoryArgs) -> Result<Node, Failure> {
         return Err(Failure::user(format!("no data directory `{}`", config.data_dir.display())));
     }
     config.expect_keys()?;
+    Ok(config)
+}
+
+/// Starts the stopped node of these directories, to read from it.
+async fn offline(directory: &DirectoryArgs) -> Result<Node, Failure> {
+    let config = stopped_node(directory)?;
     // A member needs the others to learn which entries are committed.
     expect_no_member(
         &config,
-        "start it and export with --server; with --stale if a majority of the cluster is lost",
+        "start it and export with --server; if a majority of the cluster is lost, add --stale",
     )?;
     // While `importing`, a node appends nothing by itself, not even the announcement of its key.
     let options = NodeOptions { importing: true, ..node_options(&config)? };

@@ -12,7 +12,7 @@ use scribe_proof::tree::Frontier;
 use super::super::output::{Exit, Failure};
 use crate::ledger::opening::ImportedEntry;
 use crate::limits;
-use crate::node::{FormatLevel, Node, Published};
+use crate::node::{Entry, FormatLevel, Node, Published, ReadError};
 use crate::observers::later;
 use crate::observers::source::{self, Served, SourceError, has_no_api};
 use crate::world::blocking;
@@ -113,9 +113,18 @@ pub(super) async fn served_entries(
 
 /// As [`Source::entries`], from a stopped node.
 pub(super) async fn stored_entries(node: &Node, from: u64, end: u64) -> Result<Vec<Read>, Failure> {
-    let (node, limit) = (node.clone(), (end - from).min(limits::PAGE_LIMIT_MAX as u64) as usize);
-    let read = move || node.entries(LeafIndex::new(from), limit, limits::PAGE_BYTES_MAX);
-    let entries = blocking::run(read)
+    let node = node.clone();
+    entries_on_disk(from, end, move |from, limit, bytes| node.entries(from, limit, bytes)).await
+}
+
+/// As [`Source::entries`]. `read` blocks, and gets the most entries and bytes.
+pub(super) async fn entries_on_disk(
+    from: u64,
+    end: u64,
+    read: impl FnOnce(LeafIndex, usize, usize) -> Result<Vec<Entry>, ReadError> + Send + 'static,
+) -> Result<Vec<Read>, Failure> {
+    let limit = (end - from).min(limits::PAGE_LIMIT_MAX as u64) as usize;
+    let entries = blocking::run(move || read(LeafIndex::new(from), limit, limits::PAGE_BYTES_MAX))
         .await
         .map_err(|error| Failure::unexpected(format!("reading stopped: {error}")))?
         .map_err(failed)?;

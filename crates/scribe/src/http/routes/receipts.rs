@@ -25,6 +25,7 @@ use crate::world::blocking;
 const RECEIPT_LENGTH: usize = 2_048;
 
 /// A requested version.
+#[derive(Clone)]
 struct Wanted {
     key: Vec<u8>,
     index: Option<LeafIndex>,

@@ -147,7 +147,7 @@ pub(crate) async fn find(
                     true => unsearched::lost(&app.node, &search, found.at).await,
                     false => None,
                 };
-                app.read_page(move || Ok(fresh(json_reply(&page(found).with_lost(lost))))).await
+                app.make_page(move || Ok(fresh(json_reply(&page(found).with_lost(lost))))).await
             }
             Err(error) => Err(refusal(&app, &caller, Some(&search), error).await),
         }

@@ -20,6 +20,8 @@ use crate::node::options::NodeOptions;
 use crate::world::World;
 
 const RENEW_INTERVAL: Duration = Duration::from_secs(60 * 60);
+/// A machine may boot with a fast clock. So soon after its correction, clients get a certificate that has begun.
+const CLOCK_INTERVAL: Duration = Duration::from_secs(10);
 const WARN_INTERVAL: Duration = Duration::from_secs(DAY_MS / 1_000);
 /// Renewals and warnings begin this long before a certificate expires.
 const WARN_MS: u64 = 30 * DAY_MS;
@@ -66,11 +68,19 @@ impl Certificates {
     pub(crate) async fn keep(mut self, node: &Node, mut hangup: Signal) {
         let had_terminal = std::io::stdin().is_terminal();
         let (mut renewals, mut warnings) = (every(RENEW_INTERVAL), every(WARN_INTERVAL));
+        let mut clock = every(CLOCK_INTERVAL);
         loop {
             let received = tokio::select! {
                 biased;
                 _ = renewals.tick() => {
                     self.renew(node);
+                    continue;
+                }
+                _ = clock.tick() => {
+                    let own = self.http.as_deref().filter(|tls| tls.own_ca().is_some());
+                    if own.is_some_and(|tls| tls.dates().own.0 > now_ms()) {
+                        self.renew(node);
+                    }
                     continue;
                 }
                 _ = warnings.tick() => {

@@ -1,0 +1,85 @@
+//! The whole log of a stopped member, for the day when its cluster has lost the majority.
+//!
+//! A member that runs shows only what it knows to be committed, and that knowledge is not synced. Its disk may have
+//! acknowledged writes beyond that. Entries that were never committed do no harm, because an import takes new keys.
+
+use scribe_proof::index::{LeafIndex, TreeSize};
+
+use super::ReadError;
+use super::options::{NodeOptions, StartError};
+use super::start::opening::open_stopped;
+use crate::consensus::raft::state_machine::replay_before;
+use crate::keys::KeyDir;
+use crate::ledger::level::FormatLevel;
+use crate::store::error::IoContext as _;
+use crate::store::log::files::vote::read_identity;
+use crate::store::{Entry, Store};
+use crate::world::disk::real::RealDisk;
+
+/// A stopped member's store, with all of its log applied. Nothing is sealed, so the member can still rejoin its cluster.
+#[derive(Debug)]
+pub struct SurvivorLog {
+    store: Store,
+    /// The ledger's name.
+    pub origin: String,
+    /// The entries that the member knew to be committed.
+    pub committed_size: TreeSize,
+    /// Term and index of the last log entry. Among several survivors, the highest has all that the others have committed.
+    pub last_log_id: (u64, u64),
+}
+
+impl SurvivorLog {
+    /// Blocks.
+    ///
+    /// # Errors
+    /// The directories are in use, are damaged, or are no node's.
+    pub fn open(options: &NodeOptions) -> Result<SurvivorLog, StartError> {
+        let identity = read_identity(&RealDisk, &options.data_dir)?;
+        let identity = identity.ok_or_else(|| super::repair::no_ledger(options))?;
+        let store = open_stopped(options, identity)?.store;
+        let last_log_id = store.log().last().map_or((0, 0), |id| (id.term, id.index.0));
+        let mut log = SurvivorLog {
+            store,
+            origin: String::new(),
+            committed_size: TreeSize::EMPTY,
+            last_log_id,
+        };
+        log.origin = KeyDir::open_or_create(&options.key_dir, None, identity.node_id)?.origin;
+        let apply =
+            |end| replay_before(&log.store, end).context("apply the log in", &options.data_dir);
+        apply(log.store.log().committed().map_or(0, |id| id.index.0 + 1))?;
+        let committed_size = log.store.applied_size();
+        apply(u64::MAX)?;
+        log.committed_size = committed_size;
+        Ok(log)
+    }
+
+    /// All entries, committed or not.
+    pub fn size(&self) -> TreeSize {
+        self.store.applied_size()
+    }
+
+    /// The format level of these entries.
+    pub fn level(&self) -> FormatLevel {
+        self.store.applied().level
+    }
+
+    /// As [`super::Node::entries`]. Blocks.
+    ///
+    /// # Errors
+    /// An entry is damaged, or is in an archive that does not answer.
+    pub fn entries(
+        &self,
+        from: LeafIndex,
+        limit: usize,
+        bytes_max: usize,
+    ) -> Result<Vec<Entry>, ReadError> {
+        Ok(self.store.entries(from, limit, bytes_max)?)
+    }
+}
+
+impl Drop for SurvivorLog {
+    fn drop(&mut self) {
+        self.store.shutdown();
+    }
+}
