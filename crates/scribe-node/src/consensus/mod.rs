@@ -7,6 +7,8 @@ mod addresses;
 pub mod barrier;
 mod contact;
 mod departures;
+mod election_timer;
+mod elections;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
@@ -57,6 +59,7 @@ pub use crate::cluster::address::PeerAddress;
 pub use crate::ledger::system::NodeId;
 use contact::Contact;
 use departures::Departed;
+use election_timer::Elections;
 pub use members::Member;
 use scribe_store::internal::spawn;
 
@@ -74,8 +77,8 @@ pub struct ConsensusOptions {
     pub heartbeat_interval_ms: u64,
     /// Shortest time that a follower waits after the lease of a silent leader before it stands for election.
     pub election_timeout_min_ms: u64,
-    /// Longest such time, and the lease: so long after a leader's last message no node votes for another one. An
-    /// election begins after a silence of `max + min` to `max + max`.
+    /// Longest such time, and the lease: so long after a leader's last message no node votes for another one, unless
+    /// the leader's process is gone. An election begins after a silence of `max + min`.
     pub election_timeout_max_ms: u64,
     /// How fast this node fetches missing sealed segments; 0 means no limit.
     pub snapshot_bytes_per_second: u64,
@@ -85,7 +88,7 @@ impl Default for ConsensusOptions {
     fn default() -> Self {
         Self {
             heartbeat_interval_ms: 250,
-            // An election begins after 2.25 to 3 s of silence. Even after a split vote, writes go on within 5 s.
+            // An election begins after 2.25 s of silence. Even after a split vote, writes go on within 5 s.
             election_timeout_min_ms: 750,
             election_timeout_max_ms: 1_500,
             snapshot_bytes_per_second: 0,
@@ -94,6 +97,13 @@ impl Default for ConsensusOptions {
 }
 
 impl ConsensusOptions {
+    /// How long a candidate waits for a vote, which takes the voter two syncs.
+    ///
+    /// openraft has one setting for this and for its shortest election timeout. Elections begin earlier in `elections.rs`.
+    pub(crate) fn vote_timeout_ms(&self) -> u64 {
+        self.election_timeout_min_ms.max(self.election_timeout_max_ms / 10 * 9)
+    }
+
     /// A follower that has answered a younger message gets no heartbeat.
     fn heartbeat_gap_min_ms(&self) -> u64 {
         self.heartbeat_interval_ms * 4 / 5
@@ -199,6 +209,7 @@ pub struct ConsensusNode {
     receiving: Arc<Mutex<()>>,
     catch_up: Arc<CatchUp>,
     contact: Contact,
+    elections: Elections,
     hand_over: HandOver,
     departed: Departed,
     doubts: Doubts,
@@ -233,7 +244,7 @@ impl ConsensusNode {
             cluster_name: "scribe".to_owned(),
             heartbeat_interval: options.heartbeat_timeout_ms(),
             heartbeat_min_interval: Some(options.heartbeat_gap_min_ms()),
-            election_timeout_min: options.election_timeout_min_ms,
+            election_timeout_min: options.vote_timeout_ms(),
             election_timeout_max: options.election_timeout_max_ms,
             // Snapshots are lists of sealed segments, and a purge only moves a watermark. This node triggers both.
             snapshot_policy: SnapshotPolicy::Never,
@@ -279,6 +290,10 @@ impl ConsensusNode {
             receiving: Arc::default(),
             catch_up: Arc::new(CatchUp::new(options.snapshot_bytes_per_second)),
             contact: Contact::new(Duration::from_millis(options.election_timeout_max_ms)),
+            elections: Elections::new(
+                Duration::from_millis(options.election_timeout_min_ms),
+                Duration::from_millis(options.election_timeout_max_ms),
+            ),
             hand_over: HandOver::default(),
             departed: Departed::default(),
             doubts: Doubts::default(),
@@ -385,7 +400,9 @@ impl ConsensusNode {
     /// Sets whether this node stands for election when it hears no leader. A node that resyncs never does: call it again
     /// now and then.
     pub fn stand_for_election(&self, stands: bool) {
-        self.raft.runtime_config().elect(stands && !self.resync.blocks());
+        self.elections.set_may_stand(stands);
+        let is_electing = self.elections.timer().is_electing(tokio::time::Instant::now());
+        self.raft.runtime_config().elect(stands && !is_electing && !self.resync.blocks());
     }
 
     /// Whether this node believes it leads. May be stale: never decide a write or a read by it.

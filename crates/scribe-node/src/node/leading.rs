@@ -20,6 +20,8 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a fault may pass by itself, and the pause between two searches for a successor.
 const GRACE: Duration = Duration::from_secs(1);
+/// A voter with a fault stands so much later than the others.
+const FAULTY_VOTER_DELAY: Duration = Duration::from_millis(200);
 /// After so many failures in a row, a leader steps down. A successor counts as faulty after one.
 const FAILURES_MAX: u32 = 3;
 
@@ -143,6 +145,21 @@ impl Duty<Node> for Heartbeats {
         }
         inner.base.consensus.send_heartbeats().await;
         Ok(Wake::after(Duration::from_millis(inner.base.options.consensus.heartbeat_interval_ms)))
+    }
+}
+
+/// Stands for election when the leader is lost.
+pub(super) struct Elect;
+
+impl Duty<Node> for Elect {
+    const NAME: &'static str = "elections";
+
+    async fn step(&mut self, node: &Node) -> Step {
+        let consensus = &node.base().consensus;
+        let delay = if node.reported_faults() == 0 { Duration::ZERO } else { FAULTY_VOTER_DELAY };
+        let pause = consensus.watch_leader(delay).await;
+        let news = Wake::when(consensus.election_news()).or(node.base().new_leadership());
+        Ok(Wake::after(pause).or(news))
     }
 }
 

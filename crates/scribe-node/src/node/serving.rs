@@ -58,6 +58,10 @@ impl Handler for Service {
         self.consensus.admit(sender)
     }
 
+    fn closed(&self, sender: NodeId) {
+        self.consensus.closed(sender);
+    }
+
     fn body_length_max(&self, lane: Lane, kind: u8) -> usize {
         match (lane, kind) {
             (Lane::Forward, kind::FORWARD) => limits::FORWARD_LENGTH_MAX,

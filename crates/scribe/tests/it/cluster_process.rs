@@ -541,3 +541,24 @@ async fn survivor_exports_its_whole_log_and_can_still_rejoin() {
     cluster.same_everywhere().await;
     cluster.stop_and_check().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn killed_leader_is_replaced_before_its_lease_has_ended() {
+    let mut cluster = Processes::start().await;
+    // With these timers, no test would live to see an election after a silence.
+    let slow = ["--election-timeout-min", "5s", "--election-timeout-max", "1h"];
+    for id in cluster.ids() {
+        cluster.node_mut(id).terminate().await;
+        cluster.node_mut(id).start(&slow);
+        cluster.all_ready().await;
+    }
+    for _ in 0..2 {
+        let leader = cluster.leader().await;
+        cluster.node_mut(leader).kill();
+        let survivor = cluster.node(cluster.all_but(leader)[0]).url();
+        let put = ["put", "key", "value", "--server", &survivor];
+        eventually("a write succeeds", async || cluster.run(&put).0 == 0).await;
+        cluster.node_mut(leader).start(&slow);
+        cluster.all_ready().await;
+    }
+}

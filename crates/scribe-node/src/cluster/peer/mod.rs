@@ -351,6 +351,9 @@ pub trait Handler: Send + Sync + 'static {
     /// other lanes, side by side.
     fn handle(&self, request: Request) -> BoxFuture<'static, Result<Response, RemoteError>>;
 
+    /// A connection of this node has ended.
+    fn closed(&self, _sender: NodeId) {}
+
     /// Longest body of a kind. [`crate::limits::PEER_BODY_LENGTH_MAX`] is the limit for all.
     fn body_length_max(&self, lane: Lane, kind: u8) -> usize;
 }

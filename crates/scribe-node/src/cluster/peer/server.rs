@@ -181,6 +181,9 @@ async fn drive(
                     timeout(lifetime, serving).await.unwrap_or(Ended::Closed)
                 }
             };
+            if let Some(sender) = sender.filter(|_| !shared.stopping.is_cancelled()) {
+                shared.handler.closed(sender);
+            }
             if ended == Ended::Malformed {
                 shared.count(RefusalCode::Malformed);
             }

@@ -66,6 +66,9 @@ impl ConsensusNode {
             kind::APPEND => {
                 let request = messages::decode_append(body)?;
                 judge.append(&request)?;
+                if request.vote.leader_id.term >= judge.term {
+                    self.note_leader_message(sender);
+                }
                 let appended = Appended::of(&request);
                 let committed = request.leader_commit.as_ref().map_or(0, |id| id.index);
                 // Appends that wait together share a sync. Tokio must not pause this one before the core has it.
@@ -87,9 +90,9 @@ impl ConsensusNode {
                 judge.vote_request(&request)?;
                 request.leadership_transfer &= self.may_skip_lease(&judge, &request);
                 let answer = if kind == kind::VOTE {
-                    self.raft.vote(request).await
+                    self.answer_vote(sender, request).await
                 } else {
-                    self.raft.pre_vote(request).await
+                    self.answer_pre_vote(sender, request).await
                 };
                 Ok(messages::encode_vote_response(&answer.map_err(|error| failed(&error))?))
             }

@@ -18,6 +18,10 @@ impl Handler for ConsensusNode {
         Err((RefusalCode::Removed, no_member(sender)))
     }
 
+    fn closed(&self, sender: NodeId) {
+        self.note_closed_connection(sender);
+    }
+
     fn body_length_max(&self, lane: Lane, kind: u8) -> usize {
         match lane {
             Lane::Join => limits::JOIN_LENGTH_MAX,

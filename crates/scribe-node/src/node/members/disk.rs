@@ -24,7 +24,7 @@ impl Members {
         problem(self.sync_allowed(), || self.probe_disk()).await
     }
 
-    /// The candidate and then the voter sync a vote. Both syncs and their round trip must fit into one election timeout.
+    /// A voter stores its vote with two syncs. They and the round trip must fit into the candidate's wait.
     async fn sync_allowed(&self) -> Duration {
         let asked = self.other_voters().into_iter().map(|id| async move {
             let began = Instant::now();
@@ -34,7 +34,7 @@ impl Members {
         let Some(round_trip) = join_all(asked).await.into_iter().max() else {
             return Duration::MAX;
         };
-        let timeout = Duration::from_millis(self.base.options.consensus.election_timeout_min_ms);
+        let timeout = Duration::from_millis(self.base.options.consensus.vote_timeout_ms());
         FAST_SYNC.max(timeout.saturating_sub(round_trip) / 2)
     }
 

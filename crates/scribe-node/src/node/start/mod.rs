@@ -327,6 +327,7 @@ impl Node {
             node.start_in(|node| &node.inner.rotation, rotation::FetchKeys::default());
             node.start_duty(leading::StepDown::default());
             node.start_duty(leading::Heartbeats);
+            node.start_duty(leading::Elect);
             node.spawn("close removed peers", upkeep::close_removed_peers);
         } else if follow.is_none() {
             clock::update(&node.inner.clock).await;

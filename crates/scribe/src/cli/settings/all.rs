@@ -120,7 +120,7 @@ settings! {
     "heartbeat_interval", Kind::Duration(10, 60_000), "250ms", tuning = true,
         "time between two heartbeats of a leader",
         heartbeat_interval_ms: u64 = number;
-    // openraft waits the longer timeout after the leader's last message, then a time drawn between both: 2.25 to 3 s
+    // An election begins when the leader has been silent for both timeouts together: 2.25 s
     // here. Shorter ones would make elections of the half-second syncs that shared disks have.
     "election_timeout_min", Kind::Duration(20, HOUR_MS), "750ms", tuning = true,
         "shortest time that followers wait after a silent leader's lease before they elect another leader",
