@@ -142,6 +142,22 @@ groups:
           summary: A node does not have the ledger's archive in its settings.
           description: "As leader, {{ $labels.instance }} would archive nothing."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribearchivesettingdiffers
+      - alert: ScribeCannotSign
+        expr: scribe_can{what="sign"} == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A node cannot sign.
+          description: "Receipts cannot count on {{ $labels.instance }}."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribecannotsign
+      - alert: ScribeArchiveFailing
+        expr: scribe_archive_failing == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: A node has a problem with the archive.
+          description: "{{ $labels.instance }} cannot write to the archive, or cannot read it back."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribearchivefailing
       - alert: ScribeArchiveBehind
         expr: max by (job) (scribe_archive_behind_seconds) > 10 * 60
         for: 5m

@@ -110,6 +110,18 @@ tests:
       - { series: 'scribe_damaged_segments_total{job="scribe",instance="a"}', values: _ 1 }
     alert_rule_test: [{ alertname: ScribeDiskDamaged, eval_time: 0m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeDiskDamaged",alertstate="firing"})', eval_time: 1m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeCannotSign, not for one failure
+    interval: 1m
+    input_series:
+      - { series: 'scribe_can{job="scribe",instance="a",what="sign"}', values: 0x9 }
+    alert_rule_test: [{ alertname: ScribeCannotSign, eval_time: 4m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeCannotSign",alertstate="firing"})', eval_time: 6m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeArchiveFailing, not for a short outage
+    interval: 1m
+    input_series:
+      - { series: 'scribe_archive_failing{job="scribe",instance="a"}', values: 1x40 }
+    alert_rule_test: [{ alertname: ScribeArchiveFailing, eval_time: 29m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeArchiveFailing",alertstate="firing"})', eval_time: 31m, exp_samples: [{ value: 1, labels: '{}' }] }]
   - name: ScribeArchiveBehind, after a quarter of an hour
     interval: 1m
     input_series:

@@ -150,6 +150,11 @@ pub fn is_loss(node: &Node, by: LeafIndex) -> Result<bool, ReadError> {
     Ok(matches!(action, Some(Action::Erase { ground: Ground::Lost, .. })))
 }
 
+/// Whether the node hears its leader, or as the leader a majority.
+pub fn is_in_touch(node: &Node) -> bool {
+    node.is_in_touch()
+}
+
 /// Why this node is no member any more, if so.
 pub fn removed(node: &Node) -> Option<String> {
     node.consensus().removed()

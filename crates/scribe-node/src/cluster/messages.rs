@@ -118,6 +118,9 @@ pub struct ArchiveMessage {
     /// The sender's setting `archive_first`.
     #[prost(bool, tag = "5")]
     pub first: bool,
+    /// In the leader's answer: it does not reach the store, so the others should try.
+    #[prost(bool, tag = "6")]
+    pub unreached: bool,
 }
 
 /// A node's status, as the node sees it.
@@ -207,6 +210,15 @@ pub struct StatusAnswer {
     /// From the leader: why retention has stopped; empty if it has not. Older versions do not send it.
     #[prost(string, optional, tag = "28")]
     pub retention_problem: Option<String>,
+    /// Why it cannot take writes, if so. Older versions do not send it.
+    #[prost(string, optional, tag = "29")]
+    pub cannot_commit: Option<String>,
+    /// Why it cannot sign, if so. Older versions do not send it.
+    #[prost(string, optional, tag = "30")]
+    pub cannot_sign: Option<String>,
+    /// Whether it has reached the archive's store for some seconds, while the leader does not.
+    #[prost(bool, tag = "31")]
+    pub reaches_archive: bool,
 }
 
 /// The voters that a node has just failed to reach.

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use super::Node;
 use super::base::duty::{Duty, Step, Wake};
+use super::health::{FAILURES_MAX, Fault, assess};
 use crate::archive::keyring::KeyId;
 use crate::cluster::messages::StatusAnswer;
 use crate::consensus::{Leadership, NodeId};
@@ -22,35 +23,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const GRACE: Duration = Duration::from_secs(1);
 /// A voter with a fault stands so much later than the others.
 const FAULTY_VOTER_DELAY: Duration = Duration::from_millis(200);
-/// After so many failures in a row, a leader steps down. A successor counts as faulty after one.
-const FAILURES_MAX: u32 = 3;
-
-/// What makes a node a worse leader. Each fault weighs more than all with a lower number together.
-///
-/// The number is the bit in a member's status (docs/format-wire.md). The gaps are for later faults.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fault {
-    /// Receipts wait for its syncs.
-    SlowDisk = 1,
-    /// No node could answer with proofs of latest, absent or complete.
-    CannotSort = 2,
-    /// It cannot read from its log what the archive needs next.
-    CannotUpload = 5,
-    /// It lacks the key of the archive's newest objects.
-    LacksArchiveKey = 8,
-    /// Its archive is not the ledger's.
-    OtherArchive = 11,
-    /// It cannot read its tree, or record a tree head: no receipts.
-    CannotSign = 14,
-    /// It is not ready, or its disk is nearly full. That counts against a successor, and deposes no leader.
-    NotReady = 17,
-    /// Conditions and idempotency keys need the key index.
-    NoKeyIndex = 20,
-    /// It has no record of what it signed last, so it takes no writes.
-    KeysWithheld = 23,
-    /// It stops, its disk hangs, it resyncs its log, or a majority has another tree. It never takes over.
-    MustNotLead = 26,
-}
 
 /// A set of faults. The smaller set belongs to the better leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,6 +35,16 @@ impl Faults {
 
     fn and_if(self, is_there: bool, fault: Fault) -> Faults {
         Faults(self.0 | (u32::from(is_there) << fault as u32))
+    }
+
+    /// Without the faults for which the others must take writes without this node, unless a majority of them can.
+    ///
+    /// As a follower, a nearly full node uses up its reserve. A stuck one takes no part in a commit.
+    fn worth_leaving(self, others: &[Candidate], voters: usize) -> Faults {
+        let needing_majority = Faults::of(&[Fault::NotReady, Fault::CannotCommit]);
+        let is_able = |other: &&Candidate| other.faults < Faults::of(&[Fault::CannotCommit]);
+        let has_majority = others.iter().filter(is_able).count() > voters / 2;
+        if has_majority { self } else { Faults(self.0 & !needing_majority.0) }
     }
 
     fn in_status(status: &StatusAnswer) -> Faults {
@@ -173,29 +155,14 @@ impl Node {
         self.step_down(Faults::of(&[Fault::MustNotLead])).await
     }
 
-    /// The faults for this node's status.
+    /// The faults for this node's status. A successor counts as faulty after one failure.
     pub(super) fn reported_faults(&self) -> u32 {
         Faults::of(&self.own_faults(1)).0
     }
 
     /// A failure counts as a fault if it has happened `failures` times in a row. Reads no file: the disk may hang.
     fn own_faults(&self, failures: u32) -> Vec<Fault> {
-        let inner = &self.inner;
-        let found = [
-            (Fault::MustNotLead, self.disk_stalled() || inner.base.publisher.is_outvoted()),
-            (Fault::KeysWithheld, inner.base.keys.withheld().is_some()),
-            (Fault::NoKeyIndex, inner.base.store.index_is_incomplete()),
-            (Fault::CannotSign, inner.base.publisher.failures_to_sign() >= failures),
-            (Fault::OtherArchive, self.inner.archiving.has_other_archive()),
-            (
-                Fault::LacksArchiveKey,
-                self.inner.archiving.is_archive_key_missing(&self.archive_key_ids()),
-            ),
-            (Fault::CannotUpload, self.inner.archiving.failures_to_upload() >= failures),
-            (Fault::CannotSort, self.base().sorting().failures() >= failures),
-            (Fault::SlowDisk, inner.base.publisher.slow_records() >= failures),
-        ];
-        found.into_iter().filter_map(|(fault, is_there)| is_there.then_some(fault)).collect()
+        assess(&self.facts()).faults(failures)
     }
 
     /// The other voters that answer.
@@ -213,7 +180,11 @@ impl Node {
                     self.inner.archiving.member_has_other_archive(id, &status),
                     Fault::OtherArchive,
                 )
-                .and_if(self.inner.archiving.is_archive_key_missing(&keys), Fault::LacksArchiveKey);
+                .and_if(self.inner.archiving.is_archive_key_missing(&keys), Fault::LacksArchiveKey)
+                .and_if(
+                    self.inner.archiving.failures_to_reach() > 0 && !status.reaches_archive,
+                    Fault::CannotUpload,
+                );
             Some(Candidate { id, faults, matched: member.matched.map_or(0, |index| index.0) })
         });
         join_all(asked).await.into_iter().flatten().collect()
@@ -226,7 +197,8 @@ impl Node {
             return HandedOver::NotLeading;
         }
         let deadline = Instant::now() + HAND_OVER_TIMEOUT;
-        let successors = successors(own, self.candidates().await);
+        let others = self.candidates().await;
+        let successors = successors(own.worth_leaving(&others, consensus.voters().len()), others);
         if successors.is_empty() {
             return HandedOver::NoVoter;
         }
@@ -264,8 +236,8 @@ impl Node {
 
 #[cfg(test)]
 mod tests {
-    use super::Fault::*;
     use super::*;
+    use crate::node::health::Fault::*;
 
     fn candidate(id: NodeId, faults: &[Fault], matched: u64) -> Candidate {
         Candidate { id, faults: Faults::of(faults), matched }
@@ -288,6 +260,17 @@ mod tests {
             let leader = next(0).unwrap_or(0);
             assert_eq!(next(leader), None, "{:?}", [of(0), of(1), of(2)]);
             assert_eq!(of(leader).is_empty(), (0..3).any(|id| of(id).is_empty()));
+        }
+    }
+
+    #[test]
+    fn full_or_stuck_leader_leaves_only_to_a_majority_that_can_write() {
+        for fault in [NotReady, CannotCommit] {
+            let after = |third: &[Fault]| {
+                let others = vec![candidate(2, &[], 9), candidate(3, third, 8)];
+                successors(Faults::of(&[fault]).worth_leaving(&others, 3), others)
+            };
+            assert_eq!((after(&[]), after(&[NotReady])), (vec![2, 3], vec![]));
         }
     }
 

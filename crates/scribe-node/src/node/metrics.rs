@@ -5,6 +5,7 @@
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::health::Ability;
 use super::{Node, OutsideStats};
 use crate::cluster::peer::{PeerStats, ServerStats};
 
@@ -25,7 +26,24 @@ pub fn render(node: &Node) -> String {
     metric(out, "scribe_raft_is_leader 1 if this node believes it leads", health.is_leader);
     metric(out, "scribe_raft_last_log_index Last Raft log index in the log", last_log_index);
     metric(out, "scribe_raft_last_applied_log_index Last Raft log index applied", last_applied);
-    metric(out, "scribe_ready 1 if the node should be sent traffic", node.ready().is_ok());
+    let assessment = node.assessment();
+    metric(
+        out,
+        "scribe_ready 1 if the node should be sent traffic",
+        assessment.not_ready().is_none(),
+    );
+    let abilities = Ability::ALL.into_iter().filter(|(ability, _)| match ability {
+        Ability::Serve => true,
+        Ability::Commit | Ability::Sign => !node.follows_archive(),
+        Ability::Archive => node.inner.archiving.has_archive() && !node.follows_archive(),
+    });
+    let can = abilities.map(|(ability, name)| (name, assessment.cannot(ability).is_none()));
+    family(
+        out,
+        "scribe_can 1 if the node knows of nothing that keeps it from this work",
+        "what",
+        can,
+    );
     let log = node.log_stats();
     metric(out, "scribe_log_written_bytes_total Bytes written to the log", log.bytes_written);
     metric(out, "scribe_log_frames_total Frames written to the log", log.frames_written);

@@ -12,6 +12,7 @@ mod clock;
 pub mod duties;
 pub(crate) mod erasing;
 pub mod error;
+mod health;
 mod leading;
 mod members;
 pub mod metrics;
@@ -117,6 +118,8 @@ pub(crate) struct Inner {
     disk_room: Arc<DiskRoom>,
     /// Whether the disk has finished no write for [`crate::limits::DISK_STALL_MS`].
     is_disk_stalled: AtomicBool,
+    /// For how long entries have waited without progress, to be committed or applied.
+    stalled_for: Mutex<std::time::Duration>,
     /// Whether the node is about to stop: it still serves, but should get no new traffic.
     leaving: AtomicBool,
     /// Why the leader has not made this learner a voter yet.

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use scribe_proof::leaf::SystemKind;
 
-use super::members::caught_up;
+use super::health::{Ability, Assessment, Facts, assess};
 use super::{FormatLevel, Node};
 use crate::cluster::messages::StatusAnswer;
 use crate::consensus::HealthStatus;
@@ -21,6 +21,7 @@ pub(crate) async fn status(node: &Node) -> StatusAnswer {
     };
     let (catch_up_done, catch_up_total) = node.base().consensus.catch_up().bytes();
     let (mending_done, mending_total) = node.inner.repaired.progress();
+    let assessment = node.assessment();
     node.inner.erasing.with_erasure_status(StatusAnswer {
         state: health.state.to_owned(),
         term: health.current_term,
@@ -28,7 +29,10 @@ pub(crate) async fn status(node: &Node) -> StatusAnswer {
         last_applied: health.last_applied.map(|index| index.0),
         tree_size: size.get(),
         root: root.map_or_else(Bytes::new, |root| Bytes::copy_from_slice(root.as_bytes())),
-        not_ready: node.ready().err(),
+        not_ready: assessment.not_ready().map(str::to_owned),
+        cannot_commit: assessment.cannot(Ability::Commit).map(str::to_owned),
+        cannot_sign: assessment.cannot(Ability::Sign).map(str::to_owned),
+        reaches_archive: node.inner.archiving.reaches_store(),
         leaving: node.inner.leaving.load(Ordering::Relaxed)
             || node.disk_stalled()
             || node.base().consensus.restoring().is_some(),
@@ -62,67 +66,71 @@ impl Node {
 
     /// Checks that the node should get traffic. The error says why not.
     pub fn ready(&self) -> Result<(), String> {
-        if self.inner.leaving.load(Ordering::Relaxed) {
-            return Err("the node is stopping".to_owned());
+        self.assessment().not_ready().map_or(Ok(()), |reason| Err(reason.to_owned()))
+    }
+
+    pub(super) fn assessment(&self) -> Assessment {
+        let mut facts = self.facts();
+        // This may read a system entry, so the disk must work.
+        if facts.leads && facts.failure.is_none() && !facts.is_disk_stalled {
+            facts.lacks_signing_keys = self.base().publisher.can_sign().err();
         }
-        if let Some(reason) = self.base().tasks.panic() {
-            return Err(reason);
-        }
+        assess(&facts)
+    }
+
+    /// Reads no file, because the disk may hang, and asks no other node.
+    pub(super) fn facts(&self) -> Facts {
+        let (inner, base) = (&self.inner, self.base());
+        let reading = Facts {
+            is_leaving: inner.leaving.load(Ordering::Relaxed),
+            failure: base.tasks.panic(),
+            ..self.facts_of_connection()
+        };
+        let unless_caught_up =
+            |reason: &str| (!base.lease.has_caught_up()).then(|| reason.to_owned());
         if self.follows_archive() {
-            self.connected()?;
-            return match self.base().lease.has_caught_up() {
-                true => Ok(()),
-                false => Err("the archive's entries are not applied yet".to_owned()),
-            };
+            let catches_up = unless_caught_up("the archive's entries are not applied yet");
+            return Facts { catches_up, leads: false, ..reading };
         }
-        if let Some(reason) = self.base().keys.withheld() {
-            return Err(reason.to_owned());
+        let (health, archiving) = (self.health(), &inner.archiving);
+        let [last, applied] =
+            [health.last_log_index, health.last_applied].map(|at| at.map_or(0, |index| index.0));
+        Facts {
+            failure: reading.failure.clone().or(health.fatal).or(base.store.log().poisoned()),
+            keys_withheld: base.keys.withheld().map(str::to_owned),
+            unsure_of_time: base.time.unsure().map(|reason| reason.to_string()),
+            is_disk_stalled: self.disk_stalled(),
+            is_disk_full: self.disk_full(),
+            resyncs: base.consensus.restoring().map(str::to_owned),
+            lacks_key_index: base.store.index_is_incomplete(),
+            lacks_leader: health.current_leader.is_none(),
+            unapplied_entries: last.saturating_sub(applied),
+            unapplied_entries_max: base.options.ready_lag_max,
+            catches_up: unless_caught_up("it has not caught up with the leader"),
+            behind_for: base.consensus.lag().1,
+            is_outvoted: base.publisher.is_outvoted(),
+            failures_to_sign: base.publisher.failures_to_sign(),
+            failures_to_show: base.publisher.failures_to_show(),
+            slow_records: base.publisher.slow_records(),
+            failures_to_sort: base.sorting().failures(),
+            failures_to_upload: archiving.failures_to_upload().max(archiving.failures_to_reach()),
+            has_other_archive: archiving.has_other_archive(),
+            lacks_archive_key: archiving.is_archive_key_missing(&self.archive_key_ids()),
+            archive_problem: archiving.archive_status().and_then(|status| status.problem),
+            ..reading
         }
-        if let Some(reason) = self.base().time.unsure() {
-            return Err(reason.to_string());
-        }
+    }
+
+    /// The facts that each watch asks for, each second.
+    fn facts_of_connection(&self) -> Facts {
         let health = self.health();
-        if let Some(fatal) = health.fatal {
-            return Err(fatal);
+        Facts {
+            leads: health.current_leader == Some(health.node_id),
+            removed: self.base().consensus.removed(),
+            cut_off: self.base().connected().err(),
+            stalled_for: *self.inner.stalled_for.lock(),
+            ..Facts::default()
         }
-        if let Some(reason) = self.base().store.log().poisoned() {
-            return Err(reason);
-        }
-        if self.disk_stalled() {
-            return Err("the disk finishes no write".to_owned());
-        }
-        if let Some(removed) = self.base().consensus.removed() {
-            return Err(removed);
-        }
-        if let Some(reason) = self.base().consensus.restoring() {
-            return Err(reason.to_owned());
-        }
-        if self.base().store.index_is_incomplete() {
-            return Err("the key index lacks segments and is being completed".to_owned());
-        }
-        if health.current_leader.is_none() {
-            return Err("no leader is known".to_owned());
-        }
-        self.base().consensus.in_touch()?;
-        if health.current_leader == Some(health.node_id) {
-            self.base().publisher.can_sign()?;
-        }
-        let last = health.last_log_index.map_or(0, |index| index.0);
-        let applied = health.last_applied.map_or(0, |index| index.0);
-        let lag = last.saturating_sub(applied);
-        if lag > self.base().options.ready_lag_max {
-            return Err(format!(
-                "{lag} log entries are not applied yet, at most {} are allowed",
-                self.base().options.ready_lag_max
-            ));
-        }
-        // This function cannot wait for a majority, so it goes by what the node has heard.
-        let is_behind = !self.base().lease.has_caught_up()
-            || self.base().consensus.lag().1 > caught_up::CATCH_UP_TIMEOUT;
-        if is_behind && health.current_leader != Some(health.node_id) {
-            return Err("it has not caught up with the leader".to_owned());
-        }
-        Ok(())
     }
 
     /// Why this node is not ready, or why a learner does not vote yet.
@@ -134,9 +142,14 @@ impl Node {
     /// Checks that this node gets new entries.
     ///
     /// # Errors
-    /// The node was removed from the cluster or is cut off from it. A copy for reading cannot read the archive.
+    /// The node was removed from the cluster, is cut off from it, or gets only heartbeats. A copy for reading cannot read the archive.
     pub fn connected(&self) -> Result<(), String> {
-        self.base().connected()
+        self.facts_of_connection().misses_entries().map_or(Ok(()), Err)
+    }
+
+    /// Whether this node hears its leader, or as the leader a majority.
+    pub(crate) fn is_in_touch(&self) -> bool {
+        self.base().connected().is_ok()
     }
 
     /// Whether the key index is damaged or lacks segments, and is being repaired.

@@ -116,6 +116,8 @@ struct Shared {
     state_behind: Mutex<Option<(TreeSize, u64)>>,
     /// Failures in a row to read the tree, or to record what was to be signed or cosigned.
     failures: AtomicU32,
+    /// Failures in a row to record a checkpoint that the others have signed.
+    unshown: AtomicU32,
     /// Whether a majority of the voters has another root hash.
     is_outvoted: AtomicBool,
     late_voters: LateVoters,
@@ -229,6 +231,7 @@ impl Publisher {
             newest_states: Mutex::default(),
             state_behind: Mutex::default(),
             failures: AtomicU32::new(0),
+            unshown: AtomicU32::new(0),
             is_outvoted: AtomicBool::new(false),
             late_voters: LateVoters::default(),
             late_sorters: LateVoters::default(),
@@ -324,6 +327,10 @@ impl Publisher {
 
     pub(crate) fn failures_to_sign(&self) -> u32 {
         self.shared.failures.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn failures_to_show(&self) -> u32 {
+        self.shared.unshown.load(Ordering::Relaxed)
     }
 
     pub(crate) fn slow_records(&self) -> u32 {
@@ -424,6 +431,7 @@ impl Shared {
     /// Makes a checkpoint the newest, unless a larger one is or may have been shown, and merges signatures of the
     /// same tree head. The caller has verified every line and recorded the tree head.
     fn show(&self, mut published: Published) {
+        self.unshown.store(0, Ordering::Relaxed);
         // Outside cosignatures may have come before this note, in another one.
         let kept = self.witnessed.of_size(published.size);
         if let Some(note) = kept.and_then(|kept| shown::merged(&published.note, &kept.note)) {
@@ -518,9 +526,10 @@ impl Shared {
             .chain(self.outside.iter().map(Outside::key));
         let signed = shown::with_known_lines(&signed, known)
             .ok_or("the checkpoint has more signatures than fit")?;
-        self.record_shown(checkpoint.size, checkpoint.root)
-            .await
-            .map_err(|error| not_shown(&error))?;
+        self.record_shown(checkpoint.size, checkpoint.root).await.map_err(|error| {
+            self.unshown.fetch_add(error.may_pass().into(), Ordering::Relaxed);
+            not_shown(&error)
+        })?;
         // Crash here: the tree head is recorded and not shown. The next checkpoint that is shown covers it.
         let published =
             Published { size: checkpoint.size, root: checkpoint.root, note: signed.to_text() };

@@ -162,14 +162,17 @@ async fn status_shows_round_trip_and_lag_in_bytes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn status_tells_of_links_that_pass_heartbeats_but_no_entries() {
+async fn leader_leaves_over_links_that_pass_heartbeats_but_no_entries() {
     let cluster = linked(Duration::ZERO, 8_000).await;
     let id = cluster.leader().await;
     let leader = cluster.node(id).clone();
     let writing =
         tokio::spawn(async move { leader.append(put("long", &"v".repeat(40_000))).await });
-    crate::cluster_late::expect_not_ready(&cluster, id, "no majority takes them").await;
+    let is_stuck = |reason: String| reason.contains("no majority takes them");
+    eventually("it is not ready", async || cluster.node(id).ready().is_err_and(is_stuck)).await;
     writing.abort();
+    let other = cluster.node(cluster.all_but(id)[0]);
+    eventually("short writes work", async || other.append(put("short", "v")).await.is_ok()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

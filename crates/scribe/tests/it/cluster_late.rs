@@ -84,9 +84,15 @@ async fn status_shows_a_broken_link_between_two_followers() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_shows_a_leader_without_free_space() {
     let mut cluster = TestCluster::new(3).await;
-    cluster.stop_and_release(1).await;
-    cluster.change(1, |options| options.disk_reserve_bytes = u64::MAX / 4);
-    cluster.start(1).await;
-    cluster.make_leader(1).await;
+    for id in [1, 2] {
+        cluster.stop_and_release(id).await;
+        cluster.change(id, |options| options.disk_reserve_bytes = u64::MAX / 4);
+        cluster.start(id).await;
+        cluster.make_leader(1).await;
+        if id == 1 {
+            let write = async || cluster.node(1).append(crate::test_ledger::put("key", "v")).await;
+            eventually("the two others take writes", async || write().await.is_ok()).await;
+        }
+    }
     expect_not_ready(&cluster, 1, "nearly full").await;
 }

@@ -370,3 +370,32 @@ async fn member_without_the_archive_hands_over_and_gets_no_cosignature_beyond_it
     assert!(Some(check(&bucket, &owner, |_, _| {}).await.unwrap().size) >= size);
     assert_ne!(cluster.leader().await, 3);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_leaves_if_it_alone_has_lost_the_share() {
+    let home = tempfile::tempdir().unwrap();
+    let share = home.path().join("share");
+    std::fs::create_dir(&share).unwrap();
+    // Each node has the same URL, and reaches the share through a link of its own.
+    let link_of =
+        |data_dir: &Path| home.path().join(data_dir.parent().unwrap().file_name().unwrap());
+    let cluster = TestCluster::with(3, |options| {
+        let link = link_of(&options.data_dir);
+        std::os::unix::fs::symlink(&share, &link).unwrap();
+        let files = object_store::prefix::PrefixStore::new(
+            object_store::local::LocalFileSystem::new(),
+            link.to_str().unwrap(),
+        );
+        options.archive = archive(&(Arc::new(files) as Arc<dyn object_store::ObjectStore>));
+    })
+    .await;
+    let leader = cluster.leader().await;
+    let other = cluster.node(cluster.all_but(leader)[0]);
+    other.wait_archived(publish(other, "before").await.size).await.unwrap();
+    let link = link_of(&cluster.data_dir(leader));
+    std::fs::remove_file(&link).unwrap();
+    std::fs::write(&link, "no folder").unwrap();
+    let size = other.append(put("after", "v")).await.unwrap().index.tree_size();
+    eventually("the archive goes on", async || other.wait_archived(size).await.is_ok()).await;
+    assert_ne!(cluster.leader().await, leader);
+}

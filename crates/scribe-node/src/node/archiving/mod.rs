@@ -6,6 +6,7 @@ pub(super) mod facts;
 pub(super) mod follow;
 pub(super) mod keys;
 pub(super) mod mirror;
+pub(super) mod reach;
 mod settings;
 pub(super) mod status;
 mod table;
@@ -46,6 +47,7 @@ struct State {
     /// The key of the newest objects, if this node lacked it when it last led.
     needed_key: Mutex<Option<KeyId>>,
     unreadable: Arc<Mutex<upload::Unreadable>>,
+    probes: reach::StoreProbes,
     /// When this node last had all of the archive that it follows.
     followed_at: Mutex<Instant>,
     /// How often readers have asked for a look at that archive before its time, and how many of these wishes are met.
@@ -70,6 +72,7 @@ impl Archiving {
             was_restored,
             needed_key: Mutex::default(),
             unreadable: Arc::default(),
+            probes: reach::StoreProbes::default(),
             followed_at: Mutex::new(Instant::now()),
             looks_asked: watch::Sender::new(0),
             looks_done: watch::Sender::new(0),

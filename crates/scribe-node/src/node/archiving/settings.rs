@@ -60,6 +60,7 @@ impl Archiving {
             let _ = archive.wait(TreeSize::new(request.size), wait).await;
             (answer.size, answer.taken, answer.gap) =
                 (archive.size().get(), archive.is_taken(), archive.has_gap());
+            answer.unreached = self.failures_to_reach() > 0;
         }
         Ok(answer)
     }

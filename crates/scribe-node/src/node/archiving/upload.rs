@@ -11,6 +11,7 @@ use scribe_store::internal::claim_at;
 use tokio::time::Instant;
 
 use super::Archiving;
+use super::reach::StoreProbes;
 use crate::archive::bucket::{Bucket, Owner};
 use crate::archive::cursor::Place;
 use crate::archive::progress::Archive;
@@ -154,7 +155,7 @@ impl Duty<Archiving> for Upload {
                     led.map_err(std::io::Error::other)?
                 }
                 Leadership::Waiting { leader: Some(leader) } => {
-                    follow(archive, store, consensus, leader).await
+                    follow(archive, store, consensus, &archiving.state.probes, leader).await
                 }
                 Leadership::Waiting { leader: None } | Leadership::Stopped => {
                     std::future::pending().await
@@ -333,6 +334,7 @@ async fn follow(
     archive: &Archive,
     store: &Store,
     consensus: &ConsensusNode,
+    probes: &StoreProbes,
     leader: NodeId,
 ) -> Result<(), UploadError> {
     loop {
@@ -350,6 +352,7 @@ async fn follow(
         let answer = consensus.call(leader, Lane::Control, kind::ARCHIVE, parts(&request), wait);
         match answer.await.map(ArchiveMessage::decode) {
             Ok(Ok(answer)) => {
+                probes.is_asked.store(answer.unreached, Ordering::Relaxed);
                 // An older leader does not name its place.
                 if answer.place.is_none_or(|place| place == own.place) {
                     archive.reached(TreeSize::new(answer.size));

@@ -15,6 +15,8 @@ use crate::store::check::scrub::{ScrubOptions, Scrubbed, Scrubber};
 use crate::store::segment::frame::LogId;
 
 const DISK_WATCH_INTERVAL: Duration = Duration::from_millis(250);
+/// A leader that has sent so many bytes makes progress with a long entry. Heartbeats need minutes for that.
+const PROGRESS_BYTES: u64 = 256 * 1_024;
 const SEAL_WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Watches free space. Below the reserve, writes are refused until space returns.
@@ -82,6 +84,41 @@ impl Duty<Node> for WatchWrites {
                 tracing::info!("the disk finishes writes again");
             }
         }
+        Ok(Wake::after(DISK_WATCH_INTERVAL))
+    }
+}
+
+/// Notices entries that wait without progress. Links that pass heartbeats may still drop long packets.
+pub(crate) struct WatchReplication {
+    /// The log index and the bytes sent at the last progress.
+    mark: (u64, u64),
+    since: Instant,
+}
+
+impl WatchReplication {
+    pub(crate) fn new() -> Self {
+        Self { mark: (0, 0), since: Instant::now() }
+    }
+}
+
+impl Duty<Node> for WatchReplication {
+    const NAME: &'static str = "watch replication";
+
+    async fn step(&mut self, node: &Node) -> Step {
+        let consensus = &node.base().consensus;
+        let (metrics, peers) = (consensus.metrics(), consensus.peer_stats());
+        let [committed, applied] =
+            [metrics.local_committed, metrics.last_applied].map(|id| id.map_or(0, |id| id.index));
+        let (waits, mark) = if consensus.is_leader() {
+            let sent = peers.iter().map(|peer| peer.bytes_sent).sum();
+            (metrics.last_log_index > Some(committed), (committed, sent))
+        } else {
+            (consensus.lag().0 > 0, (applied, 0))
+        };
+        if !waits || mark.0 != self.mark.0 || mark.1.abs_diff(self.mark.1) >= PROGRESS_BYTES {
+            *self = Self { mark, since: Instant::now() };
+        }
+        *node.inner.stalled_for.lock() = self.since.elapsed();
         Ok(Wake::after(DISK_WATCH_INTERVAL))
     }
 }

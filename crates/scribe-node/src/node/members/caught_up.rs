@@ -15,7 +15,7 @@ use crate::limits;
 
 /// How long the question waits for a member. In a busy cluster each follower is a moment behind.
 pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(limits::READY_BARRIER_MS);
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Members {
     /// Why this node has not caught up, if so. For one node, the question is a read barrier.

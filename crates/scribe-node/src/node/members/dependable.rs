@@ -9,7 +9,7 @@ use prost::Message as _;
 use scribe_client::wire::MemberLink;
 use tokio::time::Instant;
 
-use super::caught_up::{CATCH_UP_TIMEOUT, POLL_INTERVAL};
+use super::caught_up::CATCH_UP_TIMEOUT;
 use super::{MemberStatus, Members};
 use crate::cluster::messages::{LinksAnswer, StatusAnswer, code, kind};
 use crate::cluster::peer::{CallError, Lane, Wait};
@@ -35,31 +35,8 @@ impl Members {
             }
         }
         let (unreachable, _) = tokio::join!(join_all(links), join_all(disks));
-        let mut dependable =
-            dependable(&mut members, &caught_up, &BTreeMap::from_iter(unreachable));
-        for member in &mut members {
-            if dependable.contains(&member.member.node_id)
-                && let Ok(said) = &mut member.status
-                && self.is_stuck_leader(member.member.node_id, said).await
-            {
-                let reason = "entries wait in its log, and no majority takes them: check disks, links and their MTU";
-                said.not_ready.get_or_insert_with(|| reason.to_owned());
-                dependable.clear();
-            }
-        }
+        let dependable = dependable(&mut members, &caught_up, &BTreeMap::from_iter(unreachable));
         (members, dependable)
-    }
-
-    /// Links that pass heartbeats may still drop long packets. Then all have caught up, because nothing is committed.
-    async fn is_stuck_leader(&self, id: NodeId, said: &StatusAnswer) -> bool {
-        let moves = async {
-            while !self.status_of(id).await.is_ok_and(|now| now.last_applied != said.last_applied) {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-        };
-        said.state == "leader"
-            && said.last_log_index > said.last_applied
-            && tokio::time::timeout(CATCH_UP_TIMEOUT, moves).await.is_err()
     }
 
     /// Calls the members again that have answered: the first call may have had to open a connection.
@@ -126,7 +103,7 @@ impl Members {
     }
 }
 
-/// The members that writes can count on. Gives each other member, and a leader that can commit nothing, a reason.
+/// The members that writes and receipts can count on. Gives each other member, and a leader that can commit nothing, a reason.
 fn dependable(
     members: &mut [MemberStatus],
     caught_up: &BTreeSet<NodeId>,
@@ -145,9 +122,13 @@ fn dependable(
         let links = unreachable.get(&id);
         let cut = links.into_iter().flatten().flatten().find(|id| caught_up.contains(id));
         let leads = said.state == "leader" && caught_up.contains(&id);
-        let problem = if leads && said.disk_full {
-            is_writable = false;
-            Some("its disk is nearly full: free space, or run `scribe cluster transfer`".to_owned())
+        // An older version says only whether its disk is full.
+        let full = (leads && said.disk_full).then(|| "its disk is nearly full".to_owned());
+        let problem = if let Some(reason) = said.cannot_commit.clone().or(full) {
+            is_writable &= !leads;
+            Some(reason)
+        } else if let Some(reason) = &said.cannot_sign {
+            Some(reason.clone())
         } else if leads && writing * 2 <= all {
             Some(format!("only {writing} of {all} voters have caught up and take new entries"))
         } else if links == Some(&None) {

@@ -19,7 +19,7 @@ use scribe_proof::index::TreeSize;
 use self::beginning::{check_keys, check_not_older, identity, open_keys, refuse_unfinished_import};
 use self::opening::{OpenStore, open_store};
 use super::access::{Access, admission};
-use super::archiving::{Archiving, evict, evicted_to, facts, follow, keys, mirror, upload};
+use super::archiving::{Archiving, evict, evicted_to, facts, follow, keys, mirror, reach, upload};
 use super::base::duty::Duty as _;
 use super::base::lease::Lease;
 use super::base::tasks::Tasks;
@@ -276,6 +276,7 @@ impl Node {
                 open_report,
                 disk_room,
                 is_disk_stalled: AtomicBool::new(false),
+                stalled_for: Mutex::default(),
                 leaving: AtomicBool::new(false),
                 no_vote_yet: Mutex::default(),
                 scrub: Arc::default(),
@@ -328,6 +329,8 @@ impl Node {
             node.start_duty(leading::StepDown::default());
             node.start_duty(leading::Heartbeats);
             node.start_duty(leading::Elect);
+            node.start_duty(background::WatchReplication::new());
+            node.start_in(|node| &node.inner.archiving, reach::ProbeStore);
             node.spawn("close removed peers", upkeep::close_removed_peers);
         } else if follow.is_none() {
             clock::update(&node.inner.clock).await;

@@ -14,7 +14,7 @@ use scribe_client::wire::{
     Leader, LeaderRequest, LevelRequest, Member, MemberFormat, Members, ReplaceRequest, WithFormat,
     json,
 };
-use scribe_node::internal::{dependable_members, http_addr, links, removed};
+use scribe_node::internal::{dependable_members, http_addr, is_in_touch, links, removed};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -78,7 +78,7 @@ pub(crate) async fn members(State(app): State<App>) -> Reply {
 pub(crate) async fn leader(State(app): State<App>) -> Reply {
     let mut health = app.node.health();
     // A node that is cut off remembers a leader that the others may have replaced.
-    health.current_leader.take_if(|_| app.node.connected().is_err());
+    health.current_leader.take_if(|_| !is_in_touch(&app.node));
     let is_this_node = health.current_leader == Some(health.node_id);
     let http_addr = match health.current_leader {
         Some(_) if app.node.is_alone() => Some(app.options.http_addr.clone()),

@@ -1,0 +1,263 @@
+//! The one assessment of a node: whether it can commit, sign, serve and archive, and why not. Pure.
+//!
+//! Readiness, the cluster's status, stepping down and the metrics all read it. `status.rs` gathers the facts.
+
+use std::time::Duration;
+
+use crate::limits;
+
+/// After so many failures in a row, a fault is no accident.
+pub(crate) const FAILURES_MAX: u32 = 3;
+/// A leader that has committed nothing for so long, while entries wait, is stuck.
+const COMMIT_STALL_MAX: Duration = Duration::from_secs(5);
+/// A follower that has applied nothing for so long, while it knows of entries, ends its watches. A write has 10 s.
+const APPLY_STALL_MAX: Duration = Duration::from_secs(15);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(limits::READY_BARRIER_MS);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ability {
+    Commit,
+    Sign,
+    Serve,
+    Archive,
+}
+
+impl Ability {
+    /// Each with its name in `scribe_can`.
+    pub(crate) const ALL: [(Ability, &str); 4] = [
+        (Ability::Commit, "commit"),
+        (Ability::Sign, "sign"),
+        (Ability::Serve, "serve"),
+        (Ability::Archive, "archive"),
+    ];
+}
+
+/// What makes a node a worse leader. Each fault weighs more than all with a lower number together.
+///
+/// The number is the bit in a member's status (docs/format-wire.md). The gaps are for later faults.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// Receipts wait for its syncs.
+    SlowDisk = 1,
+    /// No node could answer with proofs of latest, absent or complete.
+    CannotSort = 2,
+    /// It cannot read from its log what the archive needs next, or does not reach the store.
+    CannotUpload = 5,
+    /// It lacks the key of the archive's newest objects.
+    LacksArchiveKey = 8,
+    /// Its archive is not the ledger's.
+    OtherArchive = 11,
+    /// It cannot read its tree, or record a tree head: no receipts.
+    CannotSign = 14,
+    /// Entries wait in its log, and no majority takes them.
+    CannotCommit = 16,
+    /// Its disk is nearly full. A successor also has this fault if it is not ready.
+    NotReady = 17,
+    /// Conditions and idempotency keys need the key index.
+    NoKeyIndex = 20,
+    /// It has no record of what it signed last, so it takes no writes.
+    KeysWithheld = 23,
+    /// It stops, its disk hangs, it resyncs its log, or a majority has another tree. It never takes over.
+    MustNotLead = 26,
+}
+
+/// What a node knows about itself. The default is a healthy follower. A text is the reason of a fault.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Facts {
+    pub(crate) leads: bool,
+    pub(crate) is_leaving: bool,
+    /// A task has panicked, the Raft core has stopped, or a sync has failed.
+    pub(crate) failure: Option<String>,
+    pub(crate) keys_withheld: Option<String>,
+    pub(crate) unsure_of_time: Option<String>,
+    pub(crate) is_disk_stalled: bool,
+    pub(crate) is_disk_full: bool,
+    pub(crate) removed: Option<String>,
+    pub(crate) resyncs: Option<String>,
+    pub(crate) lacks_key_index: bool,
+    pub(crate) lacks_leader: bool,
+    /// It hears no leader or no majority. A read replica cannot read its archive.
+    pub(crate) cut_off: Option<String>,
+    /// For how long entries have waited without progress: on a leader for their commit, on a follower to be applied.
+    pub(crate) stalled_for: Duration,
+    pub(crate) unapplied_entries: u64,
+    pub(crate) unapplied_entries_max: u64,
+    /// Why it has not had all entries once since its start.
+    pub(crate) catches_up: Option<String>,
+    /// For how long it has waited for one committed entry.
+    pub(crate) behind_for: Duration,
+    pub(crate) is_outvoted: bool,
+    pub(crate) lacks_signing_keys: Option<String>,
+    /// Each of the following numbers counts failures in a row.
+    pub(crate) failures_to_sign: u32,
+    /// Each was for a checkpoint that a majority has signed.
+    pub(crate) failures_to_show: u32,
+    pub(crate) slow_records: u32,
+    pub(crate) failures_to_sort: u32,
+    pub(crate) failures_to_upload: u32,
+    pub(crate) has_other_archive: bool,
+    pub(crate) lacks_archive_key: bool,
+    pub(crate) archive_problem: Option<String>,
+}
+
+#[derive(Debug)]
+struct Finding {
+    lacks: Ability,
+    reason: String,
+    /// Clients are better off at another node, or no node can help them.
+    stops_traffic: bool,
+}
+
+/// What is wrong with a node, the gravest first.
+#[derive(Debug)]
+pub(crate) struct Assessment {
+    findings: Vec<Finding>,
+    /// Each with its failures in a row.
+    faults: Vec<(Fault, u32)>,
+}
+
+impl Assessment {
+    pub(crate) fn cannot(&self, ability: Ability) -> Option<&str> {
+        self.findings.iter().find(|found| found.lacks == ability).map(|found| &*found.reason)
+    }
+
+    pub(crate) fn not_ready(&self) -> Option<&str> {
+        self.findings.iter().find(|found| found.stops_traffic).map(|found| &*found.reason)
+    }
+
+    /// A failure counts as a fault if it has happened so many times in a row.
+    pub(crate) fn faults(&self, failures: u32) -> Vec<Fault> {
+        self.faults
+            .iter()
+            .filter(|(_, count)| *count >= failures)
+            .map(|(fault, _)| *fault)
+            .collect()
+    }
+}
+
+fn reason_if(is_there: bool, reason: &str) -> Option<String> {
+    is_there.then(|| reason.to_owned())
+}
+
+impl Facts {
+    /// Why a watch at this node would miss entries.
+    pub(crate) fn misses_entries(&self) -> Option<String> {
+        let is_stalled = !self.leads && self.stalled_for >= APPLY_STALL_MAX;
+        let stalled = reason_if(
+            is_stalled,
+            "it hears the leader, but gets no entries: check links and their MTU",
+        );
+        self.removed.clone().or(self.cut_off.clone()).or(stalled)
+    }
+
+    fn is_stuck_leader(&self) -> bool {
+        self.leads && self.stalled_for >= COMMIT_STALL_MAX
+    }
+}
+
+pub(crate) fn assess(facts: &Facts) -> Assessment {
+    use Ability::{Archive, Commit, Serve, Sign};
+    let Facts { unapplied_entries: unapplied, unapplied_entries_max: allowed, .. } = *facts;
+    let lags = (unapplied > allowed).then(|| {
+        format!("{unapplied} log entries are not applied yet, at most {allowed} are allowed")
+    });
+    let is_behind = !facts.leads && facts.behind_for > CATCH_UP_TIMEOUT;
+    let stuck =
+        "entries wait in its log, and no majority takes them: check disks, links and their MTU";
+    let unrecorded = "it cannot record what it signs, or read its tree: look at its log, and at the free space of its key directory";
+    let stops_traffic = [
+        (Serve, reason_if(facts.is_leaving, "the node is stopping")),
+        (Serve, facts.failure.clone()),
+        (Commit, facts.keys_withheld.clone()),
+        (Commit, facts.unsure_of_time.clone()),
+        (Commit, reason_if(facts.is_disk_stalled, "the disk finishes no write")),
+        (Serve, facts.removed.clone()),
+        (Commit, facts.resyncs.clone()),
+        (
+            Serve,
+            reason_if(facts.lacks_key_index, "the key index lacks segments and is being completed"),
+        ),
+        (Commit, reason_if(facts.lacks_leader, "no leader is known")),
+        (Serve, facts.misses_entries()),
+        (Sign, facts.lacks_signing_keys.clone()),
+        (Commit, reason_if(facts.is_stuck_leader(), stuck)),
+        (Serve, lags),
+        (Serve, facts.catches_up.clone().filter(|_| !facts.leads)),
+        (Serve, reason_if(is_behind, "it has not caught up with the leader")),
+        (Sign, reason_if(!facts.leads && facts.failures_to_show >= FAILURES_MAX, unrecorded)),
+    ];
+    // All nodes may share these. Reads must go on then, and so must writes that need no receipt.
+    let keeps_traffic = [
+        (Commit, facts.failure.clone().or(facts.removed.clone()).or(facts.cut_off.clone())),
+        (Commit, reason_if(facts.leads && facts.is_disk_full, "its disk is nearly full")),
+        (Sign, facts.keys_withheld.clone()),
+        (Sign, reason_if(facts.failures_to_sign > 0, unrecorded)),
+        (Archive, facts.archive_problem.clone()),
+    ];
+    let all = (stops_traffic.into_iter().map(|found| (found, true)))
+        .chain(keeps_traffic.into_iter().map(|found| (found, false)));
+    let finding = |((lacks, reason), stops_traffic): ((Ability, Option<String>), bool)| {
+        Some(Finding { lacks, reason: reason?, stops_traffic })
+    };
+    let lasting = |is_there: bool| if is_there { u32::MAX } else { 0 };
+    let faults = vec![
+        (Fault::MustNotLead, lasting(facts.is_disk_stalled || facts.is_outvoted)),
+        (Fault::KeysWithheld, lasting(facts.keys_withheld.is_some())),
+        (Fault::NoKeyIndex, lasting(facts.lacks_key_index)),
+        (Fault::NotReady, lasting(facts.is_disk_full)),
+        (Fault::CannotCommit, lasting(facts.is_stuck_leader())),
+        (Fault::CannotSign, facts.failures_to_sign),
+        (Fault::OtherArchive, lasting(facts.has_other_archive)),
+        (Fault::LacksArchiveKey, lasting(facts.lacks_archive_key)),
+        (Fault::CannotUpload, facts.failures_to_upload),
+        (Fault::CannotSort, facts.failures_to_sort),
+        (Fault::SlowDisk, facts.slow_records),
+    ];
+    Assessment { findings: all.filter_map(finding).collect(), faults }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What the node cannot do, and whether it is ready.
+    fn verdict(facts: Facts) -> (Vec<&'static str>, bool) {
+        let found = assess(&facts);
+        let lacking =
+            Ability::ALL.into_iter().filter(|(ability, _)| found.cannot(*ability).is_some());
+        (lacking.map(|(_, name)| name).collect(), found.not_ready().is_none())
+    }
+
+    #[test]
+    fn fault_that_all_nodes_may_share_makes_none_unready() {
+        assert_eq!(verdict(Facts::default()), (vec![], true));
+        for leads in [false, true] {
+            let archive_problem = Some("the store is away".to_owned());
+            let shared = Facts { leads, failures_to_sign: 9, archive_problem, ..Facts::default() };
+            assert_eq!(verdict(shared), (vec!["sign", "archive"], true));
+        }
+        let full = Facts { leads: true, is_disk_full: true, ..Facts::default() };
+        assert_eq!(assess(&full).faults(FAILURES_MAX), [Fault::NotReady]);
+        assert_eq!(verdict(full), (vec!["commit"], true));
+    }
+
+    #[test]
+    fn follower_that_cannot_record_what_the_others_sign_is_not_ready() {
+        let facts = Facts { failures_to_show: FAILURES_MAX, ..Facts::default() };
+        assert_eq!(verdict(facts), (vec!["sign"], false));
+    }
+
+    #[test]
+    fn heartbeats_without_entries_are_no_health() {
+        let stalled = |leads, seconds| Facts {
+            leads,
+            stalled_for: Duration::from_secs(seconds),
+            ..Facts::default()
+        };
+        assert_eq!(verdict(stalled(true, 4)), (vec![], true));
+        assert_eq!(verdict(stalled(true, 5)), (vec!["commit"], false));
+        assert_eq!(assess(&stalled(true, 5)).faults(FAILURES_MAX), [Fault::CannotCommit]);
+        assert!(stalled(false, 14).misses_entries().is_none());
+        assert!(stalled(false, 15).misses_entries().is_some());
+    }
+}
