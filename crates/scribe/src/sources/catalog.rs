@@ -2,9 +2,8 @@
 
 use std::collections::HashMap;
 
-use super::edits::Ends;
 use super::error::Error;
-use super::ledger::{Commitment, Ledger};
+use super::ledger::{Commitment, Ends, Ledger};
 use super::listing::{FileId, FileListing, ListedFile, private_hash};
 use super::position::{Header, Number, Position, Start, State};
 use super::reading::Progress;

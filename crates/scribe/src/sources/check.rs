@@ -133,7 +133,12 @@ impl Source<'_> {
                     let similar = similar.filter(|(number, _)| !claimed.contains(number));
                     // With changed lines, the comparison place by place says which they are.
                     let similar_number = similar.map(|(number, _)| number);
-                    match self.walker().relation(file, similar_number, &listing)? {
+                    let related = match self.walker().relation(file, similar_number, &listing) {
+                        // A file that is held back is missing.
+                        Err(Error::File(_)) => None,
+                        related => related?,
+                    };
+                    match related {
                         Some(relation) if relation.is_shared() => {
                             let overlap = relation.overlap;
                             let (equal, skipped) = (overlap.equal, overlap.skipped());

@@ -9,7 +9,7 @@ use std::path::Path;
 use super::catalog::Catalog;
 use super::compare::SHARED_EVENTS_MAX;
 use super::error::{Error, FileProblem, ProblemKind};
-use super::ledger::{Commitment, History, Ledger, Order, StoredEvent};
+use super::ledger::{Ends, History, Ledger, Order, StoredEvent};
 use super::listing::{FileListing, is_in_place, private_hash};
 use super::position::{Batch, Header, Number, Span, State};
 use super::reading::{Events, Progress, is_document};
@@ -21,6 +21,8 @@ use crate::limits::RECEIPTS_MAX;
 
 /// A new file may overlap so many newest positions.
 pub(super) const RECENT_POSITIONS: usize = 8;
+/// So many new columns at the end of a table are noticed.
+const NEW_COLUMNS_MAX: usize = 3;
 /// So many events of an export are searched for two equal ones.
 const DISTINCT_SAMPLE: usize = 100_000;
 
@@ -92,12 +94,6 @@ fn is_telling(overlap: &Overlap) -> bool {
         || has_lost_lines && overlap.equal > overlap.removed + overlap.changed + 1
 }
 
-/// The first and the last event of an earlier file, unless they are erased.
-pub(super) struct Ends {
-    pub(super) first: Option<Commitment>,
-    pub(super) last: Option<Commitment>,
-}
-
 /// Walks the entries of a source's positions.
 pub(super) struct Walker<'a> {
     pub(super) ledger: &'a dyn Ledger,
@@ -132,6 +128,25 @@ impl Walker<'_> {
         for number in similar.into_iter().chain(same_name) {
             numbers.extend((!numbers.contains(&number)).then_some(number));
         }
+        self.overlaps(file, numbers)
+    }
+
+    /// What a table that continues a position shares with the newer ones.
+    pub(super) fn later_overlaps(
+        &self,
+        file: &SurveyedFile,
+        own: Number,
+    ) -> Result<Option<Relation>, Error> {
+        let newer = (own + 1..=self.catalog.len()).rev().take(RECENT_POSITIONS);
+        let newer = newer.filter(|_| is_document(self.format)).collect();
+        Ok(self.overlaps(file, newer)?.filter(Relation::is_shared))
+    }
+
+    fn overlaps(
+        &self,
+        file: &SurveyedFile,
+        numbers: Vec<Number>,
+    ) -> Result<Option<Relation>, Error> {
         let ends = self.catalog.ends(self.ledger, &numbers)?;
         let earlier = Vec::from_iter(numbers.into_iter().zip(&ends));
         self.windows(file, &earlier, |number| self.overlap(number, file, true))
@@ -165,11 +180,19 @@ impl Walker<'_> {
         earlier: &[(Number, &Ends)],
         overlap_with: impl Fn(Number) -> Result<Overlap, Error>,
     ) -> Result<Option<Relation>, Error> {
+        let mut widened_line = None;
         let mut lines_of_ends = vec![[None; 2]; earlier.len()];
         let mut events = Events::open(&file.snapshot, self.format, Progress::default())?;
         while !earlier.is_empty()
             && let Some(event) = events.read()?
         {
+            for row in self.narrower_rows(&event.bytes) {
+                let mut all_ends =
+                    earlier.iter().flat_map(|(_, ends)| ends.first.iter().chain(&ends.last));
+                if all_ends.any(|end| end.is_of(&row)) {
+                    widened_line = Some(event.after.cursor().events);
+                }
+            }
             for ((_, ends), lines) in earlier.iter().zip(&mut lines_of_ends) {
                 for (end, line) in [&ends.first, &ends.last].into_iter().zip(lines) {
                     if end.as_ref().is_some_and(|end| end.is_of(&event.bytes)) {
@@ -204,7 +227,27 @@ impl Walker<'_> {
                 }
             }
         }
+        let is_new = |line: &u64| {
+            shared.as_ref().is_none_or(|known| known.overlap.place_of(*line).is_none())
+        };
+        if let Some(line) = widened_line.filter(is_new) {
+            return Err(Error::File(FileProblem::new(
+                ProblemKind::Unfit,
+                format!(
+                    "a row is sent once, found that its row {line} was sent with fewer columns"
+                ),
+                "leave the new columns out, or begin the export after the rows that were sent",
+            )));
+        }
         Ok(shared.or(unclear))
+    }
+
+    /// A row of CSV as it was before its table got further columns.
+    fn narrower_rows(&self, row: &[u8]) -> Vec<Vec<u8>> {
+        // Inside a text, a quote is escaped.
+        let field_ends = memchr::memmem::rfind_iter(row, br#"",""#);
+        let columns = if self.format.csv.is_some() { NEW_COLUMNS_MAX } else { 0 };
+        field_ends.take(columns).map(|end| [&row[..=end], b"}"].concat()).collect()
     }
 
     /// Whether the two go on together from the beginning of one to the end of one.

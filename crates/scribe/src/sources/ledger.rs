@@ -46,6 +46,12 @@ impl Commitment {
     }
 }
 
+/// The first and the last event of an earlier file, unless they are erased.
+pub(super) struct Ends {
+    pub(super) first: Option<Commitment>,
+    pub(super) last: Option<Commitment>,
+}
+
 /// Tells whether an event in the ledger has given bytes.
 pub(super) struct StoredEvent {
     pub(super) place: Span,

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-use super::edits::{Ends, RECENT_POSITIONS, Relation};
+use super::edits::{RECENT_POSITIONS, Relation};
 use super::error::{Error, FileProblem, ProblemKind};
-use super::ledger::Commitment;
+use super::ledger::{Commitment, Ends};
 use super::listing::{FileListing, ListedFile, shown};
 use super::position::{Gap, GapKind, Number};
 use super::reading::{Events, Progress, is_document};
@@ -194,11 +194,14 @@ impl Source<'_> {
                 .filter(|end| end.cursor().bytes > from.cursor().bytes)
                 .unwrap_or(from);
         }
-        let related = if from.cursor().events == 0 && preview.events > 0 {
-            self.planned_relation(&file, similar, listing, plan)?
-        } else {
-            None
-        };
+        let is_new = from.cursor().events == 0;
+        let related =
+            if from.cursor().events < preview.events && (is_new || is_document(&self.format)) {
+                let related = self.planned_relation(&file, similar, listing, plan)?;
+                related.filter(|(_, relation)| is_new || relation.is_shared())
+            } else {
+                None
+            };
         let mut shared = Overlap::default();
         if let Some((earlier_name, relation)) = related {
             let words = relation.in_words(&earlier_name).map_err(Error::File)?;

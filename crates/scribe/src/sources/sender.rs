@@ -531,7 +531,15 @@ impl<'a> Sender<'a> {
             return Ok(());
         }
         self.source.say_if_uncompared(number, listed, found);
-        let position = Position { file: listed.name().into_owned(), ..position.clone() };
+        let mut position = Position { file: listed.name().into_owned(), ..position.clone() };
+        if file.length().1 > found.end.cursor().bytes
+            && let Some(relation) = self.source.walker().later_overlaps(file, number)?
+        {
+            let other = shown(self.source.catalog.get(relation.earlier[0]).position.file.as_ref());
+            let words = relation.in_words(&other).map_err(Error::File)?;
+            self.source.status.say(format_args!("note: {name} {words}"));
+            position.shares_with = relation.earlier;
+        }
         self.send(number, position, file, (found.end, None), listing)
     }
 
@@ -545,10 +553,12 @@ impl<'a> Sender<'a> {
         listing: &FileListing,
     ) -> Result<(), Error> {
         let Sender { source, committer, later_bytes, .. } = self;
-        // An earlier run may have ended among the common events.
+        // The position names them, so a run that has ended among the common events can go on.
         let unwalked = if shared.is_none() { &position.shares_with[..] } else { &[] };
         let mut shared = shared.unwrap_or_default();
-        for earlier in unwalked.iter().filter(|earlier| (1..number).contains(*earlier)) {
+        for earlier in
+            unwalked.iter().filter(|earlier| (1..=source.catalog.len()).contains(*earlier))
+        {
             shared.merge(&source.walker().overlap(*earlier, file, true)?);
         }
         let listed = &file.snapshot.file;

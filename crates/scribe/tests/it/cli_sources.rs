@@ -297,8 +297,9 @@ fn exports_that_overlap_are_stored_once() {
     );
     // An export that makes up for a missed day has the rows of several.
     run(0, "g3: 30 rows, 10 new", "g", "x 10 >g1; x 21 30 >g2; x 30 >g3; s --dry-run");
-    run(0, "50 are there once", "g", "s; s --check");
+    run(0, "40 are there once", "g", "s; s --check");
     assert_eq!(ids("g"), Vec::from_iter([1..=10, 21..=30, 11..=20].into_iter().flatten()));
+    run(1, "row 5 was sent with fewer columns", "h", "x 9 >h1; s; x 5 12 | sed 's/$/,new/' >h2; s");
     // Rows without an id or a time can be equal and still be two events.
     let equal = "x 3 >d1; s; (x 3 4; echo 4) >d2; s";
     run(0, "it is sent whole", "d", equal);
