@@ -6,6 +6,7 @@ import asyncio
 import inspect
 import json
 import os
+import shutil
 import signal
 import urllib.request
 from collections.abc import Callable, Iterator
@@ -106,12 +107,13 @@ def connect(request: pytest.FixtureRequest) -> Iterator[Callable[..., Any]]:
 
 
 @pytest.fixture
-def node(tmp_path: Path) -> Iterator[Node]:
-    # A node reserves 128 MiB, and pytest removes only `tmp_path` after each test.
-    (tmp_path / "node").mkdir()
-    found = Node(tmp_path / "node")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
+    directory = tmp_path_factory.mktemp("node")
+    found = Node(directory)
     yield found
     found.stop()
+    # A node reserves 128 MiB, and pytest would keep that until all tests have ended.
+    shutil.rmtree(directory / "data")
 
 
 @pytest.fixture
