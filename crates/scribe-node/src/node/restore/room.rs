@@ -13,7 +13,6 @@ use crate::archive::Bucket;
 use crate::archive::bucket::Owner;
 use crate::archive::cursor::{Cursor, Place, Unit};
 use crate::archive::fetch::FetchError;
-use crate::ledger::level::FormatLevel;
 use crate::node::archiving::evicted_to;
 use crate::node::options::{NodeOptions, StartError};
 use crate::store::Store;
@@ -67,8 +66,7 @@ impl Room {
         if copied.keys().any(|number| *number as usize > sealed.len()) {
             return Err(not_empty(new));
         }
-        let level = scribe_store::internal::archive_level(old).await?;
-        scribe_store::internal::claim_at(new, owner, level.unwrap_or(FormatLevel::BASE)).await?;
+        new.claim(owner).await?;
         let room = Self { new_archive: Some(new.clone()), ..Self::in_archive(options, new) };
         for segment in sealed.iter() {
             if copied.get(&segment.number) != Some(&segment.file_length) {
