@@ -115,6 +115,8 @@ class Ledger:
     def set_disk(self, is_full: bool) -> None:
         """Makes the disk of node 1 full while it leads, or gives it room again."""
         filler = self.disk / "filler"
+        # A full leader would step down if both others had room.
+        self.restart(2, 1 << 60 if is_full else RESERVE)
         if not self.is_mounted:
             self.restart(1, 1 << 60 if is_full else RESERVE)
         elif is_full:
