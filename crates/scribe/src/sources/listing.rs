@@ -129,13 +129,12 @@ fn sort_by_age(files: &mut [ListedFile]) {
     for places in logs.into_values().filter(|places| places.len() > 1) {
         let mut log: Vec<ListedFile> = places.iter().map(|place| files[*place].clone()).collect();
         let is_live = |file: &ListedFile| file.name_order().0 == file.path.as_os_str().as_bytes();
-        match log.iter().rev().position(is_live) {
-            None | Some(0) => continue,
-            // One rotated file may be written late, or be compressed then.
-            Some(1) => log.sort_by_key(is_live),
-            // The files were copied without their times.
-            Some(_) => log.sort_by(|one, other| one.name_order().cmp(&other.name_order())),
+        // One rotated file may be newer than the log: it is written late, or is a copy that is being made.
+        if log.iter().rev().position(is_live).is_none_or(|newer_files| newer_files < 2) {
+            continue;
         }
+        // The files were copied without their times.
+        log.sort_by(|one, other| one.name_order().cmp(&other.name_order()));
         places.into_iter().zip(log).for_each(|(place, file)| files[place] = file);
     }
 }
