@@ -15,7 +15,7 @@ use super::position::{Batch, Header, Number, Span, State};
 use super::reading::{Events, Progress, is_document};
 use super::status::count_of;
 use super::survey::SurveyedFile;
-use super::walk::{Beginning, Overlap, Walk};
+use super::walk::{FileStart, Overlap, Walk};
 use crate::events::input::InputFormat;
 use crate::limits::RECEIPTS_MAX;
 
@@ -52,23 +52,21 @@ impl Relation {
         matches!(self.kinship, Kinship::Edited | Kinship::Overlapping)
     }
 
-    /// What the user is told, after the file's name.
-    ///
     /// # Errors
     /// Lines that are erased in the ledger might be sent.
-    pub(super) fn in_words(&self, earlier_name: &str) -> Result<String, FileProblem> {
+    pub(super) fn expect_no_erased_lines(&self, earlier_name: &str) -> Result<(), Error> {
         let overlap = &self.overlap;
         if overlap.may_renew_erased || !self.is_shared() && overlap.uncompared > 0 {
-            return Err(FileProblem::new(
-                ProblemKind::Unfit,
-                format!(
-                    "it has events that were sent from {earlier_name}, and may have lines that are erased in the ledger"
-                ),
-                "remove the erased lines from it, and those that were sent; or go on after it, with a new --source and --from-end",
-            ));
+            return Err(erased_lines(earlier_name));
         }
+        Ok(())
+    }
+
+    /// What the user is told, after the file's name.
+    pub(super) fn in_words(&self, earlier_name: &str) -> String {
+        let overlap = &self.overlap;
         let common = count_of(overlap.equal, "event");
-        Ok(match self.kinship {
+        match self.kinship {
             Kinship::Edited => format!(
                 "is what was sent from {earlier_name}, less some lines; its {common} from there are not sent again"
             ),
@@ -82,8 +80,19 @@ impl Relation {
             Kinship::Unclear => format!(
                 "has {common} in common with {earlier_name}, but also changed or repeated ones; it is sent whole"
             ),
-        })
+        }
     }
+}
+
+/// The refusal of a file that would bring erased lines back.
+pub(super) fn erased_lines(earlier_name: &str) -> Error {
+    Error::File(FileProblem::new(
+        ProblemKind::Unfit,
+        format!(
+            "it has events that were sent from {earlier_name}, and may have lines that are erased in the ledger"
+        ),
+        "remove the erased lines from it, and those that were sent; or go on after it, with a new --source and --from-end",
+    ))
 }
 
 /// Whether it is more than two files share by chance, as a banner or a footer.
@@ -202,16 +211,16 @@ impl Walker<'_> {
             }
         }
         let (mut shared, mut unclear) = (None::<Relation>, None);
+        let is_new = |shared: &Option<Relation>, line: u64| {
+            shared.as_ref().is_none_or(|known| known.overlap.place_of(line).is_none())
+        };
         for ((number, ends), [first, last]) in earlier.iter().zip(lines_of_ends) {
-            let is_unknown = |line: u64| {
-                shared.as_ref().is_none_or(|known| known.overlap.place_of(line).is_none())
-            };
             // Logs often begin alike.
             let first = first.filter(|line| *line > 1 || is_document(self.format));
             let may_be_inside = is_document(self.format)
                 && shared.is_none()
                 && (ends.first.is_none() || ends.last.is_none());
-            if !may_be_inside && !first.into_iter().chain(last).any(is_unknown) {
+            if !may_be_inside && !first.into_iter().chain(last).any(|line| is_new(&shared, line)) {
                 continue;
             }
             let overlap = overlap_with(*number)?;
@@ -227,10 +236,7 @@ impl Walker<'_> {
                 }
             }
         }
-        let is_new = |line: &u64| {
-            shared.as_ref().is_none_or(|known| known.overlap.place_of(*line).is_none())
-        };
-        if let Some(line) = widened_line.filter(is_new) {
+        if let Some(line) = widened_line.filter(|line| is_new(&shared, *line)) {
             return Err(Error::File(FileProblem::new(
                 ProblemKind::Unfit,
                 format!(
@@ -252,8 +258,7 @@ impl Walker<'_> {
 
     /// Whether the two go on together from the beginning of one to the end of one.
     fn as_window(&self, file: &SurveyedFile, overlap: &Overlap) -> Result<Option<Kinship>, Error> {
-        let (is_table, is_level) =
-            (is_document(self.format), overlap.beginning == Beginning::Level);
+        let (is_table, is_level) = (is_document(self.format), overlap.start == FileStart::Level);
         let late_rows = overlap.changed - overlap.spans.first().map_or(0, |(before, _)| *before);
         // Two files that begin alike and then differ are two records, each of which is kept whole.
         let differences = if is_table { overlap.replaced } else { overlap.changed };

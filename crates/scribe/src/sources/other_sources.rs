@@ -30,7 +30,7 @@ impl Source<'_> {
                     ));
                 }
                 // That source has another stream or splitting, or this token may not look at it.
-                Ok(None) | Err(Error::Refused { .. } | Error::File(_) | Error::FileChanged) => {}
+                Ok(None) | Err(Error::Refused { .. }) => {}
                 Err(Error::Ledger(error))
                     if error.code() == Some(scribe_client::ErrorCode::Forbidden) => {}
                 Err(error) => return Err(error),
@@ -55,15 +55,17 @@ impl Source<'_> {
             let own = catalog.of_file(listed).map(|number| (number, 0));
             let copy = || catalog.of_same_name(listed).map(|number| (number, SHARED_EVENTS_MAX));
             let Some((number, by_chance)) = own.or_else(copy) else { continue };
-            let found = Comparer {
-                ledger: self.ledger,
-                header,
-                format: &self.format,
-                key: header.position_key(number),
-                known: catalog.get(number),
-                file: &self.survey(Snapshot::take(listed)?, Depth::Known)?,
-            }
-            .last_events()?;
+            let compare = || {
+                let file = &self.survey(Snapshot::take(listed)?, Depth::Known)?;
+                let (ledger, format, known) = (self.ledger, &self.format, catalog.get(number));
+                Comparer { ledger, header, format, key: header.position_key(number), known, file }
+                    .last_events()
+            };
+            let found = match compare() {
+                // The other files may still tell. The first pass reports this one.
+                Err(Error::File(_) | Error::FileChanged) => continue,
+                found => found?,
+            };
             if found.agrees() && !found.is_shorter && found.equal + found.erased > by_chance {
                 return Ok(Some(shown(&listed.path)));
             }

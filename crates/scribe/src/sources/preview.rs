@@ -204,7 +204,8 @@ impl Source<'_> {
             };
         let mut shared = Overlap::default();
         if let Some((earlier_name, relation)) = related {
-            let words = relation.in_words(&earlier_name).map_err(Error::File)?;
+            relation.expect_no_erased_lines(&earlier_name)?;
+            let words = relation.in_words(&earlier_name);
             if relation.is_shared() {
                 shared = relation.overlap;
             } else {

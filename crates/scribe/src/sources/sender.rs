@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use super::batches::{Committer, Update};
 use super::catalog::FirstEvent;
 use super::compare::{Comparison, SHARED_EVENTS_MAX};
-use super::edits::Kinship;
+use super::edits::{Kinship, erased_lines};
 use super::error::{Error, FileProblem, ProblemKind};
 use super::listing::{FileId, FileListing, ListedFile, shown};
 use super::position::{Gap, GapKind, Number, Position, State};
@@ -33,7 +33,7 @@ const POLL_INTERVAL_MAX: Duration = Duration::from_secs(10);
 const RECHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// A file that changes under so many passes in a row is left for later, so that it does not starve the others.
 const RESTARTS_MAX: u32 = 10;
-/// A follower waits until a new table has been quiet for so long, but not for ever.
+/// A follower sends a new table once it has not changed for `TABLE_QUIET`, or `TABLE_WAIT_MAX` after it appeared.
 const TABLE_QUIET: Duration = Duration::from_secs(5);
 const TABLE_WAIT_MAX: Duration = Duration::from_secs(60);
 const RESTART_PAUSE: Duration = Duration::from_millis(10);
@@ -232,12 +232,14 @@ impl<'a> Sender<'a> {
 
     fn finish(&mut self, listing: &FileListing) -> Result<(), Error> {
         let (mut problems, mut unfinished_lines) = (listing.problems.clone(), 0);
+        let mut growing_tables = 0;
         for (path, reason) in self.verdicts.all() {
             match reason {
                 Reason::Problem(problem) => problems.push((path.to_owned(), problem.clone())),
                 Reason::NothingNew { has_unfinished_line } => {
                     unfinished_lines += u64::from(*has_unfinished_line)
                 }
+                Reason::GrowingTable => growing_tables += 1,
                 Reason::Copy { .. } => {}
             }
         }
@@ -293,19 +295,22 @@ impl<'a> Sender<'a> {
         counts.known_files = listing.files.iter().filter(is_known).count() as u64;
         counts.unfinished_lines = unfinished_lines;
         counts.held_files = held as u64;
-        counts.incomplete_files = (problems.len() - held) as u64;
+        counts.incomplete_files = (problems.len() - held) as u64 + growing_tables;
         counts.unread_bytes = 0;
         Ok(())
     }
 
     /// Records a gap for each file that was held back, and is gone now. It has no position yet, so it gets one.
     fn record_unsent_files(&mut self, listing: &FileListing) -> Result<(), Error> {
-        // Compression keeps a file's time.
+        // Compression keeps a file's time. A table may have grown since the last pass, so its name counts, too.
         let is_gone = |held: &ListedFile| {
-            !listing
-                .files
-                .iter()
-                .any(|file| file.id() == held.id() || file.stamp.has_time_of(&held.stamp))
+            let is_packed = |file: &ListedFile| {
+                matches!(file.name().strip_prefix(&*held.name()), Some(".gz" | ".zst"))
+                    && file.stamp.modified_ns >= held.stamp.modified_ns
+            };
+            !listing.files.iter().any(|file| {
+                file.id() == held.id() || file.stamp.has_time_of(&held.stamp) || is_packed(file)
+            })
         };
         while let Some(place) = self.held.iter().position(is_gone) {
             let held = self.held.swap_remove(place);
@@ -328,8 +333,11 @@ impl<'a> Sender<'a> {
                 .inspect_err(|_| self.held.push(held))?;
         }
         let is_held = |file: &&ListedFile| {
-            matches!(self.verdicts.get(file), Some(Reason::Problem(problem)) if problem.kind != ProblemKind::Incomplete)
-                && self.source.catalog.of_file(file).is_none()
+            let has_unsent_events = match self.verdicts.get(file) {
+                Some(Reason::Problem(problem)) => problem.kind != ProblemKind::Incomplete,
+                reason => matches!(reason, Some(Reason::GrowingTable)),
+            };
+            has_unsent_events && self.source.catalog.of_file(file).is_none()
         };
         self.held = listing.files.iter().filter(is_held).cloned().collect();
         Ok(())
@@ -438,8 +446,7 @@ impl<'a> Sender<'a> {
         let listed = &file.snapshot.file;
         let Some(whole) = &file.whole else { return Ok(()) };
         if self.is_table_being_written(file) {
-            let reason = Reason::NothingNew { has_unfinished_line: false };
-            self.verdicts.set(listed, reason, Some(POLL_INTERVAL));
+            self.verdicts.set(listed, Reason::GrowingTable, Some(POLL_INTERVAL));
             return Ok(());
         }
         let is_new = file.length().0 == 0 || self.is_from_end;
@@ -471,7 +478,8 @@ impl<'a> Sender<'a> {
         match (related, similar) {
             (Some(relation), _) => {
                 let earlier = relation.earlier[0];
-                let words = relation.in_words(&name_of(earlier)).map_err(Error::File)?;
+                relation.expect_no_erased_lines(&name_of(earlier))?;
+                let words = relation.in_words(&name_of(earlier));
                 let level = if relation.is_shared() { "note" } else { "warning" };
                 self.source.status.say(format_args!("{level}: {name} {words}"));
                 position.repeats = (relation.kinship == Kinship::Changed).then_some(earlier);
@@ -536,8 +544,8 @@ impl<'a> Sender<'a> {
             && let Some(relation) = self.source.walker().later_overlaps(file, number)?
         {
             let other = shown(self.source.catalog.get(relation.earlier[0]).position.file.as_ref());
-            let words = relation.in_words(&other).map_err(Error::File)?;
-            self.source.status.say(format_args!("note: {name} {words}"));
+            relation.expect_no_erased_lines(&other)?;
+            self.source.status.say(format_args!("note: {name} {}", relation.in_words(&other)));
             position.shares_with = relation.earlier;
         }
         self.send(number, position, file, (found.end, None), listing)
@@ -560,6 +568,11 @@ impl<'a> Sender<'a> {
             unwalked.iter().filter(|earlier| (1..=source.catalog.len()).contains(*earlier))
         {
             shared.merge(&source.walker().overlap(*earlier, file, true)?);
+            if shared.may_renew_erased {
+                return Err(erased_lines(&shown(
+                    source.catalog.get(*earlier).position.file.as_ref(),
+                )));
+            }
         }
         let listed = &file.snapshot.file;
         let has_grown = position.at_end

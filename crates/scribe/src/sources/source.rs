@@ -402,7 +402,7 @@ impl<'a> Source<'a> {
             }
         }
         match same {
-            // An erased entry passes for any line, also for one that has moved up in a file that has lost lines.
+            // An erased entry matches any line. So a file that has lost lines can look like a shorter copy.
             Some((number, found))
                 if found.is_shorter
                     && found.erased > 0

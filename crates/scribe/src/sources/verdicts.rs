@@ -19,6 +19,8 @@ pub(super) enum Reason {
     NothingNew {
         has_unfinished_line: bool,
     },
+    /// It is a new export that is still being written.
+    GrowingTable,
     Problem(FileProblem),
 }
 

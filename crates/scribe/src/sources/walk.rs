@@ -25,7 +25,7 @@ const ABSENT_MAX: u64 = 2_000;
 
 /// Where a file begins, beside the stored events.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Beginning {
+pub(super) enum FileStart {
     /// With the first of them, or with other lines in its place.
     #[default]
     Level,
@@ -49,7 +49,7 @@ pub(super) struct Overlap {
     /// Stored events that the file lacks, before the last common event and after it.
     pub(super) removed: u64,
     pub(super) removed_after: u64,
-    pub(super) beginning: Beginning,
+    pub(super) start: FileStart,
     /// The file goes on after the last common event.
     pub(super) has_more: bool,
     /// Some lines that seem new may be erased events.
@@ -211,10 +211,10 @@ impl<'a> Walk<'a> {
         let (erased, found) = (std::mem::take(&mut self.erased_events), &mut self.found);
         let (uncompared, absent) = (erased.min(passed), std::mem::take(&mut found.removed_after));
         if found.equal == 0 {
-            found.beginning = match (absent + erased > uncompared, passed > uncompared) {
-                (true, false) => Beginning::Later,
-                (false, true) => Beginning::Earlier,
-                _ => Beginning::Level,
+            found.start = match (absent + erased > uncompared, passed > uncompared) {
+                (true, false) => FileStart::Later,
+                (false, true) => FileStart::Earlier,
+                _ => FileStart::Level,
             };
         }
         found.add_uncompared(before - uncompared, uncompared, &std::mem::take(&mut self.erased));
@@ -237,13 +237,13 @@ impl<'a> Walk<'a> {
         }
         let mut found = self.found;
         // An export that gets its new rows at the top gets none at its end.
-        if found.beginning == Beginning::Earlier && lines <= self.erased_events {
+        if found.start == FileStart::Earlier && lines <= self.erased_events {
             found.add_uncompared(self.end.cursor().events, lines, &self.erased);
         } else if lines > 0 {
             found.has_more = true;
             // A file that has lost the other erased lines is taken to have lost the last ones, too.
-            let is_cleaned = found.uncompared == 0
-                && (found.beginning == Beginning::Level || self.has_lost_erased);
+            let is_cleaned =
+                found.uncompared == 0 && (found.start == FileStart::Level || self.has_lost_erased);
             found.may_renew_erased |= self.erased_events > 0 && !is_cleaned;
         }
         Ok(found)

@@ -339,6 +339,13 @@ fn new_source_refuses_the_files_of_another() {
     step(&node, 0, "4 events were left out", "scribe append s log --source web2 --from-end");
     let rebuilt = "n 200 >old; scribe append s old --source old1; mkdir new; cp old new; scribe append s new --source old2";
     step(&node, 1, "hint: use --source old1", rebuilt);
+    let damaged = "n 9 | gzip >z.1.gz; n 10 12 >z; scribe append z 'z*' --source z1; truncate -s 30 z.1.gz; touch -d '-1 day' z.1.gz";
+    step(
+        &node,
+        1,
+        "hint: use --source z1",
+        &format!("{damaged}; scribe append z 'z*' --source z2"),
+    );
     // Another machine from the same image.
     step(&node, 0, "3 events", "n 7 9 >log; scribe append s log --source web3");
 }

@@ -20,6 +20,8 @@ pub(super) struct MemoryLedger {
     entries: RefCell<Vec<(String, Vec<u8>)>>,
     /// The size after each transaction.
     pub(super) boundaries: RefCell<Vec<usize>>,
+    /// The indexes of erased events.
+    pub(super) erased: RefCell<Range<u64>>,
     /// How many receipts were asked for.
     pub(super) receipts: Cell<usize>,
     /// The next commit is appended, and its sender gets this error.
@@ -137,6 +139,9 @@ impl Ledger for MemoryLedger {
                 .get(*index as usize)
                 .filter(|entry| entry.0 == STREAM)
                 .ok_or(Error::Outdated)?;
+            if self.erased.borrow().contains(index) {
+                return Ok(None);
+            }
             let opening = Opening { salt: u128::from(*index).to_be_bytes(), metadata: Vec::new() };
             Ok(Some(Commitment {
                 hash: commitment(&opening.salt, &opening.metadata, value),

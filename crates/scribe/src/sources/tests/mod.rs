@@ -185,3 +185,38 @@ fn second_sender_ends_at_its_second_conflict_and_doubles_nothing() {
     assert!(matches!(other.catch_up(), Err(Error::SecondSender)));
     assert_eq!(ledger.events().concat(), lines(0..10).replace('\n', ""));
 }
+
+#[test]
+fn run_that_goes_on_among_common_events_brings_no_erased_line_back() {
+    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    append(&folder.path().join("audit.log-1"), &lines(0..1_200));
+    sender(&ledger, folder.path()).catch_up().unwrap();
+    let end = ledger.size() as u64 - 1;
+    append(
+        &folder.path().join("audit.log-2"),
+        &(lines(5_000..5_003) + &lines(0..1_200) + "last\n"),
+    );
+    *ledger.after_commit.borrow_mut() = Some(Error::Stopped);
+    sender(&ledger, folder.path()).catch_up().unwrap_err();
+    assert_eq!(ledger.events().len(), 1_203);
+    *ledger.erased.borrow_mut() = end - 10..end;
+    sender(&ledger, folder.path()).catch_up().unwrap();
+    assert_eq!(ledger.events().len(), 1_203);
+}
+
+#[test]
+fn table_that_is_deleted_while_a_follower_waits_for_its_end_leaves_a_gap() {
+    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    let mut source = source(&ledger, folder.path());
+    source.format.csv = Some(Default::default());
+    let mut sender = Sender::start(source, false, None).unwrap();
+    let [first, second] = ["audit.log-1", "audit.log-2"].map(|name| folder.path().join(name));
+    append(&first, "id,user\n1,ann\n");
+    File::open(&first).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    sender.catch_up().unwrap();
+    append(&second, "id,user\n2,bob\n");
+    sender.catch_up().unwrap();
+    fs::remove_file(&second).unwrap();
+    sender.catch_up().unwrap();
+    assert_eq!((ledger.events().len(), ledger.gaps().len()), (1, 1));
+}
