@@ -38,8 +38,8 @@ pub use bulk::{
 };
 pub use bytes::{BytesError, HexHash, Text};
 pub use cluster::{
-    CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Diagnosis, Health,
-    KeyRotated, Leader, LeaderRequest, Member, MemberLink, Members, ReplaceRequest,
+    Abilities, CatchUp, Cluster, ClusterChanged, ClusterToken, ClusterTokenRequest, Diagnosis,
+    Health, KeyRotated, Leader, LeaderRequest, Member, MemberLink, Members, ReplaceRequest,
 };
 pub use erasure::{
     ArchiveErasure, ERASURE_INDEXES_MAX, EVENT_ERASED, EVENT_ERASURE, EntryPageWithErasures,

@@ -7,10 +7,12 @@ pub use crate::archive::inner::{
 pub use crate::archive::local_reads::without_archive;
 pub use crate::archive::note_text::ErasedNote;
 pub use crate::archive::notes::{mark_moved, moved_to};
+pub use crate::archive::past_gaps::IntactEntries;
 pub use crate::ledger::erasures::compact::CompactErasures;
 pub use crate::pack::file::open_plain;
 #[cfg(feature = "fuzzing")]
 pub use crate::pack::fuzzing::{packed_bytes, seeds as packed_seeds};
+pub use crate::store::floors::{Floors, load_floors, log_id_of, save_floors};
 pub use crate::store::order::packing::{has_run_to_pack, pack_run};
 pub use crate::store::packing::{is_tight, next_to_pack, pack_ahead, pack_segment};
 pub use crate::store::pass::Pass;
@@ -57,6 +59,9 @@ pub fn stored_length(log: &Log, segment: &SealedSegment) -> u64 {
 
 /// The file of [`Pass::save`].
 pub const PASS_NAME: &str = crate::store::paths::PASS_NAME;
+
+/// The file of [`save_floors`].
+pub const FLOORS_NAME: &str = crate::store::paths::FLOORS_NAME;
 
 /// A put that [`fold_puts`] has found.
 #[derive(Debug, Clone, Copy)]

@@ -56,6 +56,11 @@ impl Checked {
         Ok(())
     }
 
+    /// Appends only the leaf hash of an entry that is lost.
+    pub fn pass_over(&mut self, leaf_hash: Hash) {
+        self.tree.append(leaf_hash);
+    }
+
     /// After the last entry: verifies the receipts of later erasures, by a key that the entries announce.
     ///
     /// # Errors

@@ -116,12 +116,36 @@ pub struct MemberLink {
     pub round_trip_us: Option<u64>,
     /// Bytes of the log that the leader has applied and this member has not; `null` if one of them does not say.
     pub lag_bytes: Option<u64>,
+    /// What the member can do now; absent if its version does not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub can: Option<Abilities>,
+}
+
+/// What a member can do, as in the metric `scribe_can`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Abilities {
+    /// Take part in writes.
+    pub commit: bool,
+    /// Take part in checkpoints, and so in receipts.
+    pub sign: bool,
+    /// Serve reads and watches.
+    pub serve: bool,
+    /// Use the archive; `null` if it has none.
+    pub archive: Option<bool>,
+}
+
+impl Abilities {
+    /// In the order of the fields.
+    pub fn new(commit: bool, sign: bool, serve: bool, archive: Option<bool>) -> Self {
+        Self { commit, sign, serve, archive }
+    }
 }
 
 impl MemberLink {
     /// A member's round trip and lag.
     pub fn new(node_id: u64, round_trip_us: Option<u64>, lag_bytes: Option<u64>) -> Self {
-        Self { node_id, round_trip_us, lag_bytes }
+        Self { node_id, round_trip_us, lag_bytes, can: None }
     }
 }
 

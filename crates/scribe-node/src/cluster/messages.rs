@@ -219,6 +219,12 @@ pub struct StatusAnswer {
     /// Whether it has reached the archive's store for some seconds, while the leader does not.
     #[prost(bool, tag = "31")]
     pub reaches_archive: bool,
+    /// Whether it can serve reads and watches. `None` from a version without the assessment.
+    #[prost(bool, optional, tag = "32")]
+    pub can_serve: Option<bool>,
+    /// Whether its archive goes on. `None` without an archive.
+    #[prost(bool, optional, tag = "33")]
+    pub can_archive: Option<bool>,
 }
 
 /// The voters that a node has just failed to reach.

@@ -160,7 +160,7 @@ impl ElectionTimer {
         lost.max(self.election_ends).max(self.yielded.1) + delay
     }
 
-    /// Whether a new election would end one that is under way.
+    /// Whether an election is under way. This node then begins no other, and grants no pre-vote.
     pub(super) fn is_electing(&self, now: Instant) -> bool {
         now < self.election_ends
     }

@@ -16,6 +16,7 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use super::peers::messages::{self, ReadIndexAnswer, kind};
+use super::raft::acknowledged::missed_floor;
 use super::raft::log_store::to_raft_id;
 use super::{ConsensusNode, NodeId, TypeConfig};
 use crate::cluster::peer::{CallError, Lane, Wait};
@@ -34,6 +35,14 @@ impl ConsensusNode {
         }
     }
 
+    /// Acts as if a call had found the leader gone. For the simulation.
+    #[cfg(feature = "simulation")]
+    pub fn lose_leader(&self) {
+        let messages = self.elections.timer().messages();
+        self.elections.timer().find_gone(messages, Instant::now());
+        self.elections.wake();
+    }
+
     /// Resolves when [`Self::watch_leader`] should run before its pause has ended.
     pub(crate) fn election_news(&self) -> impl Future<Output = ()> + Send + use<> {
         self.elections.woken()
@@ -42,7 +51,7 @@ impl ConsensusNode {
     /// Stands for election if the leader is lost, and `delay` has passed since. Returns the pause before the next call.
     pub(crate) async fn watch_leader(&self, delay: Duration) -> Duration {
         self.probe_leader().await;
-        self.stand_for_election(self.elections.may_stand());
+        self.set_fallback_timer();
         let (metrics, now) = (self.metrics(), Instant::now());
         let (stands_at, messages, timeout) = {
             let mut timer = self.elections.timer();
@@ -121,9 +130,15 @@ impl ConsensusNode {
         let vote = VoteOf::<TypeConfig>::new(term, self.node_id);
         let request = &VoteRequest::new(vote, self.store.log().last().map(to_raft_id));
         let ask = |id: NodeId| async move {
-            let parts = messages::encode_vote_request(request);
+            let (parts, floor) =
+                (messages::encode_vote_request(request), self.acknowledged.floor(id));
             let body = self.call(id, Lane::Control, kind::PRE_VOTE, parts, Wait::Deadline(timeout));
-            messages::decode_vote_response(&body.await.ok()?).ok()?.vote_granted.then_some(id)
+            let response = messages::decode_vote_response(&body.await.ok()?).ok()?;
+            if let Some(floor) = missed_floor(floor, response.last_log_id) {
+                self.acknowledged.note_rollback(id, floor);
+                return None;
+            }
+            response.vote_granted.then_some(id)
         };
         let mut granted = BTreeSet::from([self.node_id]);
         let others = &voters.iter().flatten().copied().collect::<BTreeSet<_>>() - &granted;

@@ -275,6 +275,12 @@ impl ConsensusNode {
         let network =
             NetworkFactory::new(node_id, transport.clone(), addresses.clone(), store.log().clone());
         let (acknowledged, reads) = (network.acknowledged(), network.reads());
+        let stored = store.clone();
+        let floors =
+            crate::world::blocking::run(move || scribe_store::internal::load_floors(&stored)).await;
+        for (id, floor) in floors.unwrap_or_default() {
+            acknowledged.raise_floor(id, floor);
+        }
         let raft = Raft::new(node_id, Arc::new(config), network, log_store, state_machine)
             .await
             .map_err(|fatal| ConsensusError::Stopped(fatal.to_string()))?;
@@ -377,6 +383,10 @@ impl ConsensusNode {
         self.addresses.unreplicated()
     }
 
+    pub(crate) fn acknowledged(&self) -> &Acknowledged {
+        &self.acknowledged
+    }
+
     /// Progress of the fetch of missing segments.
     pub fn catch_up(&self) -> &CatchUp {
         &self.catch_up
@@ -401,6 +411,12 @@ impl ConsensusNode {
     /// now and then.
     pub fn stand_for_election(&self, stands: bool) {
         self.elections.set_may_stand(stands);
+        self.set_fallback_timer();
+    }
+
+    /// Switches openraft's own election timer on or off.
+    fn set_fallback_timer(&self) {
+        let stands = self.elections.may_stand();
         let is_electing = self.elections.timer().is_electing(tokio::time::Instant::now());
         self.raft.runtime_config().elect(stands && !is_electing && !self.resync.blocks());
     }

@@ -101,7 +101,7 @@ pub(crate) struct Facts {
 }
 
 #[derive(Debug)]
-struct Finding {
+struct Inability {
     lacks: Ability,
     reason: String,
     /// Clients are better off at another node, or no node can help them.
@@ -111,18 +111,18 @@ struct Finding {
 /// What is wrong with a node, the gravest first.
 #[derive(Debug)]
 pub(crate) struct Assessment {
-    findings: Vec<Finding>,
+    inabilities: Vec<Inability>,
     /// Each with its failures in a row.
     faults: Vec<(Fault, u32)>,
 }
 
 impl Assessment {
     pub(crate) fn cannot(&self, ability: Ability) -> Option<&str> {
-        self.findings.iter().find(|found| found.lacks == ability).map(|found| &*found.reason)
+        self.inabilities.iter().find(|found| found.lacks == ability).map(|found| &*found.reason)
     }
 
     pub(crate) fn not_ready(&self) -> Option<&str> {
-        self.findings.iter().find(|found| found.stops_traffic).map(|found| &*found.reason)
+        self.inabilities.iter().find(|found| found.stops_traffic).map(|found| &*found.reason)
     }
 
     /// A failure counts as a fault if it has happened so many times in a row.
@@ -196,8 +196,8 @@ pub(crate) fn assess(facts: &Facts) -> Assessment {
     ];
     let all = (stops_traffic.into_iter().map(|found| (found, true)))
         .chain(keeps_traffic.into_iter().map(|found| (found, false)));
-    let finding = |((lacks, reason), stops_traffic): ((Ability, Option<String>), bool)| {
-        Some(Finding { lacks, reason: reason?, stops_traffic })
+    let inability = |((lacks, reason), stops_traffic): ((Ability, Option<String>), bool)| {
+        Some(Inability { lacks, reason: reason?, stops_traffic })
     };
     let lasting = |is_there: bool| if is_there { u32::MAX } else { 0 };
     let faults = vec![
@@ -213,7 +213,7 @@ pub(crate) fn assess(facts: &Facts) -> Assessment {
         (Fault::CannotSort, facts.failures_to_sort),
         (Fault::SlowDisk, facts.slow_records),
     ];
-    Assessment { findings: all.filter_map(finding).collect(), faults }
+    Assessment { inabilities: all.filter_map(inability).collect(), faults }
 }
 
 #[cfg(test)]

@@ -25,13 +25,20 @@ pub(crate) async fn status(node: &Node) -> StatusAnswer {
     node.inner.erasing.with_erasure_status(StatusAnswer {
         state: health.state.to_owned(),
         term: health.current_term,
-        last_log_index: health.last_log_index.map(|index| index.0),
+        // Not from the Raft core's metrics, which may lack an entry that is acknowledged already.
+        last_log_index: node.base().store.log().last().map(|id| id.index.0),
         last_applied: health.last_applied.map(|index| index.0),
         tree_size: size.get(),
         root: root.map_or_else(Bytes::new, |root| Bytes::copy_from_slice(root.as_bytes())),
         not_ready: assessment.not_ready().map(str::to_owned),
         cannot_commit: assessment.cannot(Ability::Commit).map(str::to_owned),
         cannot_sign: assessment.cannot(Ability::Sign).map(str::to_owned),
+        can_serve: Some(assessment.cannot(Ability::Serve).is_none()),
+        can_archive: node
+            .inner
+            .archiving
+            .archive_status()
+            .map(|_| assessment.cannot(Ability::Archive).is_none()),
         reaches_archive: node.inner.archiving.reaches_store(),
         leaving: node.inner.leaving.load(Ordering::Relaxed)
             || node.disk_stalled()
@@ -116,7 +123,12 @@ impl Node {
             failures_to_upload: archiving.failures_to_upload().max(archiving.failures_to_reach()),
             has_other_archive: archiving.has_other_archive(),
             lacks_archive_key: archiving.is_archive_key_missing(&self.archive_key_ids()),
-            archive_problem: archiving.archive_status().and_then(|status| status.problem),
+            archive_problem: archiving.archive_status().and_then(|status| status.problem).or_else(
+                || {
+                    (archiving.failures_to_reach() > 0)
+                        .then(|| "it does not reach the store".to_owned())
+                },
+            ),
             ..reading
         }
     }

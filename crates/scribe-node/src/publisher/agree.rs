@@ -70,8 +70,8 @@ pub(super) struct Answers {
     pub agreement: Agreement,
     pub asked: Asked,
     pub missing: Vec<NodeId>,
-    /// An answer after this time is late.
-    pub due: Instant,
+    /// When a majority had answered.
+    pub agreed_at: Instant,
     found: BTreeMap<NodeId, Found>,
     /// Voters that were in time before, and have not answered yet.
     awaited: Vec<NodeId>,
@@ -140,12 +140,12 @@ pub(super) async fn ask_majority(
         awaited: late.awaited(others.clone()),
         asked: ask(consensus, others, size, what),
         missing: Vec::new(),
-        due: Instant::now(),
+        agreed_at: Instant::now(),
         found: BTreeMap::new(),
         question: Question { own, size, what, voters: voters.len(), leader_votes },
     };
     while answers.agreed().is_none() && answers.hear_next(late).await {}
-    answers.due = Instant::now() + late.wait();
+    answers.agreed_at = Instant::now();
     answers
 }
 
@@ -158,8 +158,9 @@ impl Answers {
     /// Takes the answers that are here, and waits for the voters that were in time before.
     pub(super) async fn wait_for_punctual(&mut self, late: &LateVoters) {
         while self.hear_next(late).now_or_never() == Some(true) {}
-        while !self.awaited.is_empty()
-            && tokio::time::timeout_at(self.due, self.hear_next(late)).await == Ok(true)
+        while let Some(wait) = self.awaited.iter().map(|id| late.wait(*id)).max()
+            && tokio::time::timeout_at(self.agreed_at + wait, self.hear_next(late)).await
+                == Ok(true)
         {}
         self.awaited.drain(..).for_each(|id| late.note(id, true));
     }

@@ -28,14 +28,14 @@ async fn collect(
     root: Hash,
     mut asked: Asked,
     mut missing: Vec<NodeId>,
-    due: Instant,
+    agreed_at: Instant,
 ) {
     let mut pause = PAUSES.0;
     loop {
         while let Some((id, answer)) = asked.next().await {
             match answer {
                 Ok(found) if found.root == root => {
-                    if Instant::now() <= due {
+                    if agreed_at.elapsed() <= shared.late_voters.wait(id) {
                         shared.late_voters.note(id, false);
                     }
                     let added = found
@@ -76,9 +76,9 @@ impl Shared {
         root: Hash,
         asked: Asked,
         missing: Vec<NodeId>,
-        due: Instant,
+        agreed_at: Instant,
     ) {
-        let task = spawn(collect(Arc::clone(self), size, root, asked, missing, due));
+        let task = spawn(collect(Arc::clone(self), size, root, asked, missing, agreed_at));
         if let Some(former) = self.collecting.lock().replace(task.abort_handle()) {
             former.abort();
         }

@@ -21,7 +21,7 @@ pub mod error;
 mod late;
 mod pace;
 mod record;
-mod shown;
+pub(crate) mod shown;
 mod signers;
 pub(crate) mod sorting;
 pub mod state_entries;
@@ -138,6 +138,8 @@ struct Shared {
     known_keys: Mutex<Option<LedgerKeys>>,
     /// The nodes' cosigning keys, likewise.
     known_node_keys: Mutex<BTreeMap<NodeId, VerifierKey>>,
+    /// For each node, the largest checkpoint with its cosignature that was shown lately.
+    cosigned_sizes: Mutex<BTreeMap<NodeId, TreeSize>>,
     /// Why nothing may be signed any more.
     failed: watch::Sender<Option<String>>,
     /// The task that waits for late cosignatures: only one, so that calls to a voter that hangs do not pile up.
@@ -244,6 +246,7 @@ impl Publisher {
             recording: Arc::default(),
             known_keys: Mutex::new(None),
             known_node_keys: Mutex::default(),
+            cosigned_sizes: Mutex::default(),
             failed: failed_sender,
             collecting: Mutex::new(None),
         });
@@ -323,6 +326,11 @@ impl Publisher {
     /// Whether this node could publish as the leader. The error says what is missing.
     pub fn can_sign(&self) -> Result<(), String> {
         self.shared.can_sign().map_err(str::to_owned)
+    }
+
+    /// For each node that has cosigned a shown checkpoint since the last call: the largest size.
+    pub(crate) fn take_cosigned_sizes(&self) -> BTreeMap<NodeId, TreeSize> {
+        std::mem::take(&mut self.shared.cosigned_sizes.lock())
     }
 
     pub(crate) fn failures_to_sign(&self) -> u32 {
@@ -432,6 +440,11 @@ impl Shared {
     /// same tree head. The caller has verified every line and recorded the tree head.
     fn show(&self, mut published: Published) {
         self.unshown.store(0, Ordering::Relaxed);
+        for id in shown::cosigning_nodes(&published.note, &self.keys.origin) {
+            let mut sizes = self.cosigned_sizes.lock();
+            let size = sizes.entry(id).or_default();
+            *size = published.size.max(*size);
+        }
         // Outside cosignatures may have come before this note, in another one.
         let kept = self.witnessed.of_size(published.size);
         if let Some(note) = kept.and_then(|kept| shown::merged(&published.note, &kept.note)) {
@@ -734,7 +747,7 @@ impl Task {
         // From the stored tree, not from a running sum: a bit that flipped in memory must not be signed.
         let root = shared.root_at(size).await?;
         let late = &shared.late_voters;
-        late.set_needs_distant(shared.has_replaced_member(&known));
+        late.set_needed(shared.needed_by_older_policies(&known));
         let mut answers =
             agree::ask_majority(&shared.consensus, late, root, size, Asks::TreeHead).await;
         match answers.agreement {
@@ -789,8 +802,8 @@ impl Task {
         shared.failures.store(0, Ordering::Relaxed);
         if let Some(note) = signed {
             shared.tell(&note);
-            let Answers { asked, missing, due, .. } = answers;
-            shared.start_collecting(size, root, asked, missing, due);
+            let Answers { asked, missing, agreed_at, .. } = answers;
+            shared.start_collecting(size, root, asked, missing, agreed_at);
         }
         Ok(())
     }

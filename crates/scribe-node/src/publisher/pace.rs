@@ -1,7 +1,7 @@
 //! What is slow on the way to a checkpoint: other voters, or this node's own disk.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -10,7 +10,7 @@ use crate::consensus::NodeId;
 
 /// Extra wait, once a majority agrees, for the voters that were in time before: a policy may demand all cosignatures.
 const USUAL_WAIT: Duration = Duration::from_millis(100);
-/// The same while distant voters are needed: the longest supported round trip, and their syncs.
+/// The same for a voter that an older policy needs: the longest supported round trip, and their syncs.
 const LONG_WAIT: Duration = Duration::from_millis(600);
 /// One slow sync must not cost a voter its place in the next checkpoints.
 const MISSES_ALLOWED: u32 = 2;
@@ -25,7 +25,7 @@ const FAST_RECORD: Duration = Duration::from_millis(250);
 #[derive(Debug, Default)]
 pub(super) struct LateVoters {
     late: Mutex<BTreeMap<NodeId, Lateness>>,
-    needs_distant: AtomicBool,
+    needed: Mutex<Vec<NodeId>>,
 }
 
 #[derive(Debug, Default)]
@@ -35,15 +35,18 @@ struct Lateness {
 }
 
 impl LateVoters {
-    pub(super) fn set_needs_distant(&self, is_needed: bool) {
-        if self.needs_distant.swap(is_needed, Ordering::Relaxed) != is_needed {
+    /// Names the voters that get the long wait.
+    pub(super) fn set_needed(&self, voters: Vec<NodeId>) {
+        let mut needed = self.needed.lock();
+        if *needed != voters {
+            *needed = voters;
             self.late.lock().clear();
         }
     }
 
     /// How long after the majority a voter is still in time.
-    pub(super) fn wait(&self) -> Duration {
-        if self.needs_distant.load(Ordering::Relaxed) { LONG_WAIT } else { USUAL_WAIT }
+    pub(super) fn wait(&self, id: NodeId) -> Duration {
+        if self.needed.lock().contains(&id) { LONG_WAIT } else { USUAL_WAIT }
     }
 
     pub(super) fn note(&self, id: NodeId, is_late: bool) {
@@ -106,9 +109,12 @@ mod tests {
     fn distant_voter_is_awaited_as_soon_as_it_is_needed() {
         let late = LateVoters::default();
         (0..=MISSES_ALLOWED).for_each(|_| late.note(3, true));
-        assert_eq!((late.awaited(2..=3), late.wait()), (vec![2], USUAL_WAIT));
-        late.set_needs_distant(true);
-        assert_eq!((late.awaited(2..=3), late.wait()), (vec![2, 3], LONG_WAIT));
+        assert_eq!((late.awaited(2..=3), late.wait(3)), (vec![2], USUAL_WAIT));
+        late.set_needed(vec![3]);
+        assert_eq!(
+            (late.awaited(2..=3), late.wait(2), late.wait(3)),
+            (vec![2, 3], USUAL_WAIT, LONG_WAIT)
+        );
     }
 
     #[test]

@@ -64,6 +64,17 @@ pub(super) fn merged(shown: &str, other: &str) -> Option<String> {
     grown.then(|| shown.to_text())
 }
 
+/// The ids of the nodes whose names a note has below its text. It verifies nothing.
+pub(crate) fn cosigning_nodes<'a>(
+    note: &'a str,
+    origin: &'a str,
+) -> impl Iterator<Item = u64> + 'a {
+    let lines = note.rsplit_once("\n\n").map_or("", |(_, signatures)| signatures).lines();
+    lines.filter_map(move |line| {
+        line.split(' ').nth(1)?.strip_prefix(origin)?.strip_prefix("/node/")?.parse().ok()
+    })
+}
+
 pub(super) fn count_lines<'a>(
     note: &SignedCheckpoint,
     keys: impl IntoIterator<Item = &'a VerifierKey>,

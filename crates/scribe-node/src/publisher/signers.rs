@@ -16,9 +16,6 @@ use super::{Shared, SignError, announced};
 use crate::consensus::NodeId;
 use crate::store::system_entries::key_entries;
 
-/// The time that users get to update their policies.
-const OLD_POLICIES_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
-
 pub(super) const NOT_ANNOUNCED: &str =
     "a majority of the voters has not announced its cosigning keys yet: nothing can be published";
 
@@ -81,20 +78,27 @@ impl Shared {
         }
     }
 
-    /// Whether a member has left, and another has come lately. A policy from before then needs more than the nearest
-    /// majority, and so does its update.
-    pub(super) fn has_replaced_member(&self, known: &BTreeMap<NodeId, VerifierKey>) -> bool {
+    /// The members whose cosignatures a policy from before a replacement needs, however distant they are: all but the
+    /// newest. No such policy is left once each ledger key that signs is newer than that member.
+    pub(super) fn needed_by_older_policies(
+        &self,
+        known: &BTreeMap<NodeId, VerifierKey>,
+    ) -> Vec<NodeId> {
         let others = self.consensus.other_members();
         if known.keys().all(|id| self.is_this_node(*id) || others.contains(id)) {
-            return false;
+            return Vec::new();
         }
-        let mut joined_ms = 0;
+        let mut newer_keys = 0;
         let read = key_entries(&self.store, |entry| {
-            joined_ms = entry.timestamp_ms;
+            newer_keys += usize::from(entry.subtype == SystemKind::LedgerKey as u16);
             entry.subtype == SystemKind::NodeKey as u16
         });
-        let age_ms = self.store.applied().last_timestamp_ms.saturating_sub(joined_ms);
-        read.is_err() || age_ms < OLD_POLICIES_MS
+        let now_ms = self.store.applied().last_timestamp_ms;
+        let signing = self.known_keys.lock().as_ref().map(|keys| keys.signing(now_ms).len());
+        if read.is_ok() && signing.is_some_and(|signing| signing <= newer_keys) {
+            return Vec::new();
+        }
+        known.keys().rev().skip(1).copied().filter(|id| others.contains(id)).collect()
     }
 
     /// Whether a majority of the voters has announced its keys. Before that, a checkpoint would for ever lack

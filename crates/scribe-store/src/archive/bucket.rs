@@ -2,6 +2,7 @@
 
 mod encrypted;
 mod environment;
+mod folder;
 mod listing;
 mod owner;
 mod packed;
@@ -361,7 +362,7 @@ impl Bucket {
         }))
     }
 
-    /// Replaces an object of the log after an erasure, if it is still the one that was read. A folder cannot check that.
+    /// Replaces an object of the log after an erasure. Fails if the object has changed since `old` was read.
     /// Returns whether the store may keep the old one.
     ///
     /// # Errors
@@ -373,14 +374,13 @@ impl Bucket {
         bytes: Bytes,
     ) -> Result<bool, BucketError> {
         self.expect_folder().await?;
-        let mode = match self.folder {
-            Some(_) => PutMode::Overwrite,
-            None => PutMode::Update(old.version.clone()),
-        };
         let bytes = self.encoded(name, bytes, Some(old)).await?;
         let length = bytes.len() as u64;
         let before = Place::parse(name).map(|place| (place, self.table().row(place.segment)));
-        let put = self.put(name, bytes, mode.into()).await;
+        let put = match &self.folder {
+            Some(folder) => self.update_file(folder, name, bytes, &old.version).await,
+            None => self.put(name, bytes, PutMode::Update(old.version.clone()).into()).await,
+        };
         let is_refused =
             matches!(put, Err(Error::PermissionDenied { .. } | Error::AlreadyExists { .. }));
         if let Some((place, row)) = before.filter(|_| !is_refused) {

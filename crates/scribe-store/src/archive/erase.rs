@@ -22,7 +22,7 @@ pub trait Eraser: Clone + Send + Sync + 'static {
     /// The erasures are not known.
     fn filter(&self, from: &Cursor, piece: &Bytes) -> io::Result<Option<Bytes>>;
 
-    /// Called before each replacement. A folder has no condition for it, so an old leader must find out here.
+    /// Called before each replacement. A former leader finds out here that it must stop.
     fn may_replace(&self) -> impl Future<Output = Result<(), String>> + Send;
 
     /// Called after each piece, with its length and whether it was replaced. May wait, to set the pace.

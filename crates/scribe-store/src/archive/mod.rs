@@ -19,6 +19,7 @@
 //! | [`source`] | the log that is archived |
 //! | [`upload`] | finds the end of the archive and goes on there |
 //! | [`fetch`] | reads the pieces back |
+//! | `past_gaps` | reads what is left of an archive that has lost pieces |
 //! | [`erase`] | replaces pieces that have erased values |
 //! | [`check`], `walk` | checks all of them |
 //! | [`copy`] | copies them, or erases in them, without a node |
@@ -40,6 +41,7 @@ pub mod keyring;
 pub(crate) mod local_reads;
 pub(crate) mod note_text;
 pub(crate) mod notes;
+pub(crate) mod past_gaps;
 pub mod progress;
 pub mod remote;
 mod service;

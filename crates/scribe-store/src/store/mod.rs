@@ -27,6 +27,7 @@ pub mod damage;
 pub mod erasing;
 pub mod error;
 pub mod fields;
+pub(crate) mod floors;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;

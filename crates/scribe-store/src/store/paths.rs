@@ -49,6 +49,9 @@ pub const ERASED_NAME: &str = "erased";
 /// How far a running pass of erasure has come, in the data directory.
 pub(crate) const PASS_NAME: &str = "erasing.pass";
 
+/// How far the logs of the other members reach, in the data directory.
+pub(crate) const FLOORS_NAME: &str = "floors";
+
 /// The copy of a segment that is being erased or packed, in the data directory.
 pub const ERASING_NAME: &str = "erasing.part";
 

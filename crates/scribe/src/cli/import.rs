@@ -89,7 +89,7 @@ pub struct Arguments {
     /// Encoding of a file that is neither UTF-8 nor UTF-16, such as windows-1252; `bytes` takes any bytes as they are
     #[arg(long, value_name = "NAME", value_parser = parse_reading, conflicts_with = "data_dir")]
     encoding: Option<Reading>,
-    /// Append the entries of an export that is cut off or filtered
+    /// Append the entries of an export that is cut off, is filtered, or has gaps
     #[arg(long, conflicts_with = "data_dir")]
     partial: bool,
     /// With --data-dir: take an export that lacks values which no erasure covers. The ledger records each as lost, for

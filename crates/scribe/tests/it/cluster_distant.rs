@@ -44,23 +44,27 @@ async fn apart(round_trip: Duration) -> TestCluster {
 async fn linked(round_trip: Duration, length_max: usize) -> TestCluster {
     let cluster = TestCluster::with(3, |options| options.consensus = Default::default()).await;
     for id in cluster.ids() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let raft_addr = listener.local_addr().unwrap().to_string();
-        let target = cluster.raft_addr(id);
-        tokio::spawn(async move {
-            while let Ok((near, _)) = listener.accept().await {
-                let Ok(far) = TcpStream::connect(&target).await else { continue };
-                let (near, far) = (near.into_split(), far.into_split());
-                tokio::spawn(pass_late(near.0, far.1, round_trip / 2, length_max));
-                tokio::spawn(pass_late(far.0, near.1, round_trip / 2, length_max));
-            }
-        });
-        let relay = PeerAddress { raft_addr, http_addr: "127.0.0.1:1".to_owned() };
-        for other in cluster.all_but(id) {
-            cluster.node(other).consensus().learn_address(id, relay.clone());
-        }
+        put_behind_relay(&cluster, id, round_trip, length_max).await;
     }
     cluster
+}
+
+async fn put_behind_relay(cluster: &TestCluster, id: u64, round_trip: Duration, length_max: usize) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let raft_addr = listener.local_addr().unwrap().to_string();
+    let target = cluster.raft_addr(id);
+    tokio::spawn(async move {
+        while let Ok((near, _)) = listener.accept().await {
+            let Ok(far) = TcpStream::connect(&target).await else { continue };
+            let (near, far) = (near.into_split(), far.into_split());
+            tokio::spawn(pass_late(near.0, far.1, round_trip / 2, length_max));
+            tokio::spawn(pass_late(far.0, near.1, round_trip / 2, length_max));
+        }
+    });
+    let relay = PeerAddress { raft_addr, http_addr: "127.0.0.1:1".to_owned() };
+    for other in cluster.all_but(id) {
+        cluster.node(other).consensus().learn_address(id, relay.clone());
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -207,4 +211,27 @@ async fn status_of_an_idle_ledger_tries_each_disk() {
     std::fs::remove_file(&lock).unwrap();
     std::fs::create_dir(&lock).unwrap();
     crate::cluster_late::expect_not_ready(&cluster, id, "its disk refuses a write").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn distant_voter_is_awaited_after_a_replacement() {
+    let mut cluster = TestCluster::with(3, |options| options.consensus = Default::default()).await;
+    cluster.make_leader(1).await;
+    let by = cluster.join_with(1, |options| options.stay_learner = true).await;
+    let replace = async || {
+        cluster.node(1).administer(scribe::node::Change::Replace { old: 2, by }).await.is_ok()
+    };
+    eventually("node 2 is replaced", replace).await;
+    cluster.stop(2).await;
+    put_behind_relay(&cluster, 3, Duration::from_millis(200), usize::MAX).await;
+    eventually("five checkpoints in a row have both nodes of the first policy", async || {
+        for _ in 0..5 {
+            if !crate::test_ledger::publish(cluster.node(1), "key").await.note.contains("/node/3 ")
+            {
+                return false;
+            }
+        }
+        true
+    })
+    .await;
 }

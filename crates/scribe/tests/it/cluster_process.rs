@@ -562,3 +562,41 @@ async fn killed_leader_is_replaced_before_its_lease_has_ended() {
         cluster.all_ready().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rolled_back_member_elects_no_one_and_gets_no_entries() {
+    let mut cluster = Processes::start().await;
+    let (home, old) = (cluster.node(1).home.clone(), cluster.new_node("snapshot").home);
+    cluster.node_mut(1).terminate().await;
+    crate::files::copy_dir(&home, &old);
+    cluster.node_mut(1).start(&[]);
+    cluster.all_ready().await;
+    let url = cluster.node(3).url();
+    eventually("node 3 sees a later cosignature of node 1", async || {
+        cluster.run(&["put", "order", "placed", "--wait=published", "--server", &url]).0 == 0
+            && cluster.ok(&["checkpoint", "--server", &url]).contains("/node/1 ")
+    })
+    .await;
+    cluster.node_mut(3).terminate().await;
+    let put = ["put", "payment", "paid", "--wait=published", "--server", &cluster.node(1).url()];
+    eventually("nodes 1 and 2 take a write", async || cluster.run(&put).0 == 0).await;
+    [2, 1].into_iter().for_each(|id| cluster.node_mut(id).kill());
+    for name in ["data", "keys"] {
+        std::fs::remove_dir_all(home.join(name)).unwrap();
+        std::fs::rename(old.join(name), home.join(name)).unwrap();
+    }
+    [1, 3].into_iter().for_each(|id| cluster.node_mut(id).start(&[]));
+    let status = || cluster.run(&["cluster", "status", "--server", &url]);
+    eventually("status names the older copy", async || status().2.contains("an older copy")).await;
+    let (code, _, said) = cluster.run(&["put", "other", "value", "--server", &url]);
+    assert_eq!(code, 2, "{said}");
+    cluster.node_mut(2).start(&[]);
+    let get = ["get", "payment", "--server", &url];
+    eventually("the write is there", async || cluster.run(&get).1.trim() == "paid").await;
+    cluster.ok(&["put", "later", "value", "--server", &url]);
+    let (_, table, said) = cluster.run(&["cluster", "status", "--server", &url]);
+    assert!(
+        table.contains("node 3 can commit, sign, serve\n") && table.contains("tolerated: 0"),
+        "{table}{said}"
+    );
+}

@@ -54,6 +54,7 @@ mod embedded;
 mod equivocation;
 mod erasure_lasting;
 mod export_erasures;
+mod export_gaps;
 mod format_later;
 mod format_level;
 mod http_bulk;

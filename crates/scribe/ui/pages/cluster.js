@@ -3,11 +3,13 @@ import { commands, count, get, html, note, nothing, Page, problem, sentence, siz
 
 const EVERY = 2000;
 
-function health({ reachable, error, catch_up: fetched, mending, not_ready: reason }) {
+function health({ reachable, error, catch_up: fetched, mending, not_ready: reason }, can = {}) {
   if (!reachable) return ["✗ no answer", error];
   const moving = fetched || mending;
   if (moving) return [fetched ? "… catching up" : "… repairing", `${size(moving.done_bytes)} of ${size(moving.total_bytes)}`];
-  return reason ? ["! not ready", reason] : ["✓ well", ""];
+  const lacks = Object.keys(can).filter((what) => can[what] === false).join(", ");
+  if (reason) return [lacks ? `! cannot ${lacks}` : "! not ready", reason];
+  return lacks ? [`! cannot ${lacks}`, "The leader’s log says why."] : ["✓ well", ""];
 }
 function summary({ members, leader, failures_tolerated: spare, warning }) {
   const voters = members.filter(({ role }) => role === "voter");
@@ -34,12 +36,12 @@ export class Cluster extends Page {
   view() {
     const { value, error } = this.task;
     if (!value) return html`<h1>Cluster</h1>${problem(error)}`;
-    const { members, leader } = value;
+    const { members, leader, links = [] } = value;
     const equal = members.every((one) => members.every((other) => one.tree_size !== other.tree_size || one.root === other.root));
     return html`<h1>Cluster</h1>
       ${problem(error)}${summary(value)}
       ${table(["Node", "State", "Entries|right", "Lag|right", "Root hash|wide", "Address|wide", "Version|wide"], members.map((member) => {
-        const [state, more] = health(member);
+        const [state, more] = health(member, links.find(({ node_id: id }) => id === member.node_id)?.can);
         return html`<tr><td><b>${member.node_id}</b>
           ${member.reachable && member.node_id === leader ? "leader" : member.role === "voter" ? "follower" : "learner"}</td>
           <td>${state}<br><small class="soft">${more}</small></td><td class="right">${count(member.tree_size)}</td>

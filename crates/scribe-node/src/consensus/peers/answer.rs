@@ -15,6 +15,7 @@ use super::messages::{self, LogIdMessage, ReadIndexAnswer, SegmentRequest, kind}
 use super::resync::Appended;
 use crate::cluster::messages::MalformedMessage;
 use crate::cluster::peer::{CallError, Lane, ProgressHandle, Wait};
+use crate::consensus::raft::acknowledged::missed_floor;
 use crate::consensus::{ConsensusError, ConsensusNode, NodeId, TypeConfig};
 use crate::limits;
 use crate::store::segment::frame::LogId;
@@ -88,6 +89,14 @@ impl ConsensusNode {
             kind::VOTE | kind::PRE_VOTE => {
                 let mut request = messages::decode_vote_request(&body)?;
                 judge.vote_request(&request)?;
+                // The request may only be late, so it is no proof of a rollback.
+                if let Some(floor) =
+                    missed_floor(self.acknowledged.floor(sender), request.last_log_id)
+                {
+                    return Err(failed(&format_args!(
+                        "the candidate lacks log entry {floor}, which it has had"
+                    )));
+                }
                 request.leadership_transfer &= self.may_skip_lease(&judge, &request);
                 let answer = if kind == kind::VOTE {
                     self.answer_vote(sender, request).await

@@ -1,29 +1,69 @@
-//! What each follower has acknowledged to this leader. A follower whose log is shorter than that has lost data.
+//! What each peer has acknowledged. A peer whose log is shorter than that has lost data.
 //!
 //! Its directories are an older copy then. openraft takes such an answer for a bug and may stop the *leader*. So the
 //! core never gets the answer: the follower counts as unreachable. It cannot come back, because it also forgot its
 //! votes. A follower that knows its loss resyncs ([`crate::consensus::peers::resync`]).
+//!
+//! A later leader may cut entries that were not committed, so those count only within their term. A peer's *floor* is the
+//! last committed entry that it has acknowledged or cosigned. It outlives terms and restarts. A peer below its floor
+//! gets no vote and no entries, and its own vote does not count.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use parking_lot::Mutex;
+use scribe_store::internal::Floors;
 
+use super::log_store::to_store_id;
 use super::type_config::TypeConfig;
 use crate::ledger::system::NodeId;
+use crate::store::segment::frame::LogId;
 
-/// For each follower: the leader's term, and the last log index acknowledged in it.
+/// What this node knows of the log of each peer.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Acknowledged(Arc<Mutex<BTreeMap<NodeId, Progress>>>);
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Progress {
+    /// The last term that this node has led.
     term: u64,
-    /// Last log index plus one; 0 if none.
+    /// Last log index that was acknowledged in that term, plus one; 0 if none.
     end: u64,
+    floor: Option<LogId>,
+    /// It has lacked its floor at the last check.
+    is_rolled_back: bool,
+    /// It has asked this leader for a resync, and may be below its floor.
+    resyncs: bool,
     /// Whether the loss was logged.
     logged: bool,
+}
+
+impl Progress {
+    fn raise_floor(&mut self, floor: LogId) {
+        if self.floor.is_none_or(|known| known.index < floor.index) {
+            self.floor = Some(floor);
+        }
+    }
+
+    fn has_acknowledged_floor(&self) -> bool {
+        self.floor.is_none_or(|floor| floor.index.0 < self.end)
+    }
+
+    fn report_loss(&mut self, node: NodeId, index: u64) -> String {
+        let text = format!("node {node} {}", lost_entry(index));
+        if !std::mem::replace(&mut self.logged, true) {
+            tracing::error!(node, "{text}");
+        }
+        text
+    }
+}
+
+/// What is wrong with a member that lacks this log entry, after its name.
+pub(crate) fn lost_entry(index: u64) -> String {
+    format!(
+        "has lost log entry {index}, which it had acknowledged: its directories are an older copy; put a new node in its place"
+    )
 }
 
 impl Acknowledged {
@@ -42,38 +82,74 @@ impl Acknowledged {
         let mut all = self.0.lock();
         let progress = all.entry(target).or_default();
         if progress.term != term {
-            *progress = Progress { term, ..Progress::default() };
+            *progress = Progress { term, end: 0, resyncs: false, logged: false, ..*progress };
         }
-        match response {
+        let last = match response {
             AppendEntriesResponse::Success => {
-                let end = before + request.entries.len() as u64;
-                progress.end = progress.end.max(end);
-                Ok(())
+                request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id)
             }
-            AppendEntriesResponse::PartialSuccess(matching) => {
-                let end = matching.map_or(0, |id| id.index + 1);
-                progress.end = progress.end.max(end);
-                Ok(())
-            }
+            AppendEntriesResponse::PartialSuccess(matching) => *matching,
             AppendEntriesResponse::Conflict if before > 0 && before <= progress.end => {
-                let text = format!(
-                    "node {target} has lost log entry {}, which it had acknowledged: its directories are an older copy; \
-                     put a new node in its place",
-                    before - 1
-                );
-                if !std::mem::replace(&mut progress.logged, true) {
-                    tracing::error!(node = target, "{text}");
-                }
-                Err(text)
+                return Err(progress.report_loss(target, before - 1));
             }
-            AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => Ok(()),
+            AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => None,
+        };
+        if let Some(last) = last {
+            progress.end = progress.end.max(last.index + 1);
+            if let Some(committed) = request.leader_commit {
+                progress.raise_floor(to_store_id(&committed.min(last)));
+            }
+            if progress.has_acknowledged_floor() {
+                (progress.is_rolled_back, progress.resyncs) = (false, false);
+            }
         }
+        Ok(())
     }
 
-    /// Forgets what `target` acknowledged: it resyncs, and does not vote meanwhile.
-    pub(crate) fn forget(&self, target: NodeId) {
-        self.0.lock().remove(&target);
+    /// The floor that `target` must show before its answer to an append counts.
+    pub(crate) fn floor_to_check(&self, target: NodeId, is_conflict: bool) -> Option<LogId> {
+        let progress = *self.0.lock().get(&target)?;
+        let is_in_doubt =
+            progress.is_rolled_back || is_conflict && !progress.has_acknowledged_floor();
+        progress.floor.filter(|_| is_in_doubt && !progress.resyncs)
     }
+
+    /// Notes that `target` lacks its floor. Returns the text of the error.
+    pub(crate) fn note_rollback(&self, target: NodeId, floor: LogId) -> String {
+        let mut all = self.0.lock();
+        let progress = all.entry(target).or_default();
+        progress.is_rolled_back = true;
+        progress.report_loss(target, floor.index.0)
+    }
+
+    /// Take it before a call: an honest answer may be older than a later floor.
+    pub(crate) fn floor(&self, target: NodeId) -> Option<LogId> {
+        self.0.lock().get(&target)?.floor
+    }
+
+    pub(crate) fn floors(&self) -> Floors {
+        self.0.lock().iter().filter_map(|(id, progress)| Some((*id, progress.floor?))).collect()
+    }
+
+    pub(crate) fn raise_floor(&self, target: NodeId, floor: LogId) {
+        self.0.lock().entry(target).or_default().raise_floor(floor);
+    }
+
+    /// Forgets what `target` acknowledged in this term: it resyncs, and does not vote meanwhile.
+    pub(crate) fn forget(&self, target: NodeId) {
+        let mut all = self.0.lock();
+        let progress = all.entry(target).or_default();
+        *progress = Progress { end: 0, resyncs: true, is_rolled_back: false, ..*progress };
+    }
+}
+
+/// The floor, if a log that ends with `last` lacks it.
+pub(crate) fn missed_floor(
+    floor: Option<LogId>,
+    last: Option<openraft::type_config::alias::LogIdOf<TypeConfig>>,
+) -> Option<LogId> {
+    let last = last.as_ref().map(to_store_id);
+    floor.filter(|floor| last.is_none_or(|last| last.term < floor.term || last.index < floor.index))
 }
 
 #[cfg(test)]
@@ -84,7 +160,6 @@ pub(super) mod tests {
 
     use super::*;
     use crate::consensus::raft::log_store::to_raft_id;
-    use crate::store::segment::frame::LogId;
 
     pub(crate) fn request(term: u64, prev: u64, count: u64) -> AppendEntriesRequest<TypeConfig> {
         let entry = |index| {
@@ -118,5 +193,25 @@ pub(super) mod tests {
         acknowledged.judge(2, &request(5, 4, 9), &part).unwrap();
         conflict(5, 6).unwrap();
         conflict(5, 5).unwrap_err();
+    }
+
+    #[test]
+    fn floor_is_what_was_both_acknowledged_and_committed_and_a_resync_may_be_below_it() {
+        let (acknowledged, id) = (Acknowledged::default(), |index| LogId::new(1, index));
+        let succeed = |term, prev, committed| {
+            let request = AppendEntriesRequest {
+                leader_commit: Some(to_raft_id(id(committed))),
+                ..request(term, prev, 2)
+            };
+            acknowledged.judge(2, &request, &AppendEntriesResponse::Success).unwrap();
+            acknowledged.floor(2)
+        };
+        assert_eq!([succeed(3, 4, 5), succeed(3, 6, 20)], [Some(id(5)), Some(id(8))]);
+        assert_eq!((succeed(4, 0, 20), acknowledged.floor_to_check(2, false)), (Some(id(8)), None));
+        assert_eq!(acknowledged.floor_to_check(2, true), Some(id(8)));
+        acknowledged.note_rollback(2, id(8));
+        assert_eq!(acknowledged.floor_to_check(2, false), Some(id(8)));
+        acknowledged.forget(2);
+        assert_eq!(acknowledged.floor_to_check(2, true), None);
     }
 }

@@ -29,7 +29,7 @@ use openraft::type_config::alias::{SnapshotOf, VoteOf};
 use parking_lot::Mutex;
 use prost::Message as _;
 
-use super::acknowledged::Acknowledged;
+use super::acknowledged::{Acknowledged, missed_floor};
 use super::pipeline::{Outcome, Pipeline, Reply, WaitingReads};
 use super::state_machine::SnapshotManifest;
 use super::type_config::TypeConfig;
@@ -374,7 +374,40 @@ impl Network {
     }
 
     /// Sends one append, encoded as `parts`. It `overlaps` if earlier ones are unanswered.
+    ///
+    /// A follower that lacks entries must show that it has its floor. Otherwise the core would fill its log up again.
     async fn append(
+        &self,
+        request: AppendEntriesRequest<TypeConfig>,
+        parts: Vec<Bytes>,
+        timeout: Duration,
+        overlaps: bool,
+    ) -> Result<Reply, RPCError<TypeConfig>> {
+        let (vote, acknowledged) = (request.vote, &self.factory.acknowledged);
+        let reply = self.send_append(request, parts, timeout, overlaps).await?;
+        let is_conflict = reply.response == AppendEntriesResponse::Conflict;
+        if let Some(floor) = acknowledged.floor_to_check(self.target, is_conflict) {
+            let prev_log_id = Some(super::log_store::to_raft_id(floor));
+            let check = AppendEntriesRequest {
+                vote,
+                prev_log_id,
+                entries: Vec::new(),
+                leader_commit: None,
+            };
+            let (parts, control) =
+                (messages::encode_append(&check), Network { lane: Lane::Control, ..self.clone() });
+            let wait = self.factory.transport.timeouts().request();
+            if Box::pin(control.send_append(check, parts, wait, false)).await?.response
+                == AppendEntriesResponse::Conflict
+            {
+                let text = acknowledged.note_rollback(self.target, floor);
+                return Err(RPCError::Unreachable(Unreachable::from_string(text)));
+            }
+        }
+        Ok(reply)
+    }
+
+    async fn send_append(
         &self,
         request: AppendEntriesRequest<TypeConfig>,
         parts: Vec<Bytes>,
@@ -438,6 +471,8 @@ impl Network {
         request: &VoteRequest<TypeConfig>,
         timeout: Duration,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let acknowledged = &self.factory.acknowledged;
+        let floor = acknowledged.floor(self.target);
         self.call(
             Lane::Control,
             kind,
@@ -448,7 +483,12 @@ impl Network {
         .and_then(|body| Ok(messages::decode_vote_response(&body)?))
         .and_then(|response| {
             self.check_vote(&response.vote, request.vote)?;
-            Ok(response)
+            match missed_floor(floor, response.last_log_id).filter(|_| response.vote_granted) {
+                Some(floor) => {
+                    Err(MalformedMessage(acknowledged.note_rollback(self.target, floor)).into())
+                }
+                None => Ok(response),
+            }
         })
         .map_err(|failure| self.error(failure, RPCTypes::Vote, timeout))
     }

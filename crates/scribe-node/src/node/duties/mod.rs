@@ -1,6 +1,7 @@
 //! The loop that runs a node's background work, and the duties that belong to no room.
 
 pub(crate) mod background;
+pub(crate) mod floors;
 pub(crate) mod repair;
 pub(crate) mod run;
 pub(crate) mod upkeep;

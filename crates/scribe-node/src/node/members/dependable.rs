@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use prost::Message as _;
-use scribe_client::wire::MemberLink;
+use scribe_client::wire::{Abilities, MemberLink};
 use tokio::time::Instant;
 
 use super::caught_up::CATCH_UP_TIMEOUT;
@@ -49,10 +49,20 @@ impl Members {
         for member in members.iter().filter(|member| member.status.is_ok()) {
             let id = member.member.node_id;
             let lag = leaders.zip(applied(member)).map(|(all, has)| all.saturating_sub(has));
+            let can = member.status.as_ref().ok().and_then(|said| {
+                let (commit, sign) = (said.cannot_commit.is_none(), said.cannot_sign.is_none());
+                Some(Abilities::new(commit, sign, said.can_serve?, said.can_archive))
+            });
             asked.push(async move {
                 let began = Instant::now();
                 let has_answered = id != own && self.ask_status(id).await.is_ok();
-                MemberLink::new(id, has_answered.then(|| began.elapsed().as_micros() as u64), lag)
+                let mut link = MemberLink::new(
+                    id,
+                    has_answered.then(|| began.elapsed().as_micros() as u64),
+                    lag,
+                );
+                link.can = can;
+                link
             });
         }
         join_all(asked).await

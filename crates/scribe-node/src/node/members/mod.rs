@@ -19,6 +19,7 @@ use super::base::Base;
 use crate::cluster::files::{ClusterFiles, FilesError};
 use crate::cluster::messages::{AdminAnswer, AdminRequest, StatusAnswer, admin, kind, parts};
 use crate::cluster::peer::{CallError, Lane, TlsIdentity, TokenError, Wait};
+use crate::consensus::raft::acknowledged::lost_entry;
 use crate::consensus::{ConsensusError, Leadership, Member, NodeId};
 
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -151,11 +152,20 @@ impl Members {
 
     pub(crate) async fn ask_status(&self, id: NodeId) -> Result<StatusAnswer, String> {
         let wait = Wait::Deadline(STATUS_TIMEOUT);
+        let floor = self.base.consensus.acknowledged().floor(id);
         let body = self.base.consensus.call(id, Lane::Control, kind::STATUS, Vec::new(), wait);
-        let status = match body.await {
+        let mut status = match body.await {
             Ok(body) => StatusAnswer::decode(body).map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
         };
+        // A rolled-back member cannot know of its loss, so this node reports it. A member that resyncs sets `leaving`.
+        if let Ok(said @ StatusAnswer { can_serve: Some(_), .. }) = &mut status
+            && let Some(floor) =
+                floor.filter(|floor| !said.leaving && said.last_log_index < Some(floor.index.0))
+        {
+            said.cannot_commit = Some(format!("it {}", lost_entry(floor.index.0)));
+            said.not_ready.clone_from(&said.cannot_commit);
+        }
         self.state.gate.hear(id, status.as_ref().ok());
         status
     }

@@ -54,13 +54,8 @@ impl Proofs {
     /// The voters may be others than when the state was made. Each line of a shown checkpoint is verified.
     fn has_majority(&self, state: &ProvedState) -> bool {
         let voters = self.base.consensus.voters();
-        let signers = state.signed.note().signatures.iter().filter_map(|line| {
-            line.name
-                .strip_prefix(self.base.keys.origin.as_str())?
-                .strip_prefix("/node/")?
-                .parse::<u64>()
-                .ok()
-        });
+        let signers =
+            crate::publisher::shown::cosigning_nodes(&state.published.note, &self.base.keys.origin);
         2 * signers.filter(|id| voters.contains(id)).count() > voters.len()
     }
 

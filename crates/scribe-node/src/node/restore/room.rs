@@ -5,7 +5,7 @@ use std::io;
 
 use bytes::Bytes;
 use scribe_proof::hash::sha256;
-use scribe_store::internal::{PACKING, stored_length};
+use scribe_store::internal::{PACKING, claim_at, stored_length};
 
 use super::erasures::Marks;
 use super::error::RestoreError;
@@ -26,7 +26,7 @@ pub(super) struct Room {
     /// `archive_keep`, and the URL of the archive that has the rest.
     keep: Option<(u64, String)>,
     /// An archive that gets a copy of each sealed segment.
-    new_archive: Option<Bucket>,
+    new_archive: Option<(Bucket, Owner)>,
 }
 
 impl Room {
@@ -66,8 +66,13 @@ impl Room {
         if copied.keys().any(|number| *number as usize > sealed.len()) {
             return Err(not_empty(new));
         }
-        new.claim(owner).await?;
-        let room = Self { new_archive: Some(new.clone()), ..Self::in_archive(options, new) };
+        if new.owner().await?.is_some() {
+            new.claim(owner).await?;
+        }
+        let room = Self {
+            new_archive: Some((new.clone(), owner.clone())),
+            ..Self::in_archive(options, new)
+        };
         for segment in sealed.iter() {
             if copied.get(&segment.number) != Some(&segment.file_length) {
                 room.copy(segment, &read_again(old, store, segment, &sealed).await?).await?;
@@ -104,7 +109,11 @@ impl Room {
         segment: &SealedSegment,
         pieces: &[(Place, Bytes)],
     ) -> Result<(), RestoreError> {
-        let Some(new) = &self.new_archive else { return Ok(()) };
+        let Some((new, owner)) = &self.new_archive else { return Ok(()) };
+        // A write-once store keeps the level at which it is claimed, and only a segment's footer has that.
+        if segment.number == 0 {
+            claim_at(new, owner, segment.footer.level).await?;
+        }
         // Not by the old archive's level: the restore may end before the frame that raised it.
         if segment.footer.level >= PACKING.level {
             new.raise(segment.footer.level).await?;

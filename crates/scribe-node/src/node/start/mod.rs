@@ -329,6 +329,7 @@ impl Node {
             node.start_duty(leading::StepDown::default());
             node.start_duty(leading::Heartbeats);
             node.start_duty(leading::Elect);
+            node.start_duty(super::duties::floors::KeepFloors::default());
             node.start_duty(background::WatchReplication::new());
             node.start_in(|node| &node.inner.archiving, reach::ProbeStore);
             node.spawn("close removed peers", upkeep::close_removed_peers);
@@ -409,6 +410,7 @@ impl Node {
             server.shutdown().await;
         }
         self.base().tasks.stop().await;
+        self.sync_floors().await;
         drop(self.inner.key_lock.lock().take());
         let store = self.base().store.clone();
         let _ = crate::world::blocking::run(move || store.shutdown()).await;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::cli::args::{ClientArgs, parse_duration};
 use crate::cli::common::members::{
-    committed, diverged, links, remarks, show, unserved, unsettled, versions,
+    abilities, committed, diverged, links, remarks, show, unserved, unsettled, versions,
 };
 use crate::cli::output::{Exit, Failure, clear_terminal, say};
 
@@ -18,7 +18,8 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// is no leader, or no majority of the voters answers and has caught up. A member has caught up when it has applied
 /// all that was committed when the command asked.
 ///
-/// Below the table are each member's lag in bytes, and its round trip from the node that you ask.
+/// Below the table is whether each member can commit, sign, serve and archive; then its lag in bytes, and its round trip
+/// from the node that you ask.
 /// The last lines show the ledger's format level, each member's version, and the highest level that it knows.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: follow a node that catches up
@@ -80,7 +81,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         if clear {
             clear_terminal()?;
         }
-        let table = show(cluster) + &links(cluster, &asked.links);
+        let table = show(cluster) + &abilities(&asked.links) + &links(cluster, &asked.links);
         output.print(table + &versions(cluster, &asked.format), &asked)?;
         if !output.is_json() {
             for remark in remarks(cluster) {

@@ -88,6 +88,34 @@ pub(crate) fn links(cluster: &Cluster, links: &[MemberLink]) -> String {
     text
 }
 
+/// A line for each member that says what it can do.
+pub(crate) fn abilities(links: &[MemberLink]) -> String {
+    let line = |link: &MemberLink| {
+        let can = link.can?;
+        let all = [
+            ("commit", Some(can.commit)),
+            ("sign", Some(can.sign)),
+            ("serve", Some(can.serve)),
+            ("archive", can.archive),
+        ];
+        let part = |(verb, is_able): (&str, bool)| {
+            let names = all.iter().filter(|(_, has)| *has == Some(is_able)).map(|(name, _)| *name);
+            Some(format!(
+                "{verb} {}",
+                Some(Vec::from_iter(names)).filter(|names| !names.is_empty())?.join(", ")
+            ))
+        };
+        let parts = Vec::from_iter([("can", true), ("cannot", false)].into_iter().filter_map(part));
+        let hint = if can.archive == Some(false) {
+            " (ask `scribe archive status` at the leader)"
+        } else {
+            ""
+        };
+        Some(format!("node {} {}{hint}\n", link.node_id, parts.join("; ")))
+    };
+    links.iter().filter_map(line).collect()
+}
+
 /// The ledger's format level, and the members grouped by version.
 pub(crate) fn versions(cluster: &Cluster, format: &Format) -> String {
     let mut groups: BTreeMap<_, Vec<String>> = BTreeMap::new();

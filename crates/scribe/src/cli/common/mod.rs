@@ -3,6 +3,7 @@
 pub(super) mod draft;
 pub(super) mod erasure;
 pub(super) mod files;
+pub(super) mod gaps;
 pub(super) mod members;
 pub(super) mod rebuilt;
 pub(super) mod searching;

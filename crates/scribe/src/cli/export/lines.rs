@@ -5,47 +5,24 @@ use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use scribe_audit::export::checked::Checked;
-use scribe_audit::export::lines::{End, Header, Line};
-use scribe_audit::export::missing::Lost;
-use scribe_client::wire::{HexHash, WithFormat};
+use scribe_client::Client;
+use scribe_client::wire::WithFormat;
 use scribe_node::internal::SurvivorLog;
-use scribe_proof::{Checkpoint, LeafIndex, SignedCheckpoint, TreeSize};
-use serde::Serialize;
+use scribe_proof::TreeSize;
 
 use super::super::common::searching::summary::say_gone;
-use super::super::output::{Failure, ProgressUnit, progress, say};
+use super::super::output::{Failure, say};
 use super::source::{
-    Read, entries_on_disk, known_level, later_erasures, or_newer, served_entries, served_level,
+    entries_on_disk, known_level, later_erasures, or_newer, served_entries, served_level,
     stored_entries,
 };
-use super::{Arguments, expect_values, offline, stopped_node, temporary_failed};
+use super::writer::{Exported, Writer};
+use super::{Arguments, expect_values, offline, past_gaps, stopped_node};
+use crate::cli::common::gaps::PAST_GAPS_HINT;
 use crate::cli::common::serving::node::{node_options, start_failure};
 use crate::ledger::level::{Feature, FormatLevel};
+use crate::limits;
 use crate::world::blocking;
-
-#[derive(Serialize)]
-struct Exported {
-    origin: String,
-    tree_size: u64,
-    root_hash: String,
-    checkpoint_size: Option<u64>,
-    /// Entries without a value that an erasure covers.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    erased: Option<u64>,
-    /// Those of them that the ledger records as lost.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    lost: Option<u64>,
-    /// Of a stopped member: the entries that it knew to be committed, and the end of its log.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    committed_size: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    last_term: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    last_log_index: Option<u64>,
-    #[serde(skip)]
-    missing: Lost,
-}
 
 /// # Errors
 /// A node that cannot be reached, a file that cannot be written, or entries that do not hold (exit 3).
@@ -60,10 +37,11 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
         ),
     };
     let mut writer = Writer::new(BufWriter::with_capacity(1 << 20, file), path);
-    let exported = match arguments.directory.data_dir.is_some() {
-        true if arguments.stale => from_survivor(arguments, &mut writer).await,
-        true => from_directory(arguments, &mut writer).await,
-        false => from_server(arguments, &mut writer).await,
+    let exported = match (&arguments.archive, &arguments.directory.data_dir) {
+        (Some(url), _) => past_gaps::from_archive(arguments, url, &mut writer).await,
+        (None, Some(_)) if arguments.stale => from_survivor(arguments, &mut writer).await,
+        (None, Some(_)) => from_directory(arguments, &mut writer).await,
+        (None, None) => from_server(arguments, &mut writer).await,
     };
     let finished = match exported {
         Ok(exported) => writer.finish().map(|()| exported),
@@ -89,13 +67,23 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
     };
     let shown = match exported.checkpoint_size {
         Some(size) => format!("checked against the checkpoint of tree size {size}"),
-        None if exported.committed_size.is_some() => "not checked against a checkpoint".to_owned(),
+        None if exported.committed_size.is_some() || arguments.archive.is_some() => {
+            "not checked against a checkpoint".to_owned()
+        }
         None => "not checked against a checkpoint: there is none yet".to_owned(),
     };
-    say(format_args!(
-        "{} entries of {}\nroot hash {}\n{shown}",
-        exported.tree_size, exported.origin, exported.root_hash
-    ));
+    match &exported.root_hash {
+        Some(root) => say(format_args!(
+            "{} entries of {}\nroot hash {root}\n{shown}",
+            exported.tree_size, exported.origin
+        )),
+        None => say_gaps(&exported, &shown, path),
+    }
+    if arguments.archive.is_some() {
+        say(
+            "entries that came after the archive's last object are not in the file, and are not counted",
+        );
+    }
     if let (Some(committed), Some(term), Some(index)) =
         (exported.committed_size, exported.last_term, exported.last_log_index)
     {
@@ -115,6 +103,21 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
         arguments.client.output().print("", &exported)?;
     }
     expect_values(exported.missing)
+}
+
+fn say_gaps(exported: &Exported, checked: &str, path: &Path) {
+    let Exported { tree_size, origin, gaps, .. } = exported;
+    let missing: u64 = gaps.iter().map(|gap| gap.last - gap.first + 1).sum();
+    let ranges = Vec::from_iter(gaps.iter().map(|gap| format!("{} to {}", gap.first, gap.last)));
+    say(format_args!(
+        "{} of the {tree_size} entries of {origin}; {missing} cannot be read, and are missing: {}\n{checked}\n\
+         the keys of the missing entries are not known: a key may show an older value, or one that was deleted or erased\n\
+         hint: start a new ledger with a new archive, and run `scribe import {} --partial` there. Entries get new indexes \
+         and times, so keep the file; principals, holds and rules are not imported",
+        tree_size - missing,
+        ranges.join(", "),
+        path.display()
+    ));
 }
 
 fn partial_name(path: &Path) -> PathBuf {
@@ -138,8 +141,7 @@ async fn from_server(arguments: &Arguments, writer: &mut Writer) -> Result<Expor
     };
     let size = TreeSize::new(size);
     writer.begin(&ledger.origin, size, level, ledger.checkpoint.as_deref())?;
-    let page = |from| served_entries(&client, from, size.get(), arguments.stale);
-    if let Err(failure) = writer.copy(size, page).await {
+    if let Err(failure) = copy_served(&client, size, arguments, writer).await {
         return Err(match client.checkpoint().await {
             Ok(signed) => or_newer(&client, signed.checkpoint(), failure).await,
             Err(_) => failure,
@@ -155,6 +157,28 @@ async fn from_server(arguments: &Arguments, writer: &mut Writer) -> Result<Expor
     };
     let later = if may_have_later { later_erasures(&client, size).await? } else { Vec::new() };
     writer.end(ledger.origin, later)
+}
+
+async fn copy_served(
+    client: &Client,
+    size: TreeSize,
+    arguments: &Arguments,
+    writer: &mut Writer,
+) -> Result<(), Failure> {
+    while writer.next_index() < size.get() {
+        let from = writer.next_index();
+        match served_entries(client, from, size.get(), arguments.stale).await {
+            Ok(page) => page.iter().try_for_each(|entry| writer.entry(entry))?,
+            Err(failure)
+                if !past_gaps::is_damaged(client, from, limits::PAGE_LIMIT_MAX as u64).await =>
+            {
+                return Err(failure);
+            }
+            Err(failure) if !arguments.past_gaps => return Err(failure.hint(PAST_GAPS_HINT)),
+            Err(_) => past_gaps::copy_singly(client, size, arguments.stale, writer).await?,
+        }
+    }
+    Ok(())
 }
 
 fn has_erasures(level: FormatLevel) -> bool {
@@ -200,128 +224,4 @@ async fn from_survivor(arguments: &Arguments, writer: &mut Writer) -> Result<Exp
         last_log_index: Some(log.last_log_id.1),
         ..writer.end(log.origin.clone(), Vec::new())?
     })
-}
-
-/// Checks entries and writes them to the file.
-struct Writer {
-    out: BufWriter<Box<dyn Write + Send>>,
-    path: PathBuf,
-    checked: Checked,
-    /// The newest checkpoint, until the tree reaches it.
-    awaited: Option<Checkpoint>,
-    reached: Option<TreeSize>,
-    bar: indicatif::ProgressBar,
-}
-
-impl Writer {
-    fn new(out: BufWriter<Box<dyn Write + Send>>, path: &Path) -> Writer {
-        Writer {
-            out,
-            path: path.to_path_buf(),
-            checked: Checked::default(),
-            awaited: None,
-            reached: None,
-            bar: progress(Some(0), ProgressUnit::Entries),
-        }
-    }
-
-    fn begin(
-        &mut self,
-        origin: &str,
-        size: TreeSize,
-        level: FormatLevel,
-        note: Option<&str>,
-    ) -> Result<(), Failure> {
-        if let Some(note) = note {
-            let signed = SignedCheckpoint::parse(note).map_err(|error| {
-                Failure::verification(format!("the newest checkpoint does not hold: {error}"))
-            })?;
-            // A newer checkpoint cannot check these entries.
-            self.awaited = Some(signed.checkpoint().clone()).filter(|awaited| awaited.size <= size);
-        }
-        self.bar.set_length(size.get());
-        self.line(&Header {
-            scribe_export: level.version(),
-            origin: origin.to_owned(),
-            tree_size: size.get(),
-        })?;
-        self.check_root()
-    }
-
-    /// Writes entries up to `size`. `page` reads those from an index on.
-    async fn copy<F>(&mut self, size: TreeSize, page: impl Fn(u64) -> F) -> Result<(), Failure>
-    where
-        F: Future<Output = Result<Vec<Read>, Failure>>,
-    {
-        while self.checked.size() < size {
-            page(self.checked.size().get())
-                .await?
-                .iter()
-                .try_for_each(|entry| self.entry(entry))?;
-        }
-        Ok(())
-    }
-
-    fn entry(&mut self, (entry, erased_by): &Read) -> Result<(), Failure> {
-        let index = self.checked.size().get();
-        self.checked.add(index, entry).map_err(Failure::verification)?;
-        let line = Line::of(LeafIndex::new(index), entry).map_err(Failure::verification)?;
-        self.line(&Line { erased_by: *erased_by, ..line })?;
-        if index % 256 == 255 {
-            self.bar.set_position(index + 1);
-        }
-        self.check_root()
-    }
-
-    /// Compares the root hashes once the tree has the checkpoint's size.
-    fn check_root(&mut self) -> Result<(), Failure> {
-        let Some(awaited) = self.awaited.take_if(|awaited| awaited.size == self.checked.size())
-        else {
-            return Ok(());
-        };
-        let root = self.checked.root();
-        if root != awaited.root {
-            return Err(Failure::verification(format!(
-                "the entries do not match the checkpoint of tree size {}: their root hash is {root}, the checkpoint has {}",
-                awaited.size, awaited.root
-            )));
-        }
-        self.reached = Some(awaited.size);
-        Ok(())
-    }
-
-    fn end(&mut self, origin: String, later_erasures: Vec<String>) -> Result<Exported, Failure> {
-        let (size, root) = (self.checked.size(), self.checked.root());
-        self.checked.add_later(&later_erasures).map_err(|rule| {
-            Failure::verification(rule)
-                .hint("if the ledger key was replaced meanwhile, export again")
-        })?;
-        let lost = self.checked.lost(|_, _| ()).map_err(temporary_failed)?;
-        let root_hash = HexHash(root.0);
-        self.line(&End { end: true, tree_size: size.get(), root_hash, later_erasures })?;
-        Ok(Exported {
-            origin,
-            tree_size: size.get(),
-            root_hash: root.to_hex(),
-            checkpoint_size: self.reached.map(TreeSize::get),
-            erased: Some(self.checked.missing.count - lost.count).filter(|erased| *erased > 0),
-            lost: Some(lost.recorded).filter(|lost| *lost > 0),
-            committed_size: None,
-            last_term: None,
-            last_log_index: None,
-            missing: lost,
-        })
-    }
-
-    fn line(&mut self, line: &impl Serialize) -> Result<(), Failure> {
-        serde_json::to_writer(&mut self.out, line)
-            .map_err(std::io::Error::from)
-            .and_then(|()| self.out.write_all(b"\n"))
-            .map_err(|error| Failure::file("write", &self.path, &error))
-    }
-
-    fn finish(mut self) -> Result<(), Failure> {
-        self.bar.finish_and_clear();
-        self.out.flush().map_err(|error| Failure::file("write", &self.path, &error))
-    }
 }

@@ -3,8 +3,10 @@
 mod directory;
 mod erased;
 mod lines;
+mod past_gaps;
 mod source;
 mod tiles;
+mod writer;
 
 use std::path::PathBuf;
 
@@ -60,6 +62,12 @@ pub struct Arguments {
     /// With --out: export what one node has, even if a majority of its cluster is away
     #[arg(long, conflicts_with = "tiles")]
     stale: bool,
+    /// With --out: leave out the entries that the archive has lost, and name them. Only a new ledger can import this file
+    #[arg(long, conflicts_with_all = ["tiles", "data_dir"])]
+    past_gaps: bool,
+    /// With --past-gaps: read this archive instead of a node
+    #[arg(long, value_name = "URL", requires = "past_gaps", conflicts_with = "stale")]
+    archive: Option<String>,
     #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]

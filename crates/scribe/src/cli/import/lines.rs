@@ -10,6 +10,7 @@ use scribe_proof::{LeafIndex, Metadata, Receipt};
 
 use super::erased::Erased;
 use super::{Arguments, LineFormat, Reading};
+use crate::cli::common::gaps::EndWithGaps;
 use crate::ledger::level::FormatLevel;
 
 #[derive(Debug, Clone)]
@@ -159,6 +160,7 @@ pub(super) enum ExportLine {
     Header(Header),
     Entry(Box<Line>),
     End(End),
+    EndWithGaps(EndWithGaps),
 }
 
 /// Reads a line of an export.
@@ -175,6 +177,9 @@ pub(super) fn parse_export(line: &[u8]) -> Result<ExportLine, String> {
         FormatLevel::of_version(header.scribe_export)
             .map_err(|newer| format!("the export {newer}"))?;
         return Ok(ExportLine::Header(header));
+    }
+    if let Ok(end) = json::from_slice::<EndWithGaps>(line) {
+        return Ok(ExportLine::EndWithGaps(end));
     }
     match json::from_slice::<End>(line) {
         Ok(end) => Ok(ExportLine::End(end)),
@@ -194,8 +199,11 @@ pub(super) fn find_erasures(line: &[u8], erased: &Erased) {
                 .iter()
                 .for_each(|entry| erased.fold(LeafIndex::new(line.index), &entry.leaf));
         }
-        Ok(ExportLine::End(end)) => {
-            let receipts = end.later_erasures.iter().flat_map(|text| Receipt::parse(text));
+        Ok(
+            ExportLine::End(End { later_erasures, .. })
+            | ExportLine::EndWithGaps(EndWithGaps { later_erasures, .. }),
+        ) => {
+            let receipts = later_erasures.iter().flat_map(|text| Receipt::parse(text));
             receipts.for_each(|receipt| erased.fold(receipt.index, &receipt.leaf));
         }
         _ => {}

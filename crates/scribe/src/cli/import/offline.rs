@@ -35,6 +35,7 @@ const BATCH_ENTRIES_MAX: usize = limits::FRAME_OPERATIONS_MAX;
 /// Bytes after which a batch is closed. A transaction is never split, so a batch may grow to the largest one.
 const BATCH_BYTES_TARGET: usize = 4 * limits::MIB;
 const BATCHES_AHEAD: usize = 4;
+const GAPS_HINT: &str = "import the file of `scribe export --past-gaps` into a new, running ledger: --server URL --partial";
 
 #[derive(Serialize)]
 struct Imported {
@@ -263,6 +264,9 @@ fn read_all(
                 batch.level = batch.level.max(FormatLevel::new(header.scribe_export));
             }
             ExportLine::End(found) => end = Some(found),
+            ExportLine::EndWithGaps(_) => {
+                return Err(wrong("the export has gaps".to_owned()).hint(GAPS_HINT));
+            }
             ExportLine::Entry(found) => {
                 let mut entry = found.entry().map_err(wrong)?;
                 let leaf = Leaf::parse(&entry.leaf).map_err(|error| wrong(error.to_string()))?;
@@ -276,7 +280,10 @@ fn read_all(
                 }
                 let does_not_hold =
                     |error| Failure::verification(format!("line {number}: {error}"));
-                checked.add(found.index, &entry).map_err(does_not_hold)?;
+                let has_gap = found.index > checked.size().get();
+                checked.add(found.index, &entry).map_err(|error| {
+                    does_not_hold(error).maybe_hint(has_gap.then(|| GAPS_HINT.to_owned()))
+                })?;
                 if batch.is_full_before(place) {
                     let next = Batch::at(LeafIndex::new(found.index), batch.level);
                     if sender.blocking_send(std::mem::replace(&mut batch, next)).is_err() {

@@ -70,6 +70,9 @@ impl Export {
                 .entry()
                 .and_then(|entry| self.checked.add(line.index, &entry))
                 .map_err(|error| wrong(format!("a change ({error})")))?,
+            ExportLine::EndWithGaps(_) => {
+                return Err(wrong("a list of missing entries".to_owned()));
+            }
             ExportLine::End(end) => {
                 if (end.tree_size, end.root_hash)
                     != (self.checked.size().get(), self.checked.root().into())

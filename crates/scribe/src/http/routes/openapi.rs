@@ -80,6 +80,7 @@ use utoipa::openapi::{
         wire::Member,
         wire::MemberFormat,
         wire::MemberLink,
+        wire::Abilities,
         wire::Members,
         wire::NodeErasure,
         wire::NotReady,

@@ -151,6 +151,9 @@ impl Inventory {
                 scribe_store::internal::PASS_NAME => self.notes.push(format!(
                     "`{name}` says how far a running erasure has come, and was not read"
                 )),
+                scribe_store::internal::FLOORS_NAME => self.notes.push(format!(
+                    "`{name}` says how far the other members' logs reach, and was not read"
+                )),
                 ERASING_NAME => self.notes.push(format!(
                     "`{ERASING_NAME}` is an unfinished copy of a segment, for an erasure or for packing, and was not read"
                 )),

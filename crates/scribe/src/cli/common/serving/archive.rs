@@ -7,6 +7,7 @@ use crate::archive::fetch::FetchError;
 use crate::archive::keyring::{Keyring, show_ids};
 use crate::archive::progress::ArchiveOptions;
 use crate::archive::{Bucket, BucketError};
+use crate::cli::common::gaps::PAST_GAPS_HINT;
 use crate::cli::output::{Exit, Failure, say};
 use crate::cli::settings::Config;
 use crate::keys;
@@ -98,7 +99,8 @@ impl From<FetchError> for Failure {
         match error {
             FetchError::Bucket(error) => error.into(),
             _ => Failure::verification(error.to_string())
-                .hint("a node that has the segment can put the object again: docs/archive.md"),
+                .hint("a node that has the segment can put the object again: docs/archive.md")
+                .hint(format!("{PAST_GAPS_HINT}; without a node, add --archive URL")),
         }
     }
 }

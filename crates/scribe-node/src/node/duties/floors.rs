@@ -1,0 +1,58 @@
+//! Keeps the floor of each other member: see [`crate::consensus::raft::acknowledged`].
+
+use std::time::Duration;
+
+use scribe_store::internal::{Floors, log_id_of, save_floors, without_archive};
+
+use crate::node::Node;
+use crate::node::base::duty::{Duty, Step, Wake};
+use crate::world::blocking;
+
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Has the floors that were saved last.
+#[derive(Default)]
+pub(crate) struct KeepFloors(Floors);
+
+impl Duty<Node> for KeepFloors {
+    const NAME: &'static str = "keep floors";
+
+    async fn step(&mut self, node: &Node) -> Step {
+        let floors = node.floors().await;
+        if floors != self.0 {
+            let store = node.base().store.clone();
+            self.0 =
+                blocking::io(move || save_floors(&store, &floors, false).map(|()| floors)).await?;
+        }
+        Ok(Wake::after(SAVE_INTERVAL))
+    }
+}
+
+impl Node {
+    /// Saves the floors durably, before the node stops.
+    pub(in crate::node) async fn sync_floors(&self) {
+        let (floors, store) = (self.floors().await, self.base().store.clone());
+        if !floors.is_empty()
+            && !self.disk_stalled()
+            && let Err(error) = blocking::io(move || save_floors(&store, &floors, true)).await
+        {
+            tracing::warn!(%error, "cannot save how far the other members' logs reach");
+        }
+    }
+
+    /// A member cosigns only entries that are on its disk. That is how a follower learns of the others' logs.
+    async fn floors(&self) -> Floors {
+        let base = self.base();
+        let members = base.consensus.other_members();
+        for (id, size) in base.publisher.take_cosigned_sizes() {
+            let store = base.store.clone();
+            if let Some(index) = size.last_index().filter(|_| members.contains(&id))
+                && let Ok(Some(floor)) =
+                    blocking::run(move || without_archive(|| log_id_of(&store, index))?).await
+            {
+                base.consensus.acknowledged().raise_floor(id, floor);
+            }
+        }
+        base.consensus.acknowledged().floors()
+    }
+}

@@ -1,0 +1,145 @@
+//! Reads the entries of an archive that has lost objects. Each frame has its checksums and names its first leaf, so the
+//! reading goes on after a piece that is missing or damaged.
+
+use std::io;
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt as _};
+use scribe_proof::index::{LeafIndex, TreeSize};
+
+use super::bucket::{Bucket, BucketError, Owner};
+use super::cursor::{Misfit, Place};
+use super::fetch::{FetchError, Pieces};
+use super::walk::stopped;
+use crate::store::damage::corrupt;
+use crate::store::segment::format::{
+    SEGMENT_HEADER_LENGTH, SealedSegment, SegmentHeader, is_footer,
+};
+use crate::store::segment::frame::{self, Frame, LogIndex};
+use crate::store::view::reading::entry::entry_from;
+use crate::store::view::types::Entry;
+use crate::world::blocking;
+
+const PIECES_AHEAD: usize = 4;
+
+/// The entries of all intact frames of an archive, in order.
+pub struct IntactEntries {
+    pieces: BoxStream<'static, (Place, Result<Option<Bytes>, BucketError>)>,
+    walk: Walk,
+}
+
+impl std::fmt::Debug for IntactEntries {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.walk.fmt(formatter)
+    }
+}
+
+impl IntactEntries {
+    /// Reads these pieces. [`Pieces::list_with_gaps`] lists all.
+    pub fn new(bucket: &Bucket, owner: &Owner, pieces: &Pieces) -> Self {
+        let bucket = bucket.clone();
+        let read = stream::iter(Vec::from_iter(pieces.places())).map(move |place| {
+            let bucket = bucket.clone();
+            async move { (place, bucket.read(&place.name()).await) }
+        });
+        let walk = Walk {
+            cluster_id: owner.cluster_id,
+            size: TreeSize::EMPTY,
+            next: Some(LogIndex(0)),
+            is_size_known: true,
+        };
+        Self { pieces: read.buffered(PIECES_AHEAD).boxed(), walk }
+    }
+
+    /// The entries of the next piece; `None` after the last piece.
+    ///
+    /// # Errors
+    /// The store does not answer, or intact frames contradict each other.
+    pub async fn read(&mut self) -> Result<Option<Vec<Entry>>, FetchError> {
+        let Some((place, read)) = self.pieces.next().await else { return Ok(None) };
+        let bytes = match read {
+            Err(error) if error.is_damage() => None,
+            read => read?,
+        };
+        let mut walk = self.walk;
+        let walked = blocking::run(move || (walk.piece(place, bytes.unwrap_or_default()), walk));
+        let entries;
+        (entries, self.walk) = walked.await.map_err(|error| stopped(&error))?;
+        Ok(Some(entries.map_err(|error| Misfit {
+            piece: place,
+            place,
+            reason: error.to_string(),
+        })?))
+    }
+
+    /// The tree size after the pieces that were read. It counts the missing entries, too.
+    pub fn size(&self) -> TreeSize {
+        self.walk.size
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Walk {
+    cluster_id: [u8; 16],
+    size: TreeSize,
+    /// The log index that follows without a gap; `None` after damage.
+    next: Option<LogIndex>,
+    /// After a gap, `size` is only a lower bound, until a frame with leaves or a footer names it.
+    is_size_known: bool,
+}
+
+impl Walk {
+    /// Damage ends a piece: the length of a damaged frame says nothing.
+    fn piece(&mut self, place: Place, mut bytes: Bytes) -> io::Result<Vec<Entry>> {
+        if place.offset == 0 {
+            if SegmentHeader::parse(&bytes).is_ok_and(|header| header.cluster_id != self.cluster_id)
+            {
+                return Err(corrupt("it is a segment of another ledger"));
+            }
+            bytes = bytes.slice(SEGMENT_HEADER_LENGTH.min(bytes.len())..);
+        }
+        let mut entries = Vec::new();
+        while !bytes.is_empty() {
+            if is_footer(&bytes) {
+                SealedSegment::parse_footer(&bytes)
+                    .map_or(Ok(()), |footer| self.footer(&footer))?;
+                break;
+            }
+            let Ok(found) = frame::parse(&bytes) else {
+                self.next = None;
+                break;
+            };
+            self.frame(&found.frame, &mut entries)?;
+            bytes = bytes.slice(found.length..);
+        }
+        Ok(entries)
+    }
+
+    fn frame(&mut self, frame: &Frame, entries: &mut Vec<Entry>) -> io::Result<()> {
+        self.is_size_known &= self.next == Some(frame.log_id.index);
+        self.next = Some(frame.log_id.index.next());
+        let named = TreeSize::new(frame.first_leaf.get());
+        let size = if self.is_size_known { self.size } else { self.size.max(named) };
+        if frame.count == 0 || !frame.takes_leaves(size) {
+            return Ok(());
+        }
+        for slot in 0..frame.count {
+            let index = LeafIndex::new(size.get() + u64::from(slot));
+            entries.push(entry_from(frame, index, slot as u16)?);
+        }
+        (self.size, self.is_size_known) = (size.grown_by(frame.count.into()), true);
+        Ok(())
+    }
+
+    fn footer(&mut self, footer: &SealedSegment) -> io::Result<()> {
+        let (next, size) = (Some(footer.last_log_id.index.next()), footer.footer.end_size);
+        if size < self.size || size > self.size && self.is_size_known && self.next == next {
+            return Err(corrupt(format!(
+                "its frames end at tree size {}, its footer says {size}",
+                self.size
+            )));
+        }
+        (self.size, self.next, self.is_size_known) = (size, next, true);
+        Ok(())
+    }
+}

@@ -1,0 +1,118 @@
+//! `scribe export --past-gaps`: the entries that are left after an archive has lost objects.
+
+use futures::stream::{self, StreamExt as _};
+use scribe_client::{Client, ErrorCode};
+use scribe_proof::tile::{Tile, TilePath};
+use scribe_proof::tree::TILE_WIDTH;
+use scribe_proof::{Hash, LeafIndex, LeafKind, TreeSize};
+use scribe_store::internal::{IntactEntries, archive_level};
+
+use super::Arguments;
+use super::source::{Read, served_entries};
+use super::writer::{Exported, Writer};
+use crate::archive::fetch::Pieces;
+use crate::cli::common::serving::archive::open_existing;
+use crate::cli::output::Failure;
+use crate::ledger::erasures::Erasures;
+use crate::ledger::opening::ImportedEntry;
+use crate::node::FormatLevel;
+
+/// A node reads no more pages of evicted entries at once.
+const REQUESTS_AT_ONCE: usize = 8;
+
+/// Whether the node says that it cannot read one of so many entries. An archive that is only away gives another error.
+pub(super) async fn is_damaged(client: &Client, from: u64, entries: u64) -> bool {
+    let page = client.entries(from).limit(entries).raw().stale().send().await;
+    page.is_err_and(|error| error.code() == Some(ErrorCode::Damaged))
+}
+
+/// Requests each remaining entry of the current tile by itself. A damaged entry adds only its leaf hash to the tree.
+/// So the writer can still check the other entries against the checkpoint.
+pub(super) async fn copy_singly(
+    client: &Client,
+    size: TreeSize,
+    is_stale: bool,
+    writer: &mut Writer,
+) -> Result<(), Failure> {
+    let (from, width) = (writer.next_index(), TILE_WIDTH as u64);
+    let read = async |index: u64| -> Result<Option<Vec<Read>>, Failure> {
+        match is_damaged(client, index, 1).await {
+            true => Ok(None),
+            false => served_entries(client, index, index + 1, is_stale).await.map(Some),
+        }
+    };
+    let indexes = from..size.get().min(from - from % width + width);
+    let mut found = std::pin::pin!(stream::iter(indexes).map(read).buffered(REQUESTS_AT_ONCE));
+    let mut hashes = Vec::new();
+    while let Some(entries) = found.next().await {
+        let Some(entries) = entries? else {
+            let index = writer.next_index();
+            if hashes.is_empty() {
+                hashes = leaf_hashes(client, index / width).await?;
+            }
+            let hash = hashes.get((index % width) as usize).ok_or_else(|| {
+                Failure::verification(format!("entry {index} is damaged, and no checkpoint has it"))
+            })?;
+            writer.pass_over(*hash)?;
+            continue;
+        };
+        entries.iter().try_for_each(|entry| writer.entry(entry))?;
+    }
+    Ok(())
+}
+
+async fn leaf_hashes(client: &Client, tile: u64) -> Result<Vec<Hash>, Failure> {
+    let size = client.checkpoint().await?.checkpoint().size;
+    let Some(tile) = Tile::at(0, tile, size) else { return Ok(Vec::new()) };
+    let bytes = client.tile(&TilePath::Hashes(tile)).await?;
+    Ok(bytes.as_chunks().0.iter().copied().map(Hash).collect())
+}
+
+/// Reads the archive twice, because an erase entry comes after the values that it covers.
+pub(super) async fn from_archive(
+    arguments: &Arguments,
+    url: &str,
+    writer: &mut Writer,
+) -> Result<Exported, Failure> {
+    let bucket = open_existing(url, &arguments.directory.load_with_archive(url)?).await?;
+    let owner = bucket.owner().await?.ok_or_else(|| {
+        Failure::user(format!("{url} is no archive: it has no object `ledger`"))
+            .hint("check the URL")
+    })?;
+    let level = archive_level(&bucket).await?.unwrap_or(FormatLevel::BASE);
+    let shown = bucket.checkpoint().await?.and_then(Result::ok);
+    let pieces = Pieces::list_with_gaps(&bucket, 0).await?;
+
+    let (mut erasures, mut count) = (Erasures::default(), 0);
+    let mut first = IntactEntries::new(&bucket, &owner, &pieces);
+    while let Some(entries) = first.read().await? {
+        for entry in entries {
+            entry.parsed().iter().for_each(|leaf| erasures.fold(entry.index, leaf));
+            count += 1;
+        }
+        writer.show_found(count);
+    }
+    let size = shown.iter().map(|shown| shown.checkpoint().size).fold(first.size(), Ord::max);
+    let note = shown.filter(|_| count == size.get()).map(|shown| shown.to_text());
+    writer.begin(&owner.origin, size, level, note.as_deref())?;
+
+    // The archive does not have the hashes of missing leaves. The file then has no root hash.
+    let pass_to = |writer: &mut Writer, end: u64| {
+        (writer.next_index()..end).try_for_each(|_| writer.pass_over(Hash::default()))
+    };
+    let mut second = IntactEntries::new(&bucket, &owner, &pieces);
+    while let Some(entries) = second.read().await? {
+        for entry in entries {
+            pass_to(writer, entry.index.get())?;
+            let put = entry.parsed().ok().filter(|leaf| leaf.kind == LeafKind::Put);
+            let erased_by = put.and_then(|leaf| erasures.erased_by(leaf.key, entry.index));
+            let private = entry.private.filter(|_| erased_by.is_none());
+            writer.entry(&(
+                ImportedEntry { leaf: entry.leaf, private },
+                erased_by.map(LeafIndex::get),
+            ))?;
+        }
+    }
+    pass_to(writer, size.get())?;
+    writer.end(owner.origin, Vec::new())
+}

@@ -1,0 +1,76 @@
+//! `scribe export --past-gaps`, after the archive has lost an object that no node has.
+
+use std::collections::BTreeSet;
+
+use scribe::archive::progress::ArchiveOptions;
+use scribe_proof::LeafIndex;
+use serde_json::Value;
+
+use crate::archive_erasure_support::archive_all;
+use crate::archive_support::{fill, in_folder, url_of};
+use crate::cli_node::Served;
+use crate::support::TestServer;
+use crate::test_cluster::eventually;
+use crate::test_ledger::{TestLedger, put};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn entries_around_a_lost_object_are_exported_and_imported() {
+    let folder = tempfile::tempdir().unwrap();
+    let ledger = TestLedger::start_with(|options| {
+        options.archive =
+            in_folder(folder.path(), false).map(|it| ArchiveOptions { keep_bytes: Some(1), ..it });
+        (options.segment_leaves_max, options.entry_cache_bytes) = (100, 0);
+    })
+    .await;
+    for tens in 0..35 {
+        fill(&ledger, 10 * tens..10 * tens + 10).await;
+        archive_all(&ledger.node).await;
+    }
+    let size = ledger.node.append(put("after", "the loss")).await.unwrap().index.tree_size();
+    ledger.node.publish(size).await.unwrap();
+    archive_all(&ledger.node).await;
+    let all = ledger.node.entries(LeafIndex::FIRST, usize::MAX, usize::MAX).unwrap();
+    eventually("two segments are evicted", async || ledger.node.evicted().unwrap().0 >= 2).await;
+    ledger.node.shutdown().await;
+    let files = std::fs::read_dir(folder.path().join("log/0000000001")).unwrap();
+    let objects = BTreeSet::from_iter(files.map(|file| file.unwrap().path()));
+    std::fs::remove_file(objects.iter().nth(objects.len() / 2).unwrap()).unwrap();
+    let node = scribe::node::Node::start(ledger.options.clone()).await.unwrap();
+    node.publish(size).await.unwrap();
+    let server = TestServer::over(&node).await;
+
+    let (new, url) = (Served::start(), format!("http://{}", server.addr));
+    let (code, _, said) = new.run(&["export", "--out", "rest", "--server", &url]);
+    assert!(code != 0 && said.contains("--past-gaps"), "{said}");
+    let sources = [
+        ("--server", url, "checked against the", 100),
+        ("--archive", url_of(folder.path()), "not checked", 10),
+    ];
+    for (flag, place, words, missing_max) in sources {
+        let (code, _, said) = new.run(&["export", "--past-gaps", "--out", "rest", flag, &place]);
+        assert!(code == 0 && said.contains("are missing") && said.contains(words), "{said}");
+        let text = std::fs::read_to_string(new.path("rest")).unwrap();
+        let lines: Vec<Value> =
+            text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+        let [gap] = &lines.last().unwrap()["gaps"].as_array().unwrap()[..] else {
+            panic!("{said}")
+        };
+        let gap = gap["first"].as_u64().unwrap()..=gap["last"].as_u64().unwrap();
+        assert!(gap.clone().count() <= missing_max, "{said}");
+        let found =
+            lines.iter().filter_map(|line| Some((line["index"].as_u64()?, line["value"].as_str())));
+        let wanted = all.iter().filter(|entry| !gap.contains(&entry.index.get()));
+        let wanted = wanted.map(|entry| {
+            (entry.index.get(), entry.private.as_ref().map(|it| str::from_utf8(&it.value).unwrap()))
+        });
+        assert_eq!(Vec::from_iter(found), Vec::from_iter(wanted));
+    }
+    for more in [&[][..], &["--data-dir", "copy", "--key-dir", "copy-keys"]] {
+        let (code, _, said) = new.run(&[&["import", "rest"], more].concat());
+        assert!(code != 0 && said.contains("--partial"), "{said}");
+    }
+    new.ok(&["import", "rest", "--partial"]);
+    assert_eq!(new.ok(&["get", "after"]).trim(), "the loss");
+    drop(server);
+    node.shutdown().await;
+}
