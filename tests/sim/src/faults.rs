@@ -240,6 +240,17 @@ impl Faults {
                     cluster.count("transfers");
                 }
             }
+            Fault::LeaderSeemsGone => {
+                for id in self.chance.some(&running, 1, running.len()) {
+                    self.trace.line(format_args!("{} takes its leader for dead", name(id)));
+                    cluster
+                        .machine(id)
+                        .node()
+                        .iter()
+                        .for_each(|node| node.consensus().lose_leader());
+                }
+                cluster.count("leaders_seem_gone");
+            }
             Fault::Membership => self.operator.request_change(),
             Fault::Sorted => cluster.damage_sorted(victim),
             Fault::StoreRefuses => {

@@ -23,6 +23,8 @@ pub struct SlowLinks {
     pub until_ms: u64,
     delay_ms: u64,
     bytes_per_second: u64,
+    /// A longer message stays held, and so do the later ones of its connection.
+    length_max: usize,
     /// By sender and receiver.
     queues: BTreeMap<(IpAddr, IpAddr), Queue>,
 }
@@ -42,7 +44,11 @@ impl SlowLinks {
             sim.hold(own, other);
             queues.extend([(own, other), (other, own)].map(|ends| (ends, Queue::default())));
         }
-        Self { until_ms, delay_ms, bytes_per_second, queues }
+        Self { until_ms, delay_ms, bytes_per_second, length_max: usize::MAX, queues }
+    }
+
+    pub fn passing(self, length_max: usize) -> Self {
+        Self { length_max, ..self }
     }
 
     /// Call this after each step of the world.
@@ -53,13 +59,17 @@ impl SlowLinks {
             for message in links.flatten() {
                 let ends = (message.pair().0.ip(), message.pair().1.ip());
                 let Some(queue) = self.queues.get_mut(&ends) else { continue };
+                let length = match message.protocol() {
+                    Protocol::Tcp(Segment::Data(_, bytes)) => bytes.len(),
+                    _ => 0,
+                };
+                if length > self.length_max {
+                    continue;
+                }
                 let position = held.entry(ends).or_default();
                 if *position == queue.arrivals.len() {
-                    let length = match message.protocol() {
-                        Protocol::Tcp(Segment::Data(_, bytes)) => bytes.len() as u64,
-                        _ => 0,
-                    };
-                    let sending = (HEADERS_LENGTH + length) * 1_000_000 / self.bytes_per_second;
+                    let sending =
+                        (HEADERS_LENGTH + length as u64) * 1_000_000 / self.bytes_per_second;
                     queue.busy_until = queue.busy_until.max(now) + sending;
                     queue.arrivals.push_back(queue.busy_until + self.delay_ms * 1_000);
                 }

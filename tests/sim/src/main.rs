@@ -15,6 +15,7 @@ mod court;
 mod erasing;
 mod faults;
 mod floor;
+mod health;
 mod http;
 mod kept;
 mod links;

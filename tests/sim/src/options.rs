@@ -59,6 +59,8 @@ pub enum Fault {
     ThinLink,
     /// One voter is 50 to 400 ms away from all others.
     DistantVoter,
+    /// Some followers take their leader for dead, although it runs.
+    LeaderSeemsGone,
     /// The object store answers some or all requests with 5xx or 429.
     StoreRefuses,
     /// The object store answers nothing. Some puts arrive when it is back, also those of processes that have ended.
@@ -74,7 +76,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    pub const ALL: [Self; 30] = [
+    pub const ALL: [Self; 31] = [
         Self::PowerCut,
         Self::PowerCutMany,
         Self::PowerCutInside,
@@ -99,6 +101,7 @@ impl Fault {
         Self::SlowSync,
         Self::ThinLink,
         Self::DistantVoter,
+        Self::LeaderSeemsGone,
         Self::StoreRefuses,
         Self::StoreSilent,
         Self::StoreLosesAnswers,
@@ -153,6 +156,7 @@ impl Fault {
             Self::SlowSync => "slow-sync",
             Self::ThinLink => "thin-link",
             Self::DistantVoter => "distant-voter",
+            Self::LeaderSeemsGone => "leader-seems-gone",
             Self::StoreRefuses => "store-refuses",
             Self::StoreSilent => "store-silent",
             Self::StoreLosesAnswers => "store-loses-answers",

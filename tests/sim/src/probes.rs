@@ -44,6 +44,8 @@ pub struct Probes {
     round: u64,
     writer: Writer,
     tried: u64,
+    /// Each value has at least so many bytes.
+    length: usize,
     stages: BTreeMap<u64, Stage>,
     /// The last refusal.
     refused: String,
@@ -67,7 +69,19 @@ pub fn put(key: String, value: String, writer: Writer) -> Write {
 
 impl Probes {
     pub fn new(then: Then, round: u64, writer: Writer) -> Self {
-        Self { then, round, writer, tried: 0, stages: BTreeMap::new(), refused: String::new() }
+        Self {
+            then,
+            round,
+            writer,
+            tried: 0,
+            length: 0,
+            stages: BTreeMap::new(),
+            refused: String::new(),
+        }
+    }
+
+    pub fn padded(self, length: usize) -> Self {
+        Self { length, ..self }
     }
 
     /// Takes the next step on a machine. Says what its node has not done yet.
@@ -127,7 +141,7 @@ impl Probes {
         let inbox = machine.inbox()?;
         self.tried += 1;
         let key = format!("probe-{}", machine.id);
-        let value = format!("probe {} {}", self.round, self.tried);
+        let value = format!("{:.<1$}", format!("probe {} {}", self.round, self.tried), self.length);
         let asked = Asked::Write(AskedWrite::put(key.clone(), value.as_bytes()));
         let node = Some(NodeId(machine.id));
         let operation =

@@ -44,6 +44,8 @@ pub enum Request {
     /// Waits until the archive holds so many entries.
     Archived(TreeSize, oneshot::Sender<Result<(), ArchiveError>>),
     Transfer,
+    /// Only the node's own runtime has its clock.
+    Ready(oneshot::Sender<bool>),
     /// Makes a token for one new machine.
     Token(oneshot::Sender<Result<JoinToken, AdminError>>),
     /// Asks for a value with the hash of a token, or without one. Says whether the HTTP server would send it.
@@ -121,6 +123,7 @@ pub async fn serve(
             drop(reply.send(node.publish(size).await.map(drop).map_err(|error| error.to_string())));
         }
         Request::Archived(size, reply) => drop(reply.send(node.wait_archived(size).await)),
+        Request::Ready(reply) => drop(reply.send(node.ready().is_ok())),
         Request::Transfer => {
             node.hand_over().await;
         }

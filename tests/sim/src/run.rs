@@ -1,5 +1,5 @@
-//! One run of one seed: a phase with faults, a phase without faults in which everything must work again, and the
-//! comparison with what clients were told. With an archive, the store is away for a while before the comparison, and the
+//! One run of one seed: a phase with faults, a phase without faults in which everything must work again, one lasting fault,
+//! and the comparison with what clients were told. With an archive, the store is away for a while before the comparison, and the
 //! ledger is restored after it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,6 +26,7 @@ use crate::cluster::{Cluster, Counts};
 use crate::court::{self, Court};
 use crate::erasing::Erasing;
 use crate::faults::Faults;
+use crate::health::LastingFault;
 use crate::machine::{EPOCH_MS, Machine};
 use crate::operator::Operator;
 use crate::options::Options;
@@ -90,6 +91,7 @@ pub fn run(
     sim.set_max_message_latency(Duration::from_millis(options.message_ms_max));
     world.clients.stopping.store(true, Relaxed);
     world.recover(&mut sim, Then::Prove)?;
+    world.outlast_fault(&mut sim)?;
     world.lose_store(&mut sim)?;
     world.compare();
     world.lose_machines(&mut sim)?;
@@ -287,8 +289,18 @@ impl World {
 
     /// After the last fault each node must take a write, and all must get the same tree.
     fn recover(&mut self, sim: &mut Sim<'_>, then: Then) -> Result<(), Box<dyn std::error::Error>> {
+        self.recover_with(
+            sim,
+            Probes::new(then, self.trace.now_ms(), self.clients.options.writer()),
+        )
+    }
+
+    fn recover_with(
+        &mut self,
+        sim: &mut Sim<'_>,
+        mut probes: Probes,
+    ) -> Result<(), Box<dyn std::error::Error>> {
         let from_ms = self.trace.now_ms();
-        let mut probes = Probes::new(then, from_ms, self.clients.options.writer());
         let (most_ms, since) = match &self.cluster.store {
             Some(store) if store.answers() => {
                 (RECOVERY_WITH_ARCHIVE_MS_MAX, "all faults have ended")
@@ -317,6 +329,22 @@ impl World {
                 return Ok(());
             }
         }
+    }
+
+    /// See [`crate::health`].
+    fn outlast_fault(&mut self, sim: &mut Sim<'_>) -> Result<(), Box<dyn std::error::Error>> {
+        let is_well = self.court.violation().is_none();
+        let begin =
+            || LastingFault::begin(sim, &mut self.cluster, &self.clients.options, &self.trace);
+        let Some(mut fault) = is_well.then(begin).flatten() else { return Ok(()) };
+        while self.court.violation().is_none()
+            && !fault.judge(sim, &self.cluster, &self.court, self.trace.now_ms())
+        {
+            self.step(sim)?;
+        }
+        self.trace.line("the lasting fault ends");
+        let probes = fault.end(sim, &mut self.cluster);
+        self.recover_with(sim, probes)
     }
 
     /// While the store is away, nodes must start, take writes and publish them.
