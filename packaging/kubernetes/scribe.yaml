@@ -16,6 +16,11 @@ spec:
   selector: { app.kubernetes.io/name: scribe }
   ports: [{ name: https, port: 8001 }, { name: raft, port: 9001 }]
 ---
+# Bind your cloud's role for the archive to it. The pods do not use Kubernetes' own API.
+apiVersion: v1
+kind: ServiceAccount
+metadata: { name: scribe }
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: { name: scribe }
@@ -30,8 +35,10 @@ metadata: { name: scribe }
 spec:
   replicas: 3
   serviceName: scribe-nodes
-  # No pod is ready before a majority runs, so all start at once. Updates still take one pod at a time.
+  # No pod is ready before a majority runs, so all start at once.
   podManagementPolicy: Parallel
+  # With that policy, a rolling update would stop scribe-2 while scribe-0 is down. docs/kubernetes.md has the update.
+  updateStrategy: { type: OnDelete }
   minReadySeconds: 10
   selector:
     matchLabels: { app.kubernetes.io/name: scribe }
@@ -39,6 +46,7 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: scribe }
     spec:
+      serviceAccountName: scribe
       automountServiceAccountToken: false
       # The node would take SCRIBE_PORT and the like for misspelt settings.
       enableServiceLinks: false
@@ -104,6 +112,7 @@ spec:
             - { name: tls, mountPath: /run/scribe/tls, readOnly: true }
             - { name: seed, mountPath: /run/scribe/seed, readOnly: true }
             - { name: join, mountPath: /run/scribe/join, readOnly: true }
+            - { name: archive-key, mountPath: /run/scribe/archive-key, readOnly: true }
             - { name: scratch, mountPath: /var/tmp }
       volumes:
         # `scribe audit` sorts there.
@@ -113,6 +122,7 @@ spec:
         - { name: tls, secret: { secretName: scribe-tls, defaultMode: 288 } }
         - { name: seed, secret: { secretName: scribe-seed, defaultMode: 288, optional: true } }
         - { name: join, secret: { secretName: scribe-join, defaultMode: 288, optional: true } }
+        - { name: archive-key, secret: { secretName: scribe-archive-key, defaultMode: 288, optional: true } }
   # Two volumes, because a snapshot of data and keys together can sign a second history.
   volumeClaimTemplates:
     - metadata: { name: data }

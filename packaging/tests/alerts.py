@@ -149,7 +149,8 @@ threading.Thread(target=keep_writing, daemon=True).start()
 
 print("durations are shortened: `for` to 3 s, ranges to 15 s, the disk's four days to 60 s, the archive's ten minutes and an erasure's day to 5 s")
 short = re.sub(r"\[\d+[mh]\]", "[15s]", re.sub(r"for: \w+", "for: 3s", RULES))
-Path("scribe.rules.yml").write_text(short.replace(", 4 * 86400", ", 60").replace("> 10 * 60", "> 5").replace("> 24 * 3600", "> 5"))
+short = short.replace(", 4 * 86400", ", 60").replace("> 10 * 60", "> 5")
+Path("scribe.rules.yml").write_text(short.replace("= 24 * 3600", "= 5").replace("> 24 * 3600", "> 5"))
 configure_prometheus(3)
 spawn("prometheus", "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=series", "--web.listen-address=127.0.0.1:9090")
 poll("Prometheus scrapes three nodes", lambda: query("sum(up) == 3"))
@@ -217,12 +218,15 @@ with fault("another file fills the disks", "DiskFillsUp", "DiskFull", "RequestsF
         run("fallocate", "-l", space.f_bavail * space.f_frsize - 200 * MIB, f"disk-{node}/filler")
 for node in NODES:
     os.remove(f"disk-{node}/filler")
+with fault("one key directory is read-only", "CannotSign"):
+    run("mount", "--bind", "-o", "ro", "cluster/node-3", "cluster/node-3")
+run("umount", "--lazy", "cluster/node-3")
 with fault("the key directories are read-only", "PublishingStalled"):
     run("mount", "--bind", "-o", "ro", "cluster", "cluster")
 run("umount", "--lazy", "cluster")
 quiet()
 
-with fault("the archive's share is gone", "ArchiveBehind"):
+with fault("the archive's share is gone", "ArchiveBehind", "ArchiveFailing"):
     run("mount", "-t", "tmpfs", "-o", "ro", "tmpfs", "archive")
 with fault("and the same byte is damaged on every disk", "DiskDamaged", "RepairStalled"):
     kill(*NODES)

@@ -117,6 +117,9 @@ secrets = {item["metadata"]["name"]: item["data"] for item in yaml.safe_load_all
 # As if the secret scribe-env named a proxy for the archive.
 IMAGE.append(("HTTPS_PROXY", "http://127.0.0.1:1"))
 IMAGE.append(("SCRIBE_ARCHIVE", "file:///archive"))
+IMAGE.append(("POD_THAT_KEEPS_ALL", "scribe-0"))
+run("scribe", "archive", "keygen", "archive.keys")
+secrets["scribe-archive-key"] = {"archive.keys": base64.b64encode(Path("archive.keys").read_bytes())}
 run("install", "-d", "-o", USER["runAsUser"], "archive")
 
 start(*ALL)
@@ -124,6 +127,7 @@ ready(*ALL)
 Path("token").touch(0o600)
 Path("token").write_text(operator("access", "add", "shop", "--read", "orders/", "--write", "orders/"))
 passed("three pods begin from the seed")
+assert "encryption" in Path("archive/ledger").read_text()
 seed = secrets.pop("scribe-seed")
 
 for pod in reversed(ALL):
@@ -160,7 +164,7 @@ run("rm", "-r", *(f"{name}-{pod}" for name in ("data", "keys") for pod in ALL))
 del secrets["scribe-seed"], secrets["scribe-join"]
 Path("keys").mkdir(0o700)
 subprocess.run(["tar", "-xz", "-C", "keys"], input=base64.b64decode(seed["scribe-0"]), check=True)
-run("scribe", "restore", f"file://{os.getcwd()}/archive", "--data-dir=data", "--key-dir=keys", "--trust-checkpoint=archive")
+run("scribe", "restore", "--archive-key-file=archive.keys", f"file://{os.getcwd()}/archive", "--data-dir=data", "--key-dir=keys", "--trust-checkpoint=archive")
 run("scribe", "cluster", "init", "--data-dir=data", "--key-dir=keys")
 for name in "data", "keys":
     run("sh", "-ec", f"mkdir {name}-scribe-0; mv {name} {name}-scribe-0; chown -R {USER['runAsUser']} {name}-scribe-0/{name}")
