@@ -97,12 +97,6 @@ ROWS = {
     "receipt": Row("PUT with receipt, ms", lambda c, s: receipt_ms(c, c.leader(), s)),
     "receipt-follower": Row("PUT with receipt at a follower, ms", lambda c, s: receipt_ms(c, c.follower(), s)),
     "receipt-far": Row(f"PUT with receipt, one voter at {FAR_MS} ms, ms", receipt_with_far_voter_ms),
-    "failover": Row(
-        "`kill -9` of the leader to the next write, ms",
-        lambda c, _: statistics.median(c.failover() for _ in range(5)) * 1_000,
-        has_etcd=True,
-        is_farthest_only=True,
-    ),
     "many": Row("256 clients, PUT/s", lambda c, s: c.load(c.leader(), 256, s).rate, True),
     "many-follower": Row("256 clients at a follower, PUT/s", lambda c, s: c.load(c.follower(), 256, s).rate, True),
     "import": Row("`scribe import`, entries/s", lambda c, _: import_rate(c, c.leader())),

@@ -129,8 +129,8 @@ class Cluster(abc.ABC):
             raise Failed(f"{found['errors']} writes failed, the first with: {found.get('first_error')}")
         return Load(found["per_second"], (found.get("p50_us") or found["latency_us"]["p50"]) / 1_000)
 
-    def failover(self) -> float:
-        """Seconds from `kill -9` of the leader to the next write. A new attempt begins every 20 ms."""
+    def failover(self, fault: signal.Signals = signal.SIGKILL) -> float:
+        """Seconds from this signal to the leader to the next write. A new attempt begins every 20 ms."""
         leader, written = self.leader(), threading.Event()
 
         def attempt(node: int) -> None:
@@ -138,13 +138,14 @@ class Cluster(abc.ABC):
                 self.put(node, 2)
                 written.set()
 
-        self.nodes[leader].kill()
+        self.nodes[leader].send_signal(fault)
         began, others = time.perf_counter(), itertools.cycle({0, 1, 2} - {leader})
         while not written.wait(0.02):
             if time.perf_counter() > began + 60:
                 raise Failed("no write within 60 s after the leader was killed")
             threading.Thread(target=attempt, args=(next(others),), daemon=True).start()
         seconds = time.perf_counter() - began
+        self.nodes[leader].kill()
         self.nodes[leader].wait()
         self.nodes[leader] = self.launch(leader)
         self.wait_until_all_write()
