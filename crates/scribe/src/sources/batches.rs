@@ -3,6 +3,7 @@
 use super::catalog::{FirstEvent, KnownPosition};
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::{Commit, StreamEntry, Transaction};
+use super::listing::private_hash;
 use super::position::{Batch, ENTRIES_MAX, Gap, GapKind, Number, Position, Start};
 use super::reading::{Event, Progress};
 use super::source::Source;
@@ -96,6 +97,10 @@ impl Committer {
         // Crash here: the events and their position are both in the ledger, or neither is.
         match source.ledger.commit(&transaction) {
             Ok(Commit::Appended(index)) => {
+                if let Some(last) = transaction.entries.last() {
+                    let sent = (index - 1, private_hash(last.value));
+                    source.catalog.last_sent.insert(update.number, sent);
+                }
                 record(source, update, index);
                 return Ok(true);
             }

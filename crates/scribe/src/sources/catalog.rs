@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::error::Error;
-use super::ledger::{Commitment, Ends, Ledger};
+use super::ledger::{Commitment, EndEvent, Ends, Ledger};
 use super::listing::{FileId, FileListing, ListedFile, private_hash};
 use super::position::{Header, Number, Position, Start, State};
 use super::reading::Progress;
@@ -19,6 +19,16 @@ pub(super) struct KnownPosition {
     pub(super) first: FirstEvent,
     /// The greatest size that the file was seen with.
     pub(super) size_seen: u64,
+}
+
+impl KnownPosition {
+    /// The private hash of its first event, if this process has read that.
+    pub(super) fn first_hash(&self) -> Option<u64> {
+        match self.first {
+            FirstEvent::Hash(hash) => Some(hash),
+            _ => None,
+        }
+    }
 }
 
 /// How a file's first event is compared with a position's.
@@ -46,6 +56,8 @@ pub(super) struct Catalog {
     by_first_hash: HashMap<u64, Vec<Number>>,
     /// Those whose first event this process has not read, by that event's length.
     by_first_length: HashMap<u64, Vec<Number>>,
+    /// The index and private hash of the last entry that this process has sent for a position.
+    pub(super) last_sent: HashMap<Number, (u64, u64)>,
 }
 
 fn file_name(path: &str) -> &str {
@@ -235,15 +247,23 @@ impl Catalog {
     /// # Errors
     /// The ledger refuses.
     pub(super) fn ends(&self, ledger: &dyn Ledger, numbers: &[Number]) -> Result<Vec<Ends>, Error> {
-        let positions = || numbers.iter().map(|number| &self.get(*number).position);
-        let both = positions().flat_map(|position| [position.first_index, position.last_index]);
+        let positions = numbers.iter().map(|number| &self.get(*number).position);
+        let both = positions.flat_map(|position| [position.first_index, position.last_index]);
         let mut found = ledger.commitments(&Vec::from_iter(both.flatten()))?.into_iter();
         let mut next = |index: Option<u64>| index.and_then(|_| found.next().flatten());
-        let ends = |position: &Position| Ends {
-            first: next(position.first_index),
-            last: next(position.last_index),
+        let ends = |number: &Number| {
+            let known = self.get(*number);
+            let Position { first_index, first_length, last_index, .. } = known.position;
+            let sent = self.last_sent.get(number).filter(|(index, _)| Some(*index) == last_index);
+            let mut end = |index, length, hash| {
+                next(index).map(|commitment| EndEvent { commitment, length, hash })
+            };
+            Ends {
+                first: end(first_index, Some(first_length), known.first_hash()),
+                last: end(last_index, None, sent.map(|(_, hash)| *hash)),
+            }
         };
-        Ok(positions().map(ends).collect())
+        Ok(numbers.iter().map(ends).collect())
     }
 
     /// For each position that has such an entry, unless it is erased.

@@ -196,15 +196,17 @@ impl Walker<'_> {
             && let Some(event) = events.read()?
         {
             for row in self.narrower_rows(&event.bytes) {
+                let hash = private_hash(&row);
                 let mut all_ends =
                     earlier.iter().flat_map(|(_, ends)| ends.first.iter().chain(&ends.last));
-                if all_ends.any(|end| end.is_of(&row)) {
+                if all_ends.any(|end| end.is_of(&row, hash)) {
                     widened_line = Some(event.after.cursor().events);
                 }
             }
+            let hash = private_hash(&event.bytes);
             for ((_, ends), lines) in earlier.iter().zip(&mut lines_of_ends) {
                 for (end, line) in [&ends.first, &ends.last].into_iter().zip(lines) {
-                    if end.as_ref().is_some_and(|end| end.is_of(&event.bytes)) {
+                    if end.as_ref().is_some_and(|end| end.is_of(&event.bytes, hash)) {
                         line.get_or_insert(event.after.cursor().events);
                     }
                 }

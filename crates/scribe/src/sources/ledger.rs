@@ -5,6 +5,7 @@ use std::ops::Range;
 use scribe_proof::{Hash, Leaf, Opening, Receipt, commitment};
 
 use super::error::Error;
+use super::listing::private_hash;
 use super::position::{Batch, Span};
 
 /// One version of a key below `sources/`.
@@ -36,7 +37,7 @@ impl Commitment {
     }
 
     /// Of a value that is in no ledger.
-    pub(super) fn unsalted(value: &[u8]) -> Commitment {
+    fn unsalted(value: &[u8]) -> Commitment {
         let opening = Opening { salt: Default::default(), metadata: Vec::new() };
         Commitment { hash: commitment(&opening.salt, &opening.metadata, value), opening }
     }
@@ -48,8 +49,32 @@ impl Commitment {
 
 /// The first and the last event of an earlier file, unless they are erased.
 pub(super) struct Ends {
-    pub(super) first: Option<Commitment>,
-    pub(super) last: Option<Commitment>,
+    pub(super) first: Option<EndEvent>,
+    pub(super) last: Option<EndEvent>,
+}
+
+/// An event that is looked for in each line of a new file. A commitment for each would cost more than the load itself,
+/// so what else is known about the event rules most lines out.
+pub(super) struct EndEvent {
+    pub(super) commitment: Commitment,
+    pub(super) length: Option<u64>,
+    /// Its private hash, if this process has read it.
+    pub(super) hash: Option<u64>,
+}
+
+impl EndEvent {
+    /// An event that a dry run takes as stored.
+    pub(super) fn unsent(bytes: &[u8]) -> EndEvent {
+        let commitment = Commitment::unsalted(bytes);
+        EndEvent { commitment, length: None, hash: Some(private_hash(bytes)) }
+    }
+
+    /// `hash` is the private hash of `bytes`.
+    pub(super) fn is_of(&self, bytes: &[u8], hash: u64) -> bool {
+        self.length.is_none_or(|own| own == bytes.len() as u64)
+            && self.hash.is_none_or(|own| own == hash)
+            && self.commitment.is_of(bytes)
+    }
 }
 
 /// Tells whether an event in the ledger has given bytes.

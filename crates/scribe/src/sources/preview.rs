@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::edits::{RECENT_POSITIONS, Relation};
 use super::error::{Error, FileProblem, ProblemKind};
-use super::ledger::{Commitment, Ends};
+use super::ledger::{EndEvent, Ends};
 use super::listing::{FileListing, ListedFile, shown};
 use super::position::{Gap, GapKind, Number};
 use super::reading::{Events, Progress, is_document};
@@ -229,7 +229,7 @@ impl Source<'_> {
             preview.warnings.extend(warnings.map(|warning| warning.to_string()));
             let first = Events::open(&file.snapshot, &self.format, Progress::default())?.read()?;
             let [first, last] =
-                [first, last].map(|event| event.map(|event| Commitment::unsalted(&event.bytes)));
+                [first, last].map(|event| event.map(|event| EndEvent::unsent(&event.bytes)));
             let alike = plan.sent.entry(file.first_hash).or_default();
             plan.recent.insert(0, ((file.first_hash, alike.len()), Ends { first, last }));
             plan.recent.truncate(RECENT_POSITIONS);

@@ -10,7 +10,6 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use super::batches::{Committer, Update};
-use super::catalog::FirstEvent;
 use super::compare::{Comparison, SHARED_EVENTS_MAX};
 use super::edits::{Kinship, erased_lines};
 use super::error::{Error, FileProblem, ProblemKind};
@@ -609,10 +608,7 @@ impl<'a> Sender<'a> {
     fn set_state(&mut self, number: Number, state: State, gap: Option<Gap>) -> Result<(), Error> {
         let known = self.source.catalog.get(number);
         let position = Position { state, ..known.position.next() };
-        let first_hash = match known.first {
-            FirstEvent::Hash(hash) => Some(hash),
-            _ => None,
-        };
+        let first_hash = known.first_hash();
         let update = Update { number, position, progress: known.progress, first_hash, gap };
         self.committer.commit(&mut self.source, update, &[]).map(drop)
     }

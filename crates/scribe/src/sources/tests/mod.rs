@@ -220,3 +220,21 @@ fn table_that_is_deleted_while_a_follower_waits_for_its_end_leaves_a_gap() {
     sender.catch_up().unwrap();
     assert_eq!((ledger.events().len(), ledger.gaps().len()), (1, 1));
 }
+
+#[test]
+fn older_archive_of_the_same_name_hides_no_gap_of_a_deleted_table() {
+    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    let mut source = source(&ledger, folder.path());
+    source.format.csv = Some(Default::default());
+    let mut sender = Sender::start(source, false, None).unwrap();
+    let [packed, table] = ["audit.log.gz", "audit.log"].map(|name| folder.path().join(name));
+    let mut gzip = flate2::write::GzEncoder::new(File::create(packed).unwrap(), Default::default());
+    gzip.write_all(b"id,user\n1,ann\n").unwrap();
+    gzip.finish().unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    sender.catch_up().unwrap();
+    append(&table, "id,user\n2,bob\n");
+    sender.catch_up().unwrap();
+    fs::remove_file(&table).unwrap();
+    sender.catch_up().unwrap();
+    assert_eq!((ledger.events().len(), ledger.gaps().len()), (1, 1));
+}
