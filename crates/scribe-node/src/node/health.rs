@@ -92,6 +92,8 @@ pub(crate) struct Facts {
     pub(crate) failures_to_sign: u32,
     /// Each was for a checkpoint that a majority has signed.
     pub(crate) failures_to_show: u32,
+    /// It asked for cosignatures as the leader. It tries its own record only after a majority has answered.
+    pub(crate) rounds_without_majority: u32,
     pub(crate) slow_records: u32,
     pub(crate) failures_to_sort: u32,
     pub(crate) failures_to_upload: u32,
@@ -162,6 +164,7 @@ pub(crate) fn assess(facts: &Facts) -> Assessment {
         format!("{unapplied} log entries are not applied yet, at most {allowed} are allowed")
     });
     let is_behind = !facts.leads && facts.behind_for > CATCH_UP_TIMEOUT;
+    let lacks_cosigners = facts.leads && facts.rounds_without_majority >= FAILURES_MAX;
     let stuck =
         "entries wait in its log, and no majority takes them: check disks, links and their MTU";
     let unrecorded = "it cannot record what it signs, or read its tree: look at its log, and at the free space of its key directory";
@@ -192,6 +195,7 @@ pub(crate) fn assess(facts: &Facts) -> Assessment {
         (Commit, reason_if(facts.leads && facts.is_disk_full, "its disk is nearly full")),
         (Sign, facts.keys_withheld.clone()),
         (Sign, reason_if(facts.failures_to_sign > 0, unrecorded)),
+        (Sign, reason_if(lacks_cosigners, "no majority of the voters cosigns")),
         (Archive, facts.archive_problem.clone()),
     ];
     let all = (stops_traffic.into_iter().map(|found| (found, true)))
@@ -239,6 +243,15 @@ mod tests {
         let full = Facts { leads: true, is_disk_full: true, ..Facts::default() };
         assert_eq!(assess(&full).faults(FAILURES_MAX), [Fault::NotReady]);
         assert_eq!(verdict(full), (vec!["commit"], true));
+    }
+
+    #[test]
+    fn leader_without_cosigners_cannot_sign_and_keeps_leading() {
+        let facts =
+            |leads| Facts { leads, rounds_without_majority: FAILURES_MAX, ..Facts::default() };
+        assert_eq!(verdict(facts(true)), (vec!["sign"], true));
+        assert_eq!(assess(&facts(true)).faults(FAILURES_MAX), []);
+        assert_eq!(verdict(facts(false)), (vec![], true));
     }
 
     #[test]

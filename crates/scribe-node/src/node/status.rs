@@ -118,6 +118,7 @@ impl Node {
             is_outvoted: base.publisher.is_outvoted(),
             failures_to_sign: base.publisher.failures_to_sign(),
             failures_to_show: base.publisher.failures_to_show(),
+            rounds_without_majority: base.publisher.rounds_without_majority(),
             slow_records: base.publisher.slow_records(),
             failures_to_sort: base.sorting().failures(),
             failures_to_upload: archiving.failures_to_upload().max(archiving.failures_to_reach()),

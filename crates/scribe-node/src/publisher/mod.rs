@@ -118,6 +118,8 @@ struct Shared {
     failures: AtomicU32,
     /// Failures in a row to record a checkpoint that the others have signed.
     unshown: AtomicU32,
+    /// Rounds in a row in which this node led, and no majority cosigned.
+    rounds_without_majority: AtomicU32,
     /// Whether a majority of the voters has another root hash.
     is_outvoted: AtomicBool,
     late_voters: LateVoters,
@@ -234,6 +236,7 @@ impl Publisher {
             state_behind: Mutex::default(),
             failures: AtomicU32::new(0),
             unshown: AtomicU32::new(0),
+            rounds_without_majority: AtomicU32::new(0),
             is_outvoted: AtomicBool::new(false),
             late_voters: LateVoters::default(),
             late_sorters: LateVoters::default(),
@@ -341,6 +344,10 @@ impl Publisher {
         self.shared.unshown.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn rounds_without_majority(&self) -> u32 {
+        self.shared.rounds_without_majority.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn slow_records(&self) -> u32 {
         self.shared.slow_records.count()
     }
@@ -440,6 +447,7 @@ impl Shared {
     /// same tree head. The caller has verified every line and recorded the tree head.
     fn show(&self, mut published: Published) {
         self.unshown.store(0, Ordering::Relaxed);
+        self.rounds_without_majority.store(0, Ordering::Relaxed);
         for id in shown::cosigning_nodes(&published.note, &self.keys.origin) {
             let mut sizes = self.cosigned_sizes.lock();
             let size = sizes.entry(id).or_default();
@@ -754,6 +762,7 @@ impl Task {
             Agreement::Agreed(_) => {}
             Agreement::Open { answered, voters } => {
                 tracing::info!(%size, answered, voters, "too few voters have recomputed the tree head");
+                shared.rounds_without_majority.fetch_add(1, Ordering::Relaxed);
                 if shared.ending(size).await == Ok(Ending::OwnState) {
                     self.refused_state = size;
                     *shared.state_behind.lock() = None;
@@ -773,6 +782,7 @@ impl Task {
         while verified(&answers).is_none() {
             if !answers.hear_next(late).await {
                 tracing::info!(%size, "too few voters have cosigned the tree head");
+                shared.rounds_without_majority.fetch_add(1, Ordering::Relaxed);
                 return Ok(());
             }
         }

@@ -6,7 +6,7 @@ use scribe::archive::progress::ArchiveOptions;
 use scribe_proof::LeafIndex;
 use serde_json::Value;
 
-use crate::archive_erasure_support::archive_all;
+use crate::archive_erasure_support::{archive_all, erase};
 use crate::archive_support::{fill, in_folder, url_of};
 use crate::cli_node::Served;
 use crate::support::TestServer;
@@ -22,7 +22,17 @@ async fn entries_around_a_lost_object_are_exported_and_imported() {
         (options.segment_leaves_max, options.entry_cache_bytes) = (100, 0);
     })
     .await;
+    let objects = || {
+        let files = std::fs::read_dir(folder.path().join("log/0000000001")).unwrap();
+        BTreeSet::from_iter(files.map(|file| file.unwrap().path()))
+    };
+    let mut with_erasure = None;
     for tens in 0..35 {
+        if tens == 14 {
+            let before = objects();
+            erase(&ledger.node, "key/3").await;
+            with_erasure = objects().difference(&before).next().cloned();
+        }
         fill(&ledger, 10 * tens..10 * tens + 10).await;
         archive_all(&ledger.node).await;
     }
@@ -32,9 +42,7 @@ async fn entries_around_a_lost_object_are_exported_and_imported() {
     let all = ledger.node.entries(LeafIndex::FIRST, usize::MAX, usize::MAX).unwrap();
     eventually("two segments are evicted", async || ledger.node.evicted().unwrap().0 >= 2).await;
     ledger.node.shutdown().await;
-    let files = std::fs::read_dir(folder.path().join("log/0000000001")).unwrap();
-    let objects = BTreeSet::from_iter(files.map(|file| file.unwrap().path()));
-    std::fs::remove_file(objects.iter().nth(objects.len() / 2).unwrap()).unwrap();
+    std::fs::remove_file(with_erasure.unwrap()).unwrap();
     let node = scribe::node::Node::start(ledger.options.clone()).await.unwrap();
     node.publish(size).await.unwrap();
     let server = TestServer::over(&node).await;
@@ -43,12 +51,12 @@ async fn entries_around_a_lost_object_are_exported_and_imported() {
     let (code, _, said) = new.run(&["export", "--out", "rest", "--server", &url]);
     assert!(code != 0 && said.contains("--past-gaps"), "{said}");
     let sources = [
-        ("--server", url, "checked against the", 100),
-        ("--archive", url_of(folder.path()), "not checked", 10),
+        ("--archive", url_of(folder.path()), 3, "found 1 without either", 10),
+        ("--server", url, 0, "checked against the", 100),
     ];
-    for (flag, place, words, missing_max) in sources {
+    for (flag, place, exit, words, missing_max) in sources {
         let (code, _, said) = new.run(&["export", "--past-gaps", "--out", "rest", flag, &place]);
-        assert!(code == 0 && said.contains("are missing") && said.contains(words), "{said}");
+        assert!(code == exit && said.contains("are missing") && said.contains(words), "{said}");
         let text = std::fs::read_to_string(new.path("rest")).unwrap();
         let lines: Vec<Value> =
             text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();

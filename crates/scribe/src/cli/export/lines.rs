@@ -102,6 +102,12 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
     if arguments.client.output().is_json() && path.as_os_str() != "-" {
         arguments.client.output().print("", &exported)?;
     }
+    if let Some(count) = exported.without_value {
+        return Err(Failure::verification(format!(
+            "each entry needs its value, or an erasure that covers it; found {count} without either"
+        ))
+        .hint("the file has all other entries; the erasure of these values may be in a gap"));
+    }
     expect_values(exported.missing)
 }
 
@@ -111,7 +117,7 @@ fn say_gaps(exported: &Exported, checked: &str, path: &Path) {
     let ranges = Vec::from_iter(gaps.iter().map(|gap| format!("{} to {}", gap.first, gap.last)));
     say(format_args!(
         "{} of the {tree_size} entries of {origin}; {missing} cannot be read, and are missing: {}\n{checked}\n\
-         the keys of the missing entries are not known: a key may show an older value, or one that was deleted or erased\n\
+         any key may have been changed, deleted or erased in them, and then shows its older value\n\
          hint: start a new ledger with a new archive, and run `scribe import {} --partial` there. Entries get new indexes \
          and times, so keep the file; principals, holds and rules are not imported",
         tree_size - missing,

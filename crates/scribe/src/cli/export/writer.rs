@@ -32,6 +32,9 @@ pub(super) struct Exported {
     /// Those of them that the ledger records as lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) lost: Option<u64>,
+    /// With gaps: entries without a value whose erasure is not known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) without_value: Option<u64>,
     /// Of a stopped member: the entries that it knew to be committed, and the end of its log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) committed_size: Option<u64>,
@@ -52,6 +55,8 @@ pub(super) struct Writer {
     awaited: Option<Checkpoint>,
     reached: Option<TreeSize>,
     gaps: Vec<MissingEntries>,
+    /// The entries whose source has named their erasure.
+    named_as_erased: u64,
     bar: indicatif::ProgressBar,
 }
 
@@ -64,6 +69,7 @@ impl Writer {
             awaited: None,
             reached: None,
             gaps: Vec::new(),
+            named_as_erased: 0,
             bar: progress(Some(0), ProgressUnit::Entries),
         }
     }
@@ -135,6 +141,7 @@ impl Writer {
         self.checked.add(index, entry).map_err(Failure::verification)?;
         let line = Line::of(LeafIndex::new(index), entry).map_err(Failure::verification)?;
         self.line(&Line { erased_by: *erased_by, ..line })?;
+        self.named_as_erased += u64::from(erased_by.is_some() && entry.private.is_none());
         if index % 256 == 255 {
             self.bar.set_position(index + 1);
         }
@@ -169,12 +176,13 @@ impl Writer {
                 .hint("if the ledger key was replaced meanwhile, export again")
         })?;
         let (tree_size, gaps) = (size.get(), std::mem::take(&mut self.gaps));
-        // The erasure of a value that is gone may be among the missing entries.
-        let mut lost = Lost::default();
+        let (mut lost, mut without_value) = (Lost::default(), 0);
         if gaps.is_empty() {
             lost = self.checked.lost(|_, _| ()).map_err(temporary_failed)?;
             self.line(&End { end: true, tree_size, root_hash: HexHash(root.0), later_erasures })?;
         } else {
+            // The file may lack an erase entry that the node still knows.
+            without_value = self.checked.missing.count - self.named_as_erased;
             self.line(&EndWithGaps { tree_size, gaps: gaps.clone(), later_erasures })?;
         }
         Ok(Exported {
@@ -183,7 +191,9 @@ impl Writer {
             root_hash: gaps.is_empty().then(|| root.to_hex()),
             gaps,
             checkpoint_size: self.reached.map(TreeSize::get),
-            erased: Some(self.checked.missing.count - lost.count).filter(|erased| *erased > 0),
+            erased: Some(self.checked.missing.count - lost.count - without_value)
+                .filter(|erased| *erased > 0),
+            without_value: Some(without_value).filter(|count| *count > 0),
             lost: Some(lost.recorded).filter(|lost| *lost > 0),
             committed_size: None,
             last_term: None,
