@@ -134,6 +134,14 @@ groups:
           summary: A node found damage on its disk.
           description: "{{ $labels.instance }} found damaged segments since its start."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribediskdamaged
+      - alert: ScribeDiskSlow
+        expr: rate(scribe_log_sync_microseconds_total[5m]) / rate(scribe_log_syncs_total[5m]) > 250000
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A node's disk syncs slowly.
+          description: "On {{ $labels.instance }}, a sync of the log takes over 250 ms on average."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribediskslow
       - alert: ScribeArchiveSettingDiffers
         expr: scribe_archive_setting_differs == 1
         for: 5m
@@ -151,7 +159,8 @@ groups:
           description: "Receipts cannot count on {{ $labels.instance }}."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribecannotsign
       - alert: ScribeArchiveFailing
-        expr: scribe_archive_failing == 1
+        # The second metric is for nodes of an older release.
+        expr: scribe_can{what="archive"} == 0 or on (job, instance) scribe_archive_failing == 1
         for: 30m
         labels: { severity: warning }
         annotations:

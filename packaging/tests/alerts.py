@@ -47,7 +47,9 @@ def start(*nodes, archive="archive", keep_certificates=False, **variables):
             SCRIBE, ".", "--member", f"--data-dir=disk-{node}/data", f"--key-dir=cluster/node-{node}/keys",
             f"--raft-addr=10.0.0.{node}:9001", f"--http-addr=10.0.0.{node}:8001", *tls,
             f"--archive=file://{os.getcwd()}/{archive}", "--archive-interval=1s", "--scrub-rate=16MiB",
-            log=f"{node}.log", variables=node_settings | variables)
+            log=f"{node}.log", variables=node_settings | variables,
+            # The firewall knows a node by its group. A mount can be made for one node alone.
+            wrapper=["unshare", "--mount", "--propagation=slave", "setpriv", f"--regid={node}", "--clear-groups"])
 
 
 def operator(*words):
@@ -113,6 +115,24 @@ def fault(what, *alerts):
     print(f"{what}: {', '.join(alerts)} ({time.monotonic() - started:.0f} s)")
 
 
+def lead(node):
+    poll(f"node {node} leads", lambda: attempt(*operator("cluster", "transfer", str(node))).returncode == 0)
+
+
+@contextlib.contextmanager
+def dropping(packets):
+    """Drops these packets on their way to a node's port for peers."""
+    chain = f"chain out {{ type filter hook output priority 0; tcp dport 9001 {packets} drop; }}"
+    run("nft", "-f", "-", input=f"table ip faults {{\n{chain}\n}}\n")
+    yield
+    run("nft", "delete", "table", "ip", "faults")
+
+
+def try_put(length):
+    with contextlib.suppress(OSError):
+        put(os.urandom(length))
+
+
 def flip_byte(node):
     with min(Path(f"disk-{node}/data/log").glob("0*.seg")).open("r+b") as segment:
         byte = os.pread(segment.fileno(), 1, 20 * MIB)[0]
@@ -126,7 +146,8 @@ def clock(offset):
 
 # A killed process under faketime leaves a semaphore named after its id, and the ids repeat in each run.
 run("mount", "-t", "tmpfs", "tmpfs", "/dev/shm")
-run("ip", "link", "set", "lo", "up")
+run("mount", "--make-rshared", "/")
+run("ip", "link", "set", "lo", "up", "mtu", "1500")
 run("ip", "address", "add", "10.0.0.1/24", "dev", "lo")
 for disk in "disk-1", "disk-2", "disk-3", "archive":
     run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=1g", "tmpfs", disk)
@@ -212,6 +233,56 @@ with fault("the witness killed", "WitnessFailing"):
 start_witness(vkey)
 quiet()
 
+lead(1)
+with dropping("ip daddr 10.0.0.3 meta length > 1000"), fault("long packets to one follower are lost", "NodeNotReady"):
+    try_put(20_000)
+quiet()
+lead(1)
+with dropping("meta skgid 1 meta length > 1000"), fault("the leader's long packets are lost", "NodeNotReady"):
+    try_put(20_000)
+quiet()
+lead(2)
+with dropping("meta skgid 1 limit rate over 250 kbytes/second"), fault("a large write meets a slow link", "RequestsFail"):
+    try_put(4 * MIB)
+quiet()
+with fault("each sync takes 500 ms", "DiskSlow"):
+    slow = "--trace=fdatasync,fsync", "--inject=fdatasync,fsync:delay_enter=500ms"
+    spawn("strace", "strace", "--follow-forks", "--output=/dev/null", *slow, *(f"--attach={processes[node].pid}" for node in NODES))
+processes["strace"].terminate()
+processes["strace"].wait()
+quiet()
+lead(3)
+only_on_3 = "nsenter", "--mount", f"--target={processes[3].pid}"
+with fault("the archive's share is gone on the leader alone", "ArchiveFailing"):
+    run(*only_on_3, "mount", "-t", "tmpfs", "-o", "ro", "tmpfs", os.path.abspath("archive"))
+    poll("another node leads", lambda: query('scribe_raft_is_leader{instance!="10.0.0.3:8001"} == 1'))
+assert "ArchiveFailing" in firing(), "the alert has ended with the leadership"
+run(*only_on_3, "umount", "--lazy", os.path.abspath("archive"))
+quiet()
+of_node_3 = "disk-3/data", "cluster/node-3"
+kill(3)
+for directory in of_node_3:
+    run("cp", "-a", directory, f"{directory}.copy")
+start(3)
+quiet()
+kill(3)
+for directory in of_node_3:
+    run("mv", directory, f"{directory}.newest")
+    run("mv", f"{directory}.copy", directory)
+with fault("one node starts from an old copy", "NodeNotReady"):
+    start(3)
+    poll("the leader refuses it", lambda: "replace" in attempt(*operator("cluster", "status")).stdout)
+kill(3)
+for directory in of_node_3:
+    run("rm", "-r", directory)
+    run("mv", f"{directory}.newest", directory)
+start(3)
+quiet()
+
+with fault("another file fills one disk", "DiskFull"):
+    space = os.statvfs("disk-3")
+    run("fallocate", "-l", space.f_bavail * space.f_frsize - 200 * MIB, "disk-3/filler")
+os.remove("disk-3/filler")
 with fault("another file fills the disks", "DiskFillsUp", "DiskFull", "RequestsFail"):
     for node in NODES:
         space = os.statvfs(f"disk-{node}")
@@ -223,6 +294,7 @@ with fault("one key directory is read-only", "CannotSign"):
 run("umount", "--lazy", "cluster/node-3")
 with fault("the key directories are read-only", "PublishingStalled"):
     run("mount", "--bind", "-o", "ro", "cluster", "cluster")
+poll("no node says that it can sign", lambda: query('sum(scribe_can{what="sign"}) == 0'))
 run("umount", "--lazy", "cluster")
 quiet()
 

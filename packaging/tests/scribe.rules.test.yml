@@ -110,6 +110,17 @@ tests:
       - { series: 'scribe_damaged_segments_total{job="scribe",instance="a"}', values: _ 1 }
     alert_rule_test: [{ alertname: ScribeDiskDamaged, eval_time: 0m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeDiskDamaged",alertstate="firing"})', eval_time: 1m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeDiskSlow, not for a fast or an idle disk
+    interval: 1m
+    input_series:
+      - { series: 'scribe_log_sync_microseconds_total{job="scribe",instance="a"}', values: 0+4000000x20 }
+      - { series: 'scribe_log_syncs_total{job="scribe",instance="a"}', values: 0+10x20 }
+      - { series: 'scribe_log_sync_microseconds_total{job="scribe",instance="b"}', values: 0+4000000x20 }
+      - { series: 'scribe_log_syncs_total{job="scribe",instance="b"}', values: 0+1000x20 }
+      - { series: 'scribe_log_sync_microseconds_total{job="scribe",instance="c"}', values: 9x20 }
+      - { series: 'scribe_log_syncs_total{job="scribe",instance="c"}', values: 1x20 }
+    alert_rule_test: [{ alertname: ScribeDiskSlow, eval_time: 14m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeDiskSlow",alertstate="firing"})', eval_time: 18m, exp_samples: [{ value: 1, labels: '{}' }] }]
   - name: ScribeCannotSign, not for one failure
     interval: 1m
     input_series:
@@ -120,6 +131,7 @@ tests:
     interval: 1m
     input_series:
       - { series: 'scribe_archive_failing{job="scribe",instance="a"}', values: 1x40 }
+      - { series: 'scribe_can{job="scribe",instance="a",what="archive"}', values: 0x40 }
     alert_rule_test: [{ alertname: ScribeArchiveFailing, eval_time: 29m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeArchiveFailing",alertstate="firing"})', eval_time: 31m, exp_samples: [{ value: 1, labels: '{}' }] }]
   - name: ScribeArchiveBehind, after a quarter of an hour
