@@ -11,6 +11,7 @@ use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::{History, Order};
 use super::listing::{FileListing, shown};
 use super::position::{Gap, Number};
+use super::reading::is_document;
 use super::snapshot::Snapshot;
 use super::source::{Identity, Source};
 use super::status::count_of;
@@ -129,6 +130,14 @@ impl Source<'_> {
                     continue;
                 }
                 Identity::Known(number, found) => (*found, self.doubled(*number, file)?),
+                // A walk would fetch each receipt again, and find the same changed lines.
+                Identity::New(Some((number, found)))
+                    if found.has_lines_changed_in_place()
+                        && !is_document(&self.format)
+                        && !claimed.contains(number) =>
+                {
+                    (*found, 0)
+                }
                 Identity::New(similar) => {
                     let similar = similar.filter(|(number, _)| !claimed.contains(number));
                     // With changed lines, the comparison place by place says which they are.

@@ -48,6 +48,13 @@ impl Comparison {
         self.differing == 0 && !self.has_other_lengths
     }
 
+    /// Whether some events differ, and later ones are equal again. A removed line would have moved those.
+    pub(super) fn has_lines_changed_in_place(&self) -> bool {
+        !self.is_shorter
+            && self.equal > SHARED_EVENTS_MAX.max(self.differing)
+            && self.first_difference.is_some_and(|first| self.equal >= first)
+    }
+
     /// Whether the file is plainly another one, and not the same with a few changes.
     fn is_hopeless(&self) -> bool {
         self.differing > self.equal.max(FIRST_RECEIPTS as u64 / 2)

@@ -238,3 +238,16 @@ fn older_archive_of_the_same_name_hides_no_gap_of_a_deleted_table() {
     sender.catch_up().unwrap();
     assert_eq!((ledger.events().len(), ledger.gaps().len()), (1, 1));
 }
+
+#[test]
+fn check_of_a_changed_line_fetches_each_receipt_once() {
+    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    let log = folder.path().join("audit.log");
+    append(&log, &lines(0..5_000));
+    sender(&ledger, folder.path()).catch_up().unwrap();
+    fs::write(&log, lines(0..5_000).replace("line 003000", "LINE 003000")).unwrap();
+    File::open(&log).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    let report = source(&ledger, folder.path()).check().unwrap();
+    assert_eq!((report.once, report.differing, report.missing), (4_999, 1, 0));
+    assert!(ledger.receipts.get() < 5_100, "{}", ledger.receipts.get());
+}
