@@ -90,6 +90,7 @@ pub(crate) struct Facts {
     pub(crate) lacks_signing_keys: Option<String>,
     /// Each of the following numbers counts failures in a row.
     pub(crate) failures_to_sign: u32,
+    pub(crate) failures_to_forward: u32,
     /// Each was for a checkpoint that a majority has signed.
     pub(crate) failures_to_show: u32,
     /// It asked for cosignatures as the leader. It tries its own record only after a majority has answered.
@@ -167,6 +168,8 @@ pub(crate) fn assess(facts: &Facts) -> Assessment {
     let lacks_cosigners = facts.leads && facts.rounds_without_majority >= FAILURES_MAX;
     let stuck =
         "entries wait in its log, and no majority takes them: check disks, links and their MTU";
+    let unheard =
+        "it hears the leader, but its writes do not arrive there: check links and their MTU";
     let unrecorded = "it cannot record what it signs, or read its tree: look at its log, and at the free space of its key directory";
     let stops_traffic = [
         (Serve, reason_if(facts.is_leaving, "the node is stopping")),
@@ -184,6 +187,7 @@ pub(crate) fn assess(facts: &Facts) -> Assessment {
         (Serve, facts.misses_entries()),
         (Sign, facts.lacks_signing_keys.clone()),
         (Commit, reason_if(facts.is_stuck_leader(), stuck)),
+        (Commit, reason_if(facts.failures_to_forward >= FAILURES_MAX, unheard)),
         (Serve, lags),
         (Serve, facts.catches_up.clone().filter(|_| !facts.leads)),
         (Serve, reason_if(is_behind, "it has not caught up with the leader")),

@@ -116,6 +116,8 @@ impl Node {
             catches_up: unless_caught_up("it has not caught up with the leader"),
             behind_for: base.consensus.lag().1,
             is_outvoted: base.publisher.is_outvoted(),
+            failures_to_forward: (health.current_leader)
+                .map_or(0, |leader| inner.writing.failures_to_forward(leader)),
             failures_to_sign: base.publisher.failures_to_sign(),
             failures_to_show: base.publisher.failures_to_show(),
             rounds_without_majority: base.publisher.rounds_without_majority(),

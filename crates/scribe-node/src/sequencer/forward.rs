@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use prost::Message as _;
 use scribe_store::internal::spawn;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -34,6 +35,7 @@ const MESSAGE_BYTES: usize = 12 * limits::MIB;
 /// On a long link, all places for messages stay taken. Then one more message leaves after each such gap, up to a limit.
 const DISTANT_GAP: Duration = Duration::from_millis(4);
 const DISTANT_MESSAGES_MAX: usize = 40;
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An estimate of the leader's steady clock, from its last response. No wall clock has a part in it. After a change of
 /// leader the estimate is wrong, the first message expires, and that response corrects it.
@@ -85,6 +87,8 @@ struct Link {
     is_older: AtomicBool,
     /// Each [`CheckpointWish`] holds a reference.
     wishes: Arc<()>,
+    /// The leader that did not answer the last message, and the probes that it has not answered since.
+    unanswered: Mutex<Option<(NodeId, u32)>>,
 }
 
 /// While one exists, the leader begins a checkpoint after each forwarded message. To ask later costs a round trip.
@@ -103,6 +107,7 @@ impl Forwarder {
             clock,
             is_older: AtomicBool::new(false),
             wishes: Arc::default(),
+            unanswered: Mutex::default(),
         });
         let caller = Arc::clone(&link);
         spawn(async move {
@@ -153,6 +158,34 @@ impl Forwarder {
         CheckpointWish { _counted: Arc::clone(&self.link.wishes) }
     }
 
+    /// For a caller that has given up a message to this leader.
+    pub(crate) fn note_no_answer(&self, leader: NodeId) {
+        self.link.note_no_answer(leader);
+    }
+
+    /// How many probes in a row this leader has not answered.
+    pub(crate) fn failed_probes(&self, leader: NodeId) -> u32 {
+        self.link.unanswered.lock().filter(|(id, _)| *id == leader).map_or(0, |(_, count)| count)
+    }
+
+    /// Tries the way to the leader, if a message got no answer. A balancer sends no write to a node that is not ready,
+    /// so writes cannot show that the way is open again.
+    pub(crate) async fn probe(&self, leader: Option<NodeId>) {
+        let link = &self.link;
+        let Some((leader, count)) = ({
+            let mut unanswered = link.unanswered.lock();
+            unanswered.take_if(|(id, _)| Some(*id) != leader);
+            *unanswered
+        }) else {
+            return;
+        };
+        let wait = Wait::Deadline(PROBE_TIMEOUT);
+        let answer =
+            link.consensus.call(leader, Lane::Forward, kind::STATUS, Vec::new(), wait).await;
+        *link.unanswered.lock() =
+            is_unanswered(&answer).then_some((leader, count.saturating_add(1)));
+    }
+
     /// Appends jobs in order, in as many messages as the leader's limit demands.
     pub(crate) async fn append_all(
         &self,
@@ -185,7 +218,15 @@ impl Forwarder {
     }
 }
 
+fn is_unanswered(answer: &Result<Bytes, CallError>) -> bool {
+    !matches!(answer, Ok(_) | Err(CallError::Remote { .. }))
+}
+
 impl Link {
+    fn note_no_answer(&self, leader: NodeId) {
+        self.unanswered.lock().get_or_insert((leader, 0));
+    }
+
     /// Responds to each item. A further message leaves when the one before it is answered.
     async fn send(&self, mut batch: Vec<Item>, order: Order) {
         let bytes: usize = batch.iter().map(|item| item.job.byte_length()).sum();
@@ -251,6 +292,9 @@ impl Link {
             answer = call => answer,
             () = self.consensus.superseded(leader, grace) => Err(CallError::TimedOut),
         };
+        if is_unanswered(&answer) {
+            self.note_no_answer(leader);
+        }
         let hear = |answer: &ForwardAnswer| {
             self.clock.hear(answer.steady_ms);
             self.is_older.store(answer.steady_ms == 0, Ordering::Relaxed);

@@ -235,3 +235,24 @@ async fn distant_voter_is_awaited_after_a_replacement() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_whose_writes_do_not_reach_the_leader_is_not_ready_until_they_would() {
+    let cluster = TestCluster::with(3, |options| options.consensus = Default::default()).await;
+    let (leader, follower) = (cluster.leader().await, cluster.node(cluster.follower().await));
+    follower.append(put("before", "v")).await.unwrap();
+    let lead_to = |raft_addr: String| {
+        let address = PeerAddress { raft_addr, http_addr: "127.0.0.1:1".to_owned() };
+        follower.consensus().learn_address(leader, address);
+    };
+    let closing = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    lead_to(closing.local_addr().unwrap().to_string());
+    tokio::spawn(async move { while closing.accept().await.is_ok() {} });
+    let is_unready = async || follower.ready().is_err_and(|why| why.contains("do not arrive"));
+    tokio::select! {
+        () = async { while follower.append(put("lost", "v")).await.is_err() {} } => panic!("a write has arrived"),
+        () = eventually("the follower is not ready", is_unready) => {}
+    }
+    lead_to(cluster.raft_addr(leader));
+    eventually("it is ready without a write", async || follower.ready().is_ok()).await;
+}

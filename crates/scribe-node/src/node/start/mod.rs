@@ -332,6 +332,7 @@ impl Node {
             node.start_duty(super::duties::floors::KeepFloors::default());
             node.start_duty(background::WatchReplication::new());
             node.start_in(|node| &node.inner.archiving, reach::ProbeStore);
+            node.start_in(|node| &node.inner.writing, super::writing::ProbeLeader);
             node.spawn("close removed peers", upkeep::close_removed_peers);
         } else if follow.is_none() {
             clock::update(&node.inner.clock).await;

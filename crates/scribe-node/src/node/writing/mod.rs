@@ -18,11 +18,12 @@ use scribe_proof::index::TreeSize;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::base::duty::{Duty, Step, Wake};
 use super::base::{Base, REQUEST_TIMEOUT, outcome};
 use super::members::Members;
 use super::proving::Proofs;
 use super::{Appended, ImportedEntry, Transaction, TransactionAppended, Write};
-use crate::consensus::Leadership;
+use crate::consensus::{Leadership, NodeId};
 use crate::limits;
 use crate::sequencer::Unit;
 use crate::sequencer::derived::stream_tag;
@@ -55,6 +56,19 @@ struct State {
     begun: AtomicBool,
 }
 
+/// Finds out whether a forwarded write that got no answer was an accident.
+pub(crate) struct ProbeLeader;
+
+impl Duty<Writing> for ProbeLeader {
+    const NAME: &'static str = "probe the leader";
+
+    async fn step(&mut self, writing: &Writing) -> Step {
+        let leader = writing.base.consensus.current_leader().await;
+        writing.state.forwarder.probe(leader).await;
+        Ok(Wake::after(Duration::from_secs(1)))
+    }
+}
+
 impl Writing {
     pub(crate) fn new(base: Arc<Base>, members: Members, proofs: Proofs) -> Self {
         let forwarder = Forwarder::start(base.consensus.clone());
@@ -69,6 +83,10 @@ impl Writing {
     ) -> Vec<Result<Appended, AppendError>> {
         let outcomes = self.append_jobs(writes.into_iter().map(Job::Write).collect(), order).await;
         outcomes.into_iter().map(|outcome| first_entry(outcome?)).collect()
+    }
+
+    pub(crate) fn failures_to_forward(&self, leader: NodeId) -> u32 {
+        self.state.forwarder.failed_probes(leader)
     }
 
     pub(crate) fn wish_checkpoint(&self) -> CheckpointWish {
@@ -232,9 +250,10 @@ impl Writing {
                     return vec![Err(error); count];
                 }
                 let forwarded = self.state.forwarder.append_all(leader, jobs, order);
-                tokio::time::timeout_at(deadline, forwarded)
-                    .await
-                    .unwrap_or_else(|_| vec![Err(AppendError::UnknownOutcome); count])
+                tokio::time::timeout_at(deadline, forwarded).await.unwrap_or_else(|_| {
+                    self.state.forwarder.note_no_answer(leader);
+                    vec![Err(AppendError::UnknownOutcome); count]
+                })
             }
             // All or none: the sequencer could refuse the first jobs, become leader, and take the rest.
             Leadership::Waiting { leader: None } | Leadership::Stopped => {
