@@ -58,6 +58,8 @@ pub(super) struct Catalog {
     by_first_length: HashMap<u64, Vec<Number>>,
     /// The index and private hash of the last entry that this process has sent for a position.
     pub(super) last_sent: HashMap<Number, (u64, u64)>,
+    /// The index of the newest position when the files were listed.
+    pub(super) listed_after: Option<u64>,
 }
 
 fn file_name(path: &str) -> &str {
@@ -244,26 +246,36 @@ impl Catalog {
         Ok(())
     }
 
+    /// An event that this process has read needs a receipt only to learn of its erasure: a later export may lack it then.
+    /// One that was sent since the listing needs none, because the listed files are older than any erasure of it.
+    ///
     /// # Errors
     /// The ledger refuses.
     pub(super) fn ends(&self, ledger: &dyn Ledger, numbers: &[Number]) -> Result<Vec<Ends>, Error> {
-        let positions = numbers.iter().map(|number| &self.get(*number).position);
-        let both = positions.flat_map(|position| [position.first_index, position.last_index]);
-        let mut found = ledger.commitments(&Vec::from_iter(both.flatten()))?.into_iter();
-        let mut next = |index: Option<u64>| index.and_then(|_| found.next().flatten());
-        let ends = |number: &Number| {
+        let known_ends = |number: &Number| {
             let known = self.get(*number);
             let Position { first_index, first_length, last_index, .. } = known.position;
             let sent = self.last_sent.get(number).filter(|(index, _)| Some(*index) == last_index);
-            let mut end = |index, length, hash| {
-                next(index).map(|commitment| EndEvent { commitment, length, hash })
-            };
-            Ends {
-                first: end(first_index, Some(first_length), known.first_hash()),
-                last: end(last_index, None, sent.map(|(_, hash)| *hash)),
-            }
+            [
+                (first_index, Some(first_length), known.first_hash()),
+                (last_index, None, sent.map(|(_, hash)| *hash)),
+            ]
         };
-        Ok(numbers.iter().map(ends).collect())
+        let is_fresh = |index: u64, hash: Option<u64>| {
+            hash.is_some() && self.listed_after.is_none_or(|before| before < index)
+        };
+        let wanted = (numbers.iter().flat_map(known_ends))
+            .filter_map(|(index, _, hash)| index.filter(|index| !is_fresh(*index, hash)));
+        let mut found = ledger.commitments(&Vec::from_iter(wanted))?.into_iter();
+        let mut end = |(index, length, hash): (Option<u64>, Option<u64>, Option<u64>)| {
+            if is_fresh(index?, hash) {
+                return hash.map(EndEvent::Read);
+            }
+            let commitment = found.next().flatten()?;
+            Some(hash.map_or(EndEvent::Stored { commitment, length }, EndEvent::Read))
+        };
+        let ends = numbers.iter().map(known_ends);
+        Ok(ends.map(|[first, last]| Ends { first: end(first), last: end(last) }).collect())
     }
 
     /// For each position that has such an entry, unless it is erased.

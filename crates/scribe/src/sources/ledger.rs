@@ -5,7 +5,6 @@ use std::ops::Range;
 use scribe_proof::{Hash, Leaf, Opening, Receipt, commitment};
 
 use super::error::Error;
-use super::listing::private_hash;
 use super::position::{Batch, Span};
 
 /// One version of a key below `sources/`.
@@ -53,27 +52,25 @@ pub(super) struct Ends {
     pub(super) last: Option<EndEvent>,
 }
 
-/// An event that is looked for in each line of a new file. A commitment for each would cost more than the load itself,
-/// so what else is known about the event rules most lines out.
-pub(super) struct EndEvent {
-    pub(super) commitment: Commitment,
-    pub(super) length: Option<u64>,
-    /// Its private hash, if this process has read it.
-    pub(super) hash: Option<u64>,
+/// An event that is looked for in each line of a new file. A commitment for each line would cost more than the load.
+pub(super) enum EndEvent {
+    /// Its private hash: this process has read it.
+    Read(u64),
+    Stored {
+        commitment: Commitment,
+        length: Option<u64>,
+    },
 }
 
 impl EndEvent {
-    /// An event that a dry run takes as stored.
-    pub(super) fn unsent(bytes: &[u8]) -> EndEvent {
-        let commitment = Commitment::unsalted(bytes);
-        EndEvent { commitment, length: None, hash: Some(private_hash(bytes)) }
-    }
-
     /// `hash` is the private hash of `bytes`.
     pub(super) fn is_of(&self, bytes: &[u8], hash: u64) -> bool {
-        self.length.is_none_or(|own| own == bytes.len() as u64)
-            && self.hash.is_none_or(|own| own == hash)
-            && self.commitment.is_of(bytes)
+        match self {
+            EndEvent::Read(own) => *own == hash,
+            EndEvent::Stored { commitment, length } => {
+                length.is_none_or(|own| own == bytes.len() as u64) && commitment.is_of(bytes)
+            }
+        }
     }
 }
 

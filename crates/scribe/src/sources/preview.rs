@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::edits::{RECENT_POSITIONS, Relation};
 use super::error::{Error, FileProblem, ProblemKind};
 use super::ledger::{EndEvent, Ends};
-use super::listing::{FileListing, ListedFile, shown};
+use super::listing::{FileListing, ListedFile, private_hash, shown};
 use super::position::{Gap, GapKind, Number};
 use super::reading::{Events, Progress, is_document};
 use super::snapshot::Snapshot;
@@ -228,8 +228,8 @@ impl Source<'_> {
             let warnings = whole.warnings.iter().cloned().chain(contents.warnings());
             preview.warnings.extend(warnings.map(|warning| warning.to_string()));
             let first = Events::open(&file.snapshot, &self.format, Progress::default())?.read()?;
-            let [first, last] =
-                [first, last].map(|event| event.map(|event| EndEvent::unsent(&event.bytes)));
+            let [first, last] = [first, last]
+                .map(|event| event.map(|event| EndEvent::Read(private_hash(&event.bytes))));
             let alike = plan.sent.entry(file.first_hash).or_default();
             plan.recent.insert(0, ((file.first_hash, alike.len()), Ends { first, last }));
             plan.recent.truncate(RECENT_POSITIONS);

@@ -181,6 +181,7 @@ impl<'a> Sender<'a> {
 
     fn pass(&mut self) -> Result<(), Error> {
         let listing = &self.source.list();
+        self.source.catalog.listed_after = self.newest_index();
         if self.is_from_end {
             Source::expect_old_files(listing)?;
         }

@@ -251,3 +251,13 @@ fn check_of_a_changed_line_fetches_each_receipt_once() {
     assert_eq!((report.once, report.differing, report.missing), (4_999, 1, 0));
     assert!(ledger.receipts.get() < 5_100, "{}", ledger.receipts.get());
 }
+
+#[test]
+fn load_of_many_files_fetches_no_receipt() {
+    let (folder, ledger) = (tempfile::tempdir().unwrap(), MemoryLedger::default());
+    for day in 0..12 {
+        append(&folder.path().join(format!("audit.log-{day}")), &lines(200 * day..200 * day + 200));
+    }
+    sender(&ledger, folder.path()).catch_up().unwrap();
+    assert_eq!((ledger.events().len(), ledger.receipts.get()), (2_400, 0));
+}
