@@ -14,8 +14,9 @@ function health({ reachable, error, catch_up: fetched, mending, not_ready: reaso
 function summary({ members, leader, failures_tolerated: spare, warning }) {
   const voters = members.filter(({ role }) => role === "voter");
   const up = voters.filter(({ reachable }) => reachable).length;
-  if (!leader || up <= voters.length / 2) return note("bad", "Nothing can be written.",
+  if (up <= voters.length / 2) return note("bad", "Nothing can be written.",
     `${up} of ${voters.length} voters answer, and more than half are needed.`);
+  if (!leader) return note("bad", "Nothing can be written.", "This node hears no leader.");
   if (voters.length === 1) return note("wait", "One node.",
     "If it fails, the ledger stops until it is back. Three nodes go on when one fails.");
   return warning ? note("wait", sentence(warning)) : note(spare ? "good" : "wait", `${up} of ${voters.length} voters answer.`,

@@ -51,7 +51,8 @@ pub(crate) async fn cluster(State(app): State<App>) -> Reply {
     }
     let voters = members.iter().filter(|member| member.role == VOTER).count();
     let cluster = Cluster {
-        leader: node.current_leader,
+        // A node that is cut off remembers a leader that may be gone.
+        leader: node.current_leader.filter(|_| removed || is_in_touch(&app.node)),
         node,
         failures_tolerated: failures_tolerated(voters, in_step(&members, &dependable)),
         warning: match removed {
