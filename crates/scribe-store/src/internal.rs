@@ -7,7 +7,7 @@ pub use crate::archive::inner::{
 pub use crate::archive::local_reads::without_archive;
 pub use crate::archive::note_text::ErasedNote;
 pub use crate::archive::notes::{mark_moved, moved_to};
-pub use crate::archive::past_gaps::IntactEntries;
+pub use crate::archive::past_gaps::{IntactEntries, last_archived};
 pub use crate::ledger::erasures::compact::CompactErasures;
 pub use crate::pack::file::open_plain;
 #[cfg(feature = "fuzzing")]
@@ -172,4 +172,12 @@ pub fn ensure_summary(store: &Store, segment: &SealedSegment) -> io::Result<()> 
 pub fn await_segment(store: &Store, last: &SealedSegment) {
     let size = last.footer.end_size.get();
     store.0.mask.awaited.store(size, std::sync::atomic::Ordering::Release);
+}
+
+/// The text of the file `RESTORED` while the restore is not finished.
+pub const RESTORE_UNFINISHED: &str = "unfinished\n";
+
+/// Whether a restore into this data directory has begun, and has not ended. Its log is then whole, but too short.
+pub fn is_unfinished_restore(data_dir: &std::path::Path) -> bool {
+    std::fs::read_to_string(data_dir.join("RESTORED")).is_ok_and(|text| text == RESTORE_UNFINISHED)
 }

@@ -9,6 +9,7 @@ use scribe_proof::checkpoint::SignedCheckpoint;
 use scribe_proof::hash::empty_root;
 use scribe_proof::index::TreeSize;
 use scribe_proof::rotation::LedgerKeys;
+use scribe_store::internal::is_unfinished_restore;
 
 use super::archiving::evicted_to;
 use super::options::{NodeOptions, StartError};
@@ -19,6 +20,7 @@ use super::start::opening::{OpenStore, log_options, open_stopped};
 use super::start::restriction::Restriction;
 use crate::cluster::files::{ClusterFiles, set_member_files_aside};
 use crate::consensus;
+use crate::consensus::raft::state_machine::applied_voters;
 use crate::keys::{KeyDir, KeyError, Keys, LastSigned, begin_record};
 use crate::publisher::announced;
 use crate::store::error::{IoContext as _, StoreError};
@@ -133,11 +135,27 @@ pub fn new_keys(options: &NodeOptions) -> Result<RepairOutcome, StartError> {
     take_new_keys(options).map(|(outcome, ..)| outcome)
 }
 
+/// The data of a member run only with its own key directory, which names its cluster.
+fn expect_no_peers(options: &NodeOptions, store: &Store) -> Result<(), StartError> {
+    let voters = applied_voters(store).context("read the members in", &options.data_dir)?;
+    if voters.iter().all(|id| *id == store.log().identity().node_id) {
+        return Ok(());
+    }
+    Err(StartError::Identity {
+        rule: format!(
+            "new keys are for a node without peers, found that `{}` has the voters {voters:?}",
+            options.data_dir.display()
+        ),
+        hint: "the data are unchanged; if a majority is lost, run `scribe export --stale`, then `scribe import` into new directories"
+            .to_owned(),
+    })
+}
+
 pub(crate) fn take_new_keys(
     options: &NodeOptions,
 ) -> Result<(RepairOutcome, TreeSize, bool), StartError> {
     let Opened { store, keys, _lock } = open(options, true)?.ok_or_else(|| no_ledger(options))?;
-    let taken = take_over(options, &store, &keys);
+    let taken = expect_no_peers(options, &store).and_then(|()| take_over(options, &store, &keys));
     let paused = taken.and_then(|taken| taken.then(|| pause_retention(&store)).transpose());
     let size = store.applied_size();
     store.shutdown();
@@ -341,6 +359,14 @@ pub fn repair(
     let Some(identity) = read_identity(&*disk, &options.data_dir)? else {
         return Err(no_ledger(options));
     };
+    if action == Repair::Check && is_unfinished_restore(&options.data_dir) {
+        return Ok(RepairOutcome {
+            summary: "the data directory is not complete".to_owned(),
+            damage: vec![
+                "its restore is not finished: run the same `scribe restore` again".to_owned(),
+            ],
+        });
+    }
     if action == Repair::AcceptLoss {
         let report = repair_accept_loss(&disk, &options.data_dir, &log_options(options))?;
         if report.damage.is_some() {

@@ -15,7 +15,7 @@ use crate::store::damage::corrupt;
 use crate::store::segment::format::{
     SEGMENT_HEADER_LENGTH, SealedSegment, SegmentHeader, is_footer,
 };
-use crate::store::segment::frame::{self, Frame, LogIndex};
+use crate::store::segment::frame::{self, Frame, LogId, LogIndex};
 use crate::store::view::reading::entry::entry_from;
 use crate::store::view::types::Entry;
 use crate::world::blocking;
@@ -47,6 +47,7 @@ impl IntactEntries {
             size: TreeSize::EMPTY,
             next: Some(LogIndex(0)),
             is_size_known: true,
+            last: None,
         };
         Self { pieces: read.buffered(PIECES_AHEAD).boxed(), walk }
     }
@@ -78,6 +79,22 @@ impl IntactEntries {
     }
 }
 
+/// The last intact log entry of an archive. Only committed entries are archived.
+///
+/// # Errors
+/// As [`IntactEntries::read`].
+pub async fn last_archived(bucket: &Bucket, owner: &Owner) -> Result<Option<LogId>, FetchError> {
+    let pieces = Pieces::list_with_gaps(bucket, 0).await?;
+    for place in Vec::from_iter(pieces.places()).into_iter().rev() {
+        let mut entries = IntactEntries::new(bucket, owner, &pieces.starting_at(place));
+        entries.read().await?;
+        if entries.walk.last.is_some() {
+            return Ok(entries.walk.last);
+        }
+    }
+    Ok(None)
+}
+
 #[derive(Debug, Clone, Copy)]
 struct Walk {
     cluster_id: [u8; 16],
@@ -86,6 +103,7 @@ struct Walk {
     next: Option<LogIndex>,
     /// After a gap, `size` is only a lower bound, until a frame with leaves or a footer names it.
     is_size_known: bool,
+    last: Option<LogId>,
 }
 
 impl Walk {
@@ -117,7 +135,7 @@ impl Walk {
 
     fn frame(&mut self, frame: &Frame, entries: &mut Vec<Entry>) -> io::Result<()> {
         self.is_size_known &= self.next == Some(frame.log_id.index);
-        self.next = Some(frame.log_id.index.next());
+        (self.next, self.last) = (Some(frame.log_id.index.next()), Some(frame.log_id));
         let named = TreeSize::new(frame.first_leaf.get());
         let size = if self.is_size_known { self.size } else { self.size.max(named) };
         if frame.count == 0 || !frame.takes_leaves(size) {
@@ -140,6 +158,7 @@ impl Walk {
             )));
         }
         (self.size, self.next, self.is_size_known) = (size, next, true);
+        self.last = Some(footer.last_log_id);
         Ok(())
     }
 }

@@ -123,11 +123,16 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             .map(drop)
             .map_err(hinted);
     }
+    let has_policy = options.policy.is_some();
     let report = show(&arguments, audit(audited, options).await, text)?;
     for note in &report.notes {
         say(format_args!("note: {note}"));
     }
-    if !report.signatures.trusted {
+    if !report.signatures.trusted && has_policy {
+        say(
+            "note: no signature was checked, because there is no checkpoint; --checkpoint FILE gives one",
+        );
+    } else if !report.signatures.trusted {
         say(
             "note: no --vkey or --policy: signatures were checked against nothing you trust, only the hashes were",
         );

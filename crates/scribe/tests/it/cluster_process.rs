@@ -536,10 +536,34 @@ async fn survivor_exports_its_whole_log_and_can_still_rejoin() {
     assert!(code == 1 && said.contains("add --stale"), "{said}");
     let (code, lines, said) = cluster.run(&[&export[..], &["--stale"]].concat());
     assert!(code == 0 && lines.contains("paid-7732") && said.contains("highest term"), "{said}");
+    assert!(said.contains("not compared with an archive"), "{said}");
+    let (code, _, said) =
+        cluster.run(&["repair", "--new-keys", "--data-dir", &data, "--key-dir", "new-keys"]);
+    assert!(code == 1 && said.contains("a node without peers"), "{said}");
     cluster.nodes.values_mut().for_each(|node| node.start(&[]));
     cluster.all_ready().await;
     cluster.same_everywhere().await;
     cluster.stop_and_check().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn export_of_a_survivor_fails_if_the_archive_has_more() {
+    let (mut cluster, folder) = (Processes::start().await, tempfile::tempdir().unwrap());
+    let archive = format!("file://{}", folder.path().display());
+    cluster.node_mut(3).terminate().await;
+    for id in [1, 2] {
+        cluster.node_mut(id).terminate().await;
+        cluster.node_mut(id).start(&["--archive", &archive]);
+    }
+    let put = ["put", "payment", "paid", "--wait=archived", "--server", &cluster.node(1).url()];
+    eventually("a write is archived", async || cluster.run(&put).0 == 0).await;
+    [1, 2].into_iter().for_each(|id| cluster.node_mut(id).kill());
+    for (id, exit, words) in [(3, 3, "that this log lacks"), (1, 0, "all entries of the archive")] {
+        let export = ["export", "--stale", "--out", "-", "--data-dir", "data", "--key-dir", "keys"];
+        let mut export = crate::processes::command(&cluster.node(id).home, &export);
+        let (code, _, said) = crate::processes::outcome(export.env("SCRIBE_ARCHIVE", &archive));
+        assert!(code == exit && said.contains(words), "{said}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -599,4 +623,8 @@ async fn rolled_back_member_elects_no_one_and_gets_no_entries() {
         table.contains("node 3 can commit, sign, serve\n") && table.contains("tolerated: 0"),
         "{table}{said}"
     );
+    // Node 2 has the longer log, so it leads. Without it, two of three voters still answer.
+    cluster.node_mut(2).kill();
+    let status = || cluster.run(&["cluster", "status", "--server", &url]).0;
+    eventually("status says that nothing can be written", async || status() == 2).await;
 }

@@ -50,6 +50,13 @@ async fn entries_around_a_lost_object_are_exported_and_imported() {
     let (new, url) = (Served::start(), format!("http://{}", server.addr));
     let (code, _, said) = new.run(&["export", "--out", "rest", "--server", &url]);
     assert!(code != 0 && said.contains("--past-gaps"), "{said}");
+    // A restore stops at the gap. What it leaves has no damage, and must not pass a drill.
+    let drill = ["--data-dir", "drill", "--key-dir", "drill-keys"];
+    assert_eq!(new.run(&[&["restore", &url_of(folder.path())], &drill[..]].concat()).0, 3);
+    for check in [&["repair", "--check", "--data-dir", "drill"][..], &["audit", "drill"]] {
+        let (code, _, said) = new.run(check);
+        assert!(code != 0 && said.contains("is not finished"), "{said}");
+    }
     let sources = [
         ("--archive", url_of(folder.path()), 3, "found 1 without either", 10),
         ("--server", url, 0, "checked against the", 100),

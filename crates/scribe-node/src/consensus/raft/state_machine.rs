@@ -65,6 +65,11 @@ fn stored_membership(bytes: &[u8]) -> io::Result<StoredMembershipOf<TypeConfig>>
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
+/// The voters of the last applied membership.
+pub(crate) fn applied_voters(store: &Store) -> io::Result<Vec<u64>> {
+    Ok(stored_membership(&store.applied().membership)?.voter_ids().collect())
+}
+
 /// Applies the rest of the log, committed or not, to look at a stopped node's data. So it may seal nothing.
 pub fn replay(store: &Store) -> io::Result<()> {
     replay_before(store, u64::MAX)

@@ -20,7 +20,7 @@ use crate::world::disk::real::RealDisk;
 /// File in a data directory that was made from an archive, until the first start has appended to the archive.
 pub const RESTORED_FILE: &str = "RESTORED";
 /// Its text while the restore is not finished.
-pub(super) const UNFINISHED: &str = "unfinished\n";
+pub(super) const UNFINISHED: &str = scribe_store::internal::RESTORE_UNFINISHED;
 /// Its text in the directory of a node that follows an archive.
 pub(super) const FOLLOWS: &str = "follows\n";
 /// Begins its text when the restore is finished. The log index of the new node's membership follows.

@@ -9,6 +9,7 @@ use scribe_client::Client;
 use scribe_client::wire::WithFormat;
 use scribe_node::internal::SurvivorLog;
 use scribe_proof::TreeSize;
+use scribe_store::internal::last_archived;
 
 use super::super::common::searching::summary::say_gone;
 use super::super::output::{Failure, say};
@@ -19,6 +20,7 @@ use super::source::{
 use super::writer::{Exported, Writer};
 use super::{Arguments, expect_values, offline, past_gaps, stopped_node};
 use crate::cli::common::gaps::PAST_GAPS_HINT;
+use crate::cli::common::serving::archive::open_existing;
 use crate::cli::common::serving::node::{node_options, start_failure};
 use crate::ledger::level::{Feature, FormatLevel};
 use crate::limits;
@@ -84,6 +86,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
             "entries that came after the archive's last object are not in the file, and are not counted",
         );
     }
+    let mut is_behind_archive = false;
     if let (Some(committed), Some(term), Some(index)) =
         (exported.committed_size, exported.last_term, exported.last_log_index)
     {
@@ -92,6 +95,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
              the log ends in term {term} at log index {index}: of several exports, import the one with the highest term, then the highest index",
             exported.tree_size - committed
         ));
+        is_behind_archive = archive_is_ahead(arguments, (term, index)).await;
     } else if arguments.stale {
         say(
             "log entries that the node has not applied are left out, and may be acknowledged writes\n\
@@ -102,6 +106,10 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
     if arguments.client.output().is_json() && path.as_os_str() != "-" {
         arguments.client.output().print("", &exported)?;
     }
+    if is_behind_archive {
+        return Err(Failure::verification("the archive has acknowledged entries that this log lacks")
+            .hint("the file has this node's whole log. Unless another survivor's export ends with 0, use `scribe restore` instead, even if that gives fewer entries"));
+    }
     if let Some(count) = exported.without_value {
         return Err(Failure::verification(format!(
             "each entry needs its value, or an erasure that covers it; found {count} without either"
@@ -109,6 +117,29 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
         .hint("the file has all other entries; the erasure of these values may be in a gap"));
     }
     expect_values(exported.missing)
+}
+
+/// Compares a survivor's last term and log index with the archive's. Says so if that is not possible.
+async fn archive_is_ahead(arguments: &Arguments, own: (u64, u64)) -> bool {
+    let compare = async {
+        let config = arguments.directory.load()?;
+        let url = config.archive.as_deref();
+        let url = url.ok_or_else(|| Failure::user("the setting `archive` is missing"))?;
+        let bucket = open_existing(url, &config).await?;
+        let owner = bucket.owner().await?;
+        let owner = owner.ok_or_else(|| Failure::user(format!("{url} is no archive")))?;
+        let last = last_archived(&bucket, &owner).await?;
+        Ok::<_, Failure>(last.is_some_and(|last| (last.term, last.index.0) > own))
+    };
+    match compare.await {
+        Ok(true) => return true,
+        Ok(false) => say("the log has all entries of the archive"),
+        Err(failure) => say(format_args!(
+            "not compared with an archive, which may have acknowledged writes that this log lacks: {}",
+            failure.message
+        )),
+    }
+    false
 }
 
 fn say_gaps(exported: &Exported, checked: &str, path: &Path) {

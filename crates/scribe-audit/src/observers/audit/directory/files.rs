@@ -116,6 +116,12 @@ impl Inventory {
     }
 
     fn names(&mut self, directory: &Path) -> Result<(), AuditError> {
+        if scribe_store::internal::is_unfinished_restore(directory) {
+            return Err(AuditError::User {
+                message: format!("the restore into `{}` is not finished", directory.display()),
+                hint: "run the same `scribe restore` again".to_owned(),
+            });
+        }
         for name in list(directory).map_err(|error| AuditError::io(directory.display(), &error))? {
             match name.as_str() {
                 VOTE_NAME | WATERMARKS_NAME | MANIFEST_NAME | "log" | "index" => {}
