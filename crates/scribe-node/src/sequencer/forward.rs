@@ -172,18 +172,16 @@ impl Forwarder {
     /// so writes cannot show that the way is open again.
     pub(crate) async fn probe(&self, leader: Option<NodeId>) {
         let link = &self.link;
-        let Some((leader, count)) = ({
-            let mut unanswered = link.unanswered.lock();
-            unanswered.take_if(|(id, _)| Some(*id) != leader);
-            *unanswered
-        }) else {
-            return;
-        };
+        link.unanswered.lock().take_if(|(id, _)| Some(*id) != leader);
+        let Some(leader) = leader.filter(|_| link.unanswered.lock().is_some()) else { return };
         let wait = Wait::Deadline(PROBE_TIMEOUT);
         let answer =
             link.consensus.call(leader, Lane::Forward, kind::STATUS, Vec::new(), wait).await;
-        *link.unanswered.lock() =
-            is_unanswered(&answer).then_some((leader, count.saturating_add(1)));
+        let mut unanswered = link.unanswered.lock();
+        // A write may have been answered meanwhile.
+        let is_still_silent = |(id, _): &(NodeId, u32)| *id == leader && is_unanswered(&answer);
+        *unanswered =
+            unanswered.filter(is_still_silent).map(|(id, count)| (id, count.saturating_add(1)));
     }
 
     /// Appends jobs in order, in as many messages as the leader's limit demands.
@@ -292,8 +290,9 @@ impl Link {
             answer = call => answer,
             () = self.consensus.superseded(leader, grace) => Err(CallError::TimedOut),
         };
-        if is_unanswered(&answer) {
-            self.note_no_answer(leader);
+        match is_unanswered(&answer) {
+            true => self.note_no_answer(leader),
+            false => *self.unanswered.lock() = None,
         }
         let hear = |answer: &ForwardAnswer| {
             self.clock.hear(answer.steady_ms);

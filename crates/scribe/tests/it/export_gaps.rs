@@ -1,6 +1,7 @@
 //! `scribe export --past-gaps`, after the archive has lost an object that no node has.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use scribe::archive::progress::ArchiveOptions;
 use scribe_proof::LeafIndex;
@@ -23,15 +24,17 @@ async fn entries_around_a_lost_object_are_exported_and_imported() {
     })
     .await;
     let objects = || {
-        let files = std::fs::read_dir(folder.path().join("log/0000000001")).unwrap();
-        BTreeSet::from_iter(files.map(|file| file.unwrap().path()))
+        let list = |path| std::fs::read_dir(path).unwrap().map(|file| file.unwrap().path());
+        BTreeSet::from_iter(list(folder.path().join("log")).flat_map(list))
     };
-    let mut with_erasure = None;
+    let mut with_erasure = PathBuf::new();
     for tens in 0..35 {
-        if tens == 14 {
+        // The first erasure raises the format level, so the second is the first entry of its object.
+        if let 2 | 14 = tens {
             let before = objects();
-            erase(&ledger.node, "key/3").await;
-            with_erasure = objects().difference(&before).next().cloned();
+            erase(&ledger.node, &format!("key/{tens}")).await;
+            archive_all(&ledger.node).await;
+            with_erasure = objects().difference(&before).next().unwrap().clone();
         }
         fill(&ledger, 10 * tens..10 * tens + 10).await;
         archive_all(&ledger.node).await;
@@ -40,9 +43,11 @@ async fn entries_around_a_lost_object_are_exported_and_imported() {
     ledger.node.publish(size).await.unwrap();
     archive_all(&ledger.node).await;
     let all = ledger.node.entries(LeafIndex::FIRST, usize::MAX, usize::MAX).unwrap();
-    eventually("two segments are evicted", async || ledger.node.evicted().unwrap().0 >= 2).await;
+    let segment = with_erasure.parent().unwrap().file_name().unwrap().to_str().unwrap();
+    let is_evicted = async || ledger.node.evicted().unwrap().0 > segment.parse().unwrap();
+    eventually("its segment is evicted", is_evicted).await;
     ledger.node.shutdown().await;
-    std::fs::remove_file(with_erasure.unwrap()).unwrap();
+    std::fs::remove_file(with_erasure).unwrap();
     let node = scribe::node::Node::start(ledger.options.clone()).await.unwrap();
     node.publish(size).await.unwrap();
     let server = TestServer::over(&node).await;

@@ -63,7 +63,9 @@ impl Duty<Writing> for ProbeLeader {
     const NAME: &'static str = "probe the leader";
 
     async fn step(&mut self, writing: &Writing) -> Step {
-        let leader = writing.base.consensus.current_leader().await;
+        let consensus = &writing.base.consensus;
+        // A leader that is silent is another fault.
+        let leader = consensus.current_leader().await.filter(|_| consensus.in_touch().is_ok());
         writing.state.forwarder.probe(leader).await;
         Ok(Wake::after(Duration::from_secs(1)))
     }
