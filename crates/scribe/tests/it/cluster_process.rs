@@ -604,7 +604,9 @@ async fn rolled_back_member_elects_no_one_and_gets_no_entries() {
     cluster.node_mut(3).terminate().await;
     let put = ["put", "payment", "paid", "--wait=published", "--server", &cluster.node(1).url()];
     eventually("nodes 1 and 2 take a write", async || cluster.run(&put).0 == 0).await;
-    [2, 1].into_iter().for_each(|id| cluster.node_mut(id).kill());
+    // A node that is killed forgets the floors of its last second.
+    cluster.node_mut(2).terminate().await;
+    cluster.node_mut(1).kill();
     for name in ["data", "keys"] {
         std::fs::remove_dir_all(home.join(name)).unwrap();
         std::fs::rename(old.join(name), home.join(name)).unwrap();
