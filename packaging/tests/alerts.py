@@ -269,9 +269,10 @@ kill(3)
 for directory in of_node_3:
     run("mv", directory, f"{directory}.newest")
     run("mv", f"{directory}.copy", directory)
-with fault("one node starts from an old copy", "NodeNotReady"):
-    start(3)
-    poll("the leader refuses it", lambda: "replace" in attempt(*operator("cluster", "status")).stdout)
+start(3)
+poll("the leader refuses it", lambda: any("node 3 has lost log entry" in Path(f"{node}.log").read_text() for node in (1, 2)))
+# It stops itself if the newest checkpoint has its own cosignature.
+print("one node starts from an old copy:", *poll("an alert", lambda: firing() & {"NodeDown", "NodeNotReady"}))
 kill(3)
 for directory in of_node_3:
     run("rm", "-r", directory)
