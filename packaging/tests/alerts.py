@@ -39,7 +39,7 @@ def kill(*names):
         processes[name].wait()
 
 
-def start(*nodes, archive="archive", keep_certificates=False, **variables):
+def start(*nodes, archive="archive", keep_certificates=False, wrapper=(), **variables):
     for node in nodes:
         kept = [f"--http-tls-cert=cluster/node-{node}/keys/http.pem", f"--http-tls-key=cluster/node-{node}/keys/http.key"]
         tls = kept if keep_certificates else ["--http-tls-cert=auto"]
@@ -48,8 +48,8 @@ def start(*nodes, archive="archive", keep_certificates=False, **variables):
             f"--raft-addr=10.0.0.{node}:9001", f"--http-addr=10.0.0.{node}:8001", *tls,
             f"--archive=file://{os.getcwd()}/{archive}", "--archive-interval=1s", "--scrub-rate=16MiB",
             log=f"{node}.log", variables=node_settings | variables,
-            # The firewall knows a node by its group. A mount can be made for one node alone.
-            wrapper=["unshare", "--mount", "--propagation=slave", "setpriv", f"--regid={node}", "--clear-groups"])
+            # The firewall knows a node by its group.
+            wrapper=[*wrapper, "setpriv", f"--regid={node}", "--clear-groups"])
 
 
 def operator(*words):
@@ -146,7 +146,6 @@ def clock(offset):
 
 # A killed process under faketime leaves a semaphore named after its id, and the ids repeat in each run.
 run("mount", "-t", "tmpfs", "tmpfs", "/dev/shm")
-run("mount", "--make-rshared", "/")
 run("ip", "link", "set", "lo", "up", "mtu", "1500")
 run("ip", "address", "add", "10.0.0.1/24", "dev", "lo")
 for disk in "disk-1", "disk-2", "disk-3", "archive":
@@ -250,6 +249,9 @@ with fault("each sync takes 500 ms", "DiskSlow"):
     spawn("strace", "strace", "--follow-forks", "--output=/dev/null", *slow, *(f"--attach={processes[node].pid}" for node in NODES))
 processes["strace"].terminate()
 processes["strace"].wait()
+quiet()
+kill(3)
+start(3, wrapper=["unshare", "--mount"])
 quiet()
 lead(3)
 only_on_3 = "nsenter", "--mount", f"--target={processes[3].pid}"
