@@ -21,8 +21,8 @@ from typing import Any, NamedTuple
 
 import chart
 import tools
-from distant import MIB, VALUE_LENGTH, Cluster, Etcd, Relay, Scribe, call, timed
-from rig import NO_RESPONSE, Failed, workplace
+from distant import MIB, VALUE_LENGTH, Cluster, Etcd, Relay, Scribe, call, exit_on_failure, timed
+from rig import workplace
 
 LINES = 150_000
 # Fits a request of 16 MiB, which each release takes.
@@ -194,9 +194,5 @@ def main(arguments: argparse.Namespace) -> None:
 
 
 if __name__ == "__main__":
-    try:
+    with exit_on_failure():
         main(parse())
-    except tools.Failure as failure:
-        sys.exit(f"error: {failure}" + (f"\nhint: {failure.hint}" if failure.hint else ""))
-    except (Failed, *NO_RESPONSE) as error:
-        sys.exit(f"error: {error}")

@@ -12,12 +12,14 @@ import signal
 import socket
 import statistics
 import subprocess
+import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import tools
 from rig import NO_RESPONSE, Binary, Failed, Process, free_port, launch_node, wait_for
 from systems import output_of
 
@@ -34,6 +36,17 @@ def timed(work: Callable[[], object]) -> float:
     began = time.perf_counter()
     work()
     return time.perf_counter() - began
+
+
+@contextlib.contextmanager
+def exit_on_failure() -> Iterator[None]:
+    """Ends the script with a message in place of a traceback."""
+    try:
+        yield
+    except tools.Failure as failure:
+        sys.exit(f"error: {failure}" + (f"\nhint: {failure.hint}" if failure.hint else ""))
+    except (Failed, *NO_RESPONSE) as error:
+        sys.exit(f"error: {error}")
 
 
 def call(port: int, method: str, path: str, body: str | None = None, timeout: float = 60, **headers: str) -> Any:

@@ -8,13 +8,12 @@ import contextlib
 import os
 import signal
 import statistics
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import tools
-from distant import Cluster, Etcd, Scribe
-from rig import NO_RESPONSE, Failed, Process, workplace
+from distant import Cluster, Etcd, Scribe, exit_on_failure
+from rig import Process, workplace
 
 FAULTS = {"kill -9": signal.SIGKILL, "SIGSTOP": signal.SIGSTOP}
 # Milliseconds, by fault and round trip.
@@ -81,9 +80,5 @@ def parse() -> argparse.Namespace:
 
 
 if __name__ == "__main__":
-    try:
+    with exit_on_failure():
         main(parse())
-    except tools.Failure as failure:
-        sys.exit(f"error: {failure}" + (f"\nhint: {failure.hint}" if failure.hint else ""))
-    except (Failed, *NO_RESPONSE) as error:
-        sys.exit(f"error: {error}")
