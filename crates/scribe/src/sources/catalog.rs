@@ -246,8 +246,10 @@ impl Catalog {
         Ok(())
     }
 
-    /// An event that this process has read needs a receipt only to learn of its erasure: a later export may lack it then.
-    /// One that was sent since the listing needs none, because the listed files are older than any erasure of it.
+    /// The first and the last event of each position.
+    ///
+    /// A receipt shows whether the event is erased, and a later export may lack an erased event. This process fetches no
+    /// receipt for an event that it has sent since the listing: the listed files were written before any such erasure.
     ///
     /// # Errors
     /// The ledger refuses.
