@@ -138,7 +138,7 @@ impl ConsensusNode {
                 self.acknowledged.note_rollback(id, floor);
                 return None;
             }
-            response.vote_granted.then_some(id)
+            response.vote_granted.then_some(id).inspect(|id| self.connect_ahead(*id))
         };
         let mut granted = BTreeSet::from([self.node_id]);
         let others = &voters.iter().flatten().copied().collect::<BTreeSet<_>>() - &granted;
@@ -148,6 +148,15 @@ impl ConsensusNode {
             granted.extend(answer);
         }
         true
+    }
+
+    /// This node or that voter will soon lead. A handshake takes three round trips, so it runs beside the election.
+    fn connect_ahead(&self, voter: NodeId) {
+        if let Some((pool, address)) = self.transport.pool.as_ref().zip(self.peer_address(voter)) {
+            for lane in [Lane::Replication, Lane::Forward] {
+                pool.connect_ahead(voter, &address.raft_addr, lane);
+            }
+        }
     }
 
     fn has_lost_leader(&self) -> bool {
@@ -187,6 +196,8 @@ impl ConsensusNode {
         answer.vote_granted &= !timer.is_electing(now);
         if answer.vote_granted && is_voter {
             timer.grant_pre_vote(term, last > answer.last_log_id || sender < self.node_id, now);
+            drop(timer);
+            self.connect_ahead(sender);
         }
         Ok(answer)
     }

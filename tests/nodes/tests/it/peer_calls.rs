@@ -321,3 +321,22 @@ async fn silent_connection_is_closed() {
         assert!(answer.is_err());
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn forwarded_calls_take_the_open_connection_if_no_other_opens() {
+    let (node, pool) = plain().await;
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let mut far = tokio::net::TcpStream::connect(&node.address).await.unwrap();
+    tokio::spawn(async move {
+        let (mut near, _) = listener.accept().await.unwrap();
+        tokio::spawn(async move { while listener.accept().await.is_ok() {} });
+        tokio::io::copy_bidirectional(&mut near, &mut far).await
+    });
+    for length in [1, 1, 1, 1, 300_000] {
+        let parts = vec![Bytes::from(vec![b'x'; length])];
+        let answer = pool.call(1, &address, Lane::Forward, ECHO, parts, DEADLINE).await;
+        assert_eq!(answer.unwrap().len(), length);
+    }
+    assert_eq!(pool.stats()[0].connections_opened, 1);
+}

@@ -11,12 +11,13 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::certificates::PeerName;
-use super::connection::{Dial, Patience};
+use super::connection::{Connection, Dial, Patience};
 use super::slot::{Slot, Target};
 use super::{CallError, Lane, NodeId, PeerOptions, PeerTimeouts, Security, Wait};
 
 /// Forwarded messages of this length share a further connection, so that short ones do not wait behind them.
 pub(crate) const LONG_FORWARD_LENGTH: usize = 256 * 1_024;
+const LONG_FORWARD_SLOT: usize = usize::MAX;
 
 /// Connections to other nodes. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -85,9 +86,20 @@ impl Pool {
         let patience = Patience::from(wait);
         let node = Arc::clone(self.inner.targets.lock().entry(target).or_default());
         node.calls.fetch_add(1, Relaxed);
-        let slot = self.slot(&node, address, lane, parts.iter().map(Bytes::len).sum());
+        let number = self.slot_number(lane, parts.iter().map(Bytes::len).sum());
+        let slot = slot(&node, address, lane, number);
         let dial = || self.dial(target, address, lane);
-        let answer = match slot.connection(&node, dial, patience).await {
+        // A firewall or a wrong MTU may stop new connections while the open ones work.
+        let other = || self.open_forward_connection(&node, address, lane);
+        let at_once =
+            slot.open(&node, &dial).or_else(|| other().filter(|_| number != LONG_FORWARD_SLOT));
+        let connection = match at_once {
+            Some(connection) => Ok(connection),
+            None => {
+                slot.connection(&node, dial, patience).await.or_else(|error| other().ok_or(error))
+            }
+        };
+        let answer = match connection {
             Ok(connection) => connection.call(kind, parts, patience).await,
             Err(error) => Err(error),
         };
@@ -101,6 +113,12 @@ impl Pool {
             }
         }
         answer
+    }
+
+    /// Begins to connect, so that a later call need not wait for the handshake.
+    pub(crate) fn connect_ahead(&self, target: NodeId, address: &str, lane: Lane) {
+        let node = Arc::clone(self.inner.targets.lock().entry(target).or_default());
+        slot(&node, address, lane, 0).open(&node, &|| self.dial(target, address, lane));
     }
 
     /// Closes the connections to a node that was removed or has moved. Its calls end as lost.
@@ -141,22 +159,29 @@ impl Pool {
             .collect()
     }
 
-    fn slot(&self, node: &Target, address: &str, lane: Lane, length: usize) -> Arc<Slot> {
-        let number = match lane {
-            Lane::Forward if length >= LONG_FORWARD_LENGTH => usize::MAX,
+    fn slot_number(&self, lane: Lane, length: usize) -> usize {
+        match lane {
+            Lane::Forward if length >= LONG_FORWARD_LENGTH => LONG_FORWARD_SLOT,
             Lane::Forward => {
                 self.inner.next_forward.fetch_add(1, Relaxed)
                     % self.inner.options.forward_connections.max(1)
             }
             _ => 0,
-        };
-        let mut slots = node.slots.lock();
-        let slot = slots.entry((lane, number)).or_insert_with(|| Arc::new(Slot::new(address)));
-        if slot.address() != address {
-            slot.close("the node has another address now");
-            *slot = Arc::new(Slot::new(address));
         }
-        Arc::clone(slot)
+    }
+
+    /// Any open connection for short messages, if this is the forward lane.
+    fn open_forward_connection(
+        &self,
+        node: &Target,
+        address: &str,
+        lane: Lane,
+    ) -> Option<Arc<Connection>> {
+        if lane != Lane::Forward {
+            return None;
+        }
+        (0..self.inner.options.forward_connections)
+            .find_map(|number| slot(node, address, lane, number).standing())
     }
 
     fn dial(&self, target: NodeId, address: &str, lane: Lane) -> Dial {
@@ -178,6 +203,16 @@ impl Pool {
             timeouts: options.timeouts.clone(),
         }
     }
+}
+
+fn slot(node: &Target, address: &str, lane: Lane, number: usize) -> Arc<Slot> {
+    let mut slots = node.slots.lock();
+    let slot = slots.entry((lane, number)).or_insert_with(|| Arc::new(Slot::new(address)));
+    if slot.address() != address {
+        slot.close("the node has another address now");
+        *slot = Arc::new(Slot::new(address));
+    }
+    Arc::clone(slot)
 }
 
 impl From<Wait> for Patience {

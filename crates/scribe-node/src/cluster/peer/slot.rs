@@ -49,6 +49,26 @@ impl Slot {
         &self.address
     }
 
+    /// The connection, if it is open.
+    pub fn standing(&self) -> Option<Arc<Connection>> {
+        match &self.inner.lock().state {
+            State::Open(connection) if connection.stands() => Some(Arc::clone(connection)),
+            _ => None,
+        }
+    }
+
+    /// Returns the open connection. Without one, it begins to connect, unless the slot pauses.
+    pub fn open(
+        self: &Arc<Self>,
+        target: &Arc<Target>,
+        dial: &impl Fn() -> Dial,
+    ) -> Option<Arc<Connection>> {
+        match self.step(target, dial) {
+            Ok(Step::Ready(connection)) => Some(connection),
+            Ok(Step::Wait(_)) | Err(_) => None,
+        }
+    }
+
     /// Returns the open connection, or waits for a new one. In a pause it fails at once.
     pub async fn connection(
         self: &Arc<Self>,
