@@ -36,6 +36,8 @@ const MESSAGE_BYTES: usize = 12 * limits::MIB;
 const DISTANT_GAP: Duration = Duration::from_millis(4);
 const DISTANT_MESSAGES_MAX: usize = 40;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Longer than a jumbo frame: a link with a wrong MTU passes short messages, so their answers prove nothing.
+const PROBE_LENGTH: usize = 10_000;
 
 /// An estimate of the leader's steady clock, from its last response. No wall clock has a part in it. After a change of
 /// leader the estimate is wrong, the first message expires, and that response corrects it.
@@ -87,8 +89,16 @@ struct Link {
     is_older: AtomicBool,
     /// Each [`CheckpointWish`] holds a reference.
     wishes: Arc<()>,
-    /// The leader that did not answer the last message, and the probes that it has not answered since.
-    unanswered: Mutex<Option<(NodeId, u32)>>,
+    path: Mutex<PathToLeader>,
+}
+
+/// What this node knows about the path that its writes take.
+#[derive(Debug, Clone, Copy, Default)]
+struct PathToLeader {
+    leader: Option<NodeId>,
+    /// A message of [`PROBE_LENGTH`] was answered, and so was each message since.
+    is_open: bool,
+    failed_probes: u32,
 }
 
 /// While one exists, the leader begins a checkpoint after each forwarded message. To ask later costs a round trip.
@@ -107,7 +117,7 @@ impl Forwarder {
             clock,
             is_older: AtomicBool::new(false),
             wishes: Arc::default(),
-            unanswered: Mutex::default(),
+            path: Mutex::default(),
         });
         let caller = Arc::clone(&link);
         spawn(async move {
@@ -160,28 +170,32 @@ impl Forwarder {
 
     /// For a caller that has given up a message to this leader.
     pub(crate) fn note_no_answer(&self, leader: NodeId) {
-        self.link.note_no_answer(leader);
+        self.link.note(leader, |path| path.is_open = false);
     }
 
     /// How many probes in a row this leader has not answered.
     pub(crate) fn failed_probes(&self, leader: NodeId) -> u32 {
-        self.link.unanswered.lock().filter(|(id, _)| *id == leader).map_or(0, |(_, count)| count)
+        let path = self.link.path.lock();
+        if path.leader == Some(leader) { path.failed_probes } else { 0 }
     }
 
-    /// Tries the way to the leader, if a message got no answer. A balancer sends no write to a node that is not ready,
-    /// so writes cannot show that the way is open again.
+    /// Tries the path to a new leader, or to one that left a message unanswered. A balancer sends no write to a node
+    /// that is not ready, so writes cannot show that the path is open again.
     pub(crate) async fn probe(&self, leader: Option<NodeId>) {
         let link = &self.link;
-        link.unanswered.lock().take_if(|(id, _)| Some(*id) != leader);
-        let Some(leader) = leader.filter(|_| link.unanswered.lock().is_some()) else { return };
+        let is_open = {
+            let mut path = link.path.lock();
+            if path.leader != leader {
+                *path = PathToLeader { leader, ..PathToLeader::default() };
+            }
+            path.is_open
+        };
+        let Some(leader) = leader.filter(|_| !is_open) else { return };
+        let padding = vec![Bytes::from_static(&[0; PROBE_LENGTH])];
         let wait = Wait::Deadline(PROBE_TIMEOUT);
-        let answer =
-            link.consensus.call(leader, Lane::Forward, kind::STATUS, Vec::new(), wait).await;
-        let mut unanswered = link.unanswered.lock();
-        // A write may have been answered meanwhile.
-        let is_still_silent = |(id, _): &(NodeId, u32)| *id == leader && is_unanswered(&answer);
-        *unanswered =
-            unanswered.filter(is_still_silent).map(|(id, count)| (id, count.saturating_add(1)));
+        let answer = link.consensus.call(leader, Lane::Forward, kind::STATUS, padding, wait).await;
+        link.note_answer(leader, PROBE_LENGTH, &answer);
+        link.note(leader, |path| path.failed_probes += u32::from(!path.is_open));
     }
 
     /// Appends jobs in order, in as many messages as the leader's limit demands.
@@ -216,13 +230,22 @@ impl Forwarder {
     }
 }
 
-fn is_unanswered(answer: &Result<Bytes, CallError>) -> bool {
-    !matches!(answer, Ok(_) | Err(CallError::Remote { .. }))
-}
-
 impl Link {
-    fn note_no_answer(&self, leader: NodeId) {
-        self.unanswered.lock().get_or_insert((leader, 0));
+    fn note(&self, leader: NodeId, change: impl FnOnce(&mut PathToLeader)) {
+        let mut path = self.path.lock();
+        if path.leader == Some(leader) {
+            change(&mut path);
+        }
+    }
+
+    fn note_answer(&self, leader: NodeId, sent_length: usize, answer: &Result<Bytes, CallError>) {
+        if !matches!(answer, Ok(_) | Err(CallError::Remote { .. })) {
+            self.note(leader, |path| path.is_open = false);
+        } else if sent_length >= PROBE_LENGTH {
+            self.note(leader, |path| {
+                *path = PathToLeader { is_open: true, failed_probes: 0, ..*path }
+            });
+        }
     }
 
     /// Responds to each item. A further message leaves when the one before it is answered.
@@ -283,6 +306,7 @@ impl Link {
         let (first, all) = (request.jobs.len(), request.jobs.len() + request.more.len());
         let body: Bytes = request.encode_to_vec().into();
         drop(request);
+        let length = body.len();
         let wait = Wait::Deadline(Duration::from_millis(limits::REQUEST_TIMEOUT_MS));
         let call = self.consensus.call(leader, Lane::Forward, kind::FORWARD, vec![body], wait);
         let grace = Duration::from_millis(limits::FORMER_LEADER_GRACE_MS);
@@ -290,10 +314,7 @@ impl Link {
             answer = call => answer,
             () = self.consensus.superseded(leader, grace) => Err(CallError::TimedOut),
         };
-        match is_unanswered(&answer) {
-            true => self.note_no_answer(leader),
-            false => *self.unanswered.lock() = None,
-        }
+        self.note_answer(leader, length, &answer);
         let hear = |answer: &ForwardAnswer| {
             self.clock.hear(answer.steady_ms);
             self.is_older.store(answer.steady_ms == 0, Ordering::Relaxed);

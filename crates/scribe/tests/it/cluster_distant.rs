@@ -256,3 +256,16 @@ async fn follower_whose_writes_do_not_reach_the_leader_is_not_ready_until_they_w
     lead_to(cluster.raft_addr(leader));
     eventually("it is ready without a write", async || follower.ready().is_ok()).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_that_can_send_only_short_writes_is_not_ready() {
+    let cluster = TestCluster::with(3, |options| options.consensus = Default::default()).await;
+    let next = cluster.follower().await;
+    put_behind_relay(&cluster, next, Duration::ZERO, 8_000).await;
+    cluster.make_leader(next).await;
+    let follower = cluster.node(cluster.follower().await);
+    eventually("a short write works", async || follower.append(put("short", "v")).await.is_ok())
+        .await;
+    let is_unready = async || follower.ready().is_err_and(|why| why.contains("do not arrive"));
+    eventually("the follower is not ready", is_unready).await;
+}

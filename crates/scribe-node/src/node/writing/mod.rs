@@ -56,16 +56,19 @@ struct State {
     begun: AtomicBool,
 }
 
-/// Finds out whether a forwarded write that got no answer was an accident.
+/// Finds out whether the writes of this node reach the leader.
 pub(crate) struct ProbeLeader;
 
 impl Duty<Writing> for ProbeLeader {
     const NAME: &'static str = "probe the leader";
 
     async fn step(&mut self, writing: &Writing) -> Step {
-        let consensus = &writing.base.consensus;
-        // A leader that is silent is another fault.
-        let leader = consensus.current_leader().await.filter(|_| consensus.in_touch().is_ok());
+        let leadership = *writing.base.leadership.borrow();
+        let leader = match leadership {
+            // A leader that is silent is another fault.
+            Leadership::Waiting { leader } if writing.base.consensus.in_touch().is_ok() => leader,
+            _ => None,
+        };
         writing.state.forwarder.probe(leader).await;
         Ok(Wake::after(Duration::from_secs(1)))
     }
