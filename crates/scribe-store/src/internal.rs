@@ -12,7 +12,7 @@ pub use crate::ledger::erasures::compact::CompactErasures;
 pub use crate::pack::file::open_plain;
 #[cfg(feature = "fuzzing")]
 pub use crate::pack::fuzzing::{packed_bytes, seeds as packed_seeds};
-pub use crate::store::floors::{Floors, load_floors, log_id_of, save_floors};
+pub use crate::store::floors::{Floors, has_floors, load_floors, log_id_of, save_floors};
 pub use crate::store::order::packing::{has_run_to_pack, pack_run};
 pub use crate::store::packing::{is_tight, next_to_pack, pack_ahead, pack_segment};
 pub use crate::store::pass::Pass;

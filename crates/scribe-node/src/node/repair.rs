@@ -9,7 +9,7 @@ use scribe_proof::checkpoint::SignedCheckpoint;
 use scribe_proof::hash::empty_root;
 use scribe_proof::index::TreeSize;
 use scribe_proof::rotation::LedgerKeys;
-use scribe_store::internal::is_unfinished_restore;
+use scribe_store::internal::{has_floors, is_unfinished_restore};
 
 use super::archiving::evicted_to;
 use super::options::{NodeOptions, StartError};
@@ -368,6 +368,17 @@ pub fn repair(
         });
     }
     if action == Repair::AcceptLoss {
+        // The key directory may be the wrong one, and a damaged log does not tell its members.
+        if has_floors(&*disk, &options.data_dir).context("look into", &options.data_dir)? {
+            return Err(StartError::Identity {
+                rule: format!(
+                    "only the log of a node without peers may be cut, found that `{}` is of node {} of a cluster",
+                    options.data_dir.display(),
+                    identity.node_id
+                ),
+                hint: "the data are unchanged; let a new node take its place: `scribe cluster replace`".to_owned(),
+            });
+        }
         let report = repair_accept_loss(&disk, &options.data_dir, &log_options(options))?;
         if report.damage.is_some() {
             // The index may know entries that were cut. The next start rebuilds it.

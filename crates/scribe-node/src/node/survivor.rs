@@ -7,6 +7,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 
 use super::ReadError;
 use super::options::{NodeOptions, StartError};
+use super::start::beginning::expect_no_stranger;
 use super::start::opening::open_stopped;
 use crate::consensus::raft::state_machine::replay_before;
 use crate::keys::KeyDir;
@@ -44,12 +45,14 @@ impl SurvivorLog {
             committed_size: TreeSize::EMPTY,
             last_log_id,
         };
-        log.origin = KeyDir::open_or_create(&options.key_dir, None, identity.node_id)?.origin;
+        let keys = KeyDir::open_or_create(&options.key_dir, None, identity.node_id)?;
         let apply =
             |end| replay_before(&log.store, end).context("apply the log in", &options.data_dir);
         apply(log.store.log().committed().map_or(0, |id| id.index.0 + 1))?;
         let committed_size = log.store.applied_size();
         apply(u64::MAX)?;
+        expect_no_stranger(options, &log.store, &keys)?;
+        log.origin = keys.origin;
         log.committed_size = committed_size;
         Ok(log)
     }
@@ -57,6 +60,11 @@ impl SurvivorLog {
     /// All entries, committed or not.
     pub fn size(&self) -> TreeSize {
         self.store.applied_size()
+    }
+
+    /// The id that the ledger's archive has, too.
+    pub fn cluster_id(&self) -> [u8; 16] {
+        self.store.log().identity().cluster_id
     }
 
     /// The format level of these entries.

@@ -4,13 +4,14 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::Path;
 
 use scribe_proof::index::LeafIndex;
 
 use super::Store;
 use super::paths::FLOORS_NAME;
 use super::segment::frame::LogId;
-use crate::world::disk::Open;
+use crate::world::disk::{Disk, Open};
 
 const MAGIC: &[u8; 8] = b"SCRFLOR1";
 /// Far more than the floors of any cluster take.
@@ -29,6 +30,14 @@ pub fn load_floors(store: &Store) -> Floors {
     let found = read().ok().and_then(|bytes| parse(&bytes));
     let own = found.filter(|(owner, _)| *owner == store.log().identity().node_id);
     own.map(|(_, floors)| floors).unwrap_or_default()
+}
+
+/// Whether the node of this data directory has had peers. Blocks.
+///
+/// # Errors
+/// The disk refuses.
+pub fn has_floors(disk: &dyn Disk, directory: &Path) -> io::Result<bool> {
+    disk.exists(&directory.join(FLOORS_NAME))
 }
 
 /// Without `syncs`, a power cut may leave earlier floors, or none. Blocks.

@@ -558,12 +558,42 @@ async fn export_of_a_survivor_fails_if_the_archive_has_more() {
     let put = ["put", "payment", "paid", "--wait=archived", "--server", &cluster.node(1).url()];
     eventually("a write is archived", async || cluster.run(&put).0 == 0).await;
     [1, 2].into_iter().for_each(|id| cluster.node_mut(id).kill());
-    for (id, exit, words) in [(3, 3, "that this log lacks"), (1, 0, "all entries of the archive")] {
+    let mut other = Processes::start().await;
+    let keys = other.node(1).key_dir().display().to_string();
+    let export = ["export", "--stale", "--out", "-", "--data-dir", "data", "--key-dir", &keys];
+    let (code, lines, said) =
+        crate::processes::outcome(&mut crate::processes::command(&cluster.node(1).home, &export));
+    assert!(code == 1 && lines.is_empty(), "{said}");
+    other.node_mut(1).kill();
+    for (node, archive, exit, words) in [
+        (cluster.node(3), &archive, 3, "that this log lacks"),
+        (cluster.node(1), &archive, 0, "all entries of the archive"),
+        (cluster.node(1), &format!("{archive}/away"), 2, "not compared"),
+        (other.node(1), &archive, 2, "not this ledger's archive"),
+    ] {
         let export = ["export", "--stale", "--out", "-", "--data-dir", "data", "--key-dir", "keys"];
-        let mut export = crate::processes::command(&cluster.node(id).home, &export);
-        let (code, _, said) = crate::processes::outcome(export.env("SCRIBE_ARCHIVE", &archive));
+        let mut export = crate::processes::command(&node.home, &export);
+        let (code, _, said) = crate::processes::outcome(export.env("SCRIBE_ARCHIVE", archive));
         assert!(code == exit && said.contains(words), "{said}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn data_of_a_member_are_not_cut_whatever_the_key_directory() {
+    let mut cluster = Processes::start().await;
+    let leader = cluster.leader().await;
+    cluster.ok(&[
+        "put",
+        "key",
+        "value",
+        "--wait=published",
+        "--server",
+        &cluster.node(leader).url(),
+    ]);
+    cluster.node_mut(leader).terminate().await;
+    let data = cluster.node(leader).data_dir().display().to_string();
+    let (code, _, said) = cluster.run(&["repair", "--accept-loss", "--data-dir", &data]);
+    assert!(code == 1 && said.contains("a node without peers"), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -86,7 +86,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
             "entries that came after the archive's last object are not in the file, and are not counted",
         );
     }
-    let mut is_behind_archive = false;
+    let mut compared = Ok(());
     if let (Some(committed), Some(term), Some(index)) =
         (exported.committed_size, exported.last_term, exported.last_log_index)
     {
@@ -95,7 +95,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
              the log ends in term {term} at log index {index}: of several exports, import the one with the highest term, then the highest index",
             exported.tree_size - committed
         ));
-        is_behind_archive = archive_is_ahead(arguments, (term, index)).await;
+        compared = compare_with_archive(arguments, exported.cluster_id, (term, index)).await;
     } else if arguments.stale {
         say(
             "log entries that the node has not applied are left out, and may be acknowledged writes\n\
@@ -106,10 +106,7 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
     if arguments.client.output().is_json() && path.as_os_str() != "-" {
         arguments.client.output().print("", &exported)?;
     }
-    if is_behind_archive {
-        return Err(Failure::verification("the archive has acknowledged entries that this log lacks")
-            .hint("the file has this node's whole log. Unless another survivor's export ends with 0, use `scribe restore` instead, even if that gives fewer entries"));
-    }
+    compared?;
     if let Some(count) = exported.without_value {
         return Err(Failure::verification(format!(
             "each entry needs its value, or an erasure that covers it; found {count} without either"
@@ -119,27 +116,36 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
     expect_values(exported.missing)
 }
 
-/// Compares a survivor's last term and log index with the archive's. Says so if that is not possible.
-async fn archive_is_ahead(arguments: &Arguments, own: (u64, u64)) -> bool {
-    let compare = async {
-        let config = arguments.directory.load()?;
-        let url = config.archive.as_deref();
-        let url = url.ok_or_else(|| Failure::user("the setting `archive` is missing"))?;
-        let bucket = open_existing(url, &config).await?;
-        let owner = bucket.owner().await?;
-        let owner = owner.ok_or_else(|| Failure::user(format!("{url} is no archive")))?;
-        let last = last_archived(&bucket, &owner).await?;
-        Ok::<_, Failure>(last.is_some_and(|last| (last.term, last.index.0) > own))
+/// Compares a survivor's last term and log index with the archive's, if its settings name one.
+async fn compare_with_archive(
+    arguments: &Arguments,
+    cluster_id: [u8; 16],
+    own: (u64, u64),
+) -> Result<(), Failure> {
+    const NOT_COMPARED: &str =
+        "not compared with an archive, which may have acknowledged writes that this log lacks";
+    let config = arguments.directory.load()?;
+    let Some(url) = config.archive.as_deref() else {
+        say(format_args!("{NOT_COMPARED}: the setting `archive` is missing"));
+        return Ok(());
     };
-    match compare.await {
-        Ok(true) => return true,
-        Ok(false) => say("the log has all entries of the archive"),
-        Err(failure) => say(format_args!(
-            "not compared with an archive, which may have acknowledged writes that this log lacks: {}",
-            failure.message
-        )),
+    let last = async {
+        let bucket = open_existing(url, &config).await?;
+        let owner = bucket.owner().await?.filter(|owner| owner.cluster_id == cluster_id);
+        let owner =
+            owner.ok_or_else(|| Failure::user(format!("{url} is not this ledger's archive")))?;
+        Ok::<_, Failure>(last_archived(&bucket, &owner).await?)
+    };
+    let last = last.await.map_err(|failure| {
+        Failure::unexpected(format!("{NOT_COMPARED}: {}", failure.message))
+            .hint("the file has this node's whole log. Repeat the export when the archive can be read, or without the setting `archive` if it is lost")
+    })?;
+    if last.is_some_and(|last| (last.term, last.index.0) > own) {
+        return Err(Failure::verification("the archive has acknowledged entries that this log lacks")
+            .hint("the file has this node's whole log. Unless another survivor's export ends with 0, use `scribe restore` instead, even if that gives fewer entries"));
     }
-    false
+    say("the log has all entries of the archive");
+    Ok(())
 }
 
 fn say_gaps(exported: &Exported, checked: &str, path: &Path) {
@@ -257,6 +263,7 @@ async fn from_survivor(arguments: &Arguments, writer: &mut Writer) -> Result<Exp
     writer.copy(size, page).await?;
     Ok(Exported {
         committed_size: Some(log.committed_size.get()),
+        cluster_id: log.cluster_id(),
         last_term: Some(log.last_log_id.0),
         last_log_index: Some(log.last_log_id.1),
         ..writer.end(log.origin.clone(), Vec::new())?

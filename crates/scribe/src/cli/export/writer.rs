@@ -40,6 +40,8 @@ pub(super) struct Exported {
     pub(super) committed_size: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) last_term: Option<u64>,
+    #[serde(skip)]
+    pub(super) cluster_id: [u8; 16],
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) last_log_index: Option<u64>,
     #[serde(skip)]
@@ -197,6 +199,7 @@ impl Writer {
             lost: Some(lost.recorded).filter(|lost| *lost > 0),
             committed_size: None,
             last_term: None,
+            cluster_id: [0; 16],
             last_log_index: None,
             missing: lost,
         })
