@@ -1,5 +1,5 @@
 // The console: reads the address, shows its page, and keeps what all pages need.
-import { count, date, getHashes, html, json, learnRights, link, me, note, nothing, problem, remember, render, sleep, trust } from
+import { count, date, getHashes, html, isStaff, json, learnRights, link, me, note, nothing, problem, remember, render, sleep, trust } from
   "./lib/common.js";
 import { Access } from "./pages/access.js";
 import { Append } from "./pages/append.js";
@@ -101,7 +101,7 @@ function head({ ledger, route }) {
   return html`<header><a class="brand" href="#/"><b>Scribe Ledger</b> <span>${ledger?.origin}</span></a>
     <nav aria-label="Pages">${MENU.filter((word) => word !== "Cluster" || me.rights.status).map((word) => html`<a href="#/${word.toLowerCase()}"
       aria-current=${word.toLowerCase() === current ? "page" : nothing}>${word}</a>`)}</nav>
-    ${ledger ? html`<ol class="counters" aria-label="How far the ledger is"><li>appended <b>${count(ledger.tree_size)}</b></li>
+    ${ledger && isStaff() ? html`<ol class="counters" aria-label="How far the ledger is"><li>appended <b>${count(ledger.tree_size)}</b></li>
       <li>published <b>${count(ledger.published_size)}</b></li>
       ${ledger.archived_size === null ? nothing : html`<li>archived <b>${count(ledger.archived_size)}</b></li>`}</ol>`
         : nothing}</header>`;

@@ -36,7 +36,7 @@ POLICY = {
     "default-src 'none'", "script-src 'self'", "style-src 'self'", "connect-src 'self'", "img-src 'self' data:", "form-action 'none'",
     "base-uri 'none'", "frame-ancestors 'none'", "require-trusted-types-for 'script'", "trusted-types lit-html",
 }
-LARGEST, LARGEST_GZIPPED = 300_000, 96_000
+LARGEST, LARGEST_GZIPPED = 350_000, 112_000
 ENTER = "\ue007"
 HOSTILE = "<img src=x onerror=alert(1)>"
 VERDICT = "document.querySelector('.verdict')?.dataset.kind"

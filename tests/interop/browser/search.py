@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Search with the console in a real Chromium, from `scribe demo` to an evidence file that verify.html judges.
+"""Search with the console in a real Chromium, from `scribe demo` to a signed result that `scribe verify` accepts.
 
     search.py SCRIBE --page FILE [--axe FILE] [--chromium FILE] [--chromedriver FILE] [--screenshots DIR]
     search.py SCRIBE --picture FILE
@@ -15,6 +15,7 @@ import contextlib
 import json
 import math
 import os
+import shlex
 import struct
 import subprocess
 import tempfile
@@ -27,7 +28,7 @@ from typing import Any
 
 import check
 from console import ENTER, HOSTILE, LYING, Page, ask, cells, fail, fill, node
-from rig import free_port
+from rig import LocalCluster, free_port
 from webdriver import Browser
 
 MARCH = {"from": "2026-03-01", "until": "2026-04-01"}
@@ -37,6 +38,8 @@ ODD = f"-it's $(touch owned) `x` \"&a=b#\" {HOSTILE}\n\u202e\x15"
 
 # Changes of the node's responses, for `LYING`.
 LINE_REMOVED = """async (answer) => new Response((await answer.text()).replace(/^\\{"entry".*\\n/m, ""), answer)"""
+REPLACED = "async (answer) => new Response((await answer.text()).replace(%s), answer)"
+BUSY_ONCE = "(answer) => (window.asked = (window.asked ?? 0) + 1) > 1 ? answer : Response.json({}, { status: 429 })"
 ROW_CHANGED = """async (answer) => {
   const page = await answer.json();
   page.entries[0].value = page.entries[0].value.replace("{", '{"approved":true,');
@@ -191,19 +194,58 @@ def hand_over(page: Page, scribe: str, directory: Path, proves: str, prints: str
     verdict = page.browser.run("return document.querySelector('.verdict, [role=alert]').innerText")
     if not verdict.startswith(f"Valid: the file proves {proves}"):
         fail(f"the file must prove {proves}: {verdict}")
+    return run_command(page, scribe, place, prints)
+
+
+def saved(place: Path, pattern: str) -> Path:
     deadline = time.monotonic() + 60
-    while not (files := list(place.glob("*.evidence"))):
+    while not (files := list(place.glob(pattern))) or list(place.glob("*.crdownload")):
         if time.monotonic() > deadline:
             fail(f"the page gave only {list(place.iterdir())}")
         time.sleep(0.05)
-    command = page.browser.run("return document.querySelector('.verdict .command code').textContent")
+    return files[0]
+
+
+def signed_result(page: Page, scribe: str, directory: Path, contents: str, prints: str) -> Path:
+    place = downloads(page, directory)
+    page.button("Download signed result")
+    page.browser.wait("document.querySelector('.saving .command, [role=alert]')")
+    expect("a verdict", page.browser.run("return document.querySelector('[role=alert], [data-kind=good]')?.innerText"), None)
+    page.shows(f".evidence with {contents},")
+    if "--policy" in shown_command(page):
+        page.button("Save policy.txt")
+        saved(place, "policy.txt")
+    return run_command(page, scribe, place, prints)
+
+
+def shown_command(page: Page) -> str:
+    return str(page.browser.run("return document.querySelector('.command code').textContent"))
+
+
+def same_csv(page: Page, scribe: str, directory: Path, *arguments: str) -> str:
+    """Downloads the table, which must be that of `scribe query` with these arguments."""
+    place = downloads(page, directory)
+    page.button("Download CSV")
+    table = saved(place, "*.csv").read_bytes()
+    command = [scribe, "query", *arguments, "--csv", "wanted", "--server", f"http://127.0.0.1:{page.port}"]
+    subprocess.run(command, cwd=place, check=True, capture_output=True)
+    for found, wanted in zip(table.split(b"\n"), (place / "wanted").read_bytes().split(b"\n"), strict=True):
+        expect("a line of the table", found, wanted)
+    return table.decode()
+
+
+def run_command(page: Page, scribe: str, place: Path, prints: str) -> Path:
+    """Gives the command that the page shows to a shell, and returns the file that it has verified."""
+    file = saved(place, "*.evidence")
+    files = {file, *place.glob("policy.txt")}
+    command = shown_command(page)
     script = f'scribe() {{ "$SCRIBE" "$@"; }}; {command}'
     variables = os.environ | {"SCRIBE": scribe}
     done = subprocess.run(["bash", "-c", script], cwd=place, env=variables, capture_output=True, text=True)
     said = done.stdout + done.stderr
-    if done.returncode != 0 or not command.isprintable() or list(place.iterdir()) != files or prints not in said:
+    if done.returncode != 0 or not command.isprintable() or set(place.iterdir()) != files or prints not in said:
         fail(f"{command!r}: {said}")
-    return files[0]
+    return file
 
 
 def from_newest_to_evidence(page: Page, scribe: str, told: dict[str, str], directory: Path) -> None:
@@ -246,10 +288,13 @@ def from_newest_to_evidence(page: Page, scribe: str, told: dict[str, str], direc
     expect("the reloaded counts", counted(page), collections.Counter(event["verb"] for event in march))
     expect("the reloaded column", cells(page, "tbody tr")[0][cells(page, "thead tr")[0].index("auditID")], march[0]["auditID"])
     expect("what is green", page.browser.run("return document.querySelector('[data-kind=good]')"), None)
-    page.shows("also those that this search leaves out. It has no other keys.")
+    signed_result(page, scribe, directory, f"{len(march):,} results", f"{len(march):,} events")
+    submit(page, prefix=told["prefix"])
+    signed_result(page, scribe, directory, f"{len(march):,} results", f"{len(march):,} events")
+    expect("the command's question", shlex.split(shown_command(page))[5:],
+           ["--prefix", told["prefix"], "--query", search_box(page), "--time", "stageTimestamp",
+            "--from", MARCH["from"], "--until", MARCH["until"]])
     in_all_looks(page, "search")
-    hand_over(page, scribe, directory, f"{len(hers):,} versions, and no others", prints=f"{len(march):,} events")
-    page.shows("This browser verified the file, not your search.")
 
     days = collections.Counter(event["stageTimestamp"][:10] for event in march)
     page.browser.run("document.querySelector('.bars').scrollIntoView({block: 'center'})")
@@ -262,10 +307,12 @@ def from_newest_to_evidence(page: Page, scribe: str, told: dict[str, str], direc
     headline(page, f"{highest} events match")
     expect("the count of the highest bar", days[in_address(page)["from"][0]], int(highest))
     until = in_address(page)["until"][0]
+    page.browser.run("window.oldChart = document.querySelector('.bars')")
     page.browser.type(".bars", ARROW_RIGHT + ENTER)
     page.browser.wait(f"new URLSearchParams(location.hash).get('until') !== '{until}'")
+    page.browser.wait("!window.oldChart.isConnected && document.activeElement.matches('.bars, .empty a')")
     print(f"search: opens on the newest of {len(events):,} events; a cell, a count and a bar narrow it; the address keeps it; "
-          "the page's command finds the same events in the evidence file")
+          "the page's command finds the same events in the signed result")
 
 
 def address_of_an_index(page: Page, scribe: str, told: dict[str, str], verify_html: Path, directory: Path) -> None:
@@ -349,11 +396,11 @@ def own_words(page: Page) -> None:
     print(f"search: a click on each of {len(TEXTS) + 2} odd texts and {len(names)} odd names finds its event, and no other")
 
 
-def left_open(page: Page) -> None:
+def left_open(page: Page, scribe: str, directory: Path) -> None:
     now = int(time.time())
     append(page, [("log/a", json.dumps({"user": "ann", "at": at})) for at in (now - 60, now - 7200, now - 172800, "soon")])
     append(page, [("log/a", "no JSON"), ("log/gone", '{"user":"ann"}')])
-    ask(page.port, "POST", "/v1/erasures", '{"action":"erase","prefix":"log/gone"}', {"Content-Type": "application/json"})
+    erase(page, "log/gone")
     page.open(address(prefix="log/", filter="user:ann"))
     headline(page, "4 events match")
     page.shows("2 more could match: 1 erased, 1 that the filter cannot read.")
@@ -365,6 +412,9 @@ def left_open(page: Page) -> None:
     after(page, "document.querySelector('.undecided a').click()")
     headline(page, "3 undecided versions")
     expect("the reasons", [row[1] for row in cells(page, "tbody tr")], ["erased", "unreadable", "no readable time"])
+    signed_result(page, scribe, directory, "3 undecided versions", "undecided")
+    same_csv(page, scribe, directory, "log/", "user:ann", "--time=at", "--from=1h", "--undecided",
+             "--column=user", "--column=at")
     page.check("search-undecided")
     page.browser.type("[name=filter]", " usr:ann" + ENTER)
     page.shows("No event of this period has «usr».")
@@ -455,16 +505,13 @@ def states(page: Page, scribe: str, directory: Path) -> None:
     page.go(address(prefix="app/odd", column="user"))
     headline(page, "1 event")
     after(page, "document.querySelector('tbody .term').click()")
-    page.shows("That includes other keys than you searched.")
-    hand_over(page, scribe, directory, "1 version", prints="1 event")
+    signed_result(page, scribe, directory, "1 result", "1 event")
     append(page, [("app/4", '{"user":"cy"}'), ("app/4", '{"user":"Cy"}')])
-    for asked in ("-user=cy", "NOT user=cy", "user=cy OR x:1", "-(user=cy x:1)", "user:c*", "user=(cy OR Cy)",
-                  "(user:cy AND -x:1)"):
-        submit(page, prefix="app/", filter=asked)
-        expect(f"the offer for {asked}", page.browser.run("return Boolean(document.querySelector('.offer'))"), "AND" in asked)
-    page.shows("It has only this exact spelling.")
-    hand_over(page, scribe, directory, "1 version")
-    page.shows("The file lacks 1 row of the table")
+    submit(page, prefix="app/", filter="-x:1 user:cy")
+    after(page, "document.querySelector('.tabs button:nth-child(2)').click()")
+    # The file has both spellings, and nothing that came after the search.
+    append(page, [("app/4", '{"user":"CY"}')])
+    signed_result(page, scribe, directory, "2 results", "2 events")
     page.check("search-odd", allowed=["503 (Service Unavailable)"])
     page.go("#/live")
     page.shows("a state of an index, for proved searches")
@@ -481,11 +528,12 @@ def lies(page: Page, directory: Path) -> None:
 
     def download(part: str, change: str) -> None:
         page.browser.run(LYING % change, part)
-        submit(page)
+        page.go("#/access")
+        page.shows("This ledger is open.")
+        page.go(address(prefix="app/", field="user", value="bob", all="true"))
         page.button("Download evidence")
 
-    page.open(address(prefix="app/", filter="user=bob"))
-    headline(page, "1 event matches")
+    page.open("#/access")
     download("/v1/evidence", LINE_REMOVED)
     page.shows("The evidence does not hold")
     page.verdict("bad")
@@ -495,7 +543,7 @@ def lies(page: Page, directory: Path) -> None:
     page.button("Cancel")
     page.browser.run("window.release()")
     page.browser.wait("!document.querySelector('progress, .verdict')")
-    download("/v1/query", ROW_CHANGED)
+    download("/v1/find", ROW_CHANGED)
     page.shows("The table is not what the file proves.")
     page.check("search-other-table")
     deadline = time.monotonic() + 60
@@ -515,6 +563,145 @@ def lies(page: Page, directory: Path) -> None:
     page.shows("Downloaded, but not verified")
     page.verdict("wait")
     print("search: a file without one line, an old file and a changed row are found out; a download can be cancelled")
+
+
+def erase(page: Page, prefix: str) -> None:
+    body = json.dumps({"action": "erase", "prefix": prefix})
+    answer, text = ask(page.port, "POST", "/v1/erasures", body, {"Content-Type": "application/json"})
+    expect(f"the success of an erasure ({text[:300]})", answer.status < 300, True)
+
+
+def refused_results(page: Page, scribe: str, directory: Path) -> None:
+    append(page, [("due/a", '{"user":"ann","at":"2020-01-01"}'), ("due/b", '{"user":"ann","at":"2020-01-01"}')])
+    place = downloads(page, directory)
+    page.open(address(prefix="due/", filter="user:ann"))
+    for change, says in ((LINE_REMOVED, "it has 1 result, but states 2"),
+                         (REPLACED % """'{"end":true}', "" """, "its last line is missing"),
+                         (REPLACED % "/.{30}$/s, ''", "a line is cut off"),
+                         (REPLACED % "'user:ann', 'user:bob'", "it is about another search")):
+        page.browser.run(LYING % change, "/v1/evidence")
+        page.button("Download signed result")
+        page.shows(f"The file was not saved: {says}")
+    page.browser.run(LYING % HELD, "/v1/evidence")
+    page.button("Download signed result")
+    page.browser.wait("window.release")
+    page.button("Cancel")
+    page.browser.run("window.release()")
+    page.browser.wait("!document.querySelector('.saving')")
+    erase(page, "due/b")
+    page.browser.run(LYING % BUSY_ONCE, "/v1/evidence")
+    page.button("Download signed result")
+    page.shows("it has 1 result, but this search found 2")
+    expect("the saved files", list(place.iterdir()), [])
+
+    page.go(address(prefix="due/", filter="user:ann", time="at", **{"from": "2100-01-01"}))
+    early = "1 older version is erased or undecided. It could match only if dated over a day ahead."
+    page.shows(early)
+    signed_result(page, scribe, directory, "0 results", early)
+    append(page, [("due/a", '{"user":"ann","at":"2100-02-01"}')])
+    submit(page)
+    page.shows("1 more could match: 1 erased.")
+    print("search: a signed result that is cut, foreign, outdated or cancelled is not saved; early versions are explained")
+
+
+def tables(page: Page, scribe: str, directory: Path) -> None:
+    """More results than a page has, with times that are not in the order of appending."""
+    forms = ["2026-03-05 10:%M:%S UTC", "2026-03-05 12:%M:%S +0200", "2026-03-05 10:%M:%S,250"]
+    seconds = [number * 37 % 1010 for number in range(1010)]
+    append(page, [("pay/a", json.dumps({"at": time.strftime(forms[n % 3], time.gmtime(n)), "n": n})) for n in seconds])
+    odd = ["=1+1", " @SUM(A1)", "-2+3", "\tx", "a;b", "\uff1d1", ODD, ["a", "b"], None]
+    append(page, [*(("pay/\n", json.dumps({"n": text})) for text in odd), ("pay/b", '{"n":-40.00}'), ("pay/b", "-text")])
+    ask(page.port, "PUT", "/v1/keys/pay%2Fb", b"\xff\x00")
+    ask(page.port, "DELETE", "/v1/keys/pay%2Fb")
+    page.open(address(prefix="pay/", column="n"))
+    page.shows("Use the field at")
+    same_csv(page, scribe, directory, "pay/", "--column=n")
+    choose = "Object.assign(document.querySelector('[name=sort]'), {value: arguments[0]}).dispatchEvent(new Event('change'))"
+    for order, wanted in (("oldest", range(100)), ("newest", range(1009, 909, -1))):
+        page.browser.run(choose, order)
+        page.shows(f"The 50 {order} of 1,023")
+        page.button("Show more")
+        page.shows(f"The 100 {order} of 1,023")
+        expect(f"the {order} events", [int(row[1]) for row in cells(page, "tbody tr")], list(wanted))
+    table = same_csv(page, scribe, directory, "pay/", "--column=n", "--time=at")
+    expect("a number and a formula", (",-40.00," in table, ",'=1+1," in table), (True, True))
+    signed_result(page, scribe, directory, "1,023 results", "1,023")
+    if not any("proves=query" in url and "cursor=" in url for url in page.requests()):
+        fail("the signed result of 1,023 events must come in several parts")
+    page.browser.run(LYING % HELD, "limit=1000&cursor=")
+    page.browser.run(choose, "oldest")
+    page.shows("Sorted so far: only the 1,000 results appended last.")
+    page.button("Stop")
+    page.shows("Sort all")
+    page.check("search-sorted")
+    print("search: all results are sorted by three forms of time; the CSV file is that of scribe query")
+
+
+def first_columns(page: Page) -> None:
+    def cloudtrail(n: int) -> dict[str, Any]:
+        arn = f"arn:aws:sts::123456789012:assumed-role/AWSReservedSSO_Administrator_0123456789abcdef/user{n % 3}@example.com"
+        return {"eventVersion": f"1.0{n}", "userIdentity": {"arn": arn, "sessionContext": {"creationDate": "2026-03-01"}},
+                "eventTime": f"2026-03-0{n}T10:00:00Z", "eventSource": "elasticloadbalancing.amazonaws.com",
+                "eventName": "DescribeTargetHealth", "awsRegion": "ap-southeast-2", "sourceIPAddress": f"198.51.100.{n}",
+                "userAgent": f"aws-cli/2.{n}", "errorCode": "AccessDenied" if n == 2 else None}
+
+    def okta(n: int) -> dict[str, Any]:
+        return {"actor": {"id": f"00u{n}", "alternateId": f"user{n}@example.com"}, "client": {"ipAddress": f"192.0.2.{n}"},
+                "eventType": "group.user_membership.add", "outcome": {"result": "SUCCESS"}, "severity": "INFO",
+                "published": f"2026-03-0{n}T10:00:00.000Z", "target": [{"displayName": "Ann Lee"}, {"displayName": "Admins"}]}
+
+    for event, field, columns in (
+            (cloudtrail, "eventTime", "userIdentity.arn eventName eventSource errorCode sourceIPAddress awsRegion"),
+            (okta, "published", "actor.alternateId eventType outcome.result target.displayName client.ipAddress severity")):
+        append(page, [(f"cloud/{event.__name__}", json.dumps(event(n))) for n in range(1, 10)])
+        page.open(address(prefix=f"cloud/{event.__name__}", count_by=columns.split()[-1]))
+        page.shows(f"Use the field {field}")
+        expect("the first columns", cells(page, "thead tr")[0][1:-1], columns.split())
+        counted(page)
+        page.check(f"search-{event.__name__}")
+        hidden = page.browser.run("const box = document.querySelector('.results'); return box.scrollWidth - box.clientWidth")
+        expect("the pixels of the table that are cut off", hidden, 0)
+    print("search: CloudTrail and Okta begin with who, what and outcome, and fit the page")
+
+
+HISTORIES = """const [cases, done] = arguments;
+Promise.all([import("/ui/lib/history.js"), import("/ui/verify.js")]).then(([{ verifyHistory }, { encode, parseTrust }]) =>
+  Promise.all(cases.map(({ evidence, policy }) => verifyHistory(encode(evidence), parseTrust(policy))
+    .then(({ at, versions }) => [at, versions], (error) => error.line ?? String(error))))).then(done);"""
+
+
+def dropped_files(page: Page, scribe: str, directory: Path) -> None:
+    def drop(file: Path, says: str, kind: str) -> None:
+        page.browser.run("document.querySelector('.drop input').value = ''")
+        page.browser.type(".drop input", str(file))
+        page.shows(says)
+        page.verdict(kind)
+
+    page.open("#/ledger")
+    page.shows("The key that is trusted here")
+    for name, command, says, kind in (("whole", "prove pay/b --history --values", "a history of 4 versions", "good"),
+                                      ("erased", "prove due/b --history --values", "1 value is erased or lost.", "wait"),
+                                      ("signed", "query pay/b", "Not verified here", "wait")):
+        subprocess.run([scribe, *command.split(), "--out", name, "--server", f"http://127.0.0.1:{page.port}"],
+                       cwd=directory, check=True, capture_output=True)
+        drop(directory / name, says, kind)
+    (directory / "changed").write_bytes((directory / "whole").read_bytes().replace(b"-40.00", b"-41.00"))
+    drop(directory / "changed", "The evidence does not hold", "bad")
+    vectors = json.loads((Path(__file__).resolve().parents[3] / "testdata/vectors/evidence.json").read_text())
+    cases = [case for case in vectors["cases"] if case["asked"]["proves"] == "history"]
+    expect("the kinds of vectors", {case["valid"] for case in cases}, {True, False})
+    for case, found in zip(cases, page.browser.run_async(HISTORIES, cases), strict=True):
+        expect(case["name"], found, [case["at"], len(case["results"])] if case["valid"] else case["line"])
+    print(f"search: the Ledger page verifies a history, and agrees with {len(cases)} vectors")
+
+
+def in_cluster(browser: Browser, scribe: str, directory: Path) -> None:
+    with LocalCluster(scribe, Path(tempfile.mkdtemp(dir=directory))) as cluster:
+        page = Page(browser, urllib.parse.urlsplit(cluster.urls[0]).port, None, None)
+        append(page, [("it's", '{"user":"ann"}')])
+        page.open(address(prefix="it's", filter="ann"))
+        signed_result(page, scribe, directory, "1 result", "of your policy's 3 nodes")
+    print("search: in a cluster, the page's command verifies by the policy")
 
 
 def rights(page: Page, scribe: str, directory: Path) -> None:
@@ -543,6 +730,14 @@ def rights(page: Page, scribe: str, directory: Path) -> None:
     page.browser.wait("location.hash.startsWith('#/search?prefix=app%2F')")
     page.go(address(prefix="app/", filter="user=bob"))
     headline(page, "2 events match")
+    signed_result(page, scribe, directory, "2 results", "2 events")
+    page.check("search-customer-signed", allowed=["403 (Forbidden)"])
+    for place, text in (("#/access", "May read"), ("#/erasures", "Open an erased version"), ("#/ledger", "Checkpoint, signed")):
+        page.go(place)
+        page.shows(text)
+        expect(f"what is for staff on {place}", page.browser.run("""return document.body.innerText.match(/\\d entries/)
+            ?? document.querySelector('.counters, .commands, pre[aria-label^=Checkpoint]')?.innerText"""), None)
+    page.go(address(prefix="app/", field="user", value="bob", all="true"))
     hand_over(page, scribe, directory, "2 versions")
     page.go(address(prefix="app/", field="user", value="bob", all="false"))
     page.shows("2 current versions with")
@@ -586,7 +781,7 @@ def picture(browser: Browser, told: dict[str, str], file: Path) -> None:
     # On a layer of its own, text has no coloured edges, so 256 colours are enough.
     browser.run("Object.assign(document.body.style, {fontFamily: 'Inter, system-ui', willChange: 'transform'})")
     counted(page)
-    page.browser.wait("document.querySelector('.offer') && !document.querySelector('progress')")
+    page.browser.wait("document.querySelector('.sign') && !document.querySelector('progress')")
     shot = browser.chromium("Page.captureScreenshot", format="png")["data"]
     data = with_palette(base64.b64decode(browser.run_async(PIXELS, shot)))
     if len(data) > PICTURE_BYTES_MAX:
@@ -619,11 +814,16 @@ def main() -> None:
             page = Page(browser, free_port(), axe, arguments.screenshots)
         with node(scribe, directory, page.port):
             own_words(page)
-            left_open(page)
+            left_open(page, scribe, directory)
             long_scan(page)
             states(page, scribe, directory)
             lies(page, directory)
+            refused_results(page, scribe, directory)
+            tables(page, scribe, directory)
+            first_columns(page)
+            dropped_files(page, scribe, directory)
             rights(page, scribe, directory)
+        in_cluster(browser, scribe, directory)
 
 
 if __name__ == "__main__":

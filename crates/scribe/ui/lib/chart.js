@@ -34,6 +34,8 @@ export class Chart {
   /** The bar under the pointer or the keyboard, and the one at which a drag began. -1 for none. */
   at = -1;
   anchor = -1;
+  /** The element in which Enter was pressed. The next search replaces it. @type {Element | null} */
+  lastFocus = null;
 
   /**
    * @param {{refresh(): void}} app
@@ -69,9 +71,22 @@ export class Chart {
     this.move(this.at, -1);
     if (first >= 0) this.narrow(written(Math.max(this.timeOf(first), this.fromMs ?? 0)), written(Math.min(this.timeOf(last + 1), this.untilMs ?? Infinity)));
   }
+  /** After the page is drawn, gives a lost focus to the new chart, or to the link that stands for it. */
+  restoreFocus() {
+    if (!this.lastFocus) return;
+    setTimeout(() => {
+      const next = /** @type {HTMLElement | null} */ (document.querySelector(".bars, .empty a"));
+      if (!next || this.lastFocus?.isConnected !== false) return;
+      this.lastFocus = null;
+      if (document.activeElement === document.body) next.focus();
+    });
+  }
   press = (/** @type {KeyboardEvent} */ event) => {
     const step = { ArrowLeft: -1, ArrowRight: 1, Home: -Infinity, End: Infinity }[event.key];
-    if (event.key === "Enter") this.choose();
+    if (event.key === "Enter" && this.at >= 0) {
+      this.lastFocus = document.activeElement;
+      this.choose();
+    }
     if (!step) return;
     event.preventDefault();
     this.move(this.within(this.at + step), !event.shiftKey ? -1 : this.anchor < 0 ? this.at : this.anchor);

@@ -20,8 +20,12 @@ const FACTS = {
 const REASONS = { lost: "lost", erased: "erased", unreadable: "unreadable", untimed: "no readable time" };
 const CELL = 200;
 const TEXTS = 8;
+/** A cell with more characters may be shortened, so that the table fits the page. */
+const WHOLE_MAX = 24;
 
 const cut = (/** @type {string} */ text) => (text.length > CELL ? `${visible(text.slice(0, CELL))}…` : visible(text));
+/** An ARN loses its beginning, because its end has the name. */
+const widthClass = (/** @type {string} */ text) => (text.length <= WHOLE_MAX ? "" : text.startsWith("arn:") ? "long tail" : "long");
 
 /**
  * A text that a click adds to the filter.
@@ -34,7 +38,7 @@ export function termButton(actions, name, text, label = /** @type {unknown} */ (
   // A click that ends a selection of text adds nothing.
   return !term ? html`<bdi>${label}</bdi>` : html`<button class="bare term" tabindex=${tab} title=${`Add ${cut(term)}. With Shift: leave it out`}
     @click=${(/** @type {MouseEvent} */ event) => (event.shiftKey || !event.detail || getSelection()?.isCollapsed)
-      && actions.add(event.shiftKey ? `-${term}` : term, event)}>${label}</button>`;
+      && actions.add(event.shiftKey ? `-${term}` : term, event)}><bdi>${label}</bdi></button>`;
 }
 
 /**
@@ -77,7 +81,8 @@ export function resultTable(rows, { show, column }, timeField, actions = null) {
   const facts = Object.keys(FACTS).filter((name) => show.includes(name)), hasReasons = rows.some((row) => row.undecided);
   /** @type {(label: string, name: string) => unknown} */
   const head = (label, name) => html`<th scope="col">${!actions || !name ? label : html`<button class="bare head"
-    title="Count each value of ${label}" aria-pressed=${actions.counted === name} @click=${() => actions.count(name)}>${label}</button>`}</th>`;
+    title="Count each value of ${label}" aria-pressed=${actions.counted === name} @click=${() => actions.count(name)}>${label.split(".")
+      .map((part, at) => (at ? html`.<wbr>${part}` : part))}</button>`}</th>`;
   /** @type {(name: string, texts?: string[], tab?: number) => unknown} */
   const terms = (name, texts = [], tab = -1) => html`${texts.slice(0, TEXTS).map((text, at) =>
     html`${at ? ", " : ""}${termButton(actions, name, text, undefined, tab)}`)}${texts.length > TEXTS ? ", …" : ""}`;
@@ -93,7 +98,7 @@ export function resultTable(rows, { show, column }, timeField, actions = null) {
     const time = row.event_ms === undefined ? html`<span class="soft">no time</span>` : when(row.event_ms);
     return html`<tr><td>${actions ? html`<button class="bare unfold" title="All fields" aria-expanded=${isUnfolded} @click=${unfold}>${time}</button>` : time}</td>
       ${hasReasons ? html`<td class="unsearched">${REASONS[row.undecided ?? ""]}</td>` : nothing}
-      ${column.some((name) => row.fields.has(name)) ? column.map((name) => html`<td>${terms(name, row.fields.get(name))}</td>`)
+      ${column.some((name) => row.fields.has(name)) ? column.map((name) => html`<td class=${widthClass(String(row.fields.get(name)))}>${terms(name, row.fields.get(name))}</td>`)
         : html`<td class="peek" colspan=${column.length || 1}><bdi>${glance(row)}</bdi></td>`}
       ${facts.map((fact) => html`<td>${factOf(row, fact)}</td>`)}
       <td class="right"><a href=${address} title="Open and verify">${count(row.index)}</a></td></tr>

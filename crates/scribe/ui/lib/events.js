@@ -10,12 +10,20 @@ import { nameOfPath } from "./terms.js";
 
 const OFFERED = 200;
 const COLUMNS = 6;
-/** A day, a time, or seconds to nanoseconds from 2001 to 2033. */
-const TIME = /^(\d{4}-\d\d-\d\d([Tt ]\d\d:\d\d:\d\d|$)|1\d{9}(\d{3}){0,3}(\.\d+)?$)/;
+/** A day, a time in a form that a filter reads, or seconds to nanoseconds from 2001 to 2033. */
+const TIME = /^(\d{4}-\d\d-\d\d([Tt ]\d\d:\d\d:\d\d([.,]\d+)?([Zz]| UTC| GMT| ?[+-]\d\d(:?\d\d)?)?)?|1\d{9}(\d{3}){0,3}(\.\d+)?)$/;
 const LONG = /^([^]{49}|[\da-f-]{32,}$)/i;
 /** What audit logs call the actor, the action, its object, its outcome and the address. */
 const ROLES = [/actor|user|principal|subject|author|email/i, /action|verb|operation|method|event_?(name|type)|activity/i,
   /target|resource|object|repo|path|url/i, /error|outcome|result|status|decision/i, /(^|[._])ip|I[Pp]|[Aa]ddr/];
+/** Names that say little about what happened. */
+const NOISE = /user_?agent|version$|(request|event|trace|span|session)_?id$/i;
+/** The columns of CloudTrail, Kubernetes and Okta. The second and the third name identify the log. */
+const KNOWN_LOGS = [
+  ["userIdentity.arn", "eventName", "eventSource", "errorCode", "sourceIPAddress"],
+  ["user.username", "verb", "objectRef.resource", "objectRef.namespace", "objectRef.name", "responseStatus.code"],
+  ["actor.alternateId", "eventType", "outcome.result", "target.displayName", "client.ipAddress"],
+];
 
 /**
  * @param {Omit<Row, "fields">} entry
@@ -42,7 +50,13 @@ export const namesOf = (rows) => [...new Set(rows.flatMap((row) => [...row.field
 /** @type {(rows: Row[], name: string) => string[]} */
 const textsOf = (rows, name) => rows.flatMap((row) => row.fields.get(name)?.join(", ") ?? []);
 /** @type {(rows: Row[], name: string) => boolean} */
-export const looksLikeTime = (rows, name) => areMost(textsOf(rows, name), TIME);
+const looksLikeTime = (rows, name) => areMost(textsOf(rows, name), TIME);
+
+/**
+ * The fields that look like times. The outermost come first: a nested one is often the time of something else, such as a session.
+ * @param {Row[]} rows
+ */
+export const timesOf = (rows) => namesOf(rows).filter((name) => looksLikeTime(rows, name)).sort((a, b) => a.split(".").length - b.split(".").length);
 
 /**
  * The columns until the user chooses: short fields that many rows have. First come who, what, on what, outcome and address.
@@ -50,13 +64,17 @@ export const looksLikeTime = (rows, name) => areMost(textsOf(rows, name), TIME);
  * @param {string[]} asked the fields that the question names
  */
 export function firstColumns(rows, asked) {
+  const known = KNOWN_LOGS.find((names) => names.slice(1, 3).every((name) => textsOf(rows, name).length > rows.length / 2));
+  if (known && textsOf(rows, known[0]).length) {
+    return [...new Set([...known, ...asked])].filter((name) => textsOf(rows, name).length && !looksLikeTime(rows, name)).slice(0, COLUMNS + 1);
+  }
   const fit = namesOf(rows).flatMap((name) => {
     const texts = textsOf(rows, name).filter(Boolean), kinds = new Set(texts).size;
     if (texts.length < rows.length / 3 || areMost(texts, LONG) || areMost(texts, TIME)) return [];
     const isTelling = kinds > 1 || asked.includes(name);
-    return { name, isTelling, rank: (isTelling ? 0 : 100) + name.split(".").length - (/name|email|login/i.test(name) ? 0.5 : 0) };
+    return { name, isTelling, rank: (NOISE.test(name) ? 200 : isTelling ? 0 : 100) + name.split(".").length - (/name|email|login/i.test(name) ? 0.5 : 0) };
   }).sort((a, b) => a.rank - b.rank);
-  const roleOf = (/** @type {string} */ name) => ROLES.findIndex((role) => role.test(name));
+  const roleOf = (/** @type {string} */ name) => (NOISE.test(name) ? -1 : ROLES.findIndex((role) => role.test(name)));
   const cast = ROLES.flatMap((_, role) => fit.find(({ name }) => roleOf(name) === role) ?? []);
   const chosen = new Set([...fit.filter(({ name }) => asked.includes(name)), ...cast.slice(0, 4), ...fit.filter(({ name, isTelling }) =>
     isTelling && roleOf(name) === 2).slice(0, 3), ...cast, ...fit]);

@@ -24,8 +24,8 @@ export const written = (ms) => (ms === null ? "" : iso(ms).replace(/T00:00:00\.0
 export function readTime(name, text) {
   if (!text.trim()) return null;
   const [, day, clock = "00:00", seconds = ":00", zone = "Z"] =
-    /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(:\d\d(?:\.\d+)?)?)? ?(?:UTC|Z|([+-]\d\d:\d\d))?$/i.exec(text.trim()) ?? [];
-  const ms = Date.parse(`${day}T${clock}${seconds}${zone}`);
+    /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(:\d\d(?:[.,]\d+)?)?)? ?(?:UTC|GMT|Z|([+-]\d\d:?\d\d))?$/i.exec(text.trim()) ?? [];
+  const ms = Date.parse(`${day}T${clock}${seconds.replace(",", ".")}${zone.replace(/(\d\d)(\d\d)/, "$1:$2")}`);
   // The parser takes 30 February for a day in March.
   if (ms >= 0 && date(Date.parse(day)) === day) return ms;
   throw new Error(`“${name}” must be a time since 1970, such as \`2026-03-01\` or \`2026-03-01 14:30\`, found \`${text}\``);

@@ -1,4 +1,4 @@
-// Downloads the evidence file of a search, verifies it here, and says what it proves.
+// Downloads the evidence file of an indexed value, verifies it here, and says what it proves.
 import { authorOf, button, byWhat, canVerify, command, count, doubtful, download, entries, fileName, given, html, many, moment, NO_CRYPTOGRAPHY,
   note, nothing, option, problem, remember, send, sentence, shown, size, sleep, Task, textOf, tooOld, trust, trusted, verdict, visible } from "./common.js";
 import { verifyEvidence } from "../evidence.js";
@@ -8,8 +8,8 @@ import { NeedsNewerVersion, VerificationError } from "../verify.js";
  * @typedef {{prefix: string, field: string, value: string, all: boolean, from: string, until: string,
  *   fromMs: number | null, untilMs: number | null}} Question
  * @typedef {{proved?: any, state?: unknown, failed?: any}} Checked `proved` is the summary of `verifyEvidence`
- * @typedef {{first: {matches?: number, tree_size: number}, rows: import("./log.js").Entry[], query?: {flags: unknown[], more: unknown}}} Told
- *   what the page shows by the node's word. With `query` the rows are a part of the file, and their times are not the index's
+ * @typedef {{first: {matches?: number, tree_size: number}, rows: import("./log.js").Entry[]}} Told
+ *   what the page shows by the node's word
  */
 
 const NO_END = 2 ** 48;
@@ -22,7 +22,7 @@ const ATTEMPTS = 5;
  * @param {object} query
  * @param {AbortSignal} signal
  */
-async function part(path, query, signal) {
+export async function part(path, query, signal) {
   for (let attempt = 1; ; attempt += 1) {
     try {
       const response = await send(path, { signal, query });
@@ -86,7 +86,7 @@ export function leftOut({ replaced, unreadable, erased, lost, timeField, untimed
 export function evidenceVerdict({ proved, failed, state }, more = nothing) {
   if (!proved) {
     const line = "line" in failed ? `Line ${count(failed.line)}: ` : "";
-    // A file of a list or a history is no forgery: this page has only the verifier of searches.
+    // A file of a list is no forgery: this page has no verifier for it.
     const isOther = failed instanceof NeedsNewerVersion || "isNoSearch" in failed;
     return verdict(isOther ? "wait" : "bad", isOther ? "Not verified" : "The evidence does not hold", html`<p>${line}${sentence(failed.message)}</p>${more}`);
   }
@@ -133,7 +133,7 @@ export class Handover extends Task {
       } while (cursor);
 
       const name = `${fileName([value || field, from.slice(0, 10)].join("-"))}.evidence`;
-      if (!canVerify()) return { file, name, question, query: told.query };
+      if (!canVerify()) return { file, name, question };
       const unseen = new Map(told.rows.map((row) => [row.index, row]));
       let earlier = 0;
       const checked = await checkEvidence(this.app, file, {
@@ -142,12 +142,12 @@ export class Handover extends Task {
         onResult(result) {
           const row = unseen.get(result.index);
           if (result.index < told.first.tree_size) earlier += 1;
-          if (row && row.value === textOf(result.value) && shown(given(row)) === shown(result.key) && (told.query || row.event_ms === result.eventMs)
+          if (row && row.value === textOf(result.value) && shown(given(row)) === shown(result.key) && row.event_ms === result.eventMs
             && row.timestamp_ms === result.timeMs && (authorOf(row) ?? "") === result.author) unseen.delete(result.index);
         },
       });
-      const miscounted = all && !told.query && earlier !== told.first.matches;
-      return { file, name, question, query: told.query, checked, differing: [...unseen.keys()], miscounted };
+      const miscounted = all && earlier !== told.first.matches;
+      return { file, name, question, checked, differing: [...unseen.keys()], miscounted };
     });
     if (isDone && !this.value.checked?.failed) this.save();
   }
@@ -164,12 +164,11 @@ export class Handover extends Task {
 
   /** The command that verifies the file without this node. It insists on the same question. */
   get command() {
-    const { name, question: { prefix, field, value, all, from, until }, checked, query } = this.value, proved = checked?.proved;
+    const { name, question: { prefix, field, value, all, from, until }, checked } = this.value, proved = checked?.proved;
     // `--where` ends the field at the first `=`.
     const question = field.includes("=") ? [] : [option("prefix", prefix), option("where", `${field}=${value}`), all ? "--all" : "--current",
       from && option("from", from), until && option("until", until), proved && (proved.timeField ? option("time", proved.timeField) : "--ledger-time")];
-    return ["scribe verify", name, this.isCluster ? "--policy policy.txt" : option("vkey", trust.record.vkey), ...question,
-      ...query?.flags ?? []].filter(Boolean).join(" ");
+    return ["scribe verify", name, this.isCluster ? "--policy policy.txt" : option("vkey", trust.record.vkey), ...question].filter(Boolean).join(" ");
   }
 
   view() {
@@ -182,7 +181,7 @@ export class Handover extends Task {
       return note("wait", "This token may not get this evidence.", "That of current versions needs the right to see all names. Search among every version.");
     }
     if (!value) return problem(error);
-    const { file, name, question, query, checked, differing, miscounted } = value;
+    const { file, name, question, checked, differing, miscounted } = value;
     if (checked?.failed) return evidenceVerdict(checked, html`<p>It was not saved. ${button("Save it, to show the fault", this.save)}</p>`);
     const saved = html`<p>Downloaded as <b class="code">${name}</b>, ${size(file.size)}. ${button("Save it again", this.save)}
       ${this.isCluster ? button("Save policy.txt", () => download("policy.txt", new Blob([this.app.ledger.policy]))) : nothing}
@@ -190,6 +189,6 @@ export class Handover extends Task {
     if (!checked) return verdict("wait", "Downloaded, but not verified", html`<p>${NO_CRYPTOGRAPHY}</p>${saved}`);
     const where = differing.length ? `It differs at entry ${differing.slice(0, 10).map(count).join(", ")}.` : "It has another number of results.";
     return html`${!differing.length && !miscounted ? nothing : note(question.all ? "bad" : "wait", "The table is not what the file proves.",
-      `${where} ${question.all ? "Trust the file." : "A newer version may have come since the search."}`)}${evidenceVerdict(checked, [query?.more, saved])}`;
+      `${where} ${question.all ? "Trust the file." : "A newer version may have come since the search."}`)}${evidenceVerdict(checked, saved)}`;
   }
 }

@@ -1,5 +1,5 @@
 // Verifies one version here, again after each change, and says what holds up to where.
-import { button, byWhat, canVerify, count, doubtful, entries, entryLink, facts, html, keyLink, keyPath, many, moment, NO_CRYPTOGRAPHY, note,
+import { button, byWhat, canVerify, count, doubtful, entries, entryLink, facts, html, isStaff, keyLink, keyPath, many, moment, NO_CRYPTOGRAPHY, note,
   nothing, problem, rememberProof, send, sentence, size, toBytes, trusted, verdict, visible } from "./common.js";
 import { HISTORY, LATEST, questionOf, verifyAnswer } from "../answer.js";
 import { GROUNDS, provedErasure } from "../erasure.js";
@@ -176,7 +176,7 @@ export class Proof {
         ${value ? html`<li><b>value</b> ${size(value.length)}</li>` : nothing}
         <li><b>entry ${count(index)}</b> ${moment(timeMs)}${writer(author)}</li>
         <li><b>${many(hashes, "hash", "hashes")}</b> recomputed</li>
-        <li><b>root</b> <code title=${toHex(rootHash)}>${toHex(rootHash).slice(0, 12)}…</code> over ${entries(treeSize)}</li>
+        <li><b>root</b> <code title=${toHex(rootHash)}>${toHex(rootHash).slice(0, 12)}…</code>${isStaff() ? ` over ${entries(treeSize)}` : ""}</li>
         <li><b>signed</b> by ${origin}${cosigners.length ? `, ${many(cosigners.length, "cosigner")}` : ""}</li>
       </ol>
       ${erasure ? html`<p>${isLost ? "Recorded as lost" : "Erased"} by entry ${entryLink(erasure.index)} on ${moment(erasure.timeMs)}${writer(erasure.author)}:

@@ -1,16 +1,19 @@
 // Reads the pages of one query, and adds up their counts.
 import { get, json, link, sleep } from "./api.js";
 import { withFields } from "./events.js";
+import { written } from "./format.js";
 import { toBytes } from "./keys.js";
 import { Task } from "./parts.js";
 import { pace } from "./who.js";
 
 /**
  * @typedef {{name: string, events: number, objects: number}} FieldCount
- * @typedef {{results: number, events: number, erased: number, lost: number, unreadable: number, untimed: number, zoneless: number}} Counts
+ * @typedef {{results: number, events: number, erased: number, lost: number, unreadable: number, untimed: number, zoneless: number,
+ *   early: number, ahead: number}} Counts
  */
 
 const ROWS = 50;
+const PAGE_ROWS_MAX = 1000;
 const ATTEMPTS = 4;
 const VALUES = 10000;
 const VALUE_BYTES = 4 * 1024 * 1024;
@@ -46,7 +49,7 @@ export class Scan extends Task {
   /** @type {import("./events.js").Row[]} */
   rows = [];
   /** @type {Counts} */
-  counts = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0 };
+  counts = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0, early: 0, ahead: 0 };
   /** @type {FieldCount[]} */
   fields = [];
   /** The results with each text of `count_by`, and those without one. @type {Map<string, number>} */
@@ -66,7 +69,7 @@ export class Scan extends Task {
 
   /**
    * @param {{refresh(): void}} app
-   * @param {Record<string, unknown>} query
+   * @param {import("./summary.js").Asked & Record<string, unknown>} query
    */
   constructor(app, query, wanted = ROWS) {
     super(app);
@@ -79,6 +82,29 @@ export class Scan extends Task {
   get undecided() {
     const { erased, lost, unreadable, untimed } = this.counts;
     return erased + lost + unreadable + untimed;
+  }
+  /** How many rows the counts have found. */
+  get total() {
+    return this.query.undecided ? this.undecided : this.counts.results;
+  }
+  /** The question as its first page has fixed it: an age is a time, and later entries stay out. */
+  get fixed() {
+    const { prefix, filter, time, undecided } = this.query;
+    const { tree_size: at, from_ms: from = null, until_ms: until = null } = this.first ?? {};
+    return { prefix, filter, time, undecided, at, from: written(from), until: written(until) };
+  }
+  /**
+   * Reads the results again, from the first page to the last.
+   * @param {AbortSignal} signal
+   * @returns {AsyncGenerator<Omit<import("./events.js").Row, "fields">[]>}
+   */
+  async *allResults(signal) {
+    for (let cursor = ""; ; await pace()) {
+      const { entries, next } = await pageOf({ ...this.fixed, limit: PAGE_ROWS_MAX, cursor }, signal);
+      yield entries;
+      if (!next) return;
+      cursor = next;
+    }
   }
 
   /**

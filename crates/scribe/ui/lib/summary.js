@@ -48,6 +48,11 @@ export function headline({ counts: { results }, undecided, isWhole, busy, first 
 export function leftOpen({ counts, fields, undecided, bars, isWhole, notes }, asked, address) {
   const reasons = /** @type {const} */ ([["lost", "lost"], ["erased", "erased"], ["unreadable", "that the filter cannot read"], ["untimed", "without a readable time"]])
     .filter(([name]) => counts[name]).map(([name, words]) => `${count(counts[name])} ${words}`).join(", ");
+  // An event that is dated ahead may be on any page, so only whole counts allow the milder sentence.
+  const hasOnlyEarly = isWhole && counts.early === undecided && !counts.ahead;
+  const couldMatch = hasOnlyEarly
+    ? `${many(undecided, "older version is", "older versions are")} erased or undecided. ${undecided === 1 ? "It" : "They"} could match only if dated over a day ahead.`
+    : `${isWhole ? "" : "At least "}${count(undecided)} ${counts.results ? "more " : ""}could match: ${reasons}.`;
   const none = `No event ${isWhole ? "of this period" : "read so far"} has`;
   const missing = counts.events ? fields.filter(({ events }) => !events) : [];
   const rare = fields.filter(({ events }) => events && events < counts.events);
@@ -55,10 +60,9 @@ export function leftOpen({ counts, fields, undecided, bars, isWhole, notes }, as
   return html`${[...notes].map((text) => note("wait", text))}${missing.map(({ name, objects }) => (objects
     ? note("wait", html`${none} a text at ${named(name)}.`, `In ${many(objects, "event")} it is an object: name a field below it.`)
     : note("wait", html`${none} ${named(name)}.`, "Names respect letter case.")))}
-    ${!undecided && !asked.undecided ? nothing : html`<p class="unsearched undecided">${asked.undecided
+    ${!undecided && !asked.undecided ? nothing : html`<p class="undecided ${hasOnlyEarly ? "soft" : "unsearched"}">${asked.undecided
       ? html`${reasons && `The node cannot tell if they match: ${reasons}.`} <a href=${address({ undecided: "" })}>Back to the results</a>`
-      : html`${isWhole ? "" : "At least "}${count(undecided)} ${counts.results ? "more " : ""}could match: ${reasons}.
-        <a href=${address({ undecided: "true" })}>List them</a>`}</p>`}
+      : html`${couldMatch} <a href=${address({ undecided: "true" })}>List ${undecided === 1 ? "it" : "them"}</a>`}</p>`}
     <p class="soft facts">${rare.map(({ name, events }) =>
       html`${named(name)} is in ${count(events)} of ${isWhole ? `the period’s ${many(counts.events, "event")}` : `the ${count(counts.events)} events read so far`}. `)}
       ${counts.zoneless ? "Times without a zone count as UTC." : ""}

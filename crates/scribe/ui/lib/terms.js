@@ -1,10 +1,9 @@
-// The text of a filter: terms to add to it, and the values that it requires. Only the node decides what a filter means.
+// The text of a filter, and terms to add to it. Only the node decides what a filter means.
 import { parsePath } from "../field.js";
 import { toBytes } from "./keys.js";
 
 const QUOTED = String.raw`"(?:[^"\\]|\\.)*"`;
 const TOKENS = new RegExp(String.raw`(?:${QUOTED}|[^ \t\n\r()"])+|[()]`, "g");
-const TERM = new RegExp(String.raw`^(${QUOTED}|[\w.@/+][\w.@/+-]*)([:=])(${QUOTED}|[\w.@/+:-]+)$`);
 const RESERVED = /^(and|or|not|null)$/i;
 const OF_ENTRY = /^@(key|author|kind|meta)(\.|$)/;
 /** Half of what a filter may have. */
@@ -14,7 +13,6 @@ const TERM_BYTES = 2048;
 export const escaped = (/** @type {string} */ text) => text.replace(/[\p{Cc}\p{Cf}\u2028\u2029]/gu,
   (found) => found.split("").map((unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`).join(""));
 const inQuotes = (/** @type {string} */ text) => escaped(`"${text.replace(/["\\]/g, "\\$&")}"`);
-const unquoted = (/** @type {string} */ text) => (text[0] === '"' ? String(JSON.parse(text)) : text);
 
 /**
  * A path in a value, as a filter names it. Null if no filter can.
@@ -69,20 +67,4 @@ export function withTerm(filter, term) {
   const parts = partsOf(filter);
   if (parts.some(isOr)) return `(${filter.trim()}) ${term}`;
   return parts.some((part, at) => part === term && !isNot(parts[at - 1])) ? filter : `${filter.trim()} ${term}`.trim();
-}
-
-/**
- * The fields of the value that must have one text. After `:`, other spellings fit too.
- * @param {string} filter one that the node has accepted
- * @returns {{path: string, text: string, isExact: boolean}[]}
- */
-export function required(filter) {
-  const parts = partsOf(filter);
-  if (parts.some(isOr)) return [];
-  return parts.flatMap((part, at) => {
-    if (isNot(parts[at - 1])) return [];
-    if (part[0] === "(") return required(part.slice(1, -1));
-    const [, name, operator, text] = TERM.exec(part) ?? [];
-    return !name || OF_ENTRY.test(name) ? [] : [{ path: unquoted(name), text: unquoted(text), isExact: operator === "=" }];
-  });
 }

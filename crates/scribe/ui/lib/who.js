@@ -51,6 +51,8 @@ export const mayRead = (key, isPrefix = false) => Boolean(me.rights.read_all || 
 /** @type {(key: Key) => boolean} */
 export const mayWrite = (key) => Boolean(me.rights.write_all || me.rights.write?.some((name) => covers(name, key, false)));
 export const seesNames = () => Boolean(me.rights.read_all || me.rights.audit);
+/** Whether the token has a right to the whole ledger. Others are shown neither its size nor the commands of its operators. */
+export const isStaff = () => seesNames() || Boolean(me.rights.status);
 
 /** Waits before a request that nobody clicked for, so that half of the token's limit is left for clicks. */
 export const pace = () => sleep(2000 / (me.rights.requests_per_second || Infinity));

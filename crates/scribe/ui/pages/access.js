@@ -1,5 +1,5 @@
 // What this tab may do, and its token.
-import { ask, BASE, button, commands, facts, folderLink, get, html, keyLink, note, nothing, Page, problem, sentence, Task, token } from
+import { ask, BASE, button, commands, facts, folderLink, get, html, isStaff, keyLink, note, nothing, Page, problem, sentence, Task, token } from
   "../lib/common.js";
 
 const HERE = /^(localhost|127\.[\d.]+|\[::1\])$/;
@@ -46,10 +46,10 @@ export class Access extends Page {
         : "Paste the one that an operator gave you.") : refusal ? problem(refusal) : value ? rights(value) : nothing}
       ${ask(has ? "Another token" : "Token", "token", "scribe_…", "Use it", (text) => this.use(text))}
       <p class="soft">It stays in this tab, and is sent to this node only. ${has ? button("Forget it", () => this.use(null)) : nothing}</p>
-      <section class="commands"><h2>On the node’s machine</h2>${commands([
+      ${reason || !isStaff() ? nothing : html`<section class="commands"><h2>On the node’s machine</h2>${commands([
         ["Admit an application, and print its token", "scribe access add shop --read orders/ --write orders/"],
         ["See who may do what", "scribe access list"],
         ["Take all rights away again", "scribe access revoke shop"],
-      ])}</section></div>`;
+      ])}</section>`}</div>`;
   }
 }

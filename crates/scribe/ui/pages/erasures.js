@@ -1,5 +1,5 @@
 // Erasures and their rules. Nothing here erases: the page shows the commands.
-import { author, commands, count, duration, given, html, json, Page, pager, problem, shown, table, Task, when } from "../lib/common.js";
+import { author, commands, count, duration, given, html, isStaff, json, nothing, Page, pager, problem, shown, table, Task, when } from "../lib/common.js";
 
 /** @param {any} row of `GET /v1/erasures` */
 function inWords(row) {
@@ -28,10 +28,10 @@ export class Erasures extends Page {
         <td>${inWords(row)}</td><td>${row.ground} ${row.reference}</td><td class="right">${row.state.replace("_", " ")}</td></tr>`))}</div>
       ${pager("", null, value?.next && (() => this.app.go(`#/erasures/${value.next}`)))}
       <p class="soft">This list is the node’s word. Open an erased version to verify its erasure.</p>
-      <section class="commands">${commands([
+      ${!isStaff() ? nothing : html`<section class="commands">${commands([
         ["See what would be erased", "scribe erase --prefix customers/1042/"],
         ["See who still has the bytes", "scribe erasure status"],
         ["Forbid erasures", "scribe hold add --prefix customers/1042/"],
-      ])}</section>`;
+      ])}</section>`}`;
   }
 }

@@ -85,7 +85,7 @@ export class Find extends Page {
     if (error?.code === "no_index") {
       const dashes = prefix.startsWith("-") || field.startsWith("-") ? "-- " : "";
       return html`<div class="empty"><h2>There is no index of ${visible(field)} in ${visible(prefix)}</h2>
-        <p>An evidence file needs one. An operator declares it on a node’s machine.</p>
+        <p>This address needs one, which an operator declares. The search box needs none.</p>
         ${me.rights.read_all ? command(`scribe index add --key-dir scribe-keys ${dashes}${quoted(prefix)} ${quoted(field)}`) : nothing}</div>`;
     }
     if (error || !value) return error ? problem(error) : html`<p class="empty" role="status">Searching…</p>`;
@@ -109,6 +109,7 @@ export class Find extends Page {
       ${rows.length < read.length ? html`<div class="row pager">${button("Show more", () => busy || this.load(), "")}</div>` : nothing}`;
   }
   view() {
+    this.chart.restoreFocus();
     const { prefix, field, value, from, until } = this.asked, name = nameOfIndexed(field);
     const similar = pageLink("search", { prefix, filter: name && termOf(name, value), time: nameOfIndexed(this.found.value?.first.time_field), from, until });
     return html`<h1 class="unseen">Search</h1><p class="soft facts">From the field index of <bdi class="code">${visible(prefix)}</bdi>, oldest first.

@@ -1,5 +1,5 @@
 // One key: its versions, the value of one of them, and the proof of it.
-import { appendLink, author, authorOf, block, button, command, copy, count, curl, download, entries, facts, fileName, folders, given, html, json,
+import { appendLink, author, authorOf, block, button, command, copy, count, curl, download, entries, facts, fileName, folders, given, html, isStaff, json,
   jsonBlock, keyLink, keyPath, many, mayRead, mayWrite, me, moment, moments, note, nothing, option, Page, problem, quoted, read, remove, routeKey,
   seesNames, shown, size, table, Task, textOf, toBase64Url, trust, visible, when } from "../lib/common.js";
 import { GROUNDS } from "../erasure.js";
@@ -219,8 +219,8 @@ export class Key extends Page {
     const { key, deleting, writing, versions: [newest] } = this;
     if (!mayWrite(key)) return nothing;
     return html`<section><h2>Change it</h2>${problem(writing.error)}
-      ${deleting ? html`<p>A deletion is an entry, too. Earlier versions stay readable, until they are erased:</p>
-          ${command(`scribe erase -- ${quoted(shown(key))}`)}
+      ${deleting ? html`<p>A deletion is an entry, too. Earlier versions stay readable, until they are erased${isStaff() ? ":" : "."}</p>
+          ${isStaff() ? command(`scribe erase -- ${quoted(shown(key))}`) : nothing}
           <p class="row">${button("Cancel", () => this.set({ deleting: false }))} ${button(`Delete ${shown(key)}`, this.remove, "danger", writing.busy)}</p>`
         : html`<p class="row"><a class="button" href=${appendLink(key, { after: newest.index })}>Append a version</a>
           ${newest.kind === "put" ? button("Delete", () => this.set({ deleting: true }), "") : nothing}</p>`}</section>`;

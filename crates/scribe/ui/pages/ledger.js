@@ -1,7 +1,7 @@
 // What is signed, by whom, and whether it continues what this browser saw before.
-import { age, askKey, block, button, canVerify, command, copy, count, date, download, entries, fileName, forget, get, html, moment, NO_CRYPTOGRAPHY,
+import { age, askKey, block, button, canVerify, command, copy, count, date, download, entries, fileName, forget, get, html, isStaff, moment, NO_CRYPTOGRAPHY,
   note, nothing, Page, problem, remember, sentence, table, Task, trust, useKey } from "../lib/common.js";
-import { checkEvidence, evidenceVerdict } from "../lib/handover.js";
+import { verdictOnFile } from "../lib/dropped.js";
 import { Proof } from "../lib/proof.js";
 
 const save = (name, text, label = "Download") => button(label, () => download(`${fileName(trust.origin)}.${name}`, text));
@@ -33,9 +33,9 @@ export class Ledger extends Page {
       uncompared: () => note("wait", "The ledger was not compared with what this browser saw.", sentence(error.message)),
       unable: () => note("wait", "This browser checks nothing here.", NO_CRYPTOGRAPHY),
       consistent: () => (seen?.size ? note("good", `Consistent with what this browser saw on ${moment(seen.last)}.`,
-        `The ${entries(seen.size)} of then are unchanged.`)
+        `The ${isStaff() ? entries(seen.size) : "entries"} of then are unchanged.`)
         : note("good", "This browser remembers the ledger from now on.",
-          `Its key and ${entries(now)}. On your next visit it proves that none of them was changed.`)),
+          `Its key and ${isStaff() ? entries(now) : "its entries"}. On your next visit it proves that none of them was changed.`)),
     }[state]?.();
   }
 
@@ -52,7 +52,7 @@ export class Ledger extends Page {
     this.evidence.clear();
     if (files.length === 1 && canVerify() && /^\s*\{\s*"scribe_evidence"/.test(await files[0].slice(0, 64).text())) {
       Object.assign(this, { files: {}, proof: null });
-      return this.evidence.run(async (signal) => ({ name: files[0].name, ...await checkEvidence(this.app, files[0], { signal }) }));
+      return this.evidence.run(async (signal) => ({ name: files[0].name, view: await verdictOnFile(this.app, files[0], signal) }));
     }
     // A second pair, or a whole one at once, has nothing to do with the files before.
     if (files.length > 1 || (this.files.receipt && this.files.value)) this.files = {};
@@ -71,19 +71,19 @@ export class Ledger extends Page {
         event.preventDefault();
         this.take(event.dataTransfer.files);
       }}>${evidence.value ? evidence.value.name
-        : !receipt && !value ? "Drop the evidence file of a search here, or a receipt or an answer with the value’s file. They stay on this computer."
+        : !receipt && !value ? "Drop the evidence file of a history or an index here, or a receipt or an answer with the value’s file. They stay on this computer."
         : `${receipt?.name || "Now its receipt"} · ${value?.name || "and the value’s file"}`}
         <input type="file" multiple @change=${({ target }) => this.take(target.files)}></label>
-      ${evidence.busy ? note("wait", "Verifying the file.") : evidence.value ? evidenceVerdict(evidence.value) : problem(evidence.error)}
+      ${evidence.busy ? note("wait", "Verifying the file.") : evidence.value ? evidence.value.view() : problem(evidence.error)}
       ${this.proof?.view()}</section>`;
   }
 
   cosigners() {
     const { value, error } = this.witnesses;
-    return html`<section><h2>Witnesses</h2>${problem(error)}${value?.length ? table(["Witness", "Last cosignature", "Entries|right"],
+    return html`<section><h2>Witnesses</h2>${problem(error)}${value?.length ? table(["Witness", "Last cosignature", ...isStaff() ? ["Entries|right"] : []],
       value.map(({ name, key, size, cosigned_ms: ms, error: failed }) =>
       html`<tr><td>${name}<br><small class="code soft">${key}</small></td><td>${ms === null ? "none yet" : age(ms)}
-        ${failed ? html`<br><span class="no">✗ ${sentence(failed)}</span>` : nothing}</td><td class="right">${count(size)}</td></tr>`))
+        ${failed ? html`<br><span class="no">✗ ${sentence(failed)}</span>` : nothing}</td>${isStaff() ? html`<td class="right">${count(size)}</td>` : nothing}</tr>`))
       : html`<p class="soft">None. A witness is someone else’s server: it signs each checkpoint, too, so that this ledger cannot show two
         histories.</p>`}</section>`;
   }
@@ -91,7 +91,8 @@ export class Ledger extends Page {
   view() {
     const { origin, published_ms: signed, checkpoint, rotations, policy } = this.app.ledger;
     const text = (title, name, value) => html`<section>
-      <div class="title"><h2>${title}</h2><span>${copy("Copy", value)}${save(name, value)}</span></div>${block(title, value)}</section>`;
+      <div class="title"><h2>${title}</h2><span>${copy("Copy", value)}${save(name, value)}</span></div>
+      ${name !== "checkpoint" || isStaff() ? block(title, value) : nothing}</section>`;
     return html`<h1>${origin}</h1>${this.memory()}
       <div class="halves"><div>
         ${trust.record ? this.key(trust.record) : nothing}${this.verify()}${this.cosigners()}

@@ -3,10 +3,12 @@ import { appendLink, button, count, html, json, many, mayRead, me, note, nothing
   readTime, submitted, Task, token, visible, written } from "../lib/common.js";
 import { barsOf, Chart } from "../lib/chart.js";
 import { chooser, resultTable } from "../lib/columns.js";
-import { firstColumns, looksLikeTime, namesOf } from "../lib/events.js";
-import { Handover } from "../lib/handover.js";
-import { includes, offerFor, offerView } from "../lib/offer.js";
+import { csvTable } from "../lib/csv.js";
+import { firstColumns, timesOf } from "../lib/events.js";
+import { FileDownload } from "../lib/saving.js";
 import { Scan } from "../lib/scan.js";
+import { signedResult } from "../lib/signed.js";
+import { TimeOrder } from "../lib/sorting.js";
 import { headline, leftOpen, mistake, valueCounts, where } from "../lib/summary.js";
 import { escaped, nameOfIndexed, withTerm } from "../lib/terms.js";
 
@@ -16,15 +18,17 @@ import { escaped, nameOfIndexed, withTerm } from "../lib/terms.js";
  */
 
 const PERIODS = [["", "Any time"], ["1h", "Last hour"], ["24h", "24 hours"], ["7d", "7 days"]];
+const ORDERS = [["", "last appended"], ["newest", "newest event"], ["oldest", "oldest event"]];
 /** Without a filter or a period nobody has asked for counts, so they end after this many events, or this time. */
 const GLANCE = { events: 100000, ms: 3000 };
 const EXAMPLES = [["user:ann", "equal; A to Z in any case"], ["user=Ann", "exactly equal"], ["action:team.*", "* is any text"],
   ["error:*", "has this field"], ["rows>10000", "numbers: > >= < <="], ["verb:(get OR list)", "one of them"], ["-country:DE", "not"],
   ['"access denied"', "anywhere in the event"], ["@author:p3", "also @key, @kind, @meta.NAME"]];
 
-/** The search that the user left, to open an entry. @type {{id: number, bearer: string | null, scan: Scan} | null} */
+/** The search that the user left, to open an entry. @type {{id: number, bearer: string | null, scan: Scan, sorted?: TimeOrder} | null} */
 let kept = null;
 
+const hasKey = (/** @type {string} */ prefix, key = "") => prefix === key || (prefix.endsWith("/") && key.startsWith(prefix));
 const mayQuery = (/** @type {string} */ prefix) => (prefix ? mayRead(prefix, prefix.endsWith("/")) : me.rights.read_all);
 /** A time as the API takes it. The node reads ages, and says what is wrong with other text. */
 function forNode(/** @type {string} */ text) {
@@ -40,7 +44,8 @@ const inOneLine = (/** @type {string} */ filter) => escaped(filter.replace(/[\t\
 export class Search extends Page {
   title = "Search";
   indexes = new Task(this.app);
-  handover = new Handover(this.app);
+  signed = new FileDownload(this.app);
+  csv = new FileDownload(this.app);
   /** @type {Asked} */
   asked = { prefix: "", filter: "", time: "", from: "", until: "", undecided: "" };
   /** @type {Scan | null} */
@@ -49,6 +54,10 @@ export class Search extends Page {
   counted = "";
   /** @type {Scan | null} */
   tally = null;
+  /** One of `ORDERS`, and the rows in that order. */
+  sort = "";
+  /** @type {TimeOrder | null} */
+  sorted = null;
   /** The user's columns. @type {Choice | null} */
   choice = null;
   /** What the newest rows suggest. It outlasts a search without results. @type {{rows?: unknown, times: string[], choice: Choice}} */
@@ -71,8 +80,13 @@ export class Search extends Page {
       this.tally?.halt();
       this.tally = null;
     }
-    Object.assign(this, { asked, counted, choice: show.length || column.length ? { show, column } : null });
-    if (isSame) return this.count();
+    const [sort] = ORDERS.find(([name]) => asked.time && name === query.get("sort")) ?? [""];
+    if (sort !== this.sort) {
+      this.sorted?.halt();
+      this.sorted = null;
+    }
+    Object.assign(this, { asked, counted, sort, choice: show.length || column.length ? { show, column } : null });
+    if (isSame) return this.countAndSort();
     this.end();
     this.isOwnPeriod = Boolean(asked.until) || !PERIODS.some(([age]) => age === asked.from);
     // What was typed and never sent is no part of this question. A box that keeps its text also keeps its caret.
@@ -83,15 +97,16 @@ export class Search extends Page {
     const listed = this.indexes.run(async (signal) => (await json("v1/indexes", { signal })).indexes);
     if (kept && kept.id === history.state?.search && kept.bearer === token.get() && !kept.scan.error) {
       this.scan = kept.scan;
-      return this.count();
+      if (kept.sorted?.order === sort) this.sorted = kept.sorted;
+      return this.countAndSort();
     }
     const scan = this.begin();
     if (query.size) return;
     await Promise.all([listed, this.firstPage]);
     if (scan !== this.scan || !scan.rows.length) return;
     // An operator has said which field has the time of these events.
-    const declared = this.indexes.value?.find((/** @type {import("../lib/offer.js").Index} */ { prefix, time_field: time }) =>
-      time && scan.rows.every((row) => includes(prefix, row.key ?? "")));
+    const declared = this.indexes.value?.find((/** @type {{prefix: string, time_field?: string}} */ { prefix, time_field: time }) =>
+      time && scan.rows.every((row) => hasKey(prefix, row.key)));
     const time = declared && nameOfIndexed(declared.time_field);
     if (time) location.replace(this.address({ time }));
     else history.replaceState(history.state, "", this.address());
@@ -105,38 +120,45 @@ export class Search extends Page {
     this.firstPage = new Promise((arrived) => {
       scan.read(() => {
         arrived(null);
-        this.count();
+        this.countAndSort();
         return isGlance && scan.rows.length && (scan.counts.events >= GLANCE.events || Date.now() - scan.began > GLANCE.ms);
       }).then(arrived);
     });
     return scan;
   }
-  /** Counts among the same entries, and in the same period, as the table. */
-  count() {
-    if (!this.counted || this.tally || !this.scan?.first || this.asked.undecided) return;
-    const { tree_size: at, from_ms: from = null, until_ms: until = null } = this.scan.first;
-    this.tally = new Scan(this.app, { ...this.asked, at, from: written(from), until: written(until), count_by: this.counted }, 0);
+  /** Counts and sorts among the same entries, and in the same period, as the table. */
+  countAndSort() {
+    if (!this.scan?.first) return;
+    if (this.sort && !this.sorted) {
+      this.sorted = new TimeOrder(this.scan, this.sort);
+      this.sorted.read();
+      if (kept) kept.sorted = this.sorted;
+    }
+    if (!this.counted || this.tally || this.asked.undecided) return;
+    this.tally = new Scan(this.app, { ...this.scan.fixed, count_by: this.counted }, 0);
     this.tally.read();
   }
   get isBusy() {
-    return this.scan?.busy || this.scan?.older.busy || this.tally?.busy;
+    return this.scan?.busy || this.scan?.older.busy || this.tally?.busy || this.sorted?.busy;
   }
   stop = () => {
     this.scan?.halt();
     this.tally?.halt();
+    this.sorted?.halt();
   };
   end() {
     this.stop();
-    this.handover.clear();
-    Object.assign(this, { scan: null, tally: null, unfolded: new Set() });
+    this.signed.clear();
+    this.csv.clear();
+    Object.assign(this, { scan: null, tally: null, sorted: null, unfolded: new Set() });
   }
   close() {
     this.end();
     super.close();
   }
-  /** @param {Partial<Asked & {count_by: string}>} changes */
+  /** @param {Partial<Asked & {count_by: string, sort: string}>} changes */
   address(changes = {}) {
-    const { prefix, ...rest } = { ...this.asked, count_by: this.counted, ...changes };
+    const { prefix, ...rest } = { ...this.asked, count_by: this.counted, sort: this.sort, ...changes };
     return pageLink("search", { prefix: [prefix], ...rest, ...prefix === this.asked.prefix && this.choice });
   }
   /** @param {Record<string, string>} fields of the form */
@@ -169,9 +191,9 @@ export class Search extends Page {
     const { rows = [], fields = [], wanted } = this.scan ?? {}, { prefix } = this.asked;
     if (!rows.length || rows === this.seen.rows || (!wanted && this.seen.rows)) return;
     const varies = (/** @type {"key" | "author"} */ fact) => rows.some((row) => row[fact] !== rows[0][fact]);
-    const column = firstColumns(rows, fields.map(({ name }) => name));
+    const column = firstColumns(rows, [this.counted, ...fields.map(({ name }) => name)]);
     const show = [(varies("key") || (!column.length && prefix !== rows[0].key)) && "key", varies("author") && "author"].filter((fact) => fact !== false);
-    this.seen = { rows, times: namesOf(rows).filter((name) => looksLikeTime(rows, name)), choice: { show, column } };
+    this.seen = { rows, times: timesOf(rows), choice: { show, column } };
     for (const { key = "" } of rows) for (const place of [key.slice(0, key.indexOf("/") + 1), key.slice(0, key.lastIndexOf("/") + 1), key]) this.places.add(place);
   }
 
@@ -206,32 +228,49 @@ export class Search extends Page {
 
   /** @param {Scan} scan */
   results(scan) {
-    const { asked, tally, seen } = this, { rows, first, error, isWhole, busy, older, progress } = scan;
+    const { asked, tally, seen } = this, { rows, first, error, isWhole, busy, progress } = scan;
     if (error?.filterAt) return mistake(asked.filter, error);
-    const control = this.isBusy ? button("Stop", this.stop, "") : isWhole ? nothing : button("Continue", () => scan.read(() => this.count()), "");
+    const control = this.isBusy ? button("Stop", this.stop, "") : isWhole ? nothing : button("Continue", () => scan.read(() => this.countAndSort()), "");
     if (!first) return error ? problem(error) : html`<div class="title found"><h2 role="status">${busy ? "Searching…" : "Stopped before the first result"}</h2>${control}</div>`;
     if (first.empty) return this.nothingWritten();
-    const choice = this.choice ?? seen.choice, offer = !asked.undecided && offerFor(this.indexes.value ?? [], asked);
-    const total = asked.undecided ? scan.undecided : scan.counts.results;
     const bars = !asked.undecided && barsOf(scan.bars, scan.step, first.from_ms, first.until_ms ?? (first.from_ms && scan.began));
     const suggested = !asked.time && seen.times[0];
     return html`<div class="title found"><div role="status" aria-live=${busy ? "off" : "polite"}>${headline(scan, asked)}</div>
         <div class="row">${isWhole ? nothing : html`<span class="soft">${busy ? "Searched" : "The counts cover the newest"}
-          ${Math.floor(100 * progress.done / (progress.total || 1))} % of the ledger</span>`}${control}</div></div>
+          ${Math.floor(100 * progress.done / (progress.total || 1))} % of the ledger</span>`}${control}
+          ${button("Download signed result", () => this.signed.start(scan, signedResult), "sign")}</div></div>
       ${problem(error)}${leftOpen(scan, asked, (changes) => this.address(changes))}
       ${suggested ? html`<p class="soft facts">Times are those of appending.
         <a href=${this.address({ time: suggested })}>Use the field <bdi class="code">${visible(suggested)}</bdi></a></p>` : nothing}
+      ${this.signed.view()}
       <div class="panels">${bars ? this.chart.view(bars, "event", first.from_ms, first.until_ms, !isWhole) : nothing}${tally ? valueCounts(tally, this.actions) : nothing}</div>
-      ${offer ? offerView(offer, asked, scan, this.handover) : nothing}
-      ${!rows.length ? this.noRows(scan) : html`<div class="above"><span class="soft">Unverified: this is the node’s word.
-          <span class="wide">Click a value to search for it, or a column’s head to count.</span></span>
-        ${chooser(rows, choice, (chosen) => {
-          this.set({ choice: chosen });
-          history.replaceState(history.state, "", this.address());
-        })}</div>${resultTable(rows, choice, asked.time, this.actions)}${problem(older.error)}
-        ${scan.nextRows === null || (isWhole && rows.length >= total) ? nothing : html`<div class="row pager">
-          <span class="soft">The ${count(rows.length)} that were appended last</span>
-          ${button("Show more", () => older.busy || scan.readRows(), "", busy && rows.length < scan.wanted)}</div>`}`}`;
+      ${rows.length ? this.table(scan) : this.noRows(scan)}`;
+  }
+  /** @param {Scan} scan */
+  table(scan) {
+    const { asked, sorted } = this;
+    const choice = this.choice ?? this.seen.choice;
+    const rows = sorted?.rows.length ? sorted.rows : scan.rows;
+    // An order by the event's time needs its field. The suggested one serves, unless it would change what a period means.
+    const time = asked.time || (asked.from || asked.until ? "" : this.seen.times[0]);
+    const reorder = (/** @type {any} */ { target }) => this.app.go(this.address({ sort: target.value, time }));
+    return html`<div class="above"><span class="soft">Unverified.
+        <span class="wide">Click a value to search for it, or a column’s head to count.</span></span>
+      ${!time ? nothing : html`<label>Sort by <select name="sort" @change=${reorder}>${ORDERS.map(([name, label]) =>
+        html`<option value=${name} .selected=${name === this.sort}>${label}</option>`)}</select></label>`}
+      ${button("Download CSV", () => this.csv.start(scan, csvTable(choice.column)))}
+      ${chooser(rows, choice, (chosen) => {
+        this.set({ choice: chosen });
+        history.replaceState(history.state, "", this.address());
+      })}</div>${this.csv.view()}${sorted?.warning()}${resultTable(rows, choice, asked.time, this.actions)}
+      ${sorted ? sorted.pager() : this.pager(scan)}`;
+  }
+  /** @param {Scan} scan */
+  pager(scan) {
+    const { rows, isWhole, busy, older, total } = scan;
+    if (scan.nextRows === null || (isWhole && rows.length >= total)) return nothing;
+    return html`${problem(older.error)}<div class="row pager"><span class="soft">The ${count(rows.length)} that were appended last</span>
+      ${button("Show more", () => older.busy || scan.readRows(), "", busy && rows.length < scan.wanted)}</div>`;
   }
   /** @param {Scan} scan */
   noRows({ isWhole, counts }) {
@@ -262,6 +301,7 @@ export class Search extends Page {
 
   view() {
     this.learn();
+    this.chart.restoreFocus();
     return html`<h1 class="unseen">Search</h1>${me.rights.read_all || me.rights.read?.length ? this.form() : nothing}
       ${this.scan ? this.results(this.scan) : this.noRight()}`;
   }

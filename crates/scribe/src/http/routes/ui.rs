@@ -42,17 +42,22 @@ const FILES: &[(&str, &[u8])] = files![
     "lib/chart.js"
     "lib/columns.js"
     "lib/common.js"
+    "lib/csv.js"
     "lib/diff.js"
+    "lib/dropped.js"
     "lib/events.js"
     "lib/format.js"
     "lib/handover.js"
+    "lib/history.js"
     "lib/json.js"
     "lib/keys.js"
     "lib/log.js"
-    "lib/offer.js"
     "lib/parts.js"
     "lib/proof.js"
+    "lib/saving.js"
     "lib/scan.js"
+    "lib/signed.js"
+    "lib/sorting.js"
     "lib/stream.js"
     "lib/summary.js"
     "lib/terms.js"
@@ -174,6 +179,6 @@ mod tests {
         served.sort();
         assert_eq!(served, found, "FILES must name each file of crates/scribe/ui");
         let total: u64 = found.iter().map(|(_, length)| length).sum();
-        assert!(total <= 300_000, "the console has {total} bytes, allowed are 300,000");
+        assert!(total <= 350_000, "the console has {total} bytes, allowed are 350,000");
     }
 }

@@ -1,0 +1,98 @@
+// Downloads the signed result of a search. It checks the file's question, count and end, and verifies no signature.
+import { button, command, count, download, fileName, html, many, nothing, option, pace, shown, size, trust, written } from "./common.js";
+import { part } from "./handover.js";
+
+/** @typedef {import("./scan.js").Scan} Scan */
+
+const refusal = (/** @type {string} */ message, hint = "download it again") =>
+  Object.assign(new Error(`the file was not saved: ${message}`), { hint });
+
+/** Reads the parts of a file, each of which has whole lines. */
+class FileCheck {
+  hasQuestion = false;
+  hasEnd = false;
+  /** The number of entry lines, and the number that the voters' notes state. */
+  entries = 0;
+  listed = 0;
+
+  /** @param {Scan} scan */
+  constructor(scan) {
+    this.scan = scan;
+  }
+  /** @param {string} text */
+  add(text) {
+    for (const source of text.split("\n").filter(Boolean)) {
+      if (this.hasEnd) throw refusal("something follows its last line");
+      let line;
+      try {
+        line = JSON.parse(source) ?? {};
+      } catch {
+        throw refusal("a line is cut off or damaged");
+      }
+      if (!this.hasQuestion) this.checkQuestion(line);
+      if (line.result) this.listed += Number(/^listed (\d+) /m.exec(line.result)?.[1]);
+      if (line.entry) this.entries += 1;
+      this.hasEnd = line.end === true;
+    }
+  }
+  /** @param {Record<string, any>} line */
+  checkQuestion(line) {
+    const { prefix, filter, time, from, until, at, undecided } = this.scan.fixed;
+    // The node may write the name of the time field with other quotes. The command insists on that name.
+    this.hasQuestion = line.proves === "query" && line.prefix === prefix && line.filter?.trim() === filter.trim() && !line.time === !time
+      && written(line.from_ms) === from && written(line.until_ms) === until && line.at === at && line.undecided === Boolean(undecided)
+      && (line.since ?? line.appended_since_ms ?? line.limit) === null;
+    if (!this.hasQuestion) throw refusal("it is about another search");
+  }
+  finish() {
+    const { entries, listed, scan: { total, isWhole } } = this;
+    if (!this.hasEnd) throw refusal("its last line is missing");
+    if (entries !== listed) throw refusal(`it has ${many(entries, "result")}, but states ${count(listed)}`);
+    if (isWhole ? entries !== total : entries < total) {
+      throw refusal(`it has ${many(entries, "result")}, but this search found ${count(total)}`, "an erasure may have come since. Search again");
+    }
+  }
+}
+
+/** A file name without its extension. */
+export const nameOfSearch = (/** @type {Scan} */ { fixed: { prefix, filter, from, undecided } }) =>
+  fileName([undecided && "undecided", prefix || "events", filter, from.slice(0, 10)].filter(Boolean).join(" "));
+
+/**
+ * How to verify the file. The command insists on the question, so that the file of a narrower search does not pass.
+ * @param {string} name
+ * @param {Scan} scan
+ */
+function howToVerify(name, { app: { ledger }, fixed: { prefix, filter, time, from, until, undecided } }) {
+  // Each member has the ledger's key. Only the policy demands a majority.
+  const isCluster = ledger.announcements?.length > 1;
+  const signers = isCluster ? "--policy policy.txt" : option("vkey", trust.record?.vkey ?? ledger.verifier_keys[0]);
+  // `--query` refuses a list of undecided versions, and `--prefix` an empty name.
+  const question = undecided || !prefix ? [] : [option("prefix", shown(prefix)), option("query", filter), time && option("time", time),
+    from && option("from", from), until && option("until", until)];
+  return html`<p><b>This page has not verified it.</b> Anyone can, without this node, in <code>verify.html</code> or with this command:</p>
+    ${command(["scribe verify", name, signers, ...question].filter(Boolean).join(" "))}
+    <p class="soft">An auditor should get the ${isCluster ? "policy" : "key"} separately from the file.
+      ${isCluster ? button("Save policy.txt", () => download("policy.txt", ledger.policy)) : nothing}</p>`;
+}
+
+/** @type {import("./saving.js").FileMaker} */
+export async function signedResult(scan, signal, report) {
+  const check = new FileCheck(scan);
+  let file = new Blob();
+  /** @type {string | null} */
+  let cursor = null;
+  report("Asking the nodes to sign the result.");
+  do {
+    /** @type {Awaited<ReturnType<typeof part>>} */
+    const { text, next } = await part("v1/evidence", { proves: "query", ...scan.fixed, cursor }, signal);
+    check.add(await text.text());
+    file = new Blob([file, text]);
+    cursor = next;
+    report(`Downloading the signed result: ${many(check.entries, "result")}, ${size(file.size)}.`);
+    if (cursor) await pace();
+  } while (cursor);
+  check.finish();
+  const name = `${nameOfSearch(scan)}.evidence`;
+  return { name, file, contents: many(check.entries, scan.fixed.undecided ? "undecided version" : "result"), more: howToVerify(name, scan) };
+}
