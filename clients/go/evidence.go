@@ -134,6 +134,10 @@ func (f *evidenceFile) checkpoint() {
 func (f *evidenceFile) question() search {
 	f.nextLine()
 	version := f.number("scribe_evidence")
+	if proves := f.fields["proves"]; version == 2 && (proves == `"query"` || proves == `"entry"`) {
+		const detail = "this is a signed result or the file of one value, which this package does not verify; hint: `scribe verify FILE` does"
+		f.ok(&NeedsNewerVersion{failure: &VerificationFailed{Step: "evidence", Detail: detail}})
+	}
 	if version > 1 {
 		f.ok(newer("evidence", "the file says that it is of a later format, and is not verified", nil))
 	}

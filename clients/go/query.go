@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -153,6 +154,9 @@ func (r *QueryResults[T]) All() iter.Seq2[*T, error] {
 // Summary has the counts of the pages that were read so far.
 func (r *QueryResults[T]) Summary() QuerySummary { return r.scan.tally.summary() }
 
+// EarlyCounts has two more counts of the pages that were read so far.
+func (r *QueryResults[T]) EarlyCounts() EarlyCounts { return r.scan.tally.early }
+
 // Count lets the node count what All has not read, without sending it, and returns the whole summary.
 func (r *QueryResults[T]) Count() (QuerySummary, error) {
 	for r.scan.hasBegun = true; !r.scan.tally.isWhole; {
@@ -219,6 +223,12 @@ func newScan(ctx context.Context, ledger *Ledger, query Query) *scan {
 
 var ageForm = regexp.MustCompile(`^[0-9]+[smhdw]$`)
 
+// asRFC3339 rewrites a comma before the fraction, and a zone after a space. Field indexes do not read these forms.
+func asRFC3339(text string) string {
+	seconds := min(len(text), len(time.DateTime))
+	return text[:seconds] + strings.NewReplacer(",", ".", " UTC", "Z", " GMT", "Z", " +", "+", " -", "-").Replace(text[seconds:])
+}
+
 // ask sets a parameter, and returns its milliseconds. For an age it returns `otherwise`: only the node's clock says what
 // that means.
 func (s *scan) ask(name string, moment Moment, otherwise int64) int64 {
@@ -230,7 +240,7 @@ func (s *scan) ask(name string, moment Moment, otherwise int64) int64 {
 		s.call.query.Set(name, text)
 		return otherwise
 	}
-	ms := max(parseTime(text), parseTime(text+"Z"), parseTime(text+"T00:00:00Z"))
+	ms := max(parseTime(asRFC3339(text)), parseTime(asRFC3339(text)+"Z"), parseTime(text+"T00:00:00Z"))
 	if ms < 0 {
 		s.invalid = invalid("%s is a day or a time from 1970 on, such as 2026-03-01 or 2026-03-01T08:00:00Z, or an age such as 24h; found %q",
 			name, shown(text))

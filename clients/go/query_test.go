@@ -218,4 +218,23 @@ func TestQuery(t *testing.T) {
 			t.Errorf("found %v and %+v", found, summary)
 		}
 	})
+
+	t.Run("early and ahead", func(t *testing.T) { // [QUERY-8] [QUERY-9] of all pages, or 0 from an older node; the forms of time that logs use
+		const due, untimed = `{"at":"2999-01-02"}`, `{"at":"soon"}`
+		must(direct.Append(ctx, "due", []any{due, untimed, due, untimed, due}))(t)
+		for _, from := range []Moment{"2999-01-01 00:00:00,5 UTC", "2999-01-01 01:00:00.500 +01:00", "2998-12-31 23:00:00,500 -0100"} {
+			results := ledger.Unverified().Query(ctx, Query{Prefix: "due", Time: "at", From: from})
+			must(collect(results, listedIndex))(t)
+			if results.EarlyCounts() != (EarlyCounts{Early: 2, Ahead: 3}) || MomentOf(results.Summary().From) != "2999-01-01T00:00:00.500Z" {
+				t.Errorf("%s: found %+v, %+v", from, results.EarlyCounts(), results.Summary())
+			}
+		}
+		results := through(t, "", func(page object) {
+			delete(page["counts"].(object), "early")
+			delete(page["counts"].(object), "ahead")
+		}).Query(ctx, Query{Prefix: "due", Time: "at", From: "2999-01-01"})
+		if summary := must(results.Count())(t); summary.Results != 3 || results.EarlyCounts() != (EarlyCounts{}) {
+			t.Errorf("found %+v, %+v", summary, results.EarlyCounts())
+		}
+	})
 }

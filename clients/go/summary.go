@@ -19,7 +19,7 @@ type SearchSummary struct {
 	TimeField string
 	// Untimed counts the results whose time field has no readable time. The ledger's time counted for them.
 	Untimed uint64
-	// Open says why an event may be missing: unproved, empty, unreadable, erased, time, period. See docs/events.md.
+	// Open says why an event may be missing: unproved, empty, unreadable, erased, time, period. See docs/indexes.md.
 	Open []string
 }
 

@@ -39,6 +39,20 @@ type QueryCounts struct {
 	Fields   []FieldCount
 }
 
+// EarlyCounts say whether old undecided versions matter to a query. They are the node's word, and 0 from an older node.
+type EarlyCounts struct {
+	// Early counts the undecided versions that were appended over a day before the period began.
+	Early uint64
+	// Ahead counts the events whose time is over a day after their appending. An early version could match only with such a time.
+	Ahead uint64
+}
+
+// QueryCounts and QuerySummary gain no field: a program may build them without field names.
+type pageCounts struct {
+	QueryCounts
+	EarlyCounts
+}
+
 // A QuerySummary has the counts of the pages that were read. All of it is the node's word, and so is that no result is missing.
 type QuerySummary struct {
 	QueryCounts
@@ -64,7 +78,7 @@ type queryPage struct {
 	Progress struct{ Done, Total uint64 }
 	Empty    bool
 	Notes    []string
-	Counts   *QueryCounts
+	Counts   *pageCounts
 	Groups   *struct {
 		Values  []Group
 		Without uint64
@@ -77,6 +91,7 @@ type tally struct {
 	hasPage, isWhole, isEmpty bool
 	done                      uint64
 	notes                     []string
+	early                     EarlyCounts
 	// Without MissingFields, Groups and Open.
 	sum QuerySummary
 	// Nil without CountBy.
@@ -121,6 +136,8 @@ func (t *tally) add(page *queryPage) error {
 		Unreadable: sum.Unreadable + counts.Unreadable, Untimed: sum.Untimed + counts.Untimed,
 		Zoneless: sum.Zoneless + counts.Zoneless, Fields: counts.Fields,
 	}
+	t.early.Early += counts.Early
+	t.early.Ahead += counts.Ahead
 	sum.TreeSize, sum.From, sum.Until = page.TreeSize, from, until
 	if len(page.Notes) > len(t.notes) {
 		t.notes = page.Notes

@@ -179,6 +179,8 @@ export interface QueryOptions extends CallOptions {
   /** Is told of a field that no event has, or of an empty prefix, in place of `console.warn`. */
   onWarning?: (text: string) => void;
 }
+/** The options of a signed result. Its `limit` is 1 or more. */
+export type DownloadOptions = Omit<QueryOptions, 'countBy' | 'onWarning'>;
 /** What a query adds to a version. A delete and an erased version have no value. */
 export interface Queried {
   /** The ledger's time. With `time`, it is what the node read in that field, or null. */
@@ -205,6 +207,10 @@ export interface QuerySummary {
   readonly untimed: number;
   /** Events whose time has no zone, and counted as UTC. */
   readonly zoneless: number;
+  /** Undecided versions that were appended over a day before the period began. The client always sets it and `ahead`: to 0 for an older node. */
+  readonly early?: number;
+  /** Events whose time is over a day after their appending. An early version could match only with such a time. */
+  readonly ahead?: number;
   readonly fields: readonly FieldCount[];
   /** Fields of the query that no event has. They may be mistyped. */
   readonly missingFields: readonly string[];
@@ -257,7 +263,7 @@ export interface SearchSummary {
   readonly timeField: string | null;
   /** Results whose time field has no readable time. The ledger's time counted for them. */
   readonly untimed: number;
-  /** Why an event may be missing: `unproved`, `empty`, `unreadable`, `erased`, `time`, `period`. See docs/events.md. */
+  /** Why an event may be missing: `unproved`, `empty`, `unreadable`, `erased`, `time`, `period`. See docs/indexes.md. */
   readonly open: readonly string[];
 }
 /** Oldest event first. Equal times are in the ledger's order. */
@@ -464,6 +470,11 @@ export interface Unverified {
   keys(options?: AtOptions & { prefix?: Data; start?: Data; end?: Data }): AsyncGenerator<{ key: string | Uint8Array; index: number }, void, void>;
   history(key: Data, options?: AtOptions): AsyncGenerator<Version, void, void>;
   query(prefix: string, filter?: string, options?: QueryOptions): QueryResults<Version>;
+  /**
+   * Writes the result of a query to a file that the voters have signed. It is not verified: `scribe verify` does that.
+   * The client checks only that the file has this question, and ends whole. After an error, `path` is as it was. Node and Deno only.
+   */
+  downloadSignedResult(path: string, prefix: string, filter?: string, options?: DownloadOptions): Promise<void>;
   find(prefix: string, field: string, value: FieldValue, options?: FindOptions): AsyncGenerator<Version & EventTime, void, void>;
   erasures(options?: CallOptions & { from?: number; action?: Erasure['action'] }): AsyncGenerator<ErasureView, void, void>;
   erasureStatus(index: number, options?: CallOptions): Promise<ErasureView>;

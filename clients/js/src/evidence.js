@@ -161,6 +161,7 @@ class Line {
     return textOf(written);
   }
 
+  hasText = (/** @type {string} */ name, /** @type {string} */ text) => textOf(this.#members.get(name) ?? '""') === text;
   text = (/** @type {string} */ name) => this.#read(name, /^"/);
   number = (/** @type {string} */ name) => Number(this.#read(name, /^\d+$/));
   flag = (/** @type {string} */ name) => this.#read(name, /^(true|false)$/) === 'true';
@@ -267,6 +268,10 @@ class File {
  */
 function readQuestion(line) {
   const version = line.number('scribe_evidence');
+  if (version === 2 && (line.hasText('proves', 'query') || line.hasText('proves', 'entry'))) {
+    const message = 'this is a signed result or the file of one value, which this software does not verify; hint: `scribe verify FILE` does';
+    throw Object.assign(new NeedsNewerVersion('evidence', '', undefined), { message });
+  }
   if (version > 1) throw new NeedsNewerVersion('evidence', 'the file says that it is of a later format, and is not verified', undefined);
   need(version === 1 && ['find', 'list', 'history'].includes(line.text('proves')), 'evidence', 'this is no evidence file');
   if (line.text('proves') !== 'find') {
@@ -311,7 +316,7 @@ async function verifyEntry(file, trust, rule, question, match, latest) {
 }
 
 /**
- * What a search found, and in `open` why an event may be missing. docs/events.md explains the names.
+ * What a search found, and in `open` why an event may be missing. docs/indexes.md explains the names.
  * @param {{ fromMs: number, untilMs: number }} question
  * @param {{ results: number, replaced: number, unreadable: number, erased: number, lost: number | null, timeField: string | null, untimed: number }} counts
  * @param {{ isEmpty: boolean, timeMs: number }} [proved] the first page of the evidence, if there is any

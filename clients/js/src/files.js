@@ -10,7 +10,7 @@ export function builtin(name) {
 
 /** Keeps one text in a file, which is replaced as a whole. */
 export function fileStore(path) {
-  const { open, readFile, rename, rm } = builtin('node:fs/promises');
+  const { readFile } = builtin('node:fs/promises');
   return {
     async load() {
       try {
@@ -20,22 +20,26 @@ export function fileStore(path) {
         throw error;
       }
     },
-    async store(text) {
-      const temporary = `${path}.${crypto.randomUUID()}.tmp`;
-      try {
-        const file = await open(temporary, 'wx');
-        try {
-          await file.writeFile(text);
-          await file.sync();
-        } finally {
-          await file.close();
-        }
-        // Crash here: the old file is in place. The next start uses its text.
-        await rename(temporary, path);
-      } catch (error) {
-        await rm(temporary, { force: true });
-        throw error;
-      }
-    },
+    store: (text) => replaceFile(path, text),
   };
+}
+
+/** Replaces a file as a whole, or not at all. `content` is text, or yields the bytes piece by piece. */
+export async function replaceFile(path, content, mode = 0o666) {
+  const { open, rename, rm } = builtin('node:fs/promises');
+  const temporary = `${path}.${crypto.randomUUID()}.tmp`;
+  try {
+    const file = await open(temporary, 'wx', mode);
+    try {
+      for await (const piece of typeof content === 'string' ? [content] : content) await file.writeFile(piece);
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+    // Crash here: the old file is in place. The next start uses its text.
+    await rename(temporary, path);
+  } catch (error) {
+    await rm(temporary, { force: true });
+    throw error;
+  }
 }

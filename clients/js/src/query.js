@@ -17,7 +17,7 @@ import { Tally } from './tally.js';
  */
 
 const PAGE = 1000;
-const OPTIONS = ['time', 'from', 'until', 'since', 'appendedSince', 'at', 'limit', 'oldestFirst', 'undecided', 'countBy', 'progress', 'onWarning', 'signal'];
+export const OPTIONS = ['time', 'from', 'until', 'since', 'appendedSince', 'at', 'limit', 'oldestFirst', 'undecided', 'countBy', 'progress', 'onWarning', 'signal'];
 
 /**
  * @param {unknown} text
@@ -32,7 +32,7 @@ function toText(text, name) {
  * @param {unknown} number
  * @param {string} name
  */
-function toWhole(number, name, hint = '') {
+export function toWhole(number, name, hint = '') {
   if (number === undefined || number === null) return undefined;
   if (typeof number === 'number' && Number.isSafeInteger(number) && number >= 0) return number;
   throw new InvalidArgument(`${name} is a whole number from 0 to 2^53 - 1, found ${show(number)}${hint}`);
@@ -48,7 +48,9 @@ function toMoment(moment, name, takesAge = true) {
   const text = moment instanceof Date ? moment.toJSON() : moment;
   if (typeof text === 'string') {
     if (takesAge && /^\d+[smhdw]$/.test(text)) return text;
-    const ms = parseTime(text) ?? parseTime(`${text}Z`) ?? parseTime(`${text}T00:00:00Z`);
+    // Logs also write a comma before the fraction, and a zone after a space. Field indexes do not read these forms.
+    const time = text.slice(0, 19) + text.slice(19).replace(',', '.').replace(/ (UTC|GMT)$/, 'Z').replace(/ (?=[+-])/, '');
+    const ms = parseTime(time) ?? parseTime(`${time}Z`) ?? parseTime(`${text}T00:00:00Z`);
     if (ms !== null) return new Date(ms);
   }
   const other = takesAge ? 'an age such as 24h' : 'a tree size';
@@ -67,7 +69,7 @@ const msOf = (moment, otherwise) => moment instanceof Date ? moment.getTime() : 
  * @param {unknown} filter
  * @param {QueryOptions} options
  */
-function toParameters(prefix, filter, { time, countBy, oldestFirst = false, undecided = false, since, at, ...moments }) {
+export function toParameters(prefix, filter, { time, countBy, oldestFirst = false, undecided = false, since, at, ...moments }) {
   for (const [name, flag] of Object.entries({ oldestFirst, undecided })) {
     if (typeof flag !== 'boolean') throw new InvalidArgument(`${name} is true or false, found ${show(flag)}`);
   }

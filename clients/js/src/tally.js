@@ -4,7 +4,9 @@ import { encode } from './verify.js';
 
 const GROUPS_MAX = 10_000;
 const GROUP_BYTES_MAX = 4 * 1024 * 1024;
-const NONE = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0 };
+/** An older node does not send these. */
+const OPTIONAL = { early: 0, ahead: 0 };
+const NONE = { results: 0, events: 0, erased: 0, lost: 0, unreadable: 0, untimed: 0, zoneless: 0, ...OPTIONAL };
 
 /**
  * @param {any} source
@@ -73,7 +75,7 @@ export class Tally {
     const scope = { treeSize: countOf(page, 'tree_size'), fromMs, untilMs }, isLast = page.next == null;
     const done = countOf(page.progress, 'done'), total = countOf(page.progress, 'total');
     const counts = { ...this.#counts };
-    for (const name of /** @type {(keyof typeof NONE)[]} */ (Object.keys(NONE))) counts[name] += countOf(page.counts, name);
+    for (const name of /** @type {(keyof typeof NONE)[]} */ (Object.keys(NONE))) counts[name] += countOf({ ...OPTIONAL, ...page.counts }, name);
     const fields = /** @type {unknown[]} */ (listOf(page.counts, 'fields')).map((one, at) => ({
       name: textOf(one, 'name'),
       events: countOf(one, 'events') + (this.#fields[at]?.events ?? 0),

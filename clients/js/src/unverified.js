@@ -3,6 +3,7 @@ import { splitValue } from './along.js';
 import { fromHeader, fromMember, keyTarget, readable, target, toKey } from './bytes.js';
 import { stoppable } from './ending.js';
 import { statusOf } from './erasing.js';
+import { download } from './download.js';
 import { exact, InvalidArgument, listOf, UnexpectedAnswer } from './errors.js';
 import { findPages, toQuestion } from './find.js';
 import { checkOptions } from './options.js';
@@ -105,6 +106,14 @@ export class Unverified {
   /** The versions that match a filter, newest first. */
   query(prefix, filter, options) {
     return query(this.#requests, { read: fromEntry }, prefix, filter, options);
+  }
+
+  /**
+   * Writes the result of a query to a file that the voters have signed. It is not verified: `scribe verify` does that.
+   * The client checks only that the file has this question, and ends whole. After an error, `path` is as it was. Node and Deno only.
+   */
+  downloadSignedResult(path, prefix, filter, options) {
+    return download(this.#requests, path, prefix, filter, options);
   }
 
   /** The versions whose field has this value, oldest event first. */

@@ -96,7 +96,7 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
     const { treeSize, ...summary } = march.summary;
     assert.ok(treeSize > at[8]);
     assert.deepEqual(summary, {
-      results: 2, events: 5, erased: 1, lost: 1, unreadable: 1, untimed: 1, zoneless: 1, missingFields: [], groups: null, without: 0,
+      results: 2, events: 5, erased: 1, lost: 1, unreadable: 1, untimed: 1, zoneless: 1, early: 0, ahead: 0, missingFields: [], groups: null, without: 0,
       fields: ['user', 'at'].map((name) => ({ name, events: 4, objects: 0 })), from: new Date(MARCH.from), until: MARCH.until, open,
     });
 
@@ -159,5 +159,18 @@ describe('queries with a real node', { skip: !process.env.SCRIBE && 'SCRIBE does
     const results = ledger.query('raced', 'a:1');
     assert.deepEqual(await collect(results), [kept.index]);
     assert.deepEqual([results.summary.results, results.summary.erased, results.summary.open], [1, 1, ['unproved', 'undecided']]);
+  });
+
+  test('[QUERY-8] [QUERY-9] early and ahead of all pages, or 0 from an older node; the forms of time that logs use', async (t) => {
+    await ledger.append('due', ['2999-01-02', 'soon', '2999-01-02', 'soon', '2999-01-03'].map((time) => ({ at: time })));
+    changePages(t, shortPages);
+    for (const from of ['2999-01-01 00:00:00,5 UTC', '2999-01-01 01:00:00.500 +01:00', '2998-12-31 23:00:00,500 -0100']) {
+      const found = ledger.unverified.query('due', '', { time: 'at', from });
+      await collect(found);
+      assert.deepEqual([found.summary.early, found.summary.ahead, found.summary.from], [2, 3, new Date('2999-01-01T00:00:00.500Z')]);
+    }
+    changePages(t, String, (page) => Object.assign(page.counts, { early: undefined, ahead: undefined }));
+    const { results, early, ahead } = await ledger.query('due', '', { time: 'at', from: '2999-01-01' }).count();
+    assert.deepEqual([results, early, ahead], [3, 0, 0]);
   });
 });

@@ -38,6 +38,9 @@ for await (const event of queried) `${event.receipt} ${event.eventTime?.getTime(
 `${queried.summary.missingFields.length} ${(await ledger.unverified.query('').count()).groups?.get('login')}`;
 // @ts-expect-error: it is an index
 ledger.query('audit/', '', { since: '24h' });
+await ledger.unverified.downloadSignedResult('ann.evidence', 'audit/', 'user:ann', { from: '24h', limit: 5 });
+// @ts-expect-error
+await ledger.unverified.downloadSignedResult('ann.evidence', 'audit/', '', { countBy: 'action' });
 const cars = await ledger.find('cars/', 'owner', 17, { complete: true, from: '2026-03-01' });
 await cars.save(`${cars.asOf} ${cars.length} ${cars[0].eventTime.getTime()} ${(await ledger.append('log', [{ a: 1 }, 'b']))[0].receipt}`);
 // @ts-expect-error: only a complete search has evidence

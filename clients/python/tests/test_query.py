@@ -185,3 +185,17 @@ def test_lies(node: Node, liar: Liar, connect: Any, written: Any) -> None:  # no
 
 def values(page: int, count: int, length: int) -> list[dict[str, Any]]:
     return [{"value": f"{page}.{n}".ljust(length), "count": 1} for n in range(count)]
+
+
+def test_early_and_ahead(node: Node, liar: Liar, connect: Any) -> None:  # noqa: F811
+    """[QUERY-8] [QUERY-9] the counts of all pages, or 0 from an older node; the forms of time that logs use"""
+    ledger = connect(liar.url, vkey=node.vkey)
+    since = ledger.append("due", [{"at": "2999-01-02"}, {"at": "soon"}] * 2 + [{"at": "2999-01-03"}])[0].index
+    liar.path = short_pages
+    for moment in ("2999-01-01 00:00:00,5 UTC", "2999-01-01 01:00:00.500 +01:00", "2998-12-31 23:00:00,500 -0100"):
+        results = ledger.unverified.query("due", time="at", from_time=moment, since=since)
+        assert (len(list(results)), results.summary.early, results.summary.ahead) == (3, 2, 3)
+        assert results.summary.from_time == datetime(2999, 1, 1, microsecond=500_000, tzinfo=UTC)
+    liar.answer = pages(lambda page: [page["counts"].pop(name) for name in ("early", "ahead")])
+    summary = ledger.query("due", time="at", from_time="2999-01-01", since=since).count()
+    assert (summary.results, summary.early, summary.ahead) == (3, 0, 0)

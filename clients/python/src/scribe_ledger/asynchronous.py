@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import threading
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Iterable, Iterator, Sized
 from copy import deepcopy
@@ -12,6 +13,8 @@ import httpx2
 
 from .blocking import File, Progress
 from .core import At, Core, OnErased, is_verified
+from .download import download
+from .draft import Draft
 from .entries import (
     Appended,
     Checkpoint,
@@ -346,6 +349,13 @@ class AsyncNodesWord:
 
     def query(self, prefix: str, filter: str = "", **options: Unpack[QueryOptions]) -> AsyncQueryResults[UnverifiedQueryResult]:
         return AsyncQueryResults(Scan(self._ledger._core, prefix, filter, options), False, self._ledger._drive)
+
+    async def download_signed_result(
+        self, path: str | os.PathLike[str], prefix: str, filter: str = "", **options: Unpack[QueryOptions]
+    ) -> None:
+        """See `NodesWord.download_signed_result`. The file is not verified: `scribe verify` does that."""
+        with Draft(path) as draft:
+            await self._ledger._run(download(self._ledger._core, draft, prefix, filter, options))
 
     def find(
         self, prefix: str, field: str, value: FieldValue, **options: Unpack[FindOptions]

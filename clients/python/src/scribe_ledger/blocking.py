@@ -13,6 +13,8 @@ import httpx2
 
 from .core import At, Core, OnErased, is_verified
 from .direct import Client
+from .download import download
+from .draft import Draft
 from .entries import (
     Appended,
     Checkpoint,
@@ -423,6 +425,16 @@ class NodesWord:
     def query(self, prefix: str, filter: str = "", **options: Unpack[QueryOptions]) -> QueryResults[UnverifiedQueryResult]:
         """As `Ledger.query`, without receipts."""
         return QueryResults(Scan(self._ledger._core, prefix, filter, options), False, self._ledger._drive)
+
+    def download_signed_result(
+        self, path: str | os.PathLike[str], prefix: str, filter: str = "", **options: Unpack[QueryOptions]
+    ) -> None:
+        """Writes the result of a query to a file that the voters have signed. It is not verified: `scribe verify` does that.
+
+        The client checks only that the file has this question, and ends whole. After an error, `path` is as it was.
+        """
+        with Draft(path) as draft:
+            self._ledger._run(download(self._ledger._core, draft, prefix, filter, options))
 
     def find(self, prefix: str, field: str, value: FieldValue, **options: Unpack[FindOptions]) -> Iterator[UnverifiedMatch]:
         """The versions whose field has this value, oldest event first."""

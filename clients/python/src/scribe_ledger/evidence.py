@@ -259,6 +259,11 @@ class _File:
 
 def _read_search(line: _Line) -> Search:
     version = line.number("scribe_evidence")
+    if version == 2 and text_of(line.members.get("proves", '""')) in ("query", "entry"):
+        error = NeedsNewerVersion("evidence", "")
+        what = "this is a signed result or the file of one value"
+        error.args = (f"{what}, which this package does not verify; hint: `scribe verify FILE` does",)
+        raise error
     if version > 1:
         raise NeedsNewerVersion("evidence", "the file says that it is of a later format, and is not verified")
     _need("evidence", version == 1 and line.text("proves") in ("find", "list", "history"), "this is no evidence file")

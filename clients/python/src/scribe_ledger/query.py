@@ -107,6 +107,12 @@ def _whole(found: object, name: str, hint: str = "") -> int | None:
     raise InvalidArgument(f"{name} is a whole number from 0 on, found {visible(repr(found))}{hint}")
 
 
+def _as_rfc_3339(text: str) -> str:
+    """Rewrites a comma before the fraction, and a zone after a space. Field indexes do not read these forms."""
+    rest = re.sub(" (UTC|GMT)$", "Z", text[19:].replace(",", "."))
+    return text[:19] + rest.replace(" +", "+").replace(" -", "-")
+
+
 def _moment(moment: object, name: str, takes_age: bool = True) -> tuple[str | None, int | None]:
     """The text for the node, and the milliseconds unless it is an age: only the node's clock says what that means."""
     ms = None
@@ -117,7 +123,8 @@ def _moment(moment: object, name: str, takes_age: bool = True) -> tuple[str | No
     if isinstance(moment, str):
         if takes_age and re.fullmatch("[0-9]+[smhdw]", moment):
             return moment, None
-        ms = next((found for end in ("", "Z", "T00:00:00Z") if (found := parse_time(moment + end)) is not None), None)
+        text = _as_rfc_3339(moment)
+        ms = next((found for end in ("", "Z", "T00:00:00Z") if (found := parse_time(text + end)) is not None), None)
     elif isinstance(moment, datetime) and moment.utcoffset() is not None:
         ms = (moment - EPOCH) // _MS
     if ms is None or not 0 <= ms < _YEAR_10000_MS:
@@ -165,6 +172,10 @@ class Scan:
         self._cursor: str | None = None
         self._last: int | None = None
         self.tally = Tally(prefix, self._asked["count_by"] is not None)
+
+    def parameters(self) -> Json:
+        """The whole question, as parameters of a request."""
+        return self._asked | {"limit": self._limit}
 
     def results(self, verified: bool) -> Steps[None]:
         left = self._limit

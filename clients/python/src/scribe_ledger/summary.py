@@ -27,7 +27,7 @@ class SearchSummary:
     untimed: int = 0
     """Results whose time field has no readable time. The ledger's time counted for them."""
     open: tuple[str, ...] = ("unproved",)
-    """Why an event may be missing: `unproved`, `empty`, `unreadable`, `erased`, `time`, `period`. See docs/events.md."""
+    """Why an event may be missing: `unproved`, `empty`, `unreadable`, `erased`, `time`, `period`. See docs/indexes.md."""
 
 
 def with_open(counts: SearchSummary, search: Search, proved: Page | None) -> SearchSummary:
