@@ -108,6 +108,20 @@ def result_of(call: Json, status: int, lines: list[Json], said: str) -> Json:
     return result
 
 
+def signed_result(scribe: str, call: Json, variables: dict[str, str]) -> Json:
+    Path("policy").write_text(call["policy"])
+    flags = [f"--{name}={call[name]}" for name in ("time", "since", "at", "limit") if name in call]
+    flags += [f"--{end}={to_text(call[end + '_ms'])}" for end in ("from", "until") if end + "_ms" in call]
+    flags += ["--oldest-first"] * call["oldest_first"] + ["--policy=policy", "--output=json"]
+    with tempfile.TemporaryDirectory() as folder:
+        arguments = [scribe, "query", f"--out={folder}/result", *flags, call["prefix"], call["filter"]]
+        done = subprocess.run(arguments, env=variables, capture_output=True, text=True, check=False)
+        files = [file.read_text() for file in Path(folder).iterdir()]
+    if done.returncode:
+        return {"error": ERRORS.get(done.returncode, f"exit {done.returncode}"), "text": done.stderr, "files": files}
+    return {"verdict": json.loads(done.stdout), "files": files}
+
+
 def main() -> None:
     scribe = sys.argv[1]
     for number, line in enumerate(sys.stdin):
@@ -117,6 +131,8 @@ def main() -> None:
             # Commands share nothing but the pin.
             flags = ["--proved", "--vkey", call["vkey"], "--pin", call.get("pin", f"pin-{number}"), "--output=json"]
             variables, result = {"SCRIBE_SERVER": call["url"], "SCRIBE_TOKEN": call.get("token", "")}, {}
+        elif call["call"] == "signed_result":
+            result = signed_result(scribe, call, variables)
         elif found := command(call):
             done = subprocess.run(
                 [scribe, *found[0], *flags], input=found[1], env=variables, capture_output=True, text=True, check=False

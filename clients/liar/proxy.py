@@ -15,6 +15,7 @@ from urllib.parse import parse_qsl, quote, urlsplit
 
 from queries import STALLS_MAX, other_queries, stalled
 from searches import Evidence, other_questions
+from signed import SignedResults
 from wire import Reply, Request, ask, problem
 
 KEYS = ["a/1", "a/2", "a/3", "b/1", "b/2", "c"]
@@ -71,6 +72,7 @@ class Liar(ThreadingHTTPServer):
         self.seen: set[str] = set()
         """The paths and the tokens of all requests."""
         self.evidence = Evidence(node_port, self.random)
+        self.signed_results = SignedResults(node_port, self.random)
         self.plan([])
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -90,6 +92,8 @@ class Liar(ThreadingHTTPServer):
             # As a released node, so that the requests for receipts meet lies, too.
             if "scribe-prove" in request.headers and "mislead" not in self.planned and self.random.random() < 0.3:
                 request = replace(request, headers={k: v for k, v in request.headers.items() if k != "scribe-prove"})
+            if request.query.get("proves") == "query":
+                return self.signed_results.reply(request, self.planned, self.told)
             if request.path == "/v1/evidence":
                 return self.evidence.reply(request, self.planned, self.told)
             if request.path == "/v1/find":  # short pages are no lie

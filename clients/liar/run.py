@@ -22,7 +22,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
-from itertools import takewhile
+from itertools import islice, takewhile
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests"))
@@ -34,12 +34,15 @@ from queries import STALLS_MAX
 from rig import Serving
 from rules import RULES, without
 from searches import Fork, declare, size_of
+from signed import SIGNED_LIES
+from signed_calls import check_signed, signed_calls
 from table import NAMES, PIN, is_current, tour
 
 ROOT = Path(__file__).resolve().parents[2]
 BUILDING = threading.Lock()
 # A new ledger after so many calls keeps histories short.
 CALLS_OF_A_LEDGER = 2_000
+SIGNED_CALLS_OF_A_LEDGER = 150
 CALL_SECONDS_MAX = 120
 # The filter is written once, in Rust.
 WITH_FILTER = ("rust", "cli")
@@ -219,11 +222,47 @@ def try_client(scribe: str, command: list[str], seed: int, count: int, rule: str
     return outcome
 
 
+def signed_ledger(scribe: str, seed: int, count: int, counts: Counter[str]) -> None:
+    """Makes this many calls of `scribe query --out`. Raises `FalseResult`."""
+    with (
+        tempfile.TemporaryDirectory() as home,
+        real_node(scribe, Path(home)) as (port, vkey),
+        started(driver("cli", scribe, ROOT, Path(home))) as (send, _),
+        Liar(port, seed) as liar,
+    ):
+        judge = Judge(port)
+        try:
+            send({"call": "connect", "url": f"http://127.0.0.1:{liar.server_port}", "vkey": vkey})
+            for call, lies in islice(signed_calls(judge, random.Random(seed)), count):
+                liar.plan(lies)
+                result = send(call)
+                check_signed(judge, call, result, honest=not liar.told)
+                counts.update(f"{lie} {'failed' if 'error' in result else 'true'}" for lie in liar.told or ["honest"])
+        except FalseResult as why:
+            raise FalseResult(f"{why}: seed {seed}, call {call}, lies {liar.told}, result {str(result)[:1200]}") from None
+        finally:
+            liar.shutdown()
+
+
+def signed_results_pass(scribe: str, seed: int, count: int) -> bool:
+    counts: Counter[str] = Counter()
+    try:
+        for done in range(0, count, SIGNED_CALLS_OF_A_LEDGER):
+            signed_ledger(scribe, seed + done, min(SIGNED_CALLS_OF_A_LEDGER, count - done), counts)
+    except FalseResult as why:
+        print(f"cli, signed results: {counts.total()} calls, FALSE: {why}", flush=True)
+        return False
+    lies = ", ".join(f"{lie} {counts[f'{lie} failed']}/{counts[f'{lie} true']}" for lie in ["honest", *SIGNED_LIES])
+    print(f"cli, signed results: {counts.total()} calls, 0 false files\n  failed/true: {lies}", flush=True)
+    return True
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("scribe", type=os.path.abspath, help="the program that runs the real node, and the client `cli`")
     parser.add_argument("clients", nargs="*", default=list(NAMES), help=f"{', '.join(NAMES)}, or the command of another driver")
     parser.add_argument("--calls", type=int, default=500, help="for each client (default: %(default)s)")
+    parser.add_argument("--signed-calls", type=int, help="of `scribe query --out` (default: a fifth of --calls, up to 600)")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--without-rules", action="store_true", help="take each rule out of each client, one at a time")
     parser.add_argument("--rule", default="", help="with --without-rules: only the rules whose name begins so")
@@ -261,7 +300,11 @@ def main() -> int:
         return not false
 
     with ThreadPoolExecutor(3) as pool:
-        if not all(list(pool.map(passes, jobs))):
+        runs = [pool.submit(passes, job) for job in jobs]
+        if ("cli", "") in jobs:
+            count = min(given.calls // 5, 600) if given.signed_calls is None else given.signed_calls
+            runs.append(pool.submit(signed_results_pass, given.scribe, given.seed, count))
+        if not all([run.result() for run in runs]):
             return 1
     if not is_current(passed, given.write_table):
         print("error: the table in clients/README.md is not current; hint: run this with --write-table", file=sys.stderr)
