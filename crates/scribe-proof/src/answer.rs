@@ -13,10 +13,11 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::commitment::SALT_LENGTH;
+use crate::erasure::Keys;
 use crate::field_index::IndexError;
 use crate::hash::{Hash, leaf_hash};
 use crate::index::{LeafIndex, TreeSize};
-use crate::leaf::{Cursor, KEY_LENGTH_MAX, LeafError, LeafKind, SystemKind, push_prefixed};
+use crate::leaf::{Cursor, KEY_LENGTH_MAX, Leaf, LeafError, LeafKind, SystemKind, push_prefixed};
 use crate::order::{Record, RunReader, State, StateError, runs};
 use crate::policy::{Checked, Trust};
 use crate::receipt::{Entry, Included, Opening, Receipt, ReceiptError};
@@ -546,6 +547,32 @@ impl Answer {
         // The latest version is under the same checkpoint: its signatures need not be checked again.
         let found = self.found(&Checked { signed: &signed, report: entry.report() }, &state)?;
         Ok(AsOf { value: found, at: self.at, state: entry })
+    }
+
+    /// The keys outside its question that the answer shows to its reader. Nothing is verified.
+    pub fn neighbours(&self) -> Vec<&[u8]> {
+        let leaf = Leaf::parse(&self.state.leaf).ok();
+        let Some(state) = leaf.and_then(|leaf| State::parse(leaf.body, self.state.index).ok())
+        else {
+            return Vec::new();
+        };
+        let mut cursor = Cursor { bytes: &self.shown };
+        let all = runs(state.covered).into_iter().zip(&state.roots).rev();
+        let shown =
+            all.filter(|(run, _)| self.question.concerns(run, self.at)).map_while(|(run, root)| {
+                read_shown(&mut cursor, &run, run.end - run.start, root, &AnswerError::Malformed)
+                    .ok()
+            });
+        let (start, end) = (self.question.key(), self.question.end());
+        let own = if self.question.claim == Claim::List {
+            Keys::between(start, end)
+        } else {
+            Keys::one(start)
+        };
+        let records = shown
+            .flatten()
+            .filter(|(_, record)| record.kind != LeafKind::System && !own.has(record.key));
+        records.map(|(_, record)| record.key).collect()
     }
 
     /// Reads the runs, newest first, and checks that each shows all that it has.

@@ -68,6 +68,15 @@ impl Keys {
         Keys { start: prefix.to_vec(), end }
     }
 
+    /// The keys of a query's prefix: one key, all below a name that ends in `/`, or all keys if it is empty.
+    pub fn of_name(name: &str) -> Keys {
+        if name.is_empty() || name.ends_with('/') {
+            Keys::prefix(name.as_bytes())
+        } else {
+            Keys::one(name.as_bytes())
+        }
+    }
+
     /// The key, if the range has exactly one.
     pub fn as_one(&self) -> Option<&[u8]> {
         (*self == Keys::one(&self.start)).then_some(&self.start)
@@ -383,6 +392,15 @@ impl Erasure {
         let is_reached =
             if only_last { below.last_index() == Some(index) } else { below.contains(index) };
         !self.requested && is_reached && self.keys.has(key)
+    }
+
+    /// Whether it would cover a put of one of these keys among these leaves.
+    pub fn may_cover(&self, keys: &Keys, leaves: &core::ops::Range<u64>) -> bool {
+        let Action::Erase { below, only_last, .. } = self.action else { return false };
+        let first = if only_last { below.get().saturating_sub(1) } else { 0 };
+        !self.requested
+            && first.max(leaves.start) < below.get().min(leaves.end)
+            && self.keys.overlaps(keys)
     }
 
     /// Whether it erases values.

@@ -2,96 +2,32 @@
 //!
 //! A [`Verifier`] reads a file line by line, and remembers one page at most. Each result that it returns is in the ledger.
 //! That they are all results, and the answer to the question, is proved only by [`Verifier::finish`].
+//!
+//! The files of a query and of one value have a verifier of their own, in [`signed`].
 
+mod checkpoints;
+mod error;
 mod line;
+pub mod signed;
 
 use alloc::collections::VecDeque;
-use alloc::string::String;
 use alloc::vec::Vec;
 
+use self::checkpoints::{Checkpoints, Under};
+pub use self::error::{EvidenceError, Reason};
 pub use self::line::{Asked, LINE_LENGTH_MAX, Line, without_checkpoint, write_erased};
-use self::line::{Parsed, Unreadable};
+use self::line::{Parsed, Unreadable, content_of, expect_blank, without_mark};
 use crate::answer::{Answer, AnswerError, Found, Question, Version};
 use crate::checkpoint::SignedCheckpoint;
-use crate::consistency;
 use crate::erasure::{Action, Erasure, Ground};
 use crate::field::FieldPath;
 use crate::field_index::{FieldRecord, IndexState, Place, Rule, covers};
-use crate::hash::Hash;
 use crate::index::{LeafIndex, TreeSize};
 use crate::leaf::{Leaf, LeafKind};
-use crate::policy::{Checked, PolicyError, PolicyReport, Trust};
+use crate::policy::Trust;
 use crate::receipt::{Entry, Included, Receipt, ReceiptError};
 use crate::search::{Search, SearchAnswer, covered_until_ms};
 use crate::summary::Summary;
-
-/// Why an evidence file is refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {line}: {reason}")]
-#[non_exhaustive]
-pub struct EvidenceError {
-    /// The line, from 1.
-    pub line: u64,
-    /// What is wrong with it.
-    pub reason: Reason,
-}
-
-/// What is wrong with a line of an evidence file.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum Reason {
-    /// It is malformed, missing or out of place.
-    #[error("{0}")]
-    Line(&'static str),
-    /// The file is of a later format.
-    #[error(
-        "the evidence file has version {0}, this software knows version 1; it needs a newer version of scribe"
-    )]
-    Version(u64),
-    /// Its checkpoint and an earlier one are not proved to be of one ledger.
-    #[error("the checkpoint of {0} entries is not consistent with the one of {1} before it")]
-    Consistency(TreeSize, TreeSize),
-    /// Its proof is not valid.
-    #[error(transparent)]
-    Proof(#[from] AnswerError),
-}
-
-impl From<ReceiptError> for Reason {
-    fn from(error: ReceiptError) -> Reason {
-        Reason::Proof(error.into())
-    }
-}
-
-impl EvidenceError {
-    /// Which step of the verification failed: those of [`AnswerError::step`], `consistency` or `evidence`.
-    #[must_use]
-    pub const fn step(&self) -> &'static str {
-        match &self.reason {
-            Reason::Line(_) | Reason::Version(_) => "evidence",
-            Reason::Consistency(..) => "consistency",
-            Reason::Proof(error) => error.step(),
-        }
-    }
-
-    /// As [`ReceiptError::missing_cosignature`]. The lines after this one were not checked.
-    #[must_use]
-    pub const fn missing_cosignature(&self) -> Option<&PolicyError> {
-        match &self.reason {
-            Reason::Proof(AnswerError::Receipt(error)) => error.missing_cosignature(),
-            _ => None,
-        }
-    }
-
-    /// Whether the file is of a later format. That is no sign of a forgery.
-    #[must_use]
-    pub const fn needs_newer_version(&self) -> bool {
-        match &self.reason {
-            Reason::Version(_) => true,
-            Reason::Proof(error) => error.needs_newer_version(),
-            _ => false,
-        }
-    }
-}
 
 /// One result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -224,6 +160,8 @@ struct Progress {
     named: VecDeque<Named>,
     /// The latest version of the next entry's key.
     latest: Option<Version>,
+    /// The answer about keys that the last line had.
+    answer: Option<Answer>,
 }
 
 /// The entry that was due, with its receipt verified.
@@ -236,15 +174,6 @@ struct Due {
     is_replaced: bool,
 }
 
-/// The checkpoint of the next proofs.
-#[derive(Debug)]
-struct Under {
-    note: String,
-    signed: SignedCheckpoint,
-    report: PolicyReport,
-    is_used: bool,
-}
-
 /// Verifies an evidence file as a stream.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -252,8 +181,7 @@ pub struct Verifier<T> {
     trust: T,
     lines: u64,
     progress: Option<Progress>,
-    under: Option<Under>,
-    largest: Option<SignedCheckpoint>,
+    checkpoints: Checkpoints,
     erased: Option<Erased>,
     has_ended: bool,
     failed: Option<EvidenceError>,
@@ -264,10 +192,6 @@ pub fn is_evidence(beginning: &[u8]) -> bool {
     without_mark(beginning).trim_ascii_start().starts_with(b"{")
 }
 
-fn without_mark(line: &[u8]) -> &[u8] {
-    line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line)
-}
-
 impl<T: Trust> Verifier<T> {
     /// Begins a file whose checkpoints must satisfy `trust`.
     pub const fn new(trust: T) -> Verifier<T> {
@@ -275,8 +199,7 @@ impl<T: Trust> Verifier<T> {
             trust,
             lines: 0,
             progress: None,
-            under: None,
-            largest: None,
+            checkpoints: Checkpoints::NONE,
             erased: None,
             has_ended: false,
             failed: None,
@@ -299,6 +222,16 @@ impl<T: Trust> Verifier<T> {
         self.erased.as_ref()
     }
 
+    /// The keys beside its results that the last line shows to the file's reader.
+    pub fn neighbours(&self) -> Vec<&[u8]> {
+        let Some(Progress { asked, answer: Some(answer), .. }) = &self.progress else {
+            return Vec::new();
+        };
+        let mut keys = answer.neighbours();
+        keys.retain(|key| !matches!(asked, Asked::List { prefix, .. } if key.starts_with(prefix)));
+        keys
+    }
+
     /// Reads the next line, with or without its end. Returns the results that it shows.
     ///
     /// # Errors
@@ -310,18 +243,7 @@ impl<T: Trust> Verifier<T> {
         self.lines += 1;
         self.erased = None;
         let read = self.read(if self.lines == 1 { without_mark(bytes) } else { bytes });
-        read.map_err(|reason| {
-            let reason = match reason {
-                // Its own message would suggest a newer version.
-                Reason::Proof(AnswerError::Receipt(error @ ReceiptError::ExtraVersion { .. }))
-                    if !error.needs_newer_version() =>
-                {
-                    AnswerError::Malformed("another kind of proof belongs here").into()
-                }
-                reason => reason,
-            };
-            self.failed.insert(EvidenceError { line: self.lines, reason }).clone()
-        })
+        read.map_err(|reason| self.failed.insert(EvidenceError::new(self.lines, reason)).clone())
     }
 
     /// Ends the file.
@@ -330,34 +252,21 @@ impl<T: Trust> Verifier<T> {
     /// A line was refused, or the file is cut off.
     pub fn finish(self) -> Result<Proved, EvidenceError> {
         let proved = self.progress.and_then(|progress| progress.proved).filter(|_| self.has_ended);
-        match (self.failed, proved.zip(self.largest)) {
+        match (self.failed, proved.zip(self.checkpoints.largest)) {
             (Some(failed), _) => Err(failed),
             (None, Some((proved, checkpoint))) => Ok(Proved { checkpoint, ..proved }),
-            (None, None) => {
-                let reason = Reason::Line("the file is cut off: its last line is missing");
-                Err(EvidenceError { line: self.lines + 1, reason })
-            }
+            (None, None) => Err(EvidenceError::cut_off(self.lines)),
         }
     }
 
     fn read(&mut self, bytes: &[u8]) -> Result<Vec<Hit>, Reason> {
         if self.has_ended {
-            let is_empty = bytes.iter().all(|byte| b"\r\n".contains(byte));
-            return is_empty.then(Vec::new).ok_or(Reason::Line("it follows the last line"));
+            return expect_blank(bytes).map(|()| Vec::new());
         }
-        let bytes = bytes.strip_suffix(b"\n").unwrap_or(bytes);
-        if bytes.strip_suffix(b"\r").unwrap_or(bytes).len() > LINE_LENGTH_MAX {
-            return Err(Reason::Line("it is longer than 48 MiB"));
-        }
-        let line = Parsed::of(bytes).map_err(|unreadable| match unreadable {
-            Unreadable::NoObject => {
-                Reason::Line("it is no JSON object: the file is cut off here, or was changed")
-            }
+        let line = Parsed::of(content_of(bytes)?).map_err(|unreadable| match unreadable {
             // Further down it is a change, and must not pass for a later format.
             Unreadable::Version(version) if self.lines == 1 => Reason::Version(version),
-            Unreadable::Fields | Unreadable::Version(_) => {
-                Reason::Line("its fields are not those of a line of an evidence file")
-            }
+            other => other.into(),
         })?;
         let Some(progress) = &mut self.progress else {
             let Parsed::Line(Line::First(asked)) = line else {
@@ -369,89 +278,47 @@ impl<T: Trust> Verifier<T> {
                 proved: None,
                 named: VecDeque::new(),
                 latest: None,
+                answer: None,
             });
             return Ok(Vec::new());
         };
-        let no_checkpoint = Reason::Line("no checkpoint is before this proof");
+        progress.answer = None;
+        let checkpoints = &mut self.checkpoints;
         let line = match line {
             Parsed::Line(line) => line,
             Parsed::Erased(put, erasure) => {
-                let under = self.under.as_mut().ok_or(no_checkpoint)?.used();
+                let under = checkpoints.for_proof()?;
                 let (hit, erased) = progress.erased(&put, &erasure, under)?;
                 self.erased = Some(erased);
                 return Ok(progress.counted(hit.into_iter().collect()));
             }
         };
-        let is_unused = self.under.as_ref().is_some_and(|under| !under.is_used);
-        let hits = match (line, &mut self.under) {
-            (Line::First(_), _) => return Err(Reason::Line("only the first line has a question")),
-            (Line::Checkpoint(..) | Line::End, _) if is_unused => {
-                return Err(Reason::Line("the checkpoint before it has no proof"));
+        let hits = match line {
+            Line::First(_) => return Err(Reason::Line("only the first line has a question")),
+            Line::Checkpoint(note, proof) => {
+                return checkpoints.add(&self.trust, &note, &proof).map(|()| Vec::new());
             }
-            (Line::Checkpoint(note, proof), _) => {
-                return self.checkpoint(&note, &proof).map(|()| Vec::new());
-            }
-            (Line::End, _) => {
+            Line::End => {
+                checkpoints.expect_used()?;
                 self.has_ended = matches!(progress.next, Next::Done) && progress.named.is_empty();
                 return self
                     .has_ended
                     .then(Vec::new)
                     .ok_or(Reason::Line("results are missing before the last line"));
             }
-            (_, None) => return Err(no_checkpoint),
-            (Line::Answer(proof), Some(under)) => progress.page(&proof, under.used())?,
-            (Line::Latest(proof), Some(under)) => {
-                progress.latest(&proof, under.used()).map(|()| Vec::new())?
+            Line::Answer(proof) => progress.page(&proof, checkpoints.for_proof()?)?,
+            Line::Latest(proof) => {
+                progress.latest(&proof, checkpoints.for_proof()?).map(|()| Vec::new())?
             }
-            (Line::State(proof), Some(under)) => {
-                progress.state(&proof, under.used()).map(|()| Vec::new())?
+            Line::State(proof) => {
+                progress.state(&proof, checkpoints.for_proof()?).map(|()| Vec::new())?
             }
-            (Line::Entry(proof, value), Some(under)) => {
-                progress.entry(&proof, value.map(Into::into), under.used())?.into_iter().collect()
-            }
+            Line::Entry(proof, value) => progress
+                .entry(&proof, value.map(Into::into), checkpoints.for_proof()?)?
+                .into_iter()
+                .collect(),
         };
         Ok(progress.counted(hits))
-    }
-
-    fn checkpoint(&mut self, note: &str, proof: &[Hash]) -> Result<(), Reason> {
-        let signed = SignedCheckpoint::parse(note).map_err(ReceiptError::Checkpoint)?;
-        let report = self.trust.evaluate(&signed).map_err(ReceiptError::untrusted)?;
-        let (new, largest) =
-            (signed.checkpoint(), self.largest.as_ref().unwrap_or(&signed).checkpoint());
-        if self.under.as_ref().is_some_and(|under| under.signed.checkpoint().size == new.size) {
-            return Err(Reason::Line("the checkpoint before it has the same size"));
-        }
-        let (small, large) = if new.size < largest.size { (new, largest) } else { (largest, new) };
-        // A policy may name several ledgers.
-        if new.origin != largest.origin
-            || consistency::verify(small.size, &small.root, large.size, &large.root, proof).is_err()
-        {
-            return Err(Reason::Consistency(new.size, largest.size));
-        }
-        if new.size > largest.size || self.largest.is_none() {
-            self.largest = Some(signed.clone());
-        }
-        self.under = Some(Under { note: note.into(), signed, report, is_used: false });
-        Ok(())
-    }
-}
-
-impl Under {
-    fn used(&mut self) -> &Under {
-        self.is_used = true;
-        self
-    }
-
-    fn trust(&self) -> Checked<'_> {
-        Checked { signed: &self.signed, report: &self.report }
-    }
-
-    /// The whole file of a proof.
-    fn complete(&self, proof: &str) -> Result<String, Reason> {
-        match proof.ends_with("\n\n") && without_checkpoint(proof).len() == proof.len() {
-            true => Ok([proof, &self.note].concat()),
-            false => Err(Reason::Line("its proof does not end with the first empty line")),
-        }
     }
 }
 
@@ -549,6 +416,7 @@ impl Progress {
     ) -> Result<Found, Reason> {
         let found = answer.verify(&under.trust(), question, Some(at))?;
         self.saw(at, found.state(), under);
+        self.answer = Some(answer.clone());
         Ok(found.into_inner())
     }
 

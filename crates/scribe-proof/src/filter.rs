@@ -23,6 +23,10 @@ use term::{Logic, Term, Test};
 pub use time::{DAY_MS, EventTime, MomentError, parse_moment};
 pub use version::{Content, Field, Version, quoted};
 
+/// The number of the rules by which a query decides and counts. A [signed result](crate::evidence::signed) names it.
+/// Each change of an outcome or a count raises it.
+pub const RULES: u64 = 1;
+
 const NOTES_MAX: usize = 3;
 
 /// A condition on a version. The default is the empty filter, which is true.
@@ -35,6 +39,7 @@ pub struct Filter {
     fields: Vec<Field>,
     doubts: Vec<String>,
     remarks: Vec<String>,
+    pub(crate) repetition: Option<String>,
 }
 
 impl Filter {
@@ -51,6 +56,7 @@ impl Filter {
             fields: parsed.fields,
             doubts: parsed.doubts,
             remarks: parsed.remarks,
+            repetition: parsed.repetition,
         })
     }
 
@@ -91,7 +97,26 @@ impl Filter {
         let has_other = tests.any(|test| matches!(test, Test::Like(it) if it.has_other_letters()));
         let of_case =
             has_other.then(|| "Only the letters A to Z ignore case: Ö and ö differ.".into());
-        self.doubts.iter().chain(&self.remarks).take(NOTES_MAX).cloned().chain(of_case).collect()
+        self.doubts
+            .iter()
+            .chain(&self.repetition)
+            .chain(&self.remarks)
+            .take(NOTES_MAX)
+            .cloned()
+            .chain(of_case)
+            .collect()
+    }
+
+    /// Whether each of its terms on this field is `field=text`, and none is negated.
+    pub(crate) fn asks_only_for(&self, field: &Field, text: &str) -> bool {
+        let mut terms = self
+            .terms
+            .iter()
+            .enumerate()
+            .filter(|(_, term)| term.field.is_some_and(|at| self.fields[at] == *field));
+        terms.all(|(at, term)| {
+            term.tests == [Test::Equal(text.into())] && !self.logic.negates(at, false)
+        })
     }
 
     /// The same filter, but `a:x` and words respect letter case. Its text stays the same, so do not send it to a node.
@@ -116,6 +141,7 @@ impl Default for Filter {
             fields: Vec::new(),
             doubts: Vec::new(),
             remarks: Vec::new(),
+            repetition: None,
         }
     }
 }

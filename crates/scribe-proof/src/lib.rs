@@ -6,8 +6,8 @@
 //!
 //! No I/O, clock, randomness, `unsafe` or `std`; it compiles to WebAssembly. An [`Included`] entry is in the ledger.
 //! An [`Answer`] proves that a version is the latest of its key, or that a key is absent, [as of](AsOf) a size.
-//! An [evidence file](evidence) proves all results of a [`Search`], and that none is missing. A [`query`] narrows
-//! such a file with a [`filter`].
+//! A [signed result](evidence::signed) has all results of a [`query`] with a [`filter`]. An older kind of
+//! [evidence file](evidence) has those of a [`Search`] in a field index.
 //!
 //! # Verifying a receipt
 //!

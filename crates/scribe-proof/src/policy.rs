@@ -375,7 +375,7 @@ impl Policy {
     }
 
     /// Whether these witnesses (one flag each, in order) meet the quorum.
-    fn quorum_met(&self, cosigned: &[bool]) -> bool {
+    pub(crate) fn quorum_met(&self, cosigned: &[bool]) -> bool {
         let mut met: Vec<bool> = Vec::with_capacity(self.groups.len());
         let holds = |member: Member, met: &[bool]| match member {
             Member::Witness(at) => cosigned[at],

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+use super::error::Reason;
 use crate::hash::Hash;
 use crate::index::parse_decimal;
 use crate::json::{Name, Scanner, Token, decode, push_string};
@@ -17,9 +18,9 @@ use crate::search::Search;
 pub const LINE_LENGTH_MAX: usize = 48 << 20;
 
 const VERSION: u64 = 1;
-const VERSION_FIELD: &str = "scribe_evidence";
-/// The first line of a search has the most fields.
-const FIELDS_MAX: usize = 8;
+pub(super) const VERSION_FIELD: &str = "scribe_evidence";
+/// The first line of a signed result has the most fields.
+const FIELDS_MAX: usize = 15;
 
 /// The question of an evidence file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,7 +85,7 @@ pub fn write_erased(erased: &str, erasure: &str, out: &mut String) {
     end_line(out);
 }
 
-fn end_line(out: &mut String) {
+pub(super) fn end_line(out: &mut String) {
     // The last comma.
     out.pop();
     out.push_str("}\n");
@@ -104,19 +105,53 @@ pub fn without_checkpoint(text: &str) -> &str {
 }
 
 /// The fields of a line that were not taken yet.
-struct Fields<'a>(Vec<(Cow<'a, str>, Token<'a>)>);
+pub(super) struct Fields<'a>(Vec<(Cow<'a, str>, Token<'a>)>);
 
 impl<'a> Fields<'a> {
+    pub(super) fn of(bytes: &'a [u8]) -> Result<Fields<'a>, Unreadable> {
+        let mut scanner = Scanner::new(bytes).ok_or(Unreadable::NoObject)?;
+        let mut fields = Fields(Vec::new());
+        let read = scanner.value(&mut |scanner, name| {
+            let (Name::Member(name), token) = (name, scanner.skip()?) else { return None };
+            // One more than any line has is enough to refuse it. A later format may have its version after many others.
+            let name = decode(name);
+            if fields.0.len() <= FIELDS_MAX || name == VERSION_FIELD && !fields.has(VERSION_FIELD) {
+                fields.0.push((name, token));
+            }
+            Some(())
+        });
+        if read != Some(Token::Nested) || !scanner.is_at_end() {
+            return Err(Unreadable::NoObject);
+        }
+        Ok(fields)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Reads a field that must be there, and may be `null`.
+    pub(super) fn nullable<T>(
+        &mut self,
+        name: &str,
+        read: fn(&mut Self, &str) -> Option<T>,
+    ) -> Option<Option<T>> {
+        if self.0.iter().any(|(found, token)| found == name && *token == Token::Null) {
+            return self.take(name).map(|_| None);
+        }
+        read(self, name).map(Some)
+    }
+
     fn take(&mut self, name: &str) -> Option<Token<'a>> {
         let at = self.0.iter().position(|(found, _)| found == name)?;
         Some(self.0.remove(at).1)
     }
 
-    fn has(&self, name: &str) -> bool {
+    pub(super) fn has(&self, name: &str) -> bool {
         self.0.iter().any(|(found, _)| found == name)
     }
 
-    fn text(&mut self, name: &str) -> Option<Cow<'a, str>> {
+    pub(super) fn text(&mut self, name: &str) -> Option<Cow<'a, str>> {
         if let Token::Text(raw) = self.take(name)? { Some(decode(raw)) } else { None }
     }
 
@@ -124,15 +159,15 @@ impl<'a> Fields<'a> {
         if let Token::Word(word) = self.take(name)? { Some(word) } else { None }
     }
 
-    fn number(&mut self, name: &str) -> Option<u64> {
+    pub(super) fn number(&mut self, name: &str) -> Option<u64> {
         parse_decimal(self.word(name)?)
     }
 
-    fn flag(&mut self, name: &str) -> Option<bool> {
+    pub(super) fn flag(&mut self, name: &str) -> Option<bool> {
         self.word(name)?.parse().ok()
     }
 
-    fn bytes(&mut self, name: &str) -> Option<Vec<u8>> {
+    pub(super) fn bytes(&mut self, name: &str) -> Option<Vec<u8>> {
         match self.has(name) {
             true => Some(self.text(name)?.into_owned().into_bytes()),
             false => STANDARD.decode(&*self.text(&format!("{name}_base64"))?).ok(),
@@ -154,7 +189,7 @@ impl<'a> Fields<'a> {
         })
     }
 
-    fn later_line(&mut self) -> Option<Line<'a>> {
+    pub(super) fn later_line(&mut self) -> Option<Line<'a>> {
         Some(if self.has("entry") {
             let proof = self.text("entry")?;
             Line::Entry(
@@ -179,20 +214,7 @@ impl<'a> Fields<'a> {
 
 impl<'a> Parsed<'a> {
     pub(super) fn of(bytes: &'a [u8]) -> Result<Parsed<'a>, Unreadable> {
-        let mut scanner = Scanner::new(bytes).ok_or(Unreadable::NoObject)?;
-        let mut fields = Fields(Vec::new());
-        let read = scanner.value(&mut |scanner, name| {
-            let (Name::Member(name), token) = (name, scanner.skip()?) else { return None };
-            // One more than any line has is enough to refuse it. A later format may have its version after many others.
-            let name = decode(name);
-            if fields.0.len() <= FIELDS_MAX || name == VERSION_FIELD && !fields.has(VERSION_FIELD) {
-                fields.0.push((name, token));
-            }
-            Some(())
-        });
-        if read != Some(Token::Nested) || !scanner.is_at_end() {
-            return Err(Unreadable::NoObject);
-        }
+        let mut fields = Fields::of(bytes)?;
         let line = match fields.has(VERSION_FIELD).then(|| fields.number(VERSION_FIELD)) {
             None if fields.has("erased") => {
                 let proofs = fields.text("erased").zip(fields.text("erasure"));
@@ -258,18 +280,18 @@ impl Asked {
     }
 }
 
-fn push_word(out: &mut String, name: &str, word: impl core::fmt::Display) {
+pub(super) fn push_word(out: &mut String, name: &str, word: impl core::fmt::Display) {
     out.push_str(&format!("\"{name}\":{word},"));
 }
 
-fn push_text(out: &mut String, name: &str, text: &str) {
+pub(super) fn push_text(out: &mut String, name: &str, text: &str) {
     push_string(out, name);
     out.push(':');
     push_string(out, text);
     out.push(',');
 }
 
-fn push_bytes(out: &mut String, name: &str, bytes: &[u8]) {
+pub(super) fn push_bytes(out: &mut String, name: &str, bytes: &[u8]) {
     // Escapes take up to six bytes for one. Base64 always fits into a line.
     let fits = |text: &&str| {
         let escaped = |byte| match byte {
@@ -283,5 +305,39 @@ fn push_bytes(out: &mut String, name: &str, bytes: &[u8]) {
     match str::from_utf8(bytes).ok().filter(fits) {
         Some(text) => push_text(out, name, text),
         None => push_text(out, &format!("{name}_base64"), &STANDARD.encode(bytes)),
+    }
+}
+
+pub(super) fn without_mark(line: &[u8]) -> &[u8] {
+    line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line)
+}
+
+/// A line without its end.
+pub(super) fn content_of(line: &[u8]) -> Result<&[u8], Reason> {
+    let line = line.strip_suffix(b"\n").unwrap_or(line);
+    let line = line.strip_suffix(b"\r").unwrap_or(line);
+    if line.len() > LINE_LENGTH_MAX {
+        Err(Reason::Line("it is longer than 48 MiB"))
+    } else {
+        Ok(line)
+    }
+}
+
+/// For what follows the last line.
+pub(super) fn expect_blank(line: &[u8]) -> Result<(), Reason> {
+    let is_blank = line.iter().all(|byte| b"\r\n".contains(byte));
+    is_blank.then_some(()).ok_or(Reason::Line("it follows the last line"))
+}
+
+impl From<Unreadable> for Reason {
+    fn from(unreadable: Unreadable) -> Reason {
+        Reason::Line(match unreadable {
+            Unreadable::NoObject => {
+                "it is no JSON object: the file is cut off here, or was changed"
+            }
+            Unreadable::Fields | Unreadable::Version(_) => {
+                "its fields are not those of a line of an evidence file"
+            }
+        })
     }
 }

@@ -4,6 +4,8 @@
 use alloc::format;
 use alloc::string::String;
 
+use super::number::Number;
+use super::time::EventTime;
 use crate::readable;
 
 /// Characters of the user's text in a sentence.
@@ -42,6 +44,16 @@ pub(crate) fn of_plain(text: &str) -> Option<String> {
             shown(text)
         ));
     }
+    let is_end = |end: &str| {
+        end == "*" || Number::parse(end.as_bytes()).is_some() || EventTime::parse(end).is_some()
+    };
+    if text.split_once("..").is_some_and(|(from, to)| is_end(from) && is_end(to) && text != "*..*")
+    {
+        return Some(format!(
+            "{} is compared as a text, not as a range. For numbers, write a>=1 a<=9; for times, name the time field and give a period. Or put the text in quotes.",
+            shown(text)
+        ));
+    }
     let (address, bits) = text.split_once('/')?;
     let is_v4 = address.split('.').count() == 4
         && address.split('.').all(|part| part.parse::<u8>().is_ok());
@@ -65,5 +77,27 @@ pub(crate) fn of_word(word: &str, follows_or: bool) -> String {
     format!(
         "«{}» is a word, and is looked for in all fields. {way}. If you mean a word, put it in quotes.",
         shown(word)
+    )
+}
+
+/// Of a word without quotes that follows another word. `after` is the rest of the filter.
+pub(crate) fn of_operator(word: &str, after: &str) -> Option<String> {
+    let is_among = |names: &[&str]| names.iter().any(|name| word.eq_ignore_ascii_case(name));
+    let after = after.trim_ascii_start();
+    // The second group are English words, too, as in `logged in today`.
+    let is_operator = is_among(&["eq", "ne", "co", "sw", "ew", "gt", "ge", "lt", "le"])
+        && !after.is_empty()
+        || is_among(&["in", "like", "has", "contains", "startswith", "endswith"])
+            && after.starts_with(['"', '(']);
+    is_operator.then(|| {
+        format!("«{word}» is a word here, and no operator. Write a:x, a=x, a:x*, a:(x OR y) or a>10. If you mean a word, put it in quotes.")
+    })
+}
+
+/// Of a field that two terms with only a space between them compare with whole texts.
+pub(crate) fn of_repeated_field(name: &str) -> String {
+    format!(
+        "«{}» must have each of its texts, which only a list can. For one of them, write a:(x OR y). If you mean all, write AND between them.",
+        shown(name)
     )
 }

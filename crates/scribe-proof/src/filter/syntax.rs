@@ -50,6 +50,8 @@ pub(crate) struct Parser<'a> {
     pub(crate) doubts: Vec<String>,
     /// Milder than doubts: the filter may well mean what it says.
     pub(crate) remarks: Vec<String>,
+    /// Of `a:x a:y`, which other tools read as OR.
+    pub(crate) repetition: Option<String>,
 }
 
 impl<'a> Parser<'a> {
@@ -68,6 +70,7 @@ impl<'a> Parser<'a> {
             fields: Vec::new(),
             doubts: Vec::new(),
             remarks: Vec::new(),
+            repetition: None,
         };
         parser.spaces();
         let logic =
@@ -139,10 +142,32 @@ impl<'a> Parser<'a> {
                 let notes = if is_now_or { &mut self.doubts } else { &mut self.remarks };
                 notes.push(doubts::of_word(typed, is_now_or));
             }
+            if at.end == start && !is_now_or {
+                self.note_other_languages(&parts, typed);
+            }
             if *is_or.get_or_insert(is_now_or) != is_now_or {
                 let rule = "AND beside OR needs parentheses, found none; a space means AND";
                 return Err(FilterError::new(at, rule, "write a (b OR c), or (a b) OR c"));
             }
+        }
+    }
+
+    /// Looks at the last of these parts, which has only a space before it.
+    fn note_other_languages(&mut self, parts: &[Logic], typed: &str) {
+        let [earlier @ .., Logic::Term(last)] = parts else { return };
+        let last = &self.terms[*last];
+        let before = earlier.last().and_then(Logic::single_term);
+        if before.is_some_and(|before| self.terms[before].field.is_none()) {
+            self.doubts.extend(doubts::of_operator(typed, self.rest()));
+        }
+        let is_rival =
+            |other: &Term| other.field == last.field && other != last && other.names_whole_texts();
+        if let Some(field) = last.field.filter(|_| last.names_whole_texts())
+            && earlier
+                .iter()
+                .any(|part| matches!(part, Logic::Term(other) if is_rival(&self.terms[*other])))
+        {
+            self.repetition = Some(doubts::of_repeated_field(&format!("{}", self.fields[field])));
         }
     }
 

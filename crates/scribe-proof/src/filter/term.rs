@@ -53,6 +53,14 @@ impl Term {
         }))
     }
 
+    /// Whether it is `a:x`, `a=x` or a list of these, without a star.
+    pub(crate) fn names_whole_texts(&self) -> bool {
+        self.tests.iter().all(|test| match test {
+            Test::Like(pattern) => pattern.literal().is_some(),
+            test => matches!(test, Test::Equal(_)),
+        })
+    }
+
     /// Whether a text below its field makes it true.
     pub(crate) fn looks_below(&self) -> bool {
         self.tests.contains(&Test::Exists)
@@ -87,6 +95,17 @@ impl Logic {
             Logic::Term(term) => Some(*term),
             Logic::Not(part) => part.single_term(),
             _ => None,
+        }
+    }
+
+    /// Whether this term stands inside a NOT.
+    pub(crate) fn negates(&self, term: usize, is_inside_not: bool) -> bool {
+        match self {
+            Logic::Term(own) => *own == term && is_inside_not,
+            Logic::Not(part) => part.negates(term, true),
+            Logic::All(parts) | Logic::Any(parts) => {
+                parts.iter().any(|part| part.negates(term, is_inside_not))
+            }
         }
     }
 

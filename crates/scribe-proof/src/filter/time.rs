@@ -1,5 +1,7 @@
 //! The forms of time that logs use.
 
+use alloc::string::String;
+
 use crate::field::{parse_time, parse_time_or_day, parse_time_without_zone};
 
 use super::number::Number;
@@ -20,7 +22,7 @@ pub struct EventTime {
 }
 
 impl EventTime {
-    /// Reads a text as a time: RFC 3339 with or without a zone, a day, or a number of seconds, milliseconds,
+    /// Reads a text as a time: RFC 3339 with or without a zone, also as logs vary it, a day, or a number of seconds, milliseconds,
     /// microseconds or nanoseconds.
     pub fn parse(text: &str) -> Option<EventTime> {
         let moment = |ms, is_zoneless| EventTime { first_ms: ms, last_ms: ms, is_zoneless };
@@ -31,11 +33,28 @@ impl EventTime {
             let first_ms = parse_time_or_day(text)?;
             return Some(EventTime { last_ms: first_ms + DAY_MS - 1, ..moment(first_ms, true) });
         }
-        let zoned = parse_time(text).map(|ms| moment(ms, false));
-        let time = zoned.or_else(|| parse_time_without_zone(text).map(|ms| moment(ms, true)));
+        let read = |text: &str| {
+            let zoned = parse_time(text).map(|ms| moment(ms, false));
+            zoned.or_else(|| parse_time_without_zone(text).map(|ms| moment(ms, true)))
+        };
+        let time = read(text).or_else(|| read(&as_rfc_3339(text)?));
         // Programs write the beginning of 1970 when they have no time.
         time.filter(|time| time.first_ms > 0)
     }
+}
+
+/// Rewrites a comma before the fraction, and a zone after a space. Field indexes do not read these forms: signed roots
+/// depend on their rules.
+fn as_rfc_3339(text: &str) -> Option<String> {
+    let (seconds, rest) =
+        text.split_at_checked("2026-03-01 10:00:00".len()).filter(|_| text.len() <= 64)?;
+    let (fraction, zone) = match rest.split_once(' ') {
+        Some((fraction, "UTC" | "GMT")) => (fraction, "Z"),
+        Some((fraction, offset)) if offset.starts_with(['+', '-']) => (fraction, offset),
+        Some(_) => return None,
+        None => (rest, ""),
+    };
+    Some([seconds, &fraction.replacen(',', ".", 1), zone].concat())
 }
 
 /// In each unit, the first 13 digits are the milliseconds.
@@ -69,5 +88,6 @@ pub fn parse_moment(text: &str, now_ms: u64) -> Result<u64, MomentError> {
         .map(|age_ms| now_ms.saturating_sub(age_ms))
         .or_else(|| parse_time_or_day(text))
         .or_else(|| parse_time_without_zone(text))
+        .or_else(|| parse_time(&as_rfc_3339(text)?))
         .ok_or(MomentError)
 }

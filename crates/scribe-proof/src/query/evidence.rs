@@ -27,6 +27,8 @@ pub struct NoValues;
 pub struct Narrowing {
     query: Query,
     judge: Judge,
+    /// Without the period. A field that any version of the file has is not mistyped.
+    whole_file: Judge,
     erased_results: u64,
     oldest_ms: Option<u64>,
     newest_ms: Option<u64>,
@@ -38,6 +40,7 @@ impl Narrowing {
         Narrowing {
             query: query.clone(),
             judge: Judge::new(query),
+            whole_file: Judge::new(&Query { from_ms: None, until_ms: None, ..query.clone() }),
             erased_results: 0,
             oldest_ms: None,
             newest_ms: None,
@@ -74,6 +77,9 @@ impl Narrowing {
         };
         let version = Version::new(&entry.key, &entry.author, entry.timestamp_ms, content);
         let judged = self.judge.judge(&version);
+        if self.whole_file.tally().missing_fields().next().is_some() {
+            self.whole_file.judge(&version);
+        }
         self.erased_results += u64::from(hit.opened.is_none() && judged.outcome == Outcome::Result);
         self.oldest_ms = self.oldest_ms.into_iter().chain([entry.timestamp_ms]).min();
         self.newest_ms = self.newest_ms.max(Some(entry.timestamp_ms));
@@ -101,6 +107,7 @@ impl Narrowing {
             erased_results: self.erased_results,
             covered_until_ms: searched_ms.or(state_ms).or(self.newest_ms),
             oldest_ms: self.oldest_ms,
+            lacks_field: self.whole_file.tally().missing_fields().next().is_some(),
             asked: proved.asked.clone(),
             summary: proved.summary(),
             at: proved.at.get(),
@@ -116,7 +123,7 @@ pub enum Gap {
     File(summary::Open),
     /// The query leaves this open.
     Query(Open),
-    /// The file has a period, and the query's period is not known to lie inside it.
+    /// The query may match what the file's own question leaves out: another period, or another text of its field.
     Outside,
     /// The query's period ends after the time up to which the file covers the ledger.
     Later,
@@ -158,6 +165,8 @@ pub struct Narrowed {
     pub covered_until_ms: Option<u64>,
     /// The ledger time of the file's oldest version.
     oldest_ms: Option<u64>,
+    /// Whether one of the query's fields is in no version of the file.
+    lacks_field: bool,
     asked: Asked,
     summary: Option<Summary>,
     at: u64,
@@ -174,12 +183,13 @@ impl Narrowed {
         let is_earlier =
             query.time.is_none() && query.until_ms.is_some_and(|ms| Some(ms) <= self.oldest_ms);
         // If all versions lie outside the period, no name in the filter can change the answer.
-        let matters = |open: &Open| *open != Open::MissingField || tally.events > 0;
+        let matters =
+            |open: &Open| *open != Open::MissingField || tally.events > 0 && self.lacks_field;
         let of_both = [
-            (Gap::Outside, self.reaches_outside()),
+            (Gap::Outside, self.reaches_outside() || self.narrower_search().is_some()),
             (Gap::Later, is_later),
             (Gap::ErasedResult, self.erased_results > 0),
-            (Gap::Doubt, !query.filter.doubts().is_empty() || tally.in_names > 0),
+            (Gap::Doubt, self.report.is_in_doubt()),
             (Gap::NoVersion, self.oldest_ms.is_none() && self.summary.is_none()),
             (Gap::Earlier, is_earlier),
         ];
@@ -236,6 +246,13 @@ impl Narrowed {
         query.has_period() && self.file_period().is_some() && !is_inside
     }
 
+    /// The file's search, if the filter also takes other texts of its field.
+    fn narrower_search(&self) -> Option<&Search> {
+        let filter = &self.report.query.filter;
+        self.search()
+            .filter(|search| !filter.asks_only_for(&field_of_index(&search.field), &search.value))
+    }
+
     /// The versions that the file has. With it, "No others" stays true if it is quoted alone.
     fn scope(&self) -> String {
         match &self.asked {
@@ -278,10 +295,17 @@ impl Narrowed {
             Gap::File(summary::Open::Period) => format!("{covered}, and its own period ends later"),
             Gap::Query(Open::MissingField) => "a field is in no event, and may be mistyped".into(),
             Gap::Query(Open::Undecided) => "undecided versions could match, too".into(),
-            Gap::Outside => format!(
-                "the file has only its own period, {}, and the filter's period may reach outside it",
-                self.file_period().unwrap_or_default()
-            ),
+            Gap::Outside => match self.narrower_search() {
+                Some(Search { field, value, .. }) => format!(
+                    "the file has only the exact text {} of {}, and the filter also takes other texts or spellings. Write that term with =",
+                    word(value.as_bytes()),
+                    word(field.as_bytes())
+                ),
+                None => format!(
+                    "the file has only its own period, {}, and the filter's period may reach outside it",
+                    self.file_period().unwrap_or_default()
+                ),
+            },
             Gap::Later => format!("{covered}, and the filter's period may end later"),
             Gap::Doubt => "the filter may not mean what it says".into(),
             Gap::NoVersion => "the file has no version at all, and its key may be mistyped".into(),

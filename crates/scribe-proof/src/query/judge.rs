@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::tally::{FieldCount, Tally, Undecided};
 use crate::filter::paths::{Found, PathSet, Paths};
 use crate::filter::term::{TermSet, all};
-use crate::filter::{Content, EventTime, Field, Filter, Version};
+use crate::filter::{Content, DAY_MS, EventTime, Field, Filter, Version};
 
 /// A filter and a period.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,6 +33,11 @@ impl Query {
     /// Whether the period has a beginning or an end.
     pub fn has_period(&self) -> bool {
         self.from_ms.is_some() || self.until_ms.is_some()
+    }
+
+    /// An undecided version is [early](Tally::early) if it was appended before this time.
+    pub fn early_before_ms(&self) -> u64 {
+        self.from_ms.unwrap_or(0).saturating_sub(DAY_MS)
     }
 
     /// Whether the time from `first_ms` to `last_ms` lies inside the period. `None` if only a part of it does.
@@ -215,7 +220,10 @@ impl Judge {
         };
         match outcome {
             Outcome::Result => self.tally.results += 1,
-            Outcome::Undecided(reason) => *self.tally.count_of(reason) += 1,
+            Outcome::Undecided(reason) => {
+                *self.tally.count_of(reason) += 1;
+                self.tally.early += u64::from(ledger_ms < query.early_before_ms());
+            }
             Outcome::LeftOut => {}
         }
         if let Content::Value(value, metadata) = version.content
@@ -230,6 +238,7 @@ impl Judge {
                 let matches = query.filter.logic.value(raw.true_terms, seen.unknown_terms);
                 self.tally.in_names += u64::from(matches == Some(true));
             }
+            self.tally.ahead += u64::from(event_ms > Some(ledger_ms.saturating_add(DAY_MS)));
             self.count_event(found, seen.is_zoneless);
         }
         Judged { outcome, event_ms }

@@ -108,6 +108,14 @@ impl Report {
         .collect()
     }
 
+    /// Whether the filter may not mean what its writer thinks.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        let (filter, tally) = (&self.query.filter, &self.tally);
+        !filter.doubts().is_empty()
+            || tally.in_names > 0
+            || filter.repetition.is_some() && tally.results == 0
+    }
+
     /// The summary: first the results, then the undecided versions, then the fields. `lister` is what lists the
     /// undecided versions, such as a flag.
     pub fn sentences(&self, lister: &str) -> Vec<String> {
@@ -182,6 +190,14 @@ impl Report {
 
     fn undecided(&self, lister: &str) -> Option<String> {
         let tally = &self.tally;
+        if tally.has_only_early() {
+            let (are, they, them) =
+                if tally.early == 1 { ("is", "It", "it") } else { ("are", "They", "them") };
+            return Some(format!(
+                "{} {are} erased or undecided. {they} could match only if dated over a day ahead. {lister} lists {them}.",
+                counted(tally.early, "older version")
+            ));
+        }
         let reasons = [
             (tally.lost, "lost"),
             (tally.erased, "erased"),

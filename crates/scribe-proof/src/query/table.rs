@@ -8,6 +8,8 @@ use alloc::vec::Vec;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+use crate::json::number_length;
+
 /// The first columns of each table. They describe the ledger's entry.
 pub const ENTRY_COLUMNS: [&str; 6] =
     ["index", "key", "kind", "event_time", "ledger_time", "author"];
@@ -18,7 +20,8 @@ pub fn csv_row(cells: impl Iterator<Item = impl AsRef<str>>) -> String {
         // A spreadsheet would run such a cell as a formula.
         let is_formula = text.starts_with(['\t', '\r'])
             || text.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
-        let guard = if is_formula { "'" } else { "" };
+        let is_number = number_length(text.as_bytes()) == Some(text.len());
+        let guard = if is_formula && !is_number { "'" } else { "" };
         // Some spreadsheets also split at a semicolon or a tab.
         match text.contains([',', '"', '\n', '\r', ';', '\t']) {
             true => format!("\"{guard}{}\"", text.replace('"', "\"\"")),
@@ -40,10 +43,10 @@ mod tests {
 
     #[test]
     fn no_cell_is_a_formula() {
-        let cells = ["=1+1", " @SUM(A1)", "-2", "+\"x\"", "\tx", "a;=1", "a=b", ""];
+        let cells = ["=1+1", " @SUM(A1)", "-2+3", "-40.00", "+\"x\"", "\tx", "a;=1", "a=b", ""];
         assert_eq!(
             csv_row(cells.into_iter()),
-            "'=1+1,' @SUM(A1),'-2,\"'+\"\"x\"\"\",\"'\tx\",\"a;=1\",a=b,\r\n"
+            "'=1+1,' @SUM(A1),'-2+3,-40.00,\"'+\"\"x\"\"\",\"'\tx\",\"a;=1\",a=b,\r\n"
         );
     }
 }

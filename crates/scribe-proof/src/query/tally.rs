@@ -55,6 +55,10 @@ pub struct Tally {
     pub zoneless: u64,
     /// Those of `events` that would match if a word also looked at their metadata, and at the names and the punctuation of their JSON.
     pub in_names: u64,
+    /// Undecided versions that were appended over a day before the period began.
+    pub early: u64,
+    /// Those of `events` whose time is over a day after their appending, such as a due date.
+    pub ahead: u64,
     /// Each field that the query names, except `@key` and `@kind`.
     pub fields: Vec<FieldCount>,
 }
@@ -93,6 +97,8 @@ impl Tally {
         add(&mut self.untimed, page.untimed);
         add(&mut self.zoneless, page.zoneless);
         add(&mut self.in_names, page.in_names);
+        add(&mut self.early, page.early);
+        add(&mut self.ahead, page.ahead);
         for (at, field) in page.fields.iter().enumerate() {
             match self.fields.get_mut(at) {
                 Some(sum) => {
@@ -109,6 +115,12 @@ impl Tally {
         [self.lost, self.erased, self.unreadable, self.untimed]
             .into_iter()
             .fold(0, u64::saturating_add)
+    }
+
+    /// Whether there are undecided versions, but each would need a time over a day ahead to match, and no event of the
+    /// period has such a time. Retention leaves this state.
+    pub fn has_only_early(&self) -> bool {
+        self.early > 0 && self.early == self.undecided() && self.ahead == 0
     }
 
     /// The fields that no event of the period has. They may be mistyped.

@@ -1,0 +1,152 @@
+//! The text that voters sign for one page of a query.
+
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use sha2::{Digest as _, Sha256};
+
+use crate::checkpoint::Checkpoint;
+use crate::hash::{Hash, sha256};
+use crate::index::{TreeSize, parse_decimal};
+use crate::query::{FieldCount, Tally};
+
+/// With it, and a second line that is no number, no other text that these keys sign can pass for a note.
+const HEADER: &str = "scribe-ledger/result/v1";
+
+/// Hashes the versions that a page lists, in their order.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ListHasher {
+    count: u64,
+    hasher: Sha256,
+}
+
+impl ListHasher {
+    /// Adds a leaf index with its [code](super::code_of).
+    pub fn add(&mut self, index: u64, code: u8) {
+        self.count += 1;
+        self.hasher.update(index.to_be_bytes());
+        self.hasher.update([code]);
+    }
+
+    /// The number of versions so far.
+    pub const fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Their number and their hash.
+    pub fn listed(&self) -> (u64, Hash) {
+        (self.count, Hash(self.hasher.clone().finalize().into()))
+    }
+}
+
+/// What a scan of some leaves has found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ResultNote {
+    /// The erase entries of this tree count, and no later ones.
+    pub tree: Checkpoint,
+    /// SHA-256 of the file's first line.
+    pub question: Hash,
+    /// The leaves.
+    pub range: Range<u64>,
+    /// See [`ListHasher::listed`].
+    pub listed: (u64, Hash),
+    /// The counts.
+    pub tally: Tally,
+    /// Whether the prefix has no version below the question's `at`, or none before the end of a period by the ledger's time.
+    pub is_empty: bool,
+}
+
+fn counts_of(tally: &mut Tally) -> [&mut u64; 10] {
+    let Tally {
+        results,
+        events,
+        lost,
+        erased,
+        unreadable,
+        untimed,
+        zoneless,
+        in_names,
+        early,
+        ahead,
+        fields: _,
+    } = tally;
+    [results, events, lost, erased, unreadable, untimed, zoneless, in_names, early, ahead]
+}
+
+impl ResultNote {
+    /// Of a scan that has found nothing yet. `first_line` has no end.
+    pub fn new(tree: Checkpoint, first_line: &str, range: Range<u64>) -> ResultNote {
+        ResultNote {
+            tree,
+            question: sha256(first_line.as_bytes()),
+            range,
+            listed: ListHasher::default().listed(),
+            tally: Tally::default(),
+            is_empty: false,
+        }
+    }
+
+    /// The text to sign.
+    pub fn to_text(&self) -> String {
+        let ResultNote { tree, question, range, listed, tally, is_empty } = self;
+        let mut lines = Vec::from([
+            HEADER.into(),
+            format!("origin {}", tree.origin),
+            format!("tree {} {}", tree.size, tree.root.to_base64()),
+            format!("question {}", question.to_base64()),
+            format!("range {} {}", range.start, range.end),
+            format!("listed {} {}", listed.0, listed.1.to_base64()),
+            format!(
+                "counts {}",
+                counts_of(&mut tally.clone()).map(|count| count.to_string()).join(" ")
+            ),
+            format!("empty {}", u8::from(*is_empty)),
+        ]);
+        lines.extend(
+            tally.fields.iter().map(|it| format!("field {} {} {}", it.events, it.objects, it.name)),
+        );
+        lines.join("\n") + "\n"
+    }
+
+    /// Reads exactly the texts that [`Self::to_text`] writes.
+    pub fn parse(text: &str) -> Option<ResultNote> {
+        let mut lines =
+            text.split_terminator('\n').skip(1).map(|line| Some(line.split_once(' ')?.1));
+        let mut next = || lines.next().flatten();
+        let hash = |text: &str| Hash::from_base64(text).ok();
+        let origin = next()?;
+        let (size, root) = number_and_rest(next()?)?;
+        let question = hash(next()?)?;
+        let (start, end) = number_and_rest(next()?)?;
+        let (count, listed) = number_and_rest(next()?)?;
+        let mut tally = Tally::default();
+        for (count, digits) in counts_of(&mut tally).into_iter().zip(next()?.split(' ')) {
+            *count = parse_decimal(digits)?;
+        }
+        let is_empty = next()? == "1";
+        while let Some(line) = next() {
+            let (events, rest) = number_and_rest(line)?;
+            let (objects, name) = number_and_rest(rest)?;
+            tally.fields.push(FieldCount::new(name.into(), events, objects));
+        }
+        let note = ResultNote {
+            tree: Checkpoint::new(origin, TreeSize::new(size), hash(root)?),
+            question,
+            range: start..parse_decimal(end)?,
+            listed: (count, hash(listed)?),
+            tally,
+            is_empty,
+        };
+        // This checks the header, the name of each line, and that nothing is left over.
+        (note.to_text() == text).then_some(note)
+    }
+}
+
+fn number_and_rest(text: &str) -> Option<(u64, &str)> {
+    let (digits, rest) = text.split_once(' ')?;
+    Some((parse_decimal(digits)?, rest))
+}

@@ -1,0 +1,173 @@
+//! The first line of a signed result, or of the file of one value.
+
+use alloc::boxed::Box;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use crate::erasure::Keys;
+use crate::evidence::error::Reason;
+use crate::evidence::line::{
+    Fields, Unreadable, VERSION_FIELD, end_line, push_text, push_word, without_mark,
+};
+use crate::filter::{Field, Filter, RULES};
+use crate::leaf::KEY_LENGTH_MAX;
+use crate::query::Query;
+
+pub(super) const VERSION: u64 = 2;
+
+/// The question of a signed result.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SignedQuery {
+    /// One key, all keys below a name that ends in `/`, or all keys if it is empty.
+    pub prefix: String,
+    /// The filter and the period. `count_by` is not signed.
+    pub query: Query,
+    /// Only entries from this leaf index on.
+    pub since: Option<u64>,
+    /// Only entries that the ledger took from this millisecond on.
+    pub appended_since_ms: Option<u64>,
+    /// Only entries below this leaf index.
+    pub at: u64,
+    /// Each entry that the ledger will ever have with this time, or an earlier one, lies below `at`.
+    pub as_of_ms: u64,
+    /// Most versions that the file lists; at least 1.
+    pub limit: Option<u64>,
+    /// The order is the ledger's, and without this, newest first.
+    pub oldest_first: bool,
+    /// Whether it lists the undecided versions in place of the results.
+    pub undecided: bool,
+}
+
+impl SignedQuery {
+    /// Reads a first line.
+    ///
+    /// # Errors
+    /// It is malformed, is of another kind of file, or has other rules.
+    pub fn parse(line: &[u8]) -> Result<SignedQuery, Reason> {
+        match FirstLine::parse(line)? {
+            FirstLine::Query(asked) => Ok(*asked),
+            FirstLine::Entry { .. } => Err(Unreadable::Fields.into()),
+        }
+    }
+
+    /// The first line, without its end.
+    pub fn to_line(&self) -> String {
+        let mut line = String::from("{");
+        let out = &mut line;
+        push_word(out, VERSION_FIELD, VERSION);
+        push_text(out, "proves", "query");
+        push_word(out, "rules", RULES);
+        push_text(out, "prefix", &self.prefix);
+        push_text(out, "filter", self.query.filter.as_str());
+        match &self.query.time {
+            Some(time) => push_text(out, "time", &time.to_string()),
+            None => push_word(out, "time", "null"),
+        }
+        for (name, number) in [
+            ("from_ms", self.query.from_ms),
+            ("until_ms", self.query.until_ms),
+            ("since", self.since),
+            ("appended_since_ms", self.appended_since_ms),
+            ("at", Some(self.at)),
+            ("as_of_ms", Some(self.as_of_ms)),
+            ("limit", self.limit),
+        ] {
+            push_word(out, name, number.map_or_else(|| "null".into(), |number| number.to_string()));
+        }
+        push_word(out, "oldest_first", self.oldest_first);
+        push_word(out, "undecided", self.undecided);
+        end_line(out);
+        line.pop();
+        line
+    }
+
+    /// The keys of its prefix.
+    pub fn keys(&self) -> Keys {
+        Keys::of_name(&self.prefix)
+    }
+
+    /// The leaves that its notes must cover.
+    pub fn leaves(&self) -> Range<u64> {
+        self.since.unwrap_or(0).min(self.at)..self.at
+    }
+
+    /// What remains of `leaves` after `front`, in the file's order.
+    pub fn after(&self, leaves: &Range<u64>, front: &Range<u64>) -> Range<u64> {
+        if self.oldest_first { front.end..leaves.end } else { leaves.start..front.start }
+    }
+
+    /// What comes before `rest` among `leaves`, in the file's order.
+    pub fn before(&self, leaves: &Range<u64>, rest: &Range<u64>) -> Range<u64> {
+        match rest {
+            _ if rest.is_empty() => leaves.clone(),
+            _ if self.oldest_first => leaves.start..rest.start,
+            _ => rest.end..leaves.end,
+        }
+    }
+
+    /// Whether `leaves` begin with `front`, in the file's order. Only empty leaves begin with nothing.
+    pub fn begins_with(&self, leaves: &Range<u64>, front: &Range<u64>) -> bool {
+        let joins =
+            if self.oldest_first { front.start == leaves.start } else { front.end == leaves.end };
+        front == leaves
+            || joins && !front.is_empty() && leaves.start <= front.start && front.end <= leaves.end
+    }
+
+    fn of(fields: &mut Fields<'_>) -> Option<SignedQuery> {
+        let mut query = Query::new(Filter::parse(&fields.text("filter")?).ok()?);
+        query.time =
+            fields.nullable("time", Fields::text)?.as_deref().map(Field::parse).transpose().ok()?;
+        query.from_ms = fields.nullable("from_ms", Fields::number)?;
+        query.until_ms = fields.nullable("until_ms", Fields::number)?;
+        if query.until_ms.is_some_and(|until_ms| until_ms <= query.from_ms.unwrap_or(0)) {
+            return None;
+        }
+        Some(SignedQuery {
+            prefix: fields.text("prefix").filter(|prefix| prefix.len() <= KEY_LENGTH_MAX)?.into(),
+            query,
+            since: fields.nullable("since", Fields::number)?,
+            appended_since_ms: fields.nullable("appended_since_ms", Fields::number)?,
+            at: fields.number("at")?,
+            as_of_ms: fields.number("as_of_ms")?,
+            limit: fields.nullable("limit", Fields::number).filter(|limit| *limit != Some(0))?,
+            oldest_first: fields.flag("oldest_first")?,
+            undecided: fields.flag("undecided")?,
+        })
+    }
+}
+
+pub(super) enum FirstLine {
+    Query(Box<SignedQuery>),
+    Entry { key: Vec<u8>, index: u64 },
+}
+
+impl FirstLine {
+    pub(super) fn parse(line: &[u8]) -> Result<FirstLine, Reason> {
+        let mut fields = Fields::of(line)?;
+        let first = match (fields.number(VERSION_FIELD), fields.text("proves").as_deref()) {
+            (Some(VERSION), Some("query")) => match fields.number("rules") {
+                Some(RULES) => SignedQuery::of(&mut fields).map(Box::new).map(FirstLine::Query),
+                Some(later) if later > RULES => return Err(Reason::Rules(later)),
+                _ => None,
+            },
+            (Some(VERSION), Some("entry")) => fields
+                .bytes("key")
+                .zip(fields.number("index"))
+                .map(|(key, index)| FirstLine::Entry { key, index }),
+            (Some(later), _) if later > VERSION => return Err(Reason::Version(later)),
+            _ => return Err(Reason::Line("the first line, with the question, is missing")),
+        };
+        Ok(first.filter(|_| fields.is_empty()).ok_or(Unreadable::Fields)?)
+    }
+}
+
+/// Whether a file with this first line is for [this module's verifier](super::Verifier), and not for
+/// [that of the older files](crate::evidence::Verifier).
+pub fn begins_signed_file(first_line: &[u8]) -> bool {
+    Fields::of(without_mark(first_line)).is_ok_and(|mut fields| {
+        fields.number(VERSION_FIELD) == Some(VERSION)
+            && matches!(fields.text("proves").as_deref(), Some("query" | "entry"))
+    })
+}

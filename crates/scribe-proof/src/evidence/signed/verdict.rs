@@ -1,0 +1,159 @@
+//! What a valid signed result says, and what it leaves open. The command and the web page both print these sentences.
+
+use alloc::format;
+use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
+
+use super::question::SignedQuery;
+use super::signers::SignerCount;
+use crate::checkpoint::SignedCheckpoint;
+use crate::filter::Field;
+use crate::query::{FieldCount, Gap, Open, Report, Tally, counted, grouped, moment};
+use crate::readable::line;
+
+/// What the signers of a whole file state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SignedResult {
+    /// The question. Compare it with the one that you mean.
+    pub asked: SignedQuery,
+    /// The counts of all pages.
+    pub tally: Tally,
+    /// As [`super::ResultNote::is_empty`].
+    pub is_empty: bool,
+    /// Whether the file stops at its limit, before it has covered all leaves.
+    pub is_partial: bool,
+    /// Results that are erased or lost. A filter can match their key or author.
+    pub erased_results: u64,
+    /// Of the page with the fewest signers.
+    pub signers: SignerCount,
+    /// The largest checkpoint. All others are consistent with it.
+    pub checkpoint: SignedCheckpoint,
+    /// For the reader to set: fields that are spelled right, although no event of the period may have them.
+    pub may_lack: Vec<Field>,
+}
+
+impl SignedResult {
+    /// What the file leaves open. Only if this is empty does the verdict say "No others".
+    pub fn gaps(&self) -> Vec<Gap> {
+        self.reasons().into_iter().map(|(gap, _)| gap).collect()
+    }
+
+    /// The verdict: the results, whose statement it is, what is open, and then the query's further sentences.
+    pub fn sentences(&self) -> Vec<String> {
+        let SignedResult { asked, tally, .. } = self;
+        let lister = if asked.undecided { "This file" } else { "A query with --undecided" };
+        let mut of_query = self.report().sentences(lister).into_iter();
+        let mut first = of_query.next().unwrap_or_default();
+        first += match tally.results {
+            _ if asked.undecided => "",
+            0 => "",
+            1 => " It is in the ledger.",
+            _ => " Each is in the ledger.",
+        };
+        let reasons = self.reasons();
+        let claim = match reasons.is_empty() {
+            true if tally.has_only_early() => {
+                format!("No others among {}", self.scope(Some(asked.query.early_before_ms())))
+            }
+            true => format!("No others among {}", self.scope(None)),
+            false if self.is_partial => format!("None is skipped among {}", self.scope(None)),
+            false => format!("These counts are of {}", self.scope(None)),
+        };
+        let mut all = alloc::vec![first, format!("{claim}, {}.", self.signers.state())];
+        all.extend(reasons.into_iter().map(|(_, reason)| format!("Not conclusive: {reason}.")));
+        all.extend(of_query);
+        all
+    }
+
+    fn report(&self) -> Report {
+        let SignedQuery { prefix, query, since, appended_since_ms, .. } = self.asked.clone();
+        Report {
+            tally: self.tally.clone(),
+            is_empty: self.is_empty && !self.ends_by_ledger_time(),
+            is_partial: self.is_partial,
+            since,
+            appended_since_ms,
+            ..Report::new(Some(prefix), query)
+        }
+    }
+
+    fn ends_by_ledger_time(&self) -> bool {
+        self.asked.query.time.is_none() && self.asked.query.until_ms.is_some()
+    }
+
+    /// The entries that the claim covers. With them, "No others" stays true if it is quoted alone.
+    fn scope(&self, from_ms: Option<u64>) -> String {
+        let SignedQuery { since, appended_since_ms, as_of_ms, .. } = self.asked;
+        let since = since.map(|index| format!(" from index {} on,", grouped(index)));
+        let from = from_ms.max(appended_since_ms).map(|ms| format!(" from {}", moment(ms)));
+        let until = moment(as_of_ms - as_of_ms % 1_000);
+        format!(
+            "the entries{} appended{} up to {until}",
+            since.unwrap_or_default(),
+            from.unwrap_or_default()
+        )
+    }
+
+    fn reasons(&self) -> Vec<(Gap, String)> {
+        let SignedResult { asked, tally, .. } = self;
+        // If all versions lie outside the period, no name in the filter can change the answer.
+        let matters = |field: &&FieldCount| {
+            tally.events > 0
+                && (field.objects > 0
+                    || !self.may_lack.iter().any(|it| it.to_string() == field.name))
+        };
+        let missing =
+            Vec::from_iter(tally.missing_fields().filter(matters).map(|field| line(&field.name)));
+        let last_ms = asked.query.until_ms.map(|ms| ms.saturating_sub(1)).or(asked.query.from_ms);
+        let empty = if self.ends_by_ledger_time() {
+            "nothing was appended there before the period's end. The prefix may be mistyped; if events have a time of their own, name that field"
+        } else {
+            "the prefix may be mistyped"
+        };
+        let partial = if asked.undecided {
+            "the file lists the undecided versions, and not the results"
+        } else {
+            "the file stops at its limit"
+        };
+        let undecided = if tally.early == tally.undecided() {
+            "older versions could match, too, because some events are dated over a day after their appending"
+        } else {
+            "undecided versions could match, too"
+        };
+        [
+            (self.is_partial || asked.undecided, Gap::Query(Open::Partial), partial.into()),
+            (self.is_empty, Gap::Query(Open::Empty), empty.into()),
+            (
+                !missing.is_empty(),
+                Gap::Query(Open::MissingField),
+                format!(
+                    "no event has a text at «{}», which may be mistyped",
+                    missing.join("» or «")
+                ),
+            ),
+            (
+                tally.undecided() > 0 && !tally.has_only_early(),
+                Gap::Query(Open::Undecided),
+                undecided.into(),
+            ),
+            (last_ms > Some(asked.as_of_ms), Gap::Later, "the period had not ended by then".into()),
+            (
+                self.erased_results > 0,
+                Gap::ErasedResult,
+                format!(
+                    "the value of {} is erased or lost",
+                    counted(self.erased_results, "result")
+                ),
+            ),
+            (
+                self.report().is_in_doubt(),
+                Gap::Doubt,
+                "the filter may not mean what it says".into(),
+            ),
+        ]
+        .into_iter()
+        .filter_map(|(applies, gap, reason)| applies.then_some((gap, reason)))
+        .collect()
+    }
+}
