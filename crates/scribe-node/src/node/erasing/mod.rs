@@ -1,6 +1,7 @@
 //! Erasures: `ordering.rs` writes their entries, `erase.rs` and `finish.rs` carry them out, and `retain.rs` orders those
 //! of retention.
 
+mod borders;
 pub(super) mod erase;
 pub(super) mod finish;
 pub(crate) mod matching;

@@ -9,6 +9,7 @@ use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
 use scribe_store::internal::CompactErasures as _;
 
 use super::Erasing;
+use super::borders::RightBorders;
 use super::order::{Kept, OrderError, Scope};
 use super::survey::{Erased, Survey, Versions, counts_lost, key_of_put, size_at_age};
 use crate::ledger::erasures::Erasures;
@@ -56,6 +57,7 @@ struct Planner {
     below: TreeSize,
     /// Only the holds that the order goes around.
     around: Erasures,
+    borders: RightBorders,
     /// The time at which their ages count.
     now_ms: u64,
     is_request: bool,
@@ -114,8 +116,21 @@ impl Erasing {
         };
         let is_request = self.base.with_erasures(|all| all.needs_request(&whole))?;
         let (store, (plan, held)) = (self.base.store.clone(), Default::default());
-        let planner =
-            Planner { store, whole, below, around, now_ms, is_request, tombstones, plan, held };
+        // An entry that repeats another ledger's keeps its keys.
+        let borders =
+            if scope.except_held { self.right_borders().await? } else { RightBorders::default() };
+        let planner = Planner {
+            store,
+            borders,
+            whole,
+            below,
+            around,
+            now_ms,
+            is_request,
+            tombstones,
+            plan,
+            held,
+        };
         let planned = blocking::io(move || planner.run(indexes, scope.all_versions));
         let plan = planned.await.map_err(ReadError::from)??;
         match plan.entries.len() {
@@ -198,7 +213,11 @@ impl Planner {
 
     fn add_range(&mut self, keys: &Keys) -> io::Result<()> {
         let (mut empty, mut reach) = (Vec::new(), None);
-        for (part, age_ms) in self.around.unheld(keys) {
+        let unheld = self.around.unheld(keys);
+        // An order is one transaction. With more parts than fit into it, the erasure matters more than the names.
+        let parts = Some(self.borders.cut_all(unheld.clone()))
+            .filter(|parts| parts.len() < limits::ERASURES_AT_ONCE_MAX);
+        for (part, age_ms) in parts.unwrap_or(unheld) {
             let below = match age_ms {
                 0 => self.below,
                 _ => self.below.min(size_at_age(&self.store, age_ms, self.now_ms)?),

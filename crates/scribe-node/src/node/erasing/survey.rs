@@ -9,6 +9,7 @@ use scribe_proof::leaf::LeafKind;
 use scribe_store::internal::{CompactErasures as _, Put, fold_puts};
 
 use super::Erasing;
+use super::borders::RightBorders;
 use super::order::Ordered;
 use crate::limits;
 use crate::node::error::ReadError;
@@ -215,7 +216,7 @@ impl Erasing {
                         Erased::Current { counts_lost: has_lost },
                     )?),
                     Action::Retain { age_ms } if !has_ended => {
-                        total.add(due(&store, &keys, age_ms, now_ms)?.1)
+                        total.add(due(&store, &keys, age_ms, now_ms, &RightBorders::default())?.1)
                     }
                     Action::Hold { age_ms } => {
                         total.add(Survey::of_hold(&store, &keys, age_ms, now_ms)?)
@@ -232,6 +233,12 @@ impl Erasing {
         Ok(found.await?)
     }
 
+    pub(super) async fn right_borders(&self) -> Result<RightBorders, ReadError> {
+        Ok(RightBorders::of(
+            self.base.access().await?.principals().values().map(|principal| &**principal),
+        ))
+    }
+
     /// What a rule of retention for these keys makes due now.
     pub(super) async fn due(
         &self,
@@ -240,7 +247,8 @@ impl Erasing {
     ) -> Result<(Vec<Due>, Survey), ReadError> {
         let (store, keys, now_ms) =
             (self.base.store.clone(), keys.clone(), self.base.ledger_time_ms());
-        Ok(blocking::io(move || due(&store, &keys, age_ms, now_ms)).await?)
+        let borders = self.right_borders().await?;
+        Ok(blocking::io(move || due(&store, &keys, age_ms, now_ms, &borders)).await?)
     }
 
     /// The oldest value of a part that no hold and no narrower rule has kept until after `since_ms`.
@@ -263,9 +271,17 @@ impl Erasing {
     }
 }
 
-fn due(store: &Store, keys: &Keys, age_ms: u64, now_ms: u64) -> io::Result<(Vec<Due>, Survey)> {
+fn due(
+    store: &Store,
+    keys: &Keys,
+    age_ms: u64,
+    now_ms: u64,
+    borders: &RightBorders,
+) -> io::Result<(Vec<Due>, Survey)> {
     let (mut due, mut total) = (Vec::new(), Survey::default());
-    for (keys, age_ms) in store.with_erasures(|all| all.retention_ranges(keys, age_ms))? {
+    for (keys, age_ms) in
+        borders.cut_all(store.with_erasures(|all| all.retention_ranges(keys, age_ms))?)
+    {
         let leaves = (TreeSize::EMPTY, size_at_age(store, age_ms, now_ms)?);
         let found = Survey::of_range(store, &keys, leaves, Erased::Skip)?;
         let part = |(oldest, newest): (_, LeafIndex)| Due {

@@ -7,18 +7,18 @@ use axum::extract::{Request, State};
 use http::StatusCode;
 use scribe_client::wire::{
     ArchiveErasure, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, HeldValues,
-    NodeErasure, json,
+    NodeErasure, Principal, json,
 };
 use scribe_node::internal::CompactErasures as _;
 use scribe_node::internal::{Scope, order_erasure, requests_with, retention_problem};
-use scribe_proof::erasure::Erasure;
+use scribe_proof::erasure::{Action, Erasure};
 use scribe_proof::index::LeafIndex;
 use scribe_proof::readable::show_key;
 
 use super::cluster::fresh;
 use super::keys::receipt_of;
 use super::transactions::read_json;
-use crate::access::reach::reaches_into;
+use crate::access::reach::{keys_of, reaches_into};
 use crate::http::app::{App, read_size};
 use crate::http::reply::error::{ApiError, Reply, bad_json, json_reply};
 use crate::http::request::caller::{Caller, Needs};
@@ -43,6 +43,25 @@ pub(super) fn sees(caller: &Caller, erasures: &Erasures, erasure: &Erasure) -> b
             reaches_into(principal, &erasure.keys)
                 || erasures.rights_of(id).any(|right| right.erasure.keys.overlaps(&erasure.keys))
         })
+}
+
+/// Whether an entry that the caller [sees] has only names that it knows. A range that goes around a hold ends with the held
+/// name. The caller may need its receipt to verify a read, but no list shows it unasked.
+fn names_no_stranger(caller: &Caller, erasures: &Erasures, erasure: &Erasure) -> bool {
+    let keys = &erasure.keys;
+    let is_own = |(id, principal): (u64, &Principal)| {
+        principal.write_all
+            || principal
+                .read
+                .iter()
+                .chain(&principal.write)
+                .any(|name| keys_of(name).contains(keys))
+            || erasures.rights_of(id).any(|right| right.erasure.keys.contains(keys))
+    };
+    !matches!(erasure.action, Action::Erase { .. })
+        || keys.as_prefix().is_some()
+        || caller.check(Needs::Names).is_ok()
+        || caller.principal().is_some_and(is_own)
 }
 
 pub(super) fn view(erasures: &Erasures, logged: &Logged) -> ErasureView {
@@ -165,7 +184,9 @@ pub(crate) async fn list(
                 break;
             }
             if action.is_none_or(|action| action == ErasureView::name_of(&logged.erasure.action)) {
-                match sees(&caller, erasures, &logged.erasure) {
+                match sees(&caller, erasures, &logged.erasure)
+                    && names_no_stranger(&caller, erasures, &logged.erasure)
+                {
                     true => page.erasures.push(view(erasures, &logged)),
                     false => page.partial = true,
                 }
