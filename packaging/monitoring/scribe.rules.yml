@@ -134,6 +134,13 @@ groups:
           summary: A node found damage on its disk.
           description: "{{ $labels.instance }} found damaged segments since its start."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribediskdamaged
+      - alert: ScribeResultsDiffer
+        expr: scribe_result_disagreements_total > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Two voters found different results for one query.
+          description: "The log of {{ $labels.instance }} names the other voter."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scriberesultsdiffer
       - alert: ScribeDiskSlow
         expr: rate(scribe_log_sync_microseconds_total[5m]) / rate(scribe_log_syncs_total[5m]) > 250000
         for: 15m

@@ -351,6 +351,7 @@ with fault("a member is taken off the targets", "MemberNotScraped"):
 with fault("all members are taken off the targets", "NothingScraped"):
     configure_prometheus(0)
 
-missing = set(re.findall(r"alert: Scribe(\w+)", RULES)) - fired
+# No fault of a machine makes voters differ. The Rust tests in signed_results.rs raise that metric with a forged summary.
+missing = set(re.findall(r"alert: Scribe(\w+)", RULES)) - fired - {"ResultsDiffer"}
 assert not missing, f"no fault fires {missing}"
-print(f"all {len(fired)} alerts fired")
+print(f"{len(fired)} alerts fired: all but ResultsDiffer")

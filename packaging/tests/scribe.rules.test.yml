@@ -16,6 +16,12 @@ tests:
       - { series: 'scribe_ready{job="scribe",instance="a"}', values: 1 0 1 0x6 }
     alert_rule_test: [{ alertname: ScribeNoLeader, eval_time: 3m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeNoLeader",alertstate="firing"})', eval_time: 4m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeResultsDiffer, at once
+    interval: 1m
+    input_series:
+      - { series: 'scribe_result_disagreements_total{job="scribe",instance="a"}', values: 0 1 }
+    alert_rule_test: [{ alertname: ScribeResultsDiffer, eval_time: 0m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeResultsDiffer",alertstate="firing"})', eval_time: 1m, exp_samples: [{ value: 1, labels: '{}' }] }]
   - name: ScribeDiskFull, at once
     interval: 1m
     input_series:

@@ -83,6 +83,33 @@ pub mod query {
     }
 }
 
+/// Signed results.
+pub mod signed {
+    use futures::future::BoxFuture;
+    use scribe_proof::TreeSize;
+    use scribe_proof::evidence::signed::SignedQuery;
+
+    pub use crate::node::proving::signed::{FilePart, FilePosition};
+    use crate::node::{Node, ReadError};
+
+    /// The `at` and `as_of_ms` of a file that begins now. `at` is the size that the user has named, if any.
+    pub fn horizon(
+        node: &Node,
+        at: Option<TreeSize>,
+    ) -> BoxFuture<'_, Result<(u64, u64), ReadError>> {
+        Box::pin(node.inner.proofs.horizon(at))
+    }
+
+    /// The next page of a file, or without a position its first. Any node can write it.
+    pub fn part<'a>(
+        node: &'a Node,
+        asked: &'a SignedQuery,
+        position: Option<FilePosition>,
+    ) -> BoxFuture<'a, Result<FilePart, ReadError>> {
+        Box::pin(node.inner.proofs.signed_part(asked, position))
+    }
+}
+
 /// What a search could not look at.
 pub mod unsearched {
     use scribe_client::wire::Unsearched;

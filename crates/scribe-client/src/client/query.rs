@@ -1,9 +1,11 @@
 //! Queries by a filter, a page at a time. Nothing here is verified.
 
+use scribe_proof::evidence::signed::SignedQuery;
 use scribe_proof::field::show_time;
 use scribe_proof::filter::{Field, Filter, FilterError};
 use scribe_proof::query::{Groups, Query, Report, TooManyValues};
 
+use super::search::EvidenceParts;
 use super::{Call, Client, not_understood};
 use crate::code::ErrorCode;
 use crate::error::Error;
@@ -73,7 +75,16 @@ impl QueryRequest {
         Ok(self)
     }
 
-    fn call(&self) -> Result<Call, Error> {
+    /// Whether a signed result answers this question, with this limit. Also look at its `as_of_ms`: an old file is true, too.
+    pub fn is_answered_by(&self, found: &SignedQuery, limit: Option<u64>) -> bool {
+        // A node rounds a size down to the end of a transaction.
+        !matches!(self.at, Some(At::Size(size)) if size < found.at)
+            && (&found.prefix, &found.query, found.limit) == (&self.prefix, &self.query, limit)
+            && (found.since, found.appended_since_ms) == (self.since, self.appended_since_ms)
+            && (found.oldest_first, found.undecided) == (self.oldest_first, self.undecided)
+    }
+
+    fn call(&self, path: &str) -> Result<Call, Error> {
         let Query { filter, time, from_ms, until_ms, count_by, .. } = &self.query;
         if let Some(until_ms) = until_ms.filter(|until_ms| *until_ms <= from_ms.unwrap_or(0)) {
             let (from, until) = (show_time(from_ms.unwrap_or(0)), show_time(until_ms));
@@ -81,7 +92,7 @@ impl QueryRequest {
             return Err(Error::InvalidArgument(text));
         }
         let set = |is_set: bool| is_set.then(|| "true".to_owned());
-        let mut call = Call::get("/v1/query");
+        let mut call = Call::get(path);
         for (name, value) in [
             ("prefix", Some(self.prefix.clone())),
             ("filter", Some(filter.to_string())),
@@ -109,6 +120,33 @@ fn wrong(what: &str, error: &FilterError) -> Error {
 }
 
 impl Client {
+    /// Fetches the result of a query as a file that a majority of the voters has signed, part by part. With `limit`, it
+    /// has at most so many versions. [`scribe_proof::evidence::signed::Verifier`] verifies it.
+    ///
+    /// # Errors
+    /// [`Error::InvalidArgument`] for an empty period, and for `count_by`, which is not signed.
+    pub fn signed_result(
+        &self,
+        request: &QueryRequest,
+        limit: Option<u64>,
+    ) -> Result<EvidenceParts<'_>, Error> {
+        if request.query.count_by.is_some() {
+            return Err(Error::InvalidArgument(
+                "a signed result has no count_by: count the file's results".to_owned(),
+            ));
+        }
+        let mut call = request.call("/v1/evidence")?;
+        call.query("proves", "query");
+        // So an older node always refuses with `unknown_parameter`.
+        if !request.undecided {
+            call.query("undecided", "false");
+        }
+        if let Some(limit) = limit {
+            call.query("limit", limit.to_string());
+        }
+        Ok(EvidenceParts::of(self, call))
+    }
+
     /// The versions below a prefix that match a filter, by one node's word. It needs no index, and only the right to
     /// read the prefix.
     ///
@@ -192,7 +230,7 @@ impl QueryPages {
         if !self.report.is_partial {
             return Ok(None);
         }
-        let (mut call, limit) = (self.request.call()?, limit.min(LIMIT_MAX));
+        let (mut call, limit) = (self.request.call("/v1/query")?, limit.min(LIMIT_MAX));
         call.query("limit", limit.to_string());
         if let Some(cursor) = &self.cursor {
             call.query("cursor", cursor);

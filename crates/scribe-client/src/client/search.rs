@@ -80,7 +80,7 @@ impl Client {
             _ => ("", Call::get(path)),
         };
         call.query("proves", proves);
-        EvidenceParts { client: self, call, cursor: None, has_ended: false }
+        EvidenceParts::of(self, call)
     }
 }
 
@@ -160,7 +160,11 @@ pub struct EvidenceParts<'a> {
     has_ended: bool,
 }
 
-impl EvidenceParts<'_> {
+impl<'a> EvidenceParts<'a> {
+    pub(super) fn of(client: &'a Client, call: Call) -> Self {
+        EvidenceParts { client, call, cursor: None, has_ended: false }
+    }
+
     /// A list or a history as of this size or time.
     pub fn at(mut self, at: &At) -> Self {
         self.call.query("at", at.to_string());

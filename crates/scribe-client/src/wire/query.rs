@@ -95,6 +95,12 @@ pub struct QueryCounts {
     /// Those of `events` that would match if a word also looked at their metadata, and at the names and the punctuation of their JSON.
     #[serde(default)]
     pub in_names: u64,
+    /// Undecided versions that were appended over a day before the period began.
+    #[serde(default)]
+    pub early: u64,
+    /// Those of `events` whose time is over a day after their appending.
+    #[serde(default)]
+    pub ahead: u64,
     /// Each field that the query names, except `@key` and `@kind`; in the same order on each page.
     pub fields: Vec<QueryField>,
 }
@@ -114,7 +120,17 @@ pub struct QueryField {
 impl From<&Tally> for QueryCounts {
     fn from(tally: &Tally) -> Self {
         let Tally {
-            results, events, erased, lost, unreadable, untimed, zoneless, in_names, ..
+            results,
+            events,
+            erased,
+            lost,
+            unreadable,
+            untimed,
+            zoneless,
+            in_names,
+            early,
+            ahead,
+            ..
         } = *tally;
         let fields = tally.fields.iter().map(|field| QueryField {
             name: field.name.clone(),
@@ -122,7 +138,19 @@ impl From<&Tally> for QueryCounts {
             objects: field.objects,
         });
         let fields = fields.collect();
-        Self { results, events, erased, lost, unreadable, untimed, zoneless, in_names, fields }
+        Self {
+            results,
+            events,
+            erased,
+            lost,
+            unreadable,
+            untimed,
+            zoneless,
+            in_names,
+            early,
+            ahead,
+            fields,
+        }
     }
 }
 
@@ -134,6 +162,8 @@ impl QueryCounts {
         (tally.erased, tally.lost) = (self.erased, self.lost);
         (tally.unreadable, tally.untimed) = (self.unreadable, self.untimed);
         tally.in_names = self.in_names;
+        tally.early = self.early;
+        tally.ahead = self.ahead;
         let count = |it: &QueryField| FieldCount::new(it.name.clone(), it.events, it.objects);
         tally.fields = self.fields.iter().map(count).collect();
         tally

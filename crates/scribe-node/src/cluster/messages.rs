@@ -34,6 +34,8 @@ pub mod kind {
     pub(crate) const LINKS: u8 = 0x28;
     /// Asks a node to prove that its disk finishes a write.
     pub(crate) const DISK: u8 = 0x29;
+    /// Asks a voter to scan a page of a query, and to sign what it finds.
+    pub(crate) const RESULT: u8 = 0x2a;
     /// A new node asks to join.
     pub const JOIN: u8 = 0x30;
 }
@@ -51,6 +53,34 @@ pub mod code {
     pub fn nothing_was_done(code: u16) -> bool {
         matches!(code, MALFORMED | UNAVAILABLE | REFUSED)
     }
+}
+
+/// One page of a signed result.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ResultRequest {
+    /// The file's first line, without its end.
+    #[prost(string, tag = "1")]
+    pub(crate) first_line: String,
+    /// The tree whose erase entries count.
+    #[prost(uint64, tag = "2")]
+    pub(crate) size: u64,
+    #[prost(uint64, tag = "3")]
+    pub(crate) start: u64,
+    #[prost(uint64, tag = "4")]
+    pub(crate) end: u64,
+}
+
+/// What a voter has found. Its range is shorter than the asked one if its budget has ended first.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ResultAnswer {
+    #[prost(string, tag = "1")]
+    pub(crate) note: String,
+    /// The line of its signature.
+    #[prost(string, tag = "2")]
+    pub(crate) signature: String,
+    /// In place of both: an erase entry after the tree may concern the page.
+    #[prost(uint64, optional, tag = "3")]
+    pub(crate) erased_by: Option<u64>,
 }
 
 /// A tree head to recompute and cosign, or a state to compute.

@@ -73,6 +73,11 @@ pub fn render(node: &Node) -> String {
         node.admitted_bytes() as u64,
     );
     metric(out, "scribe_sealed_segments Sealed segments", node.sealed_segments() as u64);
+    metric(
+        out,
+        "scribe_result_disagreements_total Pages of signed results for which another voter found something else",
+        node.inner.proofs.result_disagreements(),
+    );
     sealed_bytes(out, node);
     repairs(out, node);
     let head = "scribe_duty_failures_total Steps of a background task that failed, and are retried";

@@ -18,7 +18,7 @@ mod members;
 pub mod metrics;
 pub mod options;
 mod packing;
-mod proving;
+pub(crate) mod proving;
 pub(crate) mod reading;
 pub mod repair;
 pub mod restore;

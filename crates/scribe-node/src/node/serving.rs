@@ -19,8 +19,8 @@ use super::status::status;
 use super::{AdminError, Inner, Node};
 use crate::cluster::messages::{
     AdminAnswer, AdminRequest, ArchiveMessage, CheckpointMessage, CosignAnswer, CosignRequest,
-    JoinRequest, LedgerKeysMessage, LinksAnswer, MalformedMessage, PublishRequest, StatusAnswer,
-    code, kind, parts,
+    JoinRequest, LedgerKeysMessage, LinksAnswer, MalformedMessage, PublishRequest, ResultRequest,
+    StatusAnswer, code, kind, parts,
 };
 use crate::cluster::peer::{Handler, Lane, RefusalCode, RemoteError, Request, Response};
 use crate::consensus::{ConsensusNode, Leadership, NodeId};
@@ -175,6 +175,11 @@ async fn answer(node: &Node, sender: NodeId, request: Request) -> Result<Respons
             let message = LedgerKeysMessage::read(body).map_err(|error| malformed(&error))?;
             let answer = node.inner.rotation.ledger_keys_message(message).await;
             Ok(reply(&answer.map_err(|reason| refused(&reason))?))
+        }
+        kind::RESULT => {
+            let request = ResultRequest::decode(body).map_err(|error| malformed(&error))?;
+            let answer = node.inner.proofs.answer_result(request).await;
+            Ok(reply(&answer.map_err(|error| unavailable(error.to_string()))?))
         }
         kind::STATUS => Ok(reply(&status(node).await)),
         kind::LINKS => {

@@ -6,18 +6,46 @@ use std::sync::Arc;
 
 use scribe_proof::checkpoint::{Checkpoint, SignedCheckpoint};
 use scribe_proof::cosignature;
+use scribe_proof::evidence::signed::ResultNote;
 use scribe_proof::key::{SigningKey, VerifierKey};
 use scribe_proof::leaf::SystemKind;
-use scribe_proof::note::Signature;
+use scribe_proof::note::{Note, Signature, sign_note};
 use scribe_proof::rotation::LedgerKeys;
 
 use super::agree::Found;
-use super::{Shared, SignError, announced};
+use super::{Publisher, Shared, SignError, announced};
 use crate::consensus::NodeId;
 use crate::store::system_entries::key_entries;
 
 pub(super) const NOT_ANNOUNCED: &str =
     "a majority of the voters has not announced its cosigning keys yet: nothing can be published";
+
+impl Publisher {
+    /// This node's signature of a page that it has scanned. A note is no tree head, so it needs no record.
+    pub(crate) fn cosign_result(&self, note: &ResultNote) -> io::Result<Signature> {
+        if let Some(reason) = self.shared.keys.withheld().or(self.shared.consensus.restoring()) {
+            return Err(io::Error::other(reason));
+        }
+        self.shared.cosignature(&note.to_text()).map_err(io::Error::other)
+    }
+
+    /// Such a page with the signatures of today's ledger keys, and of this node. Blocks.
+    pub(crate) fn sign_result(&self, note: &ResultNote) -> io::Result<Note> {
+        let own = self.cosign_result(note)?;
+        let keys = self.shared.signers().map_err(io::Error::other)?;
+        let keys = keys
+            .ok_or_else(|| io::Error::other("this node lacks a key that the ledger signs with"))?;
+        let keys = Vec::from_iter(keys.iter().map(Arc::as_ref));
+        let mut signed = sign_note(&note.to_text(), &keys).map_err(io::Error::other)?;
+        signed.signatures.push(own);
+        Ok(signed)
+    }
+
+    /// The cosigning keys that the nodes have announced. Blocks.
+    pub(crate) fn node_keys(&self) -> io::Result<BTreeMap<NodeId, VerifierKey>> {
+        self.shared.node_keys().map_err(io::Error::other)
+    }
+}
 
 impl Shared {
     /// Whether this node could publish as the leader. Entries that cannot be read do not count against it.

@@ -507,7 +507,15 @@ impl Drawing<'_> {
     }
 
     fn query(&mut self) {
-        self.reading("GET /v1/query");
+        if self.percent(35) {
+            self.reading("GET /v1/evidence");
+            self.request.arguments.retain(|(name, _)| *name != "?consistency");
+            self.request.set("?proves", Word("query"));
+        } else {
+            self.reading("GET /v1/query");
+            self.word(25, "?count_by", &["@kind"]);
+            self.word(25, "?chart", &["true"]);
+        }
         let (name, mut terms) = (self.folder() + self.pick(&["", "", "d/", "s", "a"]), Vec::new());
         if !self.maybe(85, "?prefix", |_| Text(name.clone())) {
             terms.push(format!("@key:{name}{}", if name.ends_with('/') { "*" } else { "" }));
@@ -526,8 +534,6 @@ impl Drawing<'_> {
         self.maybe(30, "?at", Self::point);
         self.word(40, "?oldest_first", &["true"]);
         self.word(25, "?undecided", &["true"]);
-        self.word(25, "?count_by", &["@kind"]);
-        self.word(25, "?chart", &["true"]);
         self.limit(50);
     }
 

@@ -13,12 +13,12 @@ use super::response::{is_fault, items};
 use super::view::{View, same};
 use super::{FIELD, PREFIX, Verdict, require};
 
-fn invalid(error: impl Display) -> String {
+pub(super) fn invalid(error: impl Display) -> String {
     format!("the proof is not valid: {error}")
 }
 
 impl View<'_> {
-    fn included(&self, entry: &Included<Entry>) -> Verdict<u64> {
+    pub(super) fn included(&self, entry: &Included<Entry>) -> Verdict<u64> {
         let index = entry.index().get();
         same("the proved leaf", entry.leaf_hash, self.ledger.row(index)?.leaf_hash).map(|()| index)
     }

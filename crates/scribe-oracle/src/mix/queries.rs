@@ -1,11 +1,13 @@
-//! Compares the pages of a query with a scan of the final ledger.
+//! Compares the pages of a query, and signed results, with a scan of the final ledger.
 
-use scribe_proof::LeafKind;
+use scribe_proof::evidence::signed::{Statement, Verifier};
+use scribe_proof::{LeafKind, Policy};
 use serde_json::Value;
 
+use super::proofs::invalid;
 use super::response::{items, number};
 use super::view::{View, same};
-use super::{FIELD, Row, Verdict};
+use super::{FIELD, Row, Verdict, require};
 
 impl View<'_> {
     /// Whether a version is a result; `None` if it is undecided.
@@ -48,6 +50,38 @@ impl View<'_> {
             all.reverse();
         }
         all
+    }
+
+    pub(super) fn signed_result(&self) -> Verdict<u64> {
+        let request = self.request;
+        let mut verifier = Verifier::new(Policy::from_key(self.key.clone()).map_err(invalid)?);
+        let mut found = Vec::new();
+        for line in request.earlier.text.lines().chain(self.response.text().lines()) {
+            let Some(row) = verifier.line(line.as_bytes()).map_err(invalid)? else { continue };
+            let index = self.included(&row.entry)?;
+            let erased_by = self.ledger.row(index)?.erased_by;
+            let is_erased = erased_by.is_some_and(|by| by < row.entry.tree_size().get());
+            same("whether the note's tree erases the value", row.value.is_none(), is_erased)?;
+            found.extend(erased_by.is_none().then_some(index));
+        }
+        let Statement::Query(result) = verifier.finish().map_err(invalid)? else {
+            return Err("the file is no signed result".to_owned());
+        };
+        // The first part chose the size, before this request began.
+        let floor = if request.has("?cursor") { 0 } else { self.floor };
+        let size = self.check_size(result.asked.at, View { floor, ..*self }.sizes())?;
+        require!(
+            self.ledger.size_at(result.asked.as_of_ms) <= size,
+            "an entry of the file's time lies after its {size} entries"
+        );
+        let mut expected = self.queried(size, (!request.has("?undecided")).then_some(true));
+        if result.is_partial {
+            expected.truncate(found.len());
+        } else if self.ledger.erasures.is_empty() {
+            let counts = [Some(true), None].map(|outcome| self.queried(size, outcome).len() as u64);
+            same("the signed counts", [result.tally.results, result.tally.undecided()], counts)?;
+        }
+        same("the versions of the signed result", found, expected).map(|()| size)
     }
 
     pub(super) fn query(&self) -> Verdict<u64> {

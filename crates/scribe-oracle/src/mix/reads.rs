@@ -48,6 +48,9 @@ impl View<'_> {
             ("GET /v1/find", _) => self.find(),
             ("GET /v1/answer", _) => self.answer(),
             ("GET /v1/evidence", _) if response.header("scribe-next").is_some() => return Ok(None),
+            ("GET /v1/evidence", _) if request.text("?proves") == Some("query") => {
+                self.signed_result()
+            }
             ("GET /v1/evidence", _) => self.evidence(),
             ("GET /v1/indexes", _) => self.field_indexes(),
             ("GET /v1/erasures", _) => self.erasures(),

@@ -46,6 +46,8 @@ pub(crate) struct AppInner {
     pub(crate) evicted_page_readers: Semaphore,
     /// Pages of queries.
     pub(crate) scans: Turns,
+    /// Parts of signed results.
+    pub(crate) signed_parts: Turns,
     /// Requests of each principal that has a limit.
     pub(crate) requests: Rates<u64>,
     /// Wrong tokens from each address.

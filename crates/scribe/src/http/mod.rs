@@ -234,6 +234,7 @@ impl Server {
             page_readers: Semaphore::new(limits::PAGE_READERS_MAX),
             evicted_page_readers: Semaphore::new(limits::PAGE_READERS_MAX),
             scans: rates::Turns::new(rates::SCANS_MAX, rates::SCAN_WAIT_MS),
+            signed_parts: rates::Turns::new(rates::SCANS_MAX, rates::SCAN_WAIT_MS),
             requests: Rates::new(),
             wrong_tokens: Rates::new(),
             failures: Rates::new(),

@@ -1,10 +1,11 @@
-//! Proofs that rest on sorted entries: answers about keys, searches of field indexes, and evidence files.
+//! Signed results, and the proofs that rest on sorted entries: answers about keys, searches of field indexes, and evidence files.
 
 pub(super) mod answers;
 mod cosigned;
 pub(super) mod evidence;
 pub(super) mod indexes;
 pub(super) mod search;
+pub(crate) mod signed;
 pub(super) mod sort;
 mod state_pace;
 mod unsearched;
@@ -37,6 +38,7 @@ struct State {
     /// Locked while a state entry is made.
     state_pace: tokio::sync::Mutex<state_pace::StatePace>,
     state_in_work: state_pace::StateInWork,
+    signed: signed::state::SigningState,
 }
 
 impl Proofs {
@@ -46,6 +48,7 @@ impl Proofs {
             searches: Arc::new(Semaphore::new(limits::PAGE_READERS_MAX)),
             state_pace: tokio::sync::Mutex::default(),
             state_in_work: state_pace::StateInWork::default(),
+            signed: signed::state::SigningState::default(),
         };
         Self { base, members, reading, state: Arc::new(state) }
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use scribe_proof::erasure::{Action, Ground, Keys};
+use scribe_proof::evidence::signed::code_of;
 use scribe_proof::filter::{Content, DAY_MS, Field, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{LeafKind, Metadata};
@@ -46,10 +47,7 @@ pub struct PageWanted {
 
 impl PageWanted {
     fn keys(&self) -> Keys {
-        match self.prefix.is_empty() || self.prefix.ends_with('/') {
-            true => Keys::prefix(self.prefix.as_bytes()),
-            false => Keys::one(self.prefix.as_bytes()),
-        }
+        Keys::of_name(&self.prefix)
     }
 
     fn lists(&self, outcome: Outcome) -> bool {
@@ -61,14 +59,15 @@ impl PageWanted {
     }
 
     /// Stands for each erased version in the leaves of the period.
-    fn any_erased(&self, content: Content<'static>) -> Version<'static> {
-        Version::new(b"", b"", self.query.from_ms.unwrap_or(0), content)
+    fn any_erased(&self, content: Content<'static>, is_early: bool) -> Version<'static> {
+        Version::new(b"", b"", self.query.from_ms.filter(|_| !is_early).unwrap_or(0), content)
     }
 
     /// Whether anything of an erased version's leaf can matter. Retention may have erased most of the archive.
     fn reads_erased(&self) -> bool {
         let mut fields = self.query.filter.fields().iter().chain(&self.query.time);
-        let outcome = Judge::new(&self.query).judge(&self.any_erased(Content::Erased)).outcome;
+        let outcome =
+            Judge::new(&self.query).judge(&self.any_erased(Content::Erased, false)).outcome;
         fields.any(|field| matches!(field, Field::Key | Field::Author))
             || outcome == Outcome::Result
             || self.lists(outcome)
@@ -92,8 +91,8 @@ pub enum Start {
 /// What a page has found and counted.
 #[derive(Debug, Default)]
 pub struct Page {
-    /// The versions that it lists.
-    pub listed: Vec<(Entry, Judged)>,
+    /// The versions that it lists, each with its [code](code_of).
+    pub listed: Vec<(Entry, Judged, u8)>,
     /// Results and undecided versions.
     pub tally: Tally,
     /// The results by the field `count_by`.
@@ -146,18 +145,26 @@ pub enum QueryError {
 }
 
 impl Reading {
-    /// Reads with less priority than writers. A low priority alone leaves a scan most of a core, so it also rests
-    /// afterwards, the longer the more was written meanwhile.
     pub(crate) async fn query(
         &self,
         wanted: PageWanted,
         start: Start,
         turn: Box<dyn Send>,
     ) -> Result<Page, QueryError> {
+        self.giving_way(turn, move |store| page(store, &wanted, start)).await?
+    }
+
+    /// Works with less priority than writers. A low priority alone leaves a scan most of a core, so it also rests
+    /// afterwards, the longer the more was written meanwhile.
+    pub(crate) async fn giving_way<T: Send + 'static>(
+        &self,
+        turn: Box<dyn Send>,
+        work: impl FnOnce(&Store) -> T + Send + 'static,
+    ) -> Result<T, ReadError> {
         let (began, size) = (Instant::now(), self.base.applied_size());
         let read = self.base.slowly(move |store| {
             let _turn = turn;
-            Ok(page(store, &wanted, start))
+            Ok(work(store))
         });
         let read = read.await;
         let written = self.base.applied_size().get().saturating_sub(size.get());
@@ -165,8 +172,22 @@ impl Reading {
         if !rest.is_zero() {
             tokio::time::sleep(rest).await;
         }
-        read.map_err(|error| ReadError::Unavailable(error.to_string()))?
+        read.map_err(|error| ReadError::Unavailable(error.to_string()))
     }
+}
+
+/// The number of entries that were appended before this time. Blocks.
+pub(crate) fn size_before(store: &Store, ms: u64) -> io::Result<u64> {
+    ms.checked_sub(1).map_or(Ok(0), |last_ms| store.size_at_time(last_ms).map(TreeSize::get))
+}
+
+/// Whether these keys have no version among the first `size` entries. Blocks.
+pub(crate) fn has_no_version(
+    store: &Store,
+    Keys { start, end, .. }: Keys,
+    size: TreeSize,
+) -> io::Result<bool> {
+    Ok(store.scan(&ScanRange { start, end }, size, 1)?.is_empty())
 }
 
 /// Those of these leaves that can have a result, by the ledger's time. Blocks.
@@ -176,10 +197,7 @@ fn leaves_of(
     mut leaves: Range<u64>,
     appended_since_ms: Option<u64>,
 ) -> Result<Range<u64>, ReadError> {
-    let before = |ms: u64| match ms.checked_sub(1) {
-        Some(last_ms) => store.size_at_time(last_ms).map(TreeSize::get),
-        None => Ok(0),
-    };
+    let before = |ms| size_before(store, ms);
     // An event may arrive at any time, so the ledger's time says nothing of a time field.
     let own = |ms: Option<u64>| ms.filter(|_| query.time.is_none());
     if let Some(from_ms) = own(query.from_ms).max(appended_since_ms) {
@@ -192,14 +210,13 @@ fn leaves_of(
 }
 
 /// Blocks.
-fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<Page, QueryError> {
+pub(crate) fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<Page, QueryError> {
     let (query, mut page) = (&wanted.query, Page::default());
     let leaves = match start {
         Start::Later(leaves) => leaves,
         Start::First { leaves, appended_since_ms } => {
-            let Keys { start, end, .. } = wanted.keys();
-            let first = store.scan(&ScanRange { start, end }, store.applied_size(), 1);
-            page.is_empty = first.map_err(ReadError::from)?.is_empty();
+            page.is_empty = has_no_version(store, wanted.keys(), store.applied_size())
+                .map_err(ReadError::from)?;
             if page.is_empty { 0..0 } else { leaves_of(store, query, leaves, appended_since_ms)? }
         }
     };
@@ -213,11 +230,17 @@ fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<Page, QueryE
         let is_lost = matches!(action, Some(Action::Erase { ground: Ground::Lost, .. }));
         io::Result::Ok(if is_lost { Content::Lost } else { Content::Erased })
     };
+    // The search by time may ask the archive, so it waits for the first erased version.
+    let mut early_end = None;
     let mut visit = |selected| {
         let entry = match selected {
             Selected::Entry(entry) => entry.with_value()?,
-            Selected::ErasedBy(by) => {
-                judge.judge(&wanted.any_erased(gone(by)?));
+            Selected::Erased { index, by } => {
+                let end = match early_end {
+                    Some(end) => end,
+                    None => *early_end.insert(size_before(store, query.early_before_ms())?),
+                };
+                judge.judge(&wanted.any_erased(gone(by)?, index.get() < end));
                 return Ok(true);
             }
         };
@@ -242,7 +265,7 @@ fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<Page, QueryE
             }
         }
         if wanted.lists(judged.outcome) {
-            page.listed.push((copy_of(&entry), judged));
+            page.listed.push((copy_of(&entry), judged, code_of(&content, judged.outcome)));
             listed_bytes += entry.byte_length();
         }
         let is_full =

@@ -71,7 +71,7 @@ impl Needs {
                 Some("Needs `audit` or all keys to read, or a ledger whose names are public.")
             }
             Needs::Answers => Some(
-                "Needs `audit` or all keys to read, or a ledger whose names are public. A search needs `read` for its prefix.",
+                "Needs `audit` or all keys to read, or a ledger whose names are public. A query or a search needs only `read` for its prefix.",
             ),
             Needs::Read => Some("Needs `read` for each key."),
             Needs::List => Some("Needs `read` for each key, or `audit`."),

@@ -19,6 +19,7 @@ mod prove;
 mod queries;
 pub(crate) mod receipts;
 mod search;
+mod signed;
 pub(crate) mod streams;
 pub(crate) mod table;
 pub(crate) mod tiles;

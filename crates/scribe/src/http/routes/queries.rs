@@ -39,7 +39,7 @@ const QUESTION: [&str; 10] = [
     "undecided",
 ];
 /// Stands for an open end of the period.
-const OPEN: u64 = u64::MAX;
+pub(super) const OPEN: u64 = u64::MAX;
 
 /// What all pages of a query share, and where the next one begins. It needs no signature: a forged cursor can only ask for
 /// what any request may ask for.
@@ -79,7 +79,7 @@ impl Cursor {
     }
 }
 
-fn question_of(parameters: &Query<'_>) -> u64 {
+pub(super) fn question_of(parameters: &Query<'_>) -> u64 {
     let hashes = QUESTION.map(|name| sha256(parameters.bytes(name).unwrap_or_default()).0);
     u64::from_be_bytes(sha256(&hashes.concat()).0.first_chunk().copied().unwrap_or_default())
 }
@@ -95,7 +95,11 @@ fn moment_of(parameters: &Query<'_>, name: &str, now_ms: u64) -> Result<Option<u
     parameters.text(name)?.map(parse).transpose()
 }
 
-fn wanted_of(parameters: &Query<'_>, caller: &Caller) -> Result<PageWanted, ApiError> {
+pub(super) fn wanted_of(
+    parameters: &Query<'_>,
+    caller: &Caller,
+    limit: usize,
+) -> Result<PageWanted, ApiError> {
     let prefix = parameters.text("prefix")?.unwrap_or_default();
     match prefix.len() {
         0 => caller.reads_range(&Bytes::new(), None)?,
@@ -116,13 +120,22 @@ fn wanted_of(parameters: &Query<'_>, caller: &Caller) -> Result<PageWanted, ApiE
     };
     let mut query = scribe_proof::query::Query::new(filter);
     (query.time, query.count_by) = (field("time")?, field("count_by")?);
-    let limit = match parameters.number("limit")? {
-        Some(0) => 0,
-        _ => parameters.limit()?,
-    };
     let (lists_undecided, has_chart) = (parameters.flag("undecided")?, parameters.flag("chart")?);
     let (prefix, newest_first) = (prefix.to_owned(), !parameters.flag("oldest_first")?);
     Ok(PageWanted { prefix, query, limit, lists_undecided, has_chart, newest_first })
+}
+
+/// `from`, `until` and `appended_since`. An age counts back from now.
+pub(super) fn times_of(app: &App, parameters: &Query<'_>) -> Result<[Option<u64>; 3], ApiError> {
+    let moment_of = |name| moment_of(parameters, name, app.node.later_time_ms());
+    let (from_ms, until_ms) = (moment_of("from")?, moment_of("until")?);
+    if let Some(until_ms) = until_ms.filter(|until_ms| *until_ms <= from_ms.unwrap_or(0)) {
+        let (from, until) = (moment(from_ms.unwrap_or(0)), moment(until_ms));
+        let rule = format!("until must be after from, found {from} to {until}");
+        return Err(ApiError::invalid_argument(rule)
+            .hint("until is not included: 1 March is from=2026-03-01&until=2026-03-02"));
+    }
+    Ok([from_ms, until_ms, moment_of("appended_since")?])
 }
 
 async fn start_of(
@@ -138,15 +151,8 @@ async fn start_of(
         wait_applied(app, cursor.at.last_index().unwrap_or_default()).await?;
         return Ok((Start::Later(cursor.left.clone()), cursor));
     }
-    let moment_of = |name| moment_of(parameters, name, app.node.later_time_ms());
-    let (from_ms, until_ms) = (moment_of("from")?, moment_of("until")?);
-    if let Some(until_ms) = until_ms.filter(|until_ms| *until_ms <= from_ms.unwrap_or(0)) {
-        let (from, until) = (moment(from_ms.unwrap_or(0)), moment(until_ms));
-        let rule = format!("until must be after from, found {from} to {until}");
-        return Err(ApiError::invalid_argument(rule)
-            .hint("until is not included: 1 March is from=2026-03-01&until=2026-03-02"));
-    }
-    let (since, appended_since_ms) = (parameters.number("since")?, moment_of("appended_since")?);
+    let [from_ms, until_ms, appended_since_ms] = times_of(app, parameters)?;
+    let since = parameters.number("since")?;
     let at = read_size(app, parameters.at()?, consistency, fields).await?;
     let left = since.unwrap_or(0)..at.get();
     let cursor = Cursor { question, at, from_ms, until_ms, total: 0, left };
@@ -162,7 +168,11 @@ pub(crate) async fn query(
     let (request, _) = request.into_parts();
     let request = http::Request::from_parts(request, ());
     let parameters = Query::of(&request)?;
-    let mut wanted = wanted_of(&parameters, &caller)?;
+    let limit = match parameters.number("limit")? {
+        Some(0) => 0,
+        _ => parameters.limit()?,
+    };
+    let mut wanted = wanted_of(&parameters, &caller, limit)?;
     let (start, mut cursor) = start_of(&app, &parameters, request.headers()).await?;
     (wanted.query.from_ms, wanted.query.until_ms) = (cursor.from_ms, cursor.until_ms);
     let (found, turn) = caught_up!(app, {
@@ -191,7 +201,7 @@ pub(crate) async fn query(
 
 fn page_of(found: Page, wanted: &PageWanted, mut cursor: Cursor, is_replica: bool) -> QueryPage {
     let mut page = QueryPage::default();
-    for (entry, judged) in found.listed {
+    for (entry, judged, _) in found.listed {
         let mut listed = QueryEntry::new(convert::entry(&entry, View::WHOLE), judged.event_ms);
         listed.erased_by = convert::erased_by(&entry);
         if let Outcome::Undecided(reason) = judged.outcome {

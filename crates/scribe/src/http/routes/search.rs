@@ -18,6 +18,7 @@ use scribe_proof::{Question, Search};
 use super::cluster::fresh;
 use super::convert::{self, View};
 use super::indexes::{check_names, no_index};
+use super::signed;
 use crate::http::app::{App, caught_up, read_size, wait_applied};
 use crate::http::reply::body::ReplyBody;
 use crate::http::reply::error::{ApiError, Reply, json_reply};
@@ -207,6 +208,11 @@ pub(crate) async fn evidence(
     request: Request,
 ) -> Reply {
     let query = Query::of(&request)?;
+    if query.required("proves")? == "query" {
+        let (text, next) =
+            signed::part(&app, &caller, &query, cursor_of(&query)?, request.headers()).await?;
+        return Ok(text_reply(text, headers::NDJSON, next));
+    }
     let (asked, at) = (asked_of(&query, &caller)?, query.at()?);
     let (known, consistency) =
         (TreeSize::new(query.number("known")?.unwrap_or(0)), query.consistency()?);
@@ -233,6 +239,10 @@ fn asked_of(query: &Query<'_>, caller: &Caller) -> Result<Asked, ApiError> {
     let (proves, values) = (query.required("proves")?, query.flag("values")?);
     let part = |name| query.key_part(name, query.key_encoding()?);
     let with = format!("proves={proves}");
+    query.refuse(
+        &["filter", "time", "since", "appended_since", "oldest_first", "undecided", "limit"],
+        &with,
+    )?;
     if proves != "find" {
         query.refuse(&["field", "value", "all", "from", "until"], &with)?;
         caller.check(Needs::Names)?;
@@ -270,7 +280,7 @@ fn asked_of(query: &Query<'_>, caller: &Caller) -> Result<Asked, ApiError> {
             Ok(Asked::History { key: key.into(), values })
         }
         other => Err(ApiError::invalid_argument(format!(
-            "proves is {other:?}, allowed are find, list and history"
+            "proves is {other:?}, allowed are query, find, list and history"
         ))),
     }
 }

@@ -46,8 +46,13 @@ pub struct Selection<'a> {
 pub enum Selected {
     /// It was read.
     Entry(Entry),
-    /// This entry erases it. It was not read.
-    ErasedBy(LeafIndex),
+    /// It is erased, and was not read.
+    Erased {
+        /// The version.
+        index: LeafIndex,
+        /// The entry that erases it.
+        by: LeafIndex,
+    },
 }
 
 /// Asks the summary of one segment after the other.
@@ -182,7 +187,8 @@ impl Store {
                     }
                     by => {
                         used.unread += u64::from(picked.version.is_some());
-                        by.filter(|_| !is_out).map(Selected::ErasedBy)
+                        by.filter(|_| !is_out)
+                            .map(|by| Selected::Erased { index: picked.index, by })
                     }
                 };
                 left.pass(picked.index.get()..picked.index.get() + 1);

@@ -1,0 +1,172 @@
+//! Makes [signed results](scribe_proof::evidence::signed), a page at a time (decision 45).
+//!
+//! Where a page of a query ends depends on the node's summaries, but the tally of a fixed range of leaves does not. So
+//! the asked node reads a page, and each other voter scans that range. A voter signs only the note that it has computed.
+//!
+//! Only an erasure can change what a range gives. A note counts the erase entries of its tree. A node that finds a later
+//! one after its scan discards the scan, and the page is made again under a newer checkpoint.
+
+mod scan;
+pub(super) mod state;
+mod voters;
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use scribe_proof::evidence::Line;
+use scribe_proof::evidence::signed::{SignedQuery, write_note, write_row};
+use scribe_proof::index::TreeSize;
+use scribe_proof::note::Note;
+
+use self::scan::{PageScan, ScanBudget, Setback, unavailable};
+use super::Proofs;
+use crate::cluster::messages::ResultRequest;
+use crate::ledger::erasures::Erasures;
+use crate::limits;
+use crate::node::base::REQUEST_TIMEOUT;
+use crate::node::{At, Consistency, Published, ReadError};
+
+/// How often a page is begun, because of erasures or of voters that did not reach its end.
+const ATTEMPTS_MAX: usize = 8;
+
+/// What the parts so far have written.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FilePosition {
+    /// The leaves that no page has covered.
+    pub leaves: Range<u64>,
+    /// The versions that they list.
+    pub rows: u64,
+    /// The size of the last checkpoint; 0 before the first.
+    pub tree_size: TreeSize,
+}
+
+/// One page of a signed result.
+#[derive(Debug)]
+pub struct FilePart {
+    /// Its lines.
+    pub text: String,
+    /// Where the next part begins, unless this is the last.
+    pub next: Option<FilePosition>,
+}
+
+impl Proofs {
+    /// See [`crate::internal::signed::horizon`].
+    pub(crate) async fn horizon(&self, at: Option<TreeSize>) -> Result<(u64, u64), ReadError> {
+        let now_ms = self.base.ledger_time_ms();
+        self.reading
+            .read_size(Some(At::Time { timestamp_ms: now_ms }), Consistency::Linearizable)
+            .await?;
+        // Not the size at that time: after a wrong clock, acknowledged entries may have a later time.
+        let Some(at) = at else { return Ok((self.base.applied_size().get(), now_ms)) };
+        let as_of_ms = match self.base.store.read_entry(at.next_index()).await? {
+            Some(next) => now_ms.min(next.parsed()?.timestamp_ms.saturating_sub(1)),
+            None => now_ms,
+        };
+        Ok((at.get(), as_of_ms))
+    }
+
+    /// See [`crate::internal::signed::part`].
+    pub(crate) async fn signed_part(
+        &self,
+        asked: &SignedQuery,
+        position: Option<FilePosition>,
+    ) -> Result<FilePart, ReadError> {
+        // A file begins under a checkpoint of today, which today's keys have signed.
+        let mut size = position
+            .as_ref()
+            .map_or_else(|| self.base.applied_size(), |position| position.tree_size);
+        let position = position.unwrap_or(FilePosition {
+            leaves: asked.leaves(),
+            rows: 0,
+            tree_size: TreeSize::EMPTY,
+        });
+        let mut leaves = position.leaves.clone();
+        for _ in 0..ATTEMPTS_MAX {
+            let under = self.checkpoint_with_erasures(size).await?;
+            match self.attempt_page(asked, &position, leaves.clone(), under).await {
+                Ok(part) => return Ok(part),
+                Err(Setback::Failed(error)) => return Err(error),
+                Err(Setback::Erased { by }) => size = size.max(by.tree_size()),
+                Err(Setback::Shorter(range)) => leaves = range,
+            }
+        }
+        Err(unavailable(
+            "the voters agree on no page: its values are being erased, or a voter reads too slowly",
+        ))
+    }
+
+    /// A checkpoint of at least `size` leaves that has each erase entry that this node knows.
+    async fn checkpoint_with_erasures(&self, size: TreeSize) -> Result<Arc<Published>, ReadError> {
+        let size = self
+            .base
+            .with_erasures(Erasures::newest_erase)?
+            .map_or(size, |by| size.max(by.tree_size()));
+        self.base.wait_size(size, REQUEST_TIMEOUT).await.map_err(unavailable)?;
+        match Box::pin(self.witnessed_covering(size)).await.map_err(unavailable)? {
+            Some(witnessed) => Ok(witnessed),
+            None => self.base.publish(size).await.map_err(unavailable),
+        }
+    }
+
+    async fn attempt_page(
+        &self,
+        asked: &SignedQuery,
+        position: &FilePosition,
+        leaves: Range<u64>,
+        under: Arc<Published>,
+    ) -> Result<FilePart, Setback> {
+        let request = ResultRequest {
+            first_line: asked.to_line(),
+            size: under.size.get(),
+            start: leaves.start,
+            end: leaves.end,
+        };
+        let rows = asked.limit.map_or(u64::MAX, |limit| limit.saturating_sub(position.rows));
+        let scan = self
+            .scan_page(&request, ScanBudget::Rows(rows.min(limits::PAGE_LIMIT_MAX as u64) as usize))
+            .await?;
+        let range = scan.note.range.clone();
+        let request = ResultRequest { start: range.start, end: range.end, ..request };
+        let signed = self.signed_by_voters(asked, &request, &scan.note).await?;
+        let (proofs, own, position) = (self.clone(), asked.clone(), position.clone());
+        let part = self
+            .in_turn(move |_| proofs.write_page(&own, &position, &under, &signed, &scan))
+            .await??;
+        // The voters may have taken seconds. A value that was erased meanwhile must not leave.
+        self.expect_no_later_erasure(asked, &range, TreeSize::new(request.size))?;
+        Ok(part)
+    }
+
+    /// Blocks.
+    fn write_page(
+        &self,
+        asked: &SignedQuery,
+        before: &FilePosition,
+        under: &Published,
+        signed: &Note,
+        scan: &PageScan,
+    ) -> Result<FilePart, ReadError> {
+        let mut text = String::new();
+        let checkpoint = |proof| Line::Checkpoint(under.note.as_str().into(), proof);
+        if before.tree_size.is_empty() {
+            text = asked.to_line() + "\n";
+            checkpoint(Vec::new()).write(&mut text);
+        } else if before.tree_size != under.size {
+            checkpoint(self.reading.consistency(before.tree_size, under.size)?).write(&mut text);
+        }
+        write_note(&signed.to_text(), &mut text);
+        for (entry, code) in &scan.rows {
+            write_row(&self.reading.receipt(entry, under)?, &entry.value(), *code, &mut text);
+        }
+        let leaves = asked.after(&before.leaves, &scan.note.range);
+        let rows = before.rows + scan.note.listed.0;
+        let is_last = leaves.is_empty() || asked.limit == Some(rows);
+        if is_last {
+            Line::End.write(&mut text);
+        }
+        Ok(FilePart {
+            text,
+            next: (!is_last).then_some(FilePosition { leaves, rows, tree_size: under.size }),
+        })
+    }
+}

@@ -1,0 +1,168 @@
+//! Computes the note of one page. The asked node and each other voter run this same code.
+
+use std::fmt::Display;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use scribe_proof::Checkpoint;
+use scribe_proof::evidence::signed::{ListHasher, ResultNote, SignedQuery};
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_store::internal::CompactErasures as _;
+
+use crate::cluster::messages::ResultRequest;
+use crate::limits;
+use crate::node::proving::Proofs;
+use crate::node::reading::query::{
+    PageWanted, QueryError, Start, has_no_version, page, size_before,
+};
+use crate::node::{At, Consistency, Entry, ReadError};
+use crate::store::Store;
+
+/// How long the asked node waits for a voter. Clients give up after 12 s.
+pub(super) const VOTER_WAIT: Duration = Duration::from_secs(8);
+/// A voter without the asked node's summaries needs several pages of its own for one range. It begins no further one
+/// after so many, or so long.
+const VOTER_PAGES_MAX: usize = 4;
+const VOTER_SCAN_TIME: Duration = Duration::from_secs(1);
+
+/// When a scan stops before the end of its leaves.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum ScanBudget {
+    /// After one page of a query with this limit. It keeps the listed entries.
+    Rows(usize),
+    /// See [`VOTER_PAGES_MAX`].
+    Voter,
+}
+
+pub(super) struct PageScan {
+    pub(super) note: ResultNote,
+    /// The listed entries, with their codes.
+    pub(super) rows: Vec<(Entry, u8)>,
+}
+
+/// Why a page is not signed as it was scanned.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Setback {
+    #[error("entry {by} may erase some of its values")]
+    Erased { by: LeafIndex },
+    #[error("a voter has read only the leaves {0:?}")]
+    Shorter(Range<u64>),
+    #[error(transparent)]
+    Failed(#[from] ReadError),
+}
+
+pub(super) fn unavailable(reason: impl Display) -> ReadError {
+    ReadError::Unavailable(reason.to_string())
+}
+
+impl Proofs {
+    /// Checks each claim of the first line, and scans the request's leaves from their front.
+    pub(super) async fn scan_page(
+        &self,
+        request: &ResultRequest,
+        budget: ScanBudget,
+    ) -> Result<PageScan, Setback> {
+        let ResultRequest { first_line, size, start, end } = request.clone();
+        let asked = SignedQuery::parse(first_line.as_bytes())
+            .map_err(|reason| ReadError::Invalid(format!("the question is refused: {reason}")))?;
+        // This is a read barrier, too: the node now has the tree, and each erasure that was acknowledged.
+        let as_of = Some(At::Time { timestamp_ms: asked.as_of_ms });
+        let size_as_of = self.reading.read_size(as_of, Consistency::Linearizable).await?;
+        if ![asked.leaves().start, start, end, asked.at, size].is_sorted()
+            || size_as_of.get() > asked.at
+        {
+            return Err(ReadError::Invalid(
+                "the page's leaves, tree and time do not fit its question".to_owned(),
+            )
+            .into());
+        }
+        let size = TreeSize::new(size);
+        let (base, own) = (Arc::clone(&self.base), asked.clone());
+        let scanned = self.in_turn(move |store| {
+            let tree = Checkpoint::new(base.keys.origin.clone(), size, base.root_at(size)?);
+            scan(store, &own, ResultNote::new(tree, &first_line, start..end), budget)
+        });
+        let scanned = scanned.await??;
+        self.expect_no_later_erasure(&asked, &scanned.note.range, size)?;
+        Ok(scanned)
+    }
+
+    /// Works on one page at a time. The turn includes the rest that writers get.
+    pub(super) async fn in_turn<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Store) -> T + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let turn =
+            tokio::time::timeout(VOTER_WAIT, Arc::clone(&self.state.signed.turn).lock_owned())
+                .await;
+        let turn =
+            Arc::new(turn.map_err(|_| unavailable("too many signed results wait for this node"))?);
+        self.reading.giving_way(Box::new(Arc::clone(&turn)), work).await
+    }
+
+    pub(super) fn expect_no_later_erasure(
+        &self,
+        asked: &SignedQuery,
+        leaves: &Range<u64>,
+        size: TreeSize,
+    ) -> Result<(), Setback> {
+        let keys = asked.keys();
+        let later = self.base.with_erasures(|all| {
+            let mut later = all.erases_between(size, TreeSize::new(u64::MAX)).iter().copied();
+            later.rfind(|by| {
+                all.entry(*by).is_none_or(|entry| entry.erasure.may_cover(&keys, leaves))
+            })
+        })?;
+        later.map_or(Ok(()), |by| Err(Setback::Erased { by }))
+    }
+}
+
+/// Fills in a note, and cuts its range to what was read. Blocks.
+fn scan(
+    store: &Store,
+    asked: &SignedQuery,
+    mut note: ResultNote,
+    budget: ScanBudget,
+) -> Result<PageScan, ReadError> {
+    let (limit, pages_max) = match budget {
+        ScanBudget::Rows(limit) => (limit, 1),
+        ScanBudget::Voter => (limits::PAGE_LIMIT_MAX, VOTER_PAGES_MAX),
+    };
+    let wanted = PageWanted {
+        prefix: asked.prefix.clone(),
+        query: asked.query.clone(),
+        limit,
+        lists_undecided: asked.undecided,
+        has_chart: false,
+        newest_first: !asked.oldest_first,
+    };
+    let end = match asked.query.until_ms.filter(|_| asked.query.time.is_none()) {
+        Some(until_ms) => asked.at.min(size_before(store, until_ms)?),
+        None => asked.at,
+    };
+    note.is_empty = has_no_version(store, asked.keys(), TreeSize::new(end))?;
+    let began = Instant::now();
+    let mut start =
+        Start::First { leaves: note.range.clone(), appended_since_ms: asked.appended_since_ms };
+    let mut listed = ListHasher::default();
+    let mut rows = Vec::new();
+    for pages in 1.. {
+        let found = page(store, &wanted, start).map_err(|error| match error {
+            QueryError::Read(error) => error,
+            other => ReadError::Invalid(other.to_string()),
+        })?;
+        note.tally.add(&found.tally);
+        for (entry, _, code) in found.listed {
+            listed.add(entry.index.get(), code);
+            rows.extend(matches!(budget, ScanBudget::Rows(_)).then_some((entry, code)));
+        }
+        if found.left.is_empty() || pages == pages_max || began.elapsed() > VOTER_SCAN_TIME {
+            note.range = asked.before(&note.range, &found.left);
+            break;
+        }
+        start = Start::Later(found.left);
+    }
+    note.listed = listed.listed();
+    Ok(PageScan { note, rows })
+}

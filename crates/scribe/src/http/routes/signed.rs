@@ -1,0 +1,104 @@
+//! `GET /v1/evidence?proves=query`: one part of a signed result.
+
+use http::HeaderMap;
+use scribe_node::internal::signed::{self, FilePosition};
+use scribe_proof::evidence::signed::SignedQuery;
+use scribe_proof::index::TreeSize;
+
+use super::queries::{OPEN, question_of, times_of, wanted_of};
+use crate::http::app::{App, caught_up, read_size, wait_applied};
+use crate::http::reply::error::ApiError;
+use crate::http::request::caller::Caller;
+use crate::http::request::cursor;
+use crate::http::request::query::{Consistency, Query};
+
+/// What the first part has fixed, and where the next one begins. It needs no signature: each voter checks what it signs.
+fn cursor_of(
+    question: u64,
+    asked: &SignedQuery,
+    FilePosition { leaves, rows, tree_size }: FilePosition,
+) -> Vec<u8> {
+    let times = [asked.query.from_ms, asked.query.until_ms, asked.appended_since_ms]
+        .map(|ms| ms.unwrap_or(OPEN));
+    let numbers =
+        [question, asked.at, asked.as_of_ms, leaves.start, leaves.end, rows, tree_size.get()];
+    numbers.into_iter().chain(times).flat_map(u64::to_be_bytes).collect()
+}
+
+/// Completes `asked` from a cursor.
+fn position_of(cursor: &[u8], question: u64, asked: &mut SignedQuery) -> Option<FilePosition> {
+    let (numbers, []) = cursor.as_chunks() else { return None };
+    let [found, at, as_of_ms, start, end, rows, size, times @ ..] =
+        <[[u8; 8]; 10]>::try_from(numbers).ok()?.map(u64::from_be_bytes);
+    [asked.query.from_ms, asked.query.until_ms, asked.appended_since_ms] =
+        times.map(|ms| (ms != OPEN).then_some(ms));
+    asked.at = at;
+    asked.as_of_ms = as_of_ms;
+    let fits = found == question
+        && start < end
+        && end <= at
+        && at <= size
+        && rows < asked.limit.unwrap_or(at);
+    fits.then(|| FilePosition { leaves: start..end, rows, tree_size: TreeSize::new(size) })
+}
+
+fn expect_voters(app: &App, parameters: &Query<'_>) -> Result<(), ApiError> {
+    let (found, hint) = match parameters.consistency()? {
+        _ if app.node.follows_archive() => ("a read replica", "ask a member of the cluster"),
+        Consistency::Stale => ("consistency=stale", "leave it out"),
+        Consistency::Linearizable => return Ok(()),
+    };
+    Err(ApiError::invalid_argument(format!(
+        "a signed result needs a majority of the voters, found {found}"
+    ))
+    .hint(hint))
+}
+
+/// The lines of the part, and the cursor of the next one.
+pub(super) async fn part(
+    app: &App,
+    caller: &Caller,
+    parameters: &Query<'_>,
+    cursor: Option<Vec<u8>>,
+    fields: &HeaderMap,
+) -> Result<(String, Option<Vec<u8>>), ApiError> {
+    parameters.refuse(
+        &["field", "value", "all", "key", "values", "known", "key_encoding"],
+        "proves=query",
+    )?;
+    let wanted = wanted_of(parameters, caller, 0)?;
+    expect_voters(app, parameters)?;
+    let mut asked = SignedQuery::default();
+    asked.prefix = wanted.prefix;
+    asked.query = wanted.query;
+    asked.oldest_first = !wanted.newest_first;
+    asked.undecided = wanted.lists_undecided;
+    asked.since = parameters.number("since")?;
+    asked.limit = parameters.number("limit")?;
+    if asked.limit == Some(0) {
+        return Err(ApiError::invalid_argument(
+            "the limit of a signed result is 1 or more, found 0",
+        )
+        .hint("leave it out to get all results"));
+    }
+    let question = question_of(parameters) ^ asked.limit.unwrap_or(0);
+    let position = cursor
+        .map(|bytes| position_of(&bytes, question, &mut asked).ok_or_else(cursor::refused))
+        .transpose()?;
+    if let Some(position) = &position {
+        wait_applied(app, position.tree_size.last_index().unwrap_or_default()).await?;
+    } else {
+        [asked.query.from_ms, asked.query.until_ms, asked.appended_since_ms] =
+            times_of(app, parameters)?;
+        let at = parameters.at()?;
+        let size = read_size(app, at, Consistency::Linearizable, fields).await?;
+        (asked.at, asked.as_of_ms) = signed::horizon(&app.node, at.map(|_| size)).await?;
+    }
+    let busy = || ApiError::overloaded("too many signed results wait for this node", 1_000);
+    let _turn = app.signed_parts.take(caller.id()).await.ok_or_else(busy)?;
+    let part = caught_up!(
+        app,
+        signed::part(&app.node, &asked, position.clone()).await.map_err(ApiError::from)
+    )?;
+    Ok((part.text, part.next.map(|next| cursor_of(question, &asked, next))))
+}
