@@ -6,6 +6,7 @@
 #![warn(clippy::unwrap_used)]
 
 pub mod export;
+pub mod internal;
 pub mod observers;
 
 use scribe_store::{access, keys, ledger, limits, store, world};

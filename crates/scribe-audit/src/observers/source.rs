@@ -8,8 +8,9 @@ use scribe_client::wire::{EntryView, Kind, WithErasure};
 use scribe_client::{Client, Error, ErrorCode};
 use scribe_proof::tile::{Tile, TilePath, parse_bundle};
 use scribe_proof::tree::TILE_WIDTH;
-use scribe_proof::{Hash, SALT_LENGTH, TreeSize, leaf_hash};
+use scribe_proof::{Hash, Metadata, TreeSize, leaf_hash};
 
+use crate::ledger::batch::PrivateRecord;
 use crate::limits;
 
 /// An entry, and the erasure that the source names for it.
@@ -190,15 +191,18 @@ fn hashed(served: &Served) -> Result<Hashed, WrongEntry> {
     Ok(Hashed { leaf, hash, value_length: view.value_length, is_missing, erased_by })
 }
 
-/// A salt and a value.
-type SaltAndValue = ([u8; SALT_LENGTH], Vec<u8>);
-
 /// The leaf of an entry that holds, and what opens it if it is a put.
-pub(crate) fn opened(served: &Served) -> Result<(Vec<u8>, Option<SaltAndValue>), WrongEntry> {
+pub(crate) fn opened(served: &Served) -> Result<(Vec<u8>, Option<PrivateRecord>), WrongEntry> {
     let view = &served.version;
     let opening = || {
         let salt = from_base64("salt", view.salt_base64.as_deref()?).ok()?;
-        Some((salt.try_into().ok()?, view.value_bytes().ok()?))
+        let pairs = view.metadata.clone().into_iter().collect();
+        let metadata = Metadata::new(view.content_type.clone().unwrap_or_default(), pairs).ok()?;
+        Some(PrivateRecord {
+            salt: salt.try_into().ok()?,
+            metadata: metadata.encode().ok()?.into(),
+            value: view.value_bytes().ok()?.into(),
+        })
     };
     Ok((hashed(served)?.leaf, (view.kind == Kind::Put).then(opening).flatten()))
 }

@@ -11,7 +11,7 @@ use self::evidence::Audited;
 use super::args::{OutputArgs, SOCKET_SCHEME, TrustArgs, expect_listener};
 use super::common::files::read_signed;
 use super::common::searching::search::counted;
-use super::common::verifying::trust::{nothing_trusted, trusted_policy};
+use super::common::verifying::trust::{nothing_trusted, or_variables, trusted_policy};
 use super::output::{Exit, Failure, Output, ProgressUnit, progress, say};
 use crate::observers::audit::{self, AuditError, AuditOptions, AuditReport, Finding};
 use crate::world::blocking;
@@ -91,7 +91,8 @@ struct Shown<'a, T> {
 
 /// # Errors
 /// A failed check (exit 3), nothing to audit, or a directory in use (exit 1).
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
+    (arguments.vkey, arguments.policy) = or_variables(&arguments.vkey, &arguments.policy);
     let options = AuditOptions {
         policy: trusted_policy(arguments.vkey.as_deref(), arguments.policy.as_deref())?,
         pinned: arguments.checkpoint.as_deref().map(read_signed).transpose()?,
@@ -111,17 +112,15 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             let applies = has_one_policy && failure.exit == Exit::Verification;
             failure.maybe_hint(applies.then(|| hint.to_owned()))
         };
-        let (proved, results) =
+        let claim =
             evidence::read(path, of_file.as_ref().or(options.policy.as_ref())).map_err(hinted)?;
-        let (bar, asked) = (progress(Some(0), ProgressUnit::Entries), proved.clone());
+        let bar = progress(Some(0), ProgressUnit::Entries);
+        let text = evidence::wording(&claim);
         let (tell, policy) = (teller(&bar), options.policy);
         let outcome =
-            blocking(move || evidence::scan(&audited, policy.as_ref(), &asked, results, &tell))
-                .await;
+            blocking(move || evidence::scan(&audited, policy.as_ref(), claim, &tell)).await;
         bar.finish_and_clear();
-        return show(&arguments, outcome, |compared| evidence::text(&proved, compared))
-            .map(drop)
-            .map_err(hinted);
+        return show(&arguments, outcome, text).map(drop).map_err(hinted);
     }
     let has_policy = options.policy.is_some();
     let report = show(&arguments, audit(audited, options).await, text)?;

@@ -153,13 +153,11 @@ Or ask in another terminal. A query needs no index:
   scribe query {STREAM} 'responseStatus.code>=400' --count-by {FIELD}
   scribe query {STREAM} '-sourceIPs:192.0.2.*' --time {TIME_FIELD} --column {FIELD} --column verb --column objectRef.resource
 
-Then hand an auditor all that {USER} did, proved complete. That takes an index:
-  scribe index add {STREAM} {FIELD} --time {TIME_FIELD}
-  scribe prove --prefix {STREAM} --where {FIELD}={USER} --all --out {USER}.evidence
+Then hand an auditor all that {USER} did in March, as a signed file:
+  scribe query {STREAM} {FIELD}:{USER} --time {TIME_FIELD} --from 2026-03-01 --until 2026-04-01 --out march.evidence
 
-The auditor asks that file, offline:
-  scribe verify {USER}.evidence --policy {policy} --filter-time {TIME_FIELD} --filter-from 2026-03-01 --filter-until 2026-04-01 --csv march.csv
-  scribe verify {USER}.evidence --policy {policy} --filter 'sourceIPs:203.0.113.7 verb:delete'
+The auditor verifies it, offline:
+  scribe verify march.evidence --policy {policy} --csv march.csv
 
 Ctrl-C stops the ledger and removes it.",
         grouped(*events),

@@ -1,7 +1,6 @@
 //! `scribe prove`: fetches receipts, answers and evidence files.
 
 mod evidence;
-mod signers;
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -14,16 +13,17 @@ use scribe_client::wire::At;
 use scribe_client::wire::bytes::to_members;
 use scribe_client::{Client, ErrorCode};
 use scribe_convert::input::{Document, without_mark};
-use scribe_proof::evidence::Asked;
+use scribe_proof::evidence::{Asked, signed};
 use scribe_proof::tile::parse_bundle;
 use scribe_proof::tree::TILE_WIDTH;
 use scribe_proof::{Answer, Claim, Leaf, LeafIndex, Question, Receipt, Tile, TilePath};
 use serde::Serialize;
 
-use self::signers::Signers;
 use super::args::{ClientArgs, key_bytes, parse_at};
 use super::common::searching::search::{Condition, parse_condition, parse_moment, search_of};
-use super::common::verifying::evidence::{metadata_of, note_metadata};
+use super::common::verifying::evidence::{metadata_of, note_metadata, note_neighbours};
+use super::common::verifying::signers::{Signers, wrong};
+use super::common::verifying::trust::trusted_policy;
 use super::output::{Failure, Output, print_document, say, show_key, show_time};
 use crate::limits;
 use crate::world::files::read_document;
@@ -31,7 +31,9 @@ use crate::world::files::read_document;
 /// Longest `--keys-from` file in bytes: a million of the longest keys in base64.
 const KEYS_FILE_LENGTH_MAX: u64 = 1 << 31;
 
-/// Fetch a receipt, or an evidence file with all results of a search
+/// Fetch the proof of a value, or of the latest versions
+///
+/// `scribe prove KEY --values` writes one file with a value and its proof. For events, use `scribe query --out`.
 ///
 /// A receipt is a small text file. With the ledger's public key, anyone can verify it offline at any time: `scribe
 /// verify`. If no checkpoint covers the version yet, the node signs one first.
@@ -50,11 +52,10 @@ const KEYS_FILE_LENGTH_MAX: u64 = 1 << 31;
 /// For answers and evidence, the node waits for its outside witnesses. The command warns if one has not cosigned.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
-  $ scribe prove greeting --out greeting.tlog-proof
-  $ scribe get greeting --out greeting.txt
-  $ scribe verify greeting.tlog-proof --value greeting.txt --entry-key greeting --vkey \"$VKEY\"
+  $ scribe prove greeting --values --out greeting.evidence
+  $ scribe verify greeting.evidence --vkey \"$VKEY\"
 
-Example: for an auditor, all that a user did in March
+Example: one exact value of a field index
   $ scribe prove --prefix audit/k8s --where user.username=u-1042 --all \\
       --from 2026-03-01 --until 2026-04-01 --out march.evidence
 
@@ -106,13 +107,13 @@ pub struct Arguments {
     /// With --where: only events before this day or time
     #[arg(long, value_name = "TIME", value_parser = parse_moment, requires = "condition")]
     until: Option<u64>,
-    /// With --prefix or --history: add each entry with its value
-    #[arg(long, conflicts_with_all = ["latest", "index", "out_dir"])]
+    /// Put the value into the same file; with --prefix or --history, each entry with its value
+    #[arg(long, conflicts_with_all = ["latest", "out_dir"])]
     values: bool,
     /// With --latest, --history or --prefix: as of this tree size or time, such as 1000 or 2030-01-31T12:00:00Z
     #[arg(long, value_name = "SIZE|TIME", value_parser = parse_at, conflicts_with_all = ["out_dir", "index"])]
     at: Option<At>,
-    /// With --latest, --history or --prefix: write nothing unless the file satisfies this policy, such as the auditor's
+    /// With --values, --latest, --history or --prefix: write nothing unless the file satisfies this policy, such as the auditor's
     #[arg(long, value_name = "FILE")]
     policy: Option<PathBuf>,
     #[command(flatten)]
@@ -148,12 +149,8 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     if let Some(question) = question_of(&arguments)? {
         return prove_answer(&arguments, question).await;
     }
-    if arguments.values {
-        return Err(Failure::user("--values goes with --history or --prefix")
-            .hint("`scribe get KEY --out FILE` writes one value"));
-    }
-    if arguments.policy.is_some() {
-        return Err(Failure::user("--policy goes with --latest, --history or --prefix")
+    if arguments.policy.is_some() && !arguments.values {
+        return Err(Failure::user("--policy goes with --values, --latest, --history or --prefix")
             .hint("`scribe verify --policy` checks a receipt"));
     }
     if arguments.at.is_some() {
@@ -167,7 +164,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     match (&arguments.out_dir, &arguments.out) {
         (Some(directory), _) => prove_all(&client, &keys, directory, output).await,
         (None, Some(file)) => match keys.as_slice() {
-            [key] => prove_one(&client, key, arguments.index, file, output).await,
+            [key] => prove_one(&client, key, &arguments, file, output).await,
             keys => Err(Failure::user(format!(
                 "--out takes the receipt of one key, found {} keys",
                 keys.len()
@@ -232,7 +229,7 @@ async fn prove_answer(arguments: &Arguments, question: Question) -> Result<(), F
     if let Some(asked) = whole.filter(|_| *answer.question() != question) {
         return prove_evidence(arguments, &client, &asked, path).await;
     }
-    match Signers::of(&client, arguments.policy.as_deref()).await {
+    match Signers::of(&client, trusted_policy(None, arguments.policy.as_deref())?).await {
         Ok(signers) => {
             signers.check(answer.checkpoint_note())?;
             signers.warn();
@@ -242,6 +239,7 @@ async fn prove_answer(arguments: &Arguments, question: Question) -> Result<(), F
             "warning: the node does not name its keys, so the answer's signatures are not checked",
         ),
     }
+    note_neighbours(&answer.neighbours().into_iter().map(show_key).collect());
     if path.as_os_str() == "-" {
         return print_document(&answer.to_text());
     }
@@ -264,7 +262,7 @@ async fn prove_evidence(
     asked: &Asked,
     path: &Path,
 ) -> Result<(), Failure> {
-    let signers = Signers::of(client, arguments.policy.as_deref()).await?;
+    let signers = Signers::of(client, trusted_policy(None, arguments.policy.as_deref())?).await?;
     let (draft, fetched) =
         evidence::fetch(client, &signers, asked, arguments.at.as_ref(), path).await?;
     expect_size(client, fetched.0.at.get(), arguments.at.as_ref()).await?;
@@ -341,10 +339,11 @@ fn keys_of(arguments: &Arguments) -> Result<Vec<Vec<u8>>, Failure> {
 async fn prove_one(
     client: &Client,
     key: &[u8],
-    index: Option<u64>,
+    arguments: &Arguments,
     path: &Path,
     output: Output,
 ) -> Result<(), Failure> {
+    let index = arguments.index;
     let mut request = client.receipt(key);
     if let Some(index) = index {
         request = request.index(index);
@@ -357,21 +356,46 @@ async fn prove_one(
             receipt.index
         )));
     }
+    let (what, text) = match arguments.values {
+        true => ("receipt and value", with_value(client, key, &receipt, arguments).await?),
+        false => ("receipt", receipt.to_text()),
+    };
     note_metadata("the receipt", metadata_of(&receipt).into_keys());
     if path.as_os_str() == "-" {
-        return print_document(&receipt.to_text());
+        return print_document(&text);
     }
-    let proved = write(&receipt, key, timestamp_ms, path)?;
+    let proved = write(&text, receipt.index, key, timestamp_ms, path)?;
     if output.is_json() {
         return output.print("", &proved);
     }
     say(format_args!(
-        "receipt for index {}, appended {}, written to {}",
+        "{what} for index {}, appended {}, written to {}",
         proved.index,
         show_time(timestamp_ms),
         path.display()
     ));
     Ok(())
+}
+
+/// The file of one value, verified. The command builds it, so a node of any release can serve it.
+async fn with_value(
+    client: &Client,
+    key: &[u8],
+    receipt: &Receipt,
+    arguments: &Arguments,
+) -> Result<String, Failure> {
+    let value = client.get(key).index(receipt.index.get()).send().await?;
+    let file =
+        signed::file_of_value(key, receipt, &value.map(|value| value.bytes).unwrap_or_default());
+    let signers = Signers::of(client, trusted_policy(None, arguments.policy.as_deref())?).await?;
+    signers.check(&receipt.checkpoint_note)?;
+    let mut verifier = signed::Verifier::new(signers.policy().clone());
+    file.split('\n')
+        .try_for_each(|line| verifier.line(line.as_bytes()).map(drop))
+        .map_err(wrong)?;
+    verifier.finish().map_err(wrong)?;
+    signers.warn();
+    Ok(file)
 }
 
 async fn prove_all(
@@ -395,7 +419,7 @@ async fn prove_all(
             let timestamp_ms = expect_entry(&receipt, key)?;
             names.extend(metadata_of(&receipt).into_keys());
             let path = directory.join(format!("{}.tlog-proof", receipt.index));
-            let proved = write(&receipt, key, timestamp_ms, &path)?;
+            let proved = write(&receipt.to_text(), receipt.index, key, timestamp_ms, &path)?;
             output.print(format_args!("{}\t{}", path.display(), show_key(key)), &proved)?;
         }
     }
@@ -432,8 +456,14 @@ fn expect_entry(receipt: &Receipt, key: &[u8]) -> Result<u64, Failure> {
     Ok(leaf.timestamp_ms)
 }
 
-fn write(receipt: &Receipt, key: &[u8], timestamp_ms: u64, path: &Path) -> Result<Proved, Failure> {
-    fs::write(path, receipt.to_text()).map_err(|error| Failure::file("write", path, &error))?;
+fn write(
+    text: &str,
+    index: LeafIndex,
+    key: &[u8],
+    timestamp_ms: u64,
+    path: &Path,
+) -> Result<Proved, Failure> {
+    fs::write(path, text).map_err(|error| Failure::file("write", path, &error))?;
     let (key, key_base64) = to_members(key);
-    Ok(Proved { key, key_base64, index: receipt.index.get(), timestamp_ms, file: path.to_owned() })
+    Ok(Proved { key, key_base64, index: index.get(), timestamp_ms, file: path.to_owned() })
 }

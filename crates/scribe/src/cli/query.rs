@@ -1,6 +1,6 @@
 //! `scribe query`: the versions that match a filter.
 
-mod rows;
+mod signed;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -19,6 +19,7 @@ use super::args::{ClientArgs, read_key};
 use super::common::searching::filter::{
     ScanBar, ScopeArgs, note_rounded_size, parse_field, parse_filter,
 };
+use super::common::searching::rows::Rows;
 use super::common::searching::search::{counted, grouped};
 use super::common::serving::signals::stop_signal;
 use super::common::verifying::proved::ProofArgs;
@@ -35,8 +36,10 @@ const STOPPED: &str = "the query was stopped, so its output is not complete";
 /// no value, or is undecided. With --output json, each line is a JSON object.
 ///
 /// A summary on stderr counts the results, and the versions that could match too: erased ones, and those that the filter or
-/// --time cannot read. It names a field that no event has. That no result is missing is the node's word:
-/// `scribe verify FILE --filter F` gives an auditor the complete answer from an evidence file.
+/// --time cannot read. It names a field that no event has.
+///
+/// With --out, the result becomes a file to hand over. It has a receipt for each event, and a majority of the voters signs
+/// that none is missing. `scribe verify FILE` checks it offline. Without --out, that is one node's word.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "The filter, in single quotes for the shell:
   user.name:ann        the field has this text, with A to Z in any case; any element of a list counts
@@ -58,11 +61,16 @@ Example: changes of teams in March, from other countries
   $ scribe query audit/app 'action:team.* -country:(DE OR US)' \\
       --time at --from 2026-03-01 --until 2026-04-01
 
+Example: for an auditor, all that a user did in March
+  $ scribe query audit/app user:ann --time at --from 2026-03-01 --until 2026-04-01 --out march.evidence
+
 Example: the errors of the last day, counted
   $ scribe query audit/app 'error:*' --from 24h --count-by error
 
 Example: large exports as a table, each verified
   $ scribe query audit/ 'rows>10000' --csv exports.csv --column actor.id --proved --vkey \"$VKEY\"")]
+#[command(group(clap::ArgGroup::new("verifying").multiple(true).args(["proved", "out"])))]
+#[command(mut_arg("vkey", also_with_out), mut_arg("policy", also_with_out))]
 pub struct Arguments {
     /// One key such as a stream, a name that ends in / for all keys below it, or '' for all keys
     #[arg(value_name = "PREFIX")]
@@ -88,6 +96,10 @@ pub struct Arguments {
     #[arg(long, value_name = "FIELD", value_parser = parse_field)]
     #[arg(conflicts_with_all = ["undecided", "oldest_first", "column", "proved"])]
     count_by: Option<Field>,
+    /// Write the result as a signed file, or with - to stdout. It appears only when it is verified: by --policy or
+    /// --vkey, or else by the policy that the node names
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["count_by", "pin"])]
+    out: Option<PathBuf>,
     /// Write a table to this file, or with - to stdout. It appears only when it is whole
     #[arg(long, value_name = "FILE")]
     csv: Option<PathBuf>,
@@ -100,7 +112,21 @@ pub struct Arguments {
     client: ClientArgs,
 }
 
+fn also_with_out(flag: clap::Arg) -> clap::Arg {
+    flag.requires(clap::builder::Resettable::Reset).requires("verifying")
+}
+
 impl Arguments {
+    fn rows(&self) -> Result<Rows<'_>, Failure> {
+        Rows::new(
+            self.client.output(),
+            self.csv.as_deref(),
+            &self.column,
+            self.count_by.as_ref(),
+            self.undecided,
+        )
+    }
+
     fn request(&self) -> Result<QueryRequest, Failure> {
         let text = self.filter.as_deref().unwrap_or_default();
         let words = || std::iter::once(text).chain(self.more.iter().map(String::as_str));
@@ -149,7 +175,7 @@ impl Source {
     }
 
     /// Writes up to `most` entries, a page at a time. With 0 it only counts, to the end.
-    async fn read(&mut self, most: u64, rows: &mut rows::Rows<'_>) -> Result<(), Failure> {
+    async fn read(&mut self, most: u64, rows: &mut Rows<'_>) -> Result<(), Failure> {
         let mut bar = ScanBar::new();
         while self.pages().report().is_partial && (most == 0 || rows.written() < most) {
             let limit = most.saturating_sub(rows.written());
@@ -174,7 +200,13 @@ impl Source {
 /// that fails (exit 3).
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let request = arguments.request()?;
-    let mut rows = rows::Rows::new(&arguments)?;
+    if let Some(path) = &arguments.out {
+        return tokio::select! {
+            () = stop_or_exit()? => Err(Failure::unexpected("the query was stopped, so no file was written")),
+            written = signed::write(&arguments, &request, path) => written,
+        };
+    }
+    let mut rows = arguments.rows()?;
     let mut source = Source::new(&arguments.client.connect()?, &arguments, &request)?;
     let most = if arguments.count_by.is_some() { 0 } else { arguments.limit.unwrap_or(u64::MAX) };
     let stop = stop_or_exit()?;

@@ -7,6 +7,7 @@ mod filter;
 mod lines;
 mod narrowing;
 mod results;
+mod signed;
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -15,10 +16,11 @@ use std::path::{Path, PathBuf};
 
 use scribe_proof::answer::ANSWER_LENGTH_MAX;
 use scribe_proof::field::FieldPath;
+use scribe_proof::filter::Field;
 use scribe_proof::policy::{PolicyError, Trust};
 use scribe_proof::{
-    Answer, Checkpoint, Entry, Hash, Included, LeafKind, Receipt, ReceiptError, SearchAnswer,
-    SignedCheckpoint, consistency, readable,
+    Answer, Checkpoint, Entry, Hash, Included, LeafKind, Policy, Receipt, ReceiptError,
+    SearchAnswer, SignedCheckpoint, consistency, readable,
 };
 use serde::Serialize;
 
@@ -28,21 +30,29 @@ use super::common::files::{
     SMALL_FILE_LENGTH_MAX, Unreadable, changed_on_its_way, parse_signed, proof_text,
     read_proof_text, read_text,
 };
+use super::common::searching::filter::parse_field;
 use super::common::searching::search::{Condition, parse_condition, parse_moment};
-use super::common::verifying::evidence::metadata_of;
-use super::common::verifying::trust::{Trusted, nothing_trusted, trust};
+use super::common::verifying::evidence::{EvidenceFile, metadata_of};
+use super::common::verifying::trust::{
+    Trusted, nothing_trusted, or_variables, trust, trusted_policy,
+};
 use super::output::{Failure, Output, show_key, show_kind, show_time};
 use crate::limits;
 
 /// Bytes that tell which kind of proof a file has, also if it is packed.
 const HEAD_LENGTH: u64 = 64 * 1_024;
 
-/// Verify a receipt, an evidence file, or that one checkpoint extends another, offline
+/// Verify a signed result, a receipt or another proof, offline
 ///
-/// A receipt (from `scribe prove`) proves that one version of one key is in the ledger. Say what you trust: --vkey is
-/// the ledger's public key, --policy also requires cosignatures of its nodes. Get it from another source than the
-/// receipt. The entry's key, index, kind and time are printed. Compare them, or pass --entry-key: a receipt for
-/// another key is valid, too.
+/// Say what you trust: --policy names the ledger's key and its nodes, --vkey only the key. Get it from another source than
+/// the file.
+///
+/// A signed result (`scribe query --out`) has the results of a query, and the nodes' statement that there are no others.
+/// The question is printed, and what it leaves open. Compare it, or insist on it: --query with --prefix, --time, --from
+/// and --until. --csv writes the results. The file of one value (`scribe prove KEY --values`) needs no further flag.
+///
+/// A receipt (`scribe prove`) proves that one version of one key is in the ledger. The entry's key, index, kind and time
+/// are printed. Compare them, or pass --entry-key: a receipt for another key is valid, too.
 ///
 /// A receipt proves neither that the version is the newest, nor that another entry does not exist. An answer (`scribe
 /// prove --latest`, --history or --prefix) proves this, as of the number of entries that is printed. Compare that number,
@@ -52,7 +62,7 @@ const HEAD_LENGTH: u64 = 64 * 1_024;
 /// question is printed, and what the search leaves open. Compare it, or pass --prefix, --where, --all or --current, --from,
 /// --until, and --time or --ledger-time. --csv writes the results.
 ///
-/// --filter, --filter-from and --filter-until narrow an evidence file with values. Each result is a line with time, index,
+/// --filter, --filter-from and --filter-until narrow such a file, a list or a history. Each result is a line with time, index,
 /// key and value, or with --output json an object; the verdict then goes to stderr. With --csv or --out-dir, the results go
 /// there. The verdict says "No others" only if nothing is open, and only of the versions that the file's question covers.
 ///
@@ -74,9 +84,9 @@ const HEAD_LENGTH: u64 = 64 * 1_024;
 Example: an auditor's file, with a table of its results
   $ scribe verify march.evidence --policy policy.txt --csv march.csv --column verb
 
-Example: in a file of all events of one user, what she deleted in March
-  $ scribe verify u-1042.evidence --policy policy.txt --filter 'verb:delete' \\
-      --filter-time at --filter-from 2026-03-01 --filter-until 2026-04-01
+Example: in a script, accept only a conclusive answer to this question
+  $ scribe verify march.evidence --policy policy.txt --conclusive --prefix audit/app --query user:ann \\
+      --time at --from 2026-03-01 --until 2026-04-01
 
 Example: the value of an old receipt was erased, and is not lost
   $ scribe verify old.proof --erasure T-17/erasure.proof --done T-17/done.proof --vkey \"$VKEY\"
@@ -92,16 +102,22 @@ pub struct Arguments {
     /// File with the value to compare; without it, only the entry's existence is verified
     #[arg(long, value_name = "FILE", conflicts_with = "old")]
     value: Option<PathBuf>,
-    /// Public key of the ledger, or a file that holds it
+    /// Public key of the ledger, or a file that holds it [env: SCRIBE_VKEY]
     #[arg(long, value_name = "VKEY", conflicts_with = "policy")]
     vkey: Option<String>,
-    /// Policy file that says whose signatures are required (c2sp.org/tlog-policy)
+    /// Policy file that says whose signatures are required (c2sp.org/tlog-policy) [env: SCRIBE_POLICY]
     #[arg(long, value_name = "FILE")]
     policy: Option<PathBuf>,
+    /// Fail unless the file is the signed result of this filter, with exactly the given --prefix, --time, --from and --until
+    #[arg(long, value_name = "FILTER", allow_hyphen_values = true, conflicts_with = "old")]
+    query: Option<String>,
+    /// In a signed result, accept that no event has this field, as in a month without errors; can be repeated
+    #[arg(long, value_name = "FIELD", value_parser = parse_field, conflicts_with = "old")]
+    may_lack: Vec<Field>,
     /// Fail unless the entry has this key
     #[arg(long, value_name = "KEY", conflicts_with = "old")]
     entry_key: Option<std::ffi::OsString>,
-    /// Fail unless the answer lists the keys that begin with this text; with --where, searches this prefix
+    /// Fail unless the answer lists the keys that begin with this text; with --query or --where, searches this prefix
     #[arg(long, value_name = "TEXT", conflicts_with_all = ["old", "entry_key", "value"])]
     prefix: Option<std::ffi::OsString>,
     /// Fail unless the answer is as of this tree size
@@ -116,13 +132,13 @@ pub struct Arguments {
     /// Fail unless the search is only for current versions
     #[arg(long, conflicts_with_all = ["old", "all"])]
     current: bool,
-    /// Fail unless the search's period begins at this day (UTC) or time [with --where: no beginning]
+    /// Fail unless the search's period begins at this day (UTC) or time [with --query or --where: no beginning]
     #[arg(long, value_name = "TIME", value_parser = parse_moment, conflicts_with = "old")]
     from: Option<u64>,
-    /// Fail unless the search's period ends before this day or time [with --where: no end]
+    /// Fail unless the search's period ends before this day or time [with --query or --where: no end]
     #[arg(long, value_name = "TIME", value_parser = parse_moment, conflicts_with = "old")]
     until: Option<u64>,
-    /// Fail unless the search's index takes an event's time from this field
+    /// Fail unless the search takes an event's time from this field
     #[arg(long, value_name = "FIELD", value_parser = FieldPath::parse, conflicts_with = "old")]
     time: Option<FieldPath>,
     /// Fail unless the search goes by the ledger's time alone
@@ -131,8 +147,7 @@ pub struct Arguments {
     /// Fail unless the evidence was made with the values of its results
     #[arg(long, conflicts_with = "old")]
     values: bool,
-    /// Fail if the evidence leaves anything open: unreadable, erased or lost versions, an empty index, or a period that
-    /// goes by a time field or has not ended. With a filter: unless the verdict says "No others"
+    /// Fail if the file leaves anything open, such as erased versions that could match, or a period that has not ended
     #[arg(long, conflicts_with = "old")]
     conclusive: bool,
     /// Write the results of a valid evidence file as a table; `-` is stdout. A cell that a spreadsheet would take for a
@@ -173,6 +188,14 @@ pub struct Arguments {
 }
 
 impl Arguments {
+    fn insists_on_search(&self) -> bool {
+        let has_flag =
+            self.all || self.current || self.ledger_time || self.values || self.conclusive;
+        let has_question =
+            self.query.is_some() || self.condition.is_some() || !self.may_lack.is_empty();
+        has_flag || has_question || self.time.is_some() || self.from.or(self.until).is_some()
+    }
+
     fn prints_csv(&self) -> bool {
         self.csv.as_ref().is_some_and(|csv| csv.as_os_str() == "-")
     }
@@ -180,13 +203,16 @@ impl Arguments {
 
 /// # Errors
 /// Exit 3 if the verification fails, exit 1 if a file cannot be read.
-pub fn run(arguments: Arguments) -> Result<(), Failure> {
+pub fn run(mut arguments: Arguments) -> Result<(), Failure> {
+    (arguments.vkey, arguments.policy) = or_variables(&arguments.vkey, &arguments.policy);
     let output = Output::new(arguments.output.output);
-    let trust = trust(arguments.vkey.as_deref(), arguments.policy.as_deref())?;
+    let (vkey, policy) = (arguments.vkey.as_deref(), arguments.policy.as_deref());
     match (&arguments.receipt, &arguments.old, &arguments.new, &arguments.proof) {
-        (Some(receipt), ..) => verify_receipt(&arguments, receipt, trust, output),
+        (Some(receipt), ..) => {
+            verify_receipt(&arguments, receipt, trusted_policy(vkey, policy)?, output)
+        }
         (None, Some(old), Some(new), Some(proof)) => {
-            verify_growth(old, new, proof, trust.as_deref(), output)
+            verify_growth(old, new, proof, trust(vkey, policy)?.as_deref(), output)
         }
         _ => Err(Failure::user("pass a receipt, or --old, --new and --proof")),
     }
@@ -195,24 +221,37 @@ pub fn run(arguments: Arguments) -> Result<(), Failure> {
 fn verify_receipt(
     arguments: &Arguments,
     path: &Path,
-    trust: Option<Trusted>,
+    policy: Option<Policy>,
     output: Output,
 ) -> Result<(), Failure> {
-    let Some(trust) = trust else {
-        return Err(nothing_trusted("a receipt"));
+    let policy = policy.ok_or_else(|| nothing_trusted("a receipt"))?;
+    // The errors of a key speak of no policy.
+    let trust: Trusted = match policy.log_keys().next().filter(|_| arguments.policy.is_none()) {
+        Some(key) => Box::new(key.clone()),
+        None => Box::new(policy.clone()),
     };
     let query = arguments.narrowing.query()?;
     // The file may be a pipe, which can be read only once.
     let (unread, mut head) = (|error| Failure::file("read", path, &error), Vec::new());
     let file = File::open(path).map_err(unread)?;
     (&file).take(HEAD_LENGTH).read_to_end(&mut head).map_err(unread)?;
+    // A file that is packed in another way than gzip is not thereby changed.
+    if !head.starts_with(b"\x1f\x8b")
+        && let Err(error) = scribe_convert::input::Text::open(&head[..], None)
+    {
+        return Err(unread(error));
+    }
     let input = head.chain(file);
     if erasure::begins_list(&head) {
         return erasure::verify_list(arguments, path, input, trust.as_ref(), output);
     }
     if evidence::begins(&head) {
         expect_no_erasure(arguments, path)?;
-        return evidence::verify(arguments, query.as_ref(), path, input, trust.as_ref(), output);
+        let file = EvidenceFile::open(path, input)?;
+        if file.is_signed() {
+            return signed::verify(arguments, file, policy, output);
+        }
+        return evidence::verify(arguments, query.as_ref(), file, trust.as_ref(), output);
     }
     let text = proof_text(path, input, ANSWER_LENGTH_MAX as u64)?;
     expect_no_search(arguments, path, &text)?;
@@ -265,10 +304,7 @@ fn verify_receipt(
             (format!("valid: {}", erased.statement), Some(erased.view));
     }
     output.print(report.to_text(), &report)?;
-    checks.map_err(|error| match error {
-        Check::Mismatch(error) => mismatch(path, &error),
-        Check::Failed(failure) | Check::Unread(failure) => failure,
-    })
+    checks.map_err(|failed| failed.into_failure(path))
 }
 
 fn expect_no_erasure(arguments: &Arguments, path: &Path) -> Result<(), Failure> {
@@ -286,18 +322,18 @@ fn expect_no_search(arguments: &Arguments, path: &Path, text: &str) -> Result<()
     if arguments.narrowing.is_given() {
         return Err(filter::no_evidence(path, text));
     }
-    let Arguments { condition, all, from, until, csv, out_dir, .. } = arguments;
-    let (path, hint) =
-        (path.display(), "`scribe prove` with --where or --values writes an evidence file");
+    let Arguments { csv, out_dir, .. } = arguments;
+    let (path, hint) = (
+        path.display(),
+        "`scribe query --out`, or `scribe prove` with --values, writes an evidence file",
+    );
     if SearchAnswer::parse(text).is_ok() {
         return Err(Failure::user(format!(
             "`{path}` is one page of a search, without its entries"
         ))
         .hint(hint));
     }
-    let Arguments { current, time, ledger_time, values, conclusive, .. } = arguments;
-    let insists = *all || *current || *ledger_time || *values || *conclusive;
-    if insists || condition.is_some() || time.is_some() || from.is_some() || until.is_some() {
+    if arguments.insists_on_search() {
         return Err(Failure::verification(format!(
             "verification failed: `{path}` is not the evidence of a search"
         ))
@@ -316,6 +352,15 @@ enum Check {
     Mismatch(ReceiptError),
     Failed(Failure),
     Unread(Failure),
+}
+
+impl Check {
+    fn into_failure(self, path: &Path) -> Failure {
+        match self {
+            Check::Mismatch(error) => mismatch(path, &error),
+            Check::Failed(failure) | Check::Unread(failure) => failure,
+        }
+    }
 }
 
 fn check_entry(arguments: &Arguments, entry: &Included<Entry>) -> Result<(), Check> {

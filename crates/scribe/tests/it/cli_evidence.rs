@@ -216,11 +216,12 @@ fn demo_prints_commands_that_work_and_leaves_nothing() {
     signal(demo.id(), "INT");
     assert_eq!(demo.wait().unwrap().code(), Some(0));
     let said = said.unwrap();
-    // The README shows this output.
-    for start in ["filter: ", "No others "] {
-        let sentence = said.lines().find(|line| line.starts_with(start)).unwrap();
-        let sentence = sentence.trim_start_matches("filter: ");
-        assert!(include_str!("../../../../README.md").contains(sentence), "{sentence}");
+    // The README shows this output, with another time.
+    let verdict =
+        Vec::from_iter(said.lines().skip_while(|line| !line.contains("Each is in the ledger")));
+    let (claim, rest) = verdict[1].split_once(" up to ").unwrap();
+    for words in [verdict[0], claim, rest.split_once(" UTC").unwrap().1] {
+        assert!(include_str!("../../../../README.md").contains(words), "{words}");
     }
     assert_eq!(fs::read_dir(temporary.path()).unwrap().count(), 0);
 }

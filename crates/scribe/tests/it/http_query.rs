@@ -25,7 +25,7 @@ async fn page(server: &TestServer, question: &str, cursor: Option<&str>) -> Quer
 }
 
 /// The indexes and the counts of all pages.
-async fn ask(server: &TestServer, question: &str) -> (Vec<u64>, Tally) {
+pub async fn ask(server: &TestServer, question: &str) -> (Vec<u64>, Tally) {
     let (mut indexes, mut tally, mut cursor, mut done) = (Vec::new(), Tally::default(), None, 0);
     loop {
         let page = page(server, question, cursor.as_deref()).await;

@@ -74,6 +74,10 @@ async fn proofs_of_each_node_have_two_slow_witnesses_beside_a_writer() {
             answer.verify(&both, &search, search.places().start, None).unwrap();
         }
         let server = TestServer::over(node).await;
+        assert_eq!(
+            crate::signed_results::signed(&server, "prefix=e/", &both).await.tally.results,
+            1
+        );
         let client = Client::new(format!("http://{}", server.addr)).unwrap();
         both.evaluate(&client.checkpoint_for(&both).await.unwrap()).unwrap();
         let client = Client::new(format!("http://{}", server.addr)).unwrap();

@@ -67,8 +67,8 @@ function howToVerify(name, { app: { ledger }, fixed: { prefix, filter, time, fro
   // Each member has the ledger's key. Only the policy demands a majority.
   const isCluster = ledger.announcements?.length > 1;
   const signers = isCluster ? "--policy policy.txt" : option("vkey", trust.record?.vkey ?? ledger.verifier_keys[0]);
-  // `--query` refuses a list of undecided versions, and `--prefix` an empty name.
-  const question = undecided || !prefix ? [] : [option("prefix", shown(prefix)), option("query", filter), time && option("time", time),
+  // `--query` refuses a list of undecided versions.
+  const question = undecided ? [] : [option("prefix", prefix && shown(prefix)), option("query", filter), time && option("time", time),
     from && option("from", from), until && option("until", until)];
   return html`<p><b>This page has not verified it.</b> Anyone can, without this node, in <code>verify.html</code> or with this command:</p>
     ${command(["scribe verify", name, signers, ...question].filter(Boolean).join(" "))}

@@ -249,12 +249,41 @@ pub fn evidence(life: &mut Life<'_>) -> Done {
         if all { " --all" } else { "" }
     );
     let line = format!("prove {question} --out evidence");
+    let found = hand_over(life, n, &line, &question)?;
+    let mut expected = life.events_of(user, day, size);
+    let newest =
+        (0..2).flat_map(|user| life.events_of(user, 0, size)).map(|(index, _)| index).max();
+    expected.retain(|(index, _)| all || Some(*index) == newest);
+    life.judge_results("an evidence file", found, &expected);
+    Ok(())
+}
+
+/// The same for a query. `query --out` verifies the file by the ledger's policy.
+pub fn signed_result(life: &mut Life<'_>) -> Done {
+    stream(life)?;
+    let (user, day, n) = (life.below(2), 1 + life.below(2), life.any_running());
+    let size = life.observe_current(n)?;
+    let filter = format!("user:{user} --time at --from 2026-03-0{day}");
+    let line = format!("query {STREAM} {filter} --out evidence");
+    let found = hand_over(life, n, &line, &format!("--prefix {STREAM} --query {filter}"))?;
+    let expected = life.events_of(user, day, size);
+    life.judge_results("a signed result", found, &expected);
+    Ok(())
+}
+
+/// Writes the file `evidence` with this command line, verifies that it answers the question, and returns its results.
+fn hand_over(
+    life: &mut Life<'_>,
+    n: usize,
+    line: &str,
+    question: &str,
+) -> Done<Vec<(u64, String)>> {
     let excused = life.lacks_store() || life.cannot_sign();
     if !excused || !life.run(n, &format!("{line} {SOCKET}"))?.ok {
         if excused {
             life.make_store_whole()?;
         }
-        life.insist(n, &line)?;
+        life.insist(n, line)?;
     }
     let key = life.ledger_key(n)?;
     let home = life.nodes[n].dir.clone();
@@ -271,10 +300,5 @@ pub fn evidence(life: &mut Life<'_>) -> Done {
             found.push((index, fs::read_to_string(&path)?));
         }
     }
-    let mut expected = life.events_of(user, day, size);
-    let newest =
-        (0..2).flat_map(|user| life.events_of(user, 0, size)).map(|(index, _)| index).max();
-    expected.retain(|(index, _)| all || Some(*index) == newest);
-    life.judge_results("an evidence file", found, &expected);
-    Ok(())
+    Ok(found)
 }

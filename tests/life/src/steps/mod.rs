@@ -50,6 +50,7 @@ pub static STEPS: &[Step] = &[
     step("stream", 3, &[], &[AllLost, Release], events::stream),
     step("source", 5, &[], &[AllLost, Release, StoreAway, StoreDamaged], events::source),
     step("query", 5, &[], &[AllLost, Release], events::query),
+    step("signed-result", 7, &[], &[AllLost, Release], events::signed_result),
     step("add-index", 12, &[], &[AllLost, Release, Indexed], events::add_index),
     step("index-too-early", 4, &[Mixed], &[], events::add_index_too_early),
     step("drop-index", 1, &[Indexed], &[AllLost], events::drop_index),

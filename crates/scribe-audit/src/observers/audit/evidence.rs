@@ -12,8 +12,8 @@ pub use super::values::Source;
 use super::values::{Entry, Values};
 use super::{AuditError, Finding, Progress, directory, live, tiles};
 
-const FILE: &str = "the evidence file";
-const HINT: &str = "those who signed the file's state have lied: keep the file and the ledger";
+pub(super) const FILE: &str = "the evidence file";
+pub(super) const HINT: &str = "those who signed the file have lied: keep the file and the ledger";
 
 /// What a scan has found to be as the file says.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -42,20 +42,6 @@ pub fn compare(
     progress: Progress<'_>,
 ) -> Result<Compared, AuditError> {
     let checkpoint = proved.checkpoint.checkpoint();
-    if let Source::Live(client, runtime) = source {
-        let has = runtime.block_on(client.checkpoint())?.checkpoint().size;
-        if has < checkpoint.size {
-            return Err(AuditError::User {
-                message: format!("the file is of tree size {}, the node's checkpoint of {has}", checkpoint.size),
-                hint: "the node may lag: try again, or ask another one. If none catches up, signed entries are missing".to_owned(),
-            });
-        }
-    }
-    let read = |values: &mut Values<'_>| match source {
-        Source::Live(client, runtime) => live::values(client, runtime, policy, values),
-        Source::Directory(path) => directory::values(path, values),
-        Source::Tiles(path) => tiles::values(path, policy, values),
-    };
     results.sort_unstable();
     let mut scan = Scan {
         proved,
@@ -66,9 +52,7 @@ pub fn compare(
         unreadable: 0,
         erased: Erased::default(),
     };
-    Values::visit((checkpoint.size, checkpoint.root, FILE), progress, read, |entry| {
-        scan.take(entry)
-    })?;
+    visit_entries(source, policy, checkpoint, progress, |entry| scan.take(entry))?;
 
     let hidden = scan.latest.iter().filter(|(_, index)| results.binary_search(index).is_err());
     if let Some((key, index)) = hidden.min_by_key(|(_, index)| **index) {
@@ -95,7 +79,38 @@ pub fn compare(
     Err(Finding::new(FILE, reason).hint(HINT).into())
 }
 
-fn left_out(index: u64, key: &[u8]) -> Finding {
+/// Visits the entries of a file's checkpoint. Returns the time of the entry after them, if a directory has one.
+pub(super) fn visit_entries(
+    source: Source<'_>,
+    policy: Option<&scribe_proof::Policy>,
+    checkpoint: &scribe_proof::Checkpoint,
+    progress: Progress<'_>,
+    visit: impl FnMut(&Entry<'_>) -> Result<(), AuditError>,
+) -> Result<Option<u64>, AuditError> {
+    if let Source::Live(client, runtime) = source {
+        let has = runtime.block_on(client.checkpoint())?.checkpoint().size;
+        if has < checkpoint.size {
+            return Err(AuditError::User {
+                message: format!("the file is of tree size {}, the node's checkpoint of {has}", checkpoint.size),
+                hint: "the node may lag: try again, or ask another one. If none catches up, signed entries are missing".to_owned(),
+            });
+        }
+    }
+    let mut next_ms = None;
+    let read = |values: &mut Values<'_>| {
+        match source {
+            Source::Live(client, runtime) => live::values(client, runtime, policy, values)?,
+            Source::Directory(path) => directory::values(path, values)?,
+            Source::Tiles(path) => tiles::values(path, policy, values)?,
+        }
+        next_ms = values.next_ms;
+        Ok(())
+    };
+    Values::visit((checkpoint.size, checkpoint.root, FILE), progress, read, visit)?;
+    Ok(next_ms)
+}
+
+pub(super) fn left_out(index: u64, key: &[u8]) -> Finding {
     Finding::new(FILE, "this entry answers its question, but is left out")
         .entry(index)
         .key(key)

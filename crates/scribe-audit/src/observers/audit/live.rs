@@ -24,6 +24,7 @@ use super::lineage::Lineage;
 use super::values::{Beside, Values};
 use super::{AuditError, AuditOptions, AuditReport, Expected, Finding, Progress};
 use crate::export::erasures::Later;
+use crate::ledger::batch::{Opening, PrivateRecord};
 use crate::ledger::erasures::Erasures;
 use crate::observers::later;
 use crate::observers::source::{Hashed, Page, SourceError, WrongEntry, opened, shows_no_values};
@@ -224,7 +225,9 @@ pub(super) fn values(
                     let (leaf, opening) = opened(view).map_err(wrong_entry)?;
                     let index = values.size().next_index();
                     let beside = match (&opening, view.erased_by.zip(Leaf::parse(&leaf).ok())) {
-                        (Some((salt, value)), _) => Beside::Checked(salt, value),
+                        (Some(PrivateRecord { salt, metadata, value }), _) => {
+                            Beside::Checked(Opening { salt, metadata, value })
+                        }
                         (None, Some((by, put))) if !values.knows_erased(put.key, index) => {
                             let erasure = match proved.entry(by) {
                                 Entry::Occupied(known) => known.into_mut(),

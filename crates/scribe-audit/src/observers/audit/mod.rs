@@ -29,6 +29,7 @@ pub mod live;
 mod parallel;
 mod roots;
 mod scratch;
+pub(crate) mod signed;
 mod sorter;
 pub mod tiles;
 mod values;

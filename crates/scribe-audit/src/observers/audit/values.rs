@@ -35,8 +35,8 @@ pub(super) enum Beside<'a> {
     Nothing,
     /// What it stores, not checked yet.
     Stored(Option<Opening<'a>>),
-    /// A salt and a value that open the commitment.
-    Checked(&'a [u8; SALT_LENGTH], &'a [u8]),
+    /// What opens the commitment.
+    Checked(Opening<'a>),
     /// No value, and the verified receipt of this entry covers the put.
     Erased(LeafIndex),
 }
@@ -59,13 +59,17 @@ impl<'a> Entry<'a> {
 
     /// The salt and the value of a put. Only the values that are asked for are hashed.
     pub(super) fn opened(&self) -> Result<(&'a [u8; SALT_LENGTH], &'a [u8]), AuditError> {
+        self.opening().map(|opening| (opening.salt, opening.value))
+    }
+
+    /// As [`Self::opened`], with the metadata.
+    pub(super) fn opening(&self) -> Result<Opening<'a>, AuditError> {
         match self.beside {
-            Beside::Checked(salt, value) => Ok((salt, value)),
+            Beside::Checked(opening) => Ok(opening),
             Beside::Stored(opening) => {
                 let opened = Opened::of_borrowed(&self.leaf, opening).expect_good(self.index);
                 opened.map_err(|reason| self.finding(reason))?;
-                let opening = opening.ok_or_else(|| self.finding("a system entry has no value"))?;
-                Ok((opening.salt, opening.value))
+                Ok(opening.ok_or_else(|| self.finding("a system entry has no value"))?)
             }
             Beside::Erased(by) => Err(self.finding(format!("entry {by} has erased its value")).into()),
             Beside::Nothing => Err(AuditError::User {
@@ -88,6 +92,8 @@ pub(super) struct Values<'a> {
     /// Both wait until the root hash shows that these are the ledger's leaves.
     finding: Option<Box<Finding>>,
     later: Option<NeedsNewerVersion>,
+    /// The time of the entry after the wanted ones, if the search for erasures has passed it.
+    pub(super) next_ms: Option<u64>,
 }
 
 impl Values<'_> {
@@ -107,6 +113,7 @@ impl Values<'_> {
             erasures: Arc::default(),
             finding: None,
             later: None,
+            next_ms: None,
         };
         read(&mut values)?;
         let (size, found) = (values.size(), values.tree.root());
@@ -153,6 +160,9 @@ impl Values<'_> {
             tree: Frontier::new(),
             end: TreeSize::new(u64::MAX),
             visit: &mut |entry| {
+                if entry.index == self.end.next_index() {
+                    self.next_ms = Some(entry.leaf.timestamp_ms);
+                }
                 erasures.fold(entry.index, &entry.leaf);
                 Ok(())
             },
@@ -160,6 +170,7 @@ impl Values<'_> {
             erasures: Arc::default(),
             finding: None,
             later: None,
+            next_ms: None,
         };
         read(&mut all)?;
         let tree = all.tree;

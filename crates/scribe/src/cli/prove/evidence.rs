@@ -5,16 +5,16 @@ use std::path::Path;
 
 use scribe_client::Client;
 use scribe_client::wire::At;
-use scribe_proof::evidence::{Asked, EvidenceError, Proved, Verifier};
+use scribe_proof::evidence::{Asked, Proved, Verifier};
 use serde::Serialize;
 
-use super::signers::{Signers, not_written};
 use crate::cli::common::draft::Draft;
 use crate::cli::common::searching::advice::{Effort, advise};
 use crate::cli::common::searching::search::{Waiting, as_of, counted};
 use crate::cli::common::searching::summary::{Gone, details, json_counts, open_period};
-use crate::cli::common::verifying::evidence::note_metadata;
-use crate::cli::output::{Failure, Output, ProgressUnit, progress, say};
+use crate::cli::common::verifying::evidence::{NAMES_SHOWN_MAX, note_metadata, note_neighbours};
+use crate::cli::common::verifying::signers::{Signers, wrong};
+use crate::cli::output::{Failure, Output, ProgressUnit, progress, say, show_key};
 
 #[derive(Serialize)]
 struct Written<'a> {
@@ -43,12 +43,19 @@ pub(super) async fn fetch(
         progress(None, ProgressUnit::Entries).with_finish(indicatif::ProgressFinish::AndClear);
     let (mut waiting, mut erased, mut names) =
         (Waiting::default(), Gone::default(), BTreeSet::new());
+    let mut neighbours = BTreeSet::new();
     loop {
         let part = match (parts.next().await, asked) {
             (Ok(Some(part)), _) => part,
             (Ok(None), _) => {
                 bar.finish_and_clear();
                 note_metadata("the file", names);
+                note_neighbours(&neighbours);
+                if let Asked::List { .. } = asked {
+                    say(
+                        "note: the file has only the latest version of each key, and no earlier events of a stream; `scribe query PREFIX --out FILE` has them",
+                    );
+                }
                 return Ok((draft, (verifier.finish().map_err(wrong)?, erased)));
             }
             (Err(error), Asked::Find { search, .. }) => {
@@ -65,6 +72,9 @@ pub(super) async fn fetch(
         };
         for line in part.split_inclusive(|byte| *byte == b'\n') {
             let hits = verifier.line(line).map_err(wrong)?;
+            if neighbours.len() <= NAMES_SHOWN_MAX {
+                neighbours.extend(verifier.neighbours().into_iter().map(show_key));
+            }
             // One entry is enough for the note, and later values need not be hashed again.
             for opened in hits.iter().filter_map(|hit| hit.opened.as_ref()) {
                 if names.is_empty()
@@ -81,18 +91,6 @@ pub(super) async fn fetch(
             }
         }
         draft.write(&part)?;
-    }
-}
-
-fn wrong(error: EvidenceError) -> Failure {
-    if let Some(quorum) = error.missing_cosignature() {
-        return not_written(quorum);
-    }
-    match error.needs_newer_version() {
-        true => Failure::needs_newer(error),
-        false => Failure::verification(format!(
-            "the node's evidence is not valid, and was not written: {error}"
-        )),
     }
 }
 

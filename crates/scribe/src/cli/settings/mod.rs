@@ -30,8 +30,10 @@ pub const FILE_NAME: &str = "scribe.toml";
 const FILE_LENGTH_MAX: u64 = 1 << 20;
 
 /// Variables that are no settings of a node.
-const OTHER_VARIABLES: [&str; 8] = [
+const OTHER_VARIABLES: [&str; 10] = [
     "SCRIBE_SERVER",
+    "SCRIBE_POLICY",
+    "SCRIBE_VKEY",
     "SCRIBE_CACERT",
     "SCRIBE_OUTPUT",
     "SCRIBE_CONFIG",

@@ -1,7 +1,6 @@
 //! Verifies an evidence file as a stream, and writes its results.
 
 use std::io::Read;
-use std::path::Path;
 
 use scribe_convert::input::Text;
 use scribe_proof::evidence::{Asked, Proved, is_evidence};
@@ -17,7 +16,7 @@ use super::results::Results;
 use crate::cli::args::key_bytes;
 use crate::cli::common::searching::search::as_of;
 use crate::cli::common::searching::summary::{Gone, json_counts, open_period, statement};
-use crate::cli::common::verifying::evidence::read_evidence;
+use crate::cli::common::verifying::evidence::EvidenceFile;
 use crate::cli::output::{Failure, Output, say, shell_word, show_key};
 
 /// Whether a file that begins so is an evidence file, however it was saved.
@@ -47,8 +46,7 @@ struct Report<'a> {
 pub(super) fn verify(
     arguments: &Arguments,
     query: Option<&Query>,
-    path: &Path,
-    input: impl Read,
+    file: EvidenceFile<'_>,
     trust: &dyn Trust,
     output: Output,
 ) -> Result<(), Failure> {
@@ -56,10 +54,10 @@ pub(super) fn verify(
         return Err(Failure::user("--value goes with a receipt; an evidence file has its values")
             .hint("--csv or --out-dir writes them"));
     }
-    let mut results = Results::create(arguments, path)?;
+    let mut results = Results::create(arguments, file.path)?;
     let mut choosing = query.map(|query| Choosing::new(query, arguments, output)).transpose()?;
     let mut gone = Gone::default();
-    let proved = read_evidence(path, input, trust, |hit, verifier| {
+    let proved = file.read(trust, |hit, verifier| {
         gone.count(verifier.erased());
         match &mut choosing {
             Some(choosing) => choosing.add(hit, verifier, &mut results),
@@ -151,6 +149,10 @@ fn other_question(
         None => gone.is_empty() && proved.summary().is_none_or(|summary| summary.open().is_empty()),
     };
     let checks = [
+        (
+            "--query or --may-lack, which are for the file of `scribe query --out`",
+            arguments.query.is_none() && arguments.may_lack.is_empty(),
+        ),
         ("--prefix", given(&arguments.prefix)?.is_none_or(|wanted| Some(&wanted[..]) == prefix)),
         // A script that asks for all keys of a prefix must not take a search for that.
         (

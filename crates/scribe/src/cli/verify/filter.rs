@@ -46,9 +46,12 @@ pub(super) struct FilterArgs {
 
 impl FilterArgs {
     pub(super) fn is_given(&self) -> bool {
+        self.narrows() || self.count_by.is_some()
+    }
+
+    pub(super) fn narrows(&self) -> bool {
         let has_period = self.filter_from.is_some() || self.filter_until.is_some();
-        let has_field = self.filter_time.is_some() || self.count_by.is_some();
-        self.filter.is_some() || has_period || has_field || self.undecided
+        self.filter.is_some() || has_period || self.filter_time.is_some() || self.undecided
     }
 
     /// `None` without any of the flags.

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use scribe_proof::evidence::{Hit, Proved, Verifier};
-use scribe_proof::filter::Field;
+use scribe_proof::filter::{Field, Version};
 use scribe_proof::policy::Trust;
 use scribe_proof::query::{Groups, Narrowed, Narrowing, Outcome, Query, TooManyValues};
 use serde::Serialize;
@@ -52,8 +52,7 @@ impl Choosing {
         output: Output,
     ) -> Result<Self, Failure> {
         let listing = if let Some(field) = query.count_by.clone() {
-            let csv = arguments.csv.as_deref().map(Draft::create).transpose()?;
-            Listing::Counts(Box::new(Counts { field, groups: Groups::default(), csv }))
+            Listing::Counts(Box::new(Counts::create(field, arguments)?))
         } else if arguments.csv.is_some() || arguments.out_dir.is_some() {
             Listing::Nothing
         } else {
@@ -88,10 +87,7 @@ impl Choosing {
                 lines.add(&chosen.to_json(hit, verifier)?, hit, verifier)
             }
             Listing::Lines(lines) => lines.add(&chosen.to_text(hit, verifier), hit, verifier),
-            Listing::Counts(counts) => counts
-                .groups
-                .count(counts.field.texts(&version))
-                .map_err(|error| Failure::user(error.to_string()).hint(TooManyValues::HINT)),
+            Listing::Counts(counts) => counts.add(&version),
         }
     }
 
@@ -113,7 +109,17 @@ impl Listing {
 }
 
 impl Counts {
-    fn print(self, output: Output) -> Result<bool, Failure> {
+    pub(super) fn create(field: Field, arguments: &Arguments) -> Result<Counts, Failure> {
+        let csv = arguments.csv.as_deref().map(Draft::create).transpose()?;
+        Ok(Counts { field, groups: Groups::default(), csv })
+    }
+
+    pub(super) fn add(&mut self, version: &Version<'_>) -> Result<(), Failure> {
+        let counted = self.groups.count(self.field.texts(version));
+        counted.map_err(|error| Failure::user(error.to_string()).hint(TooManyValues::HINT))
+    }
+
+    pub(super) fn print(self, output: Output) -> Result<bool, Failure> {
         let (name, takes_stdout) = (self.field.to_string(), self.csv.is_none());
         if let Some(mut csv) = self.csv {
             csv.write(row([&name, "count"].into_iter()).as_bytes())?;

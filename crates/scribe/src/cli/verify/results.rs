@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use scribe_proof::Receipt;
 use scribe_proof::evidence::{Erased, Hit, Verifier};
 use scribe_proof::field::FieldPath;
 use scribe_proof::policy::Trust;
@@ -19,32 +20,67 @@ use crate::cli::output::{Failure, say, show_key, show_kind, show_time};
 
 pub(super) struct Results<'a> {
     csv: Option<Table<'a>>,
-    /// The directory that the user named, and the one inside it that has the files until the end.
-    files: Option<(&'a Path, TempDir)>,
+    files: Option<ResultFiles<'a>>,
+}
+
+pub(super) fn expect_other_file(arguments: &Arguments, evidence: &Path) -> Result<(), Failure> {
+    let same = |path: &&PathBuf| {
+        path.canonicalize().is_ok_and(|path| Some(path) == evidence.canonicalize().ok())
+    };
+    if let Some(path) = arguments.csv.as_ref().filter(same) {
+        return Err(Failure::user(format!(
+            "--csv would replace the evidence file `{}`",
+            path.display()
+        ))
+        .hint("name another file"));
+    }
+    Ok(())
+}
+
+/// The files of `--out-dir`.
+pub(super) struct ResultFiles<'a> {
+    directory: &'a Path,
+    /// Inside it. It has the files until the end.
+    draft: TempDir,
+}
+
+impl<'a> ResultFiles<'a> {
+    pub(super) fn create(directory: &'a Path) -> Result<Self, Failure> {
+        let draft = fs::create_dir_all(directory)
+            .and_then(|()| TempDir::with_prefix_in(".scribe-", directory));
+        Ok(ResultFiles {
+            directory,
+            draft: draft.map_err(|error| Failure::file("create", directory, &error))?,
+        })
+    }
+
+    fn write(&self, name: String, bytes: &[u8]) -> Result<(), Failure> {
+        fs::write(self.draft.path().join(name), bytes)
+            .map_err(|error| Failure::file("write into", self.directory, &error))
+    }
+
+    pub(super) fn add(&self, receipt: &Receipt, value: Option<&[u8]>) -> Result<(), Failure> {
+        self.write(format!("{}.tlog-proof", receipt.index), receipt.to_text().as_bytes())?;
+        value.map_or(Ok(()), |value| self.write(format!("{}.value", receipt.index), value))
+    }
+
+    pub(super) fn finish(self) -> Result<(), Failure> {
+        let moved = fs::read_dir(self.draft.path()).and_then(|mut files| {
+            files.try_for_each(|file| {
+                file.and_then(|file| fs::rename(file.path(), self.directory.join(file.file_name())))
+            })
+        });
+        moved.map_err(|error| Failure::file("write into", self.directory, &error))
+    }
 }
 
 impl<'a> Results<'a> {
     pub(super) fn create(arguments: &'a Arguments, evidence: &Path) -> Result<Self, Failure> {
-        let same = |path: &&PathBuf| {
-            path.canonicalize().is_ok_and(|path| Some(path) == evidence.canonicalize().ok())
-        };
-        if let Some(path) = arguments.csv.as_ref().filter(same) {
-            return Err(Failure::user(format!(
-                "--csv would replace the evidence file `{}`",
-                path.display()
-            ))
-            .hint("name another file"));
-        }
+        expect_other_file(arguments, evidence)?;
         // With --count-by, the table has the counts.
         let csv = arguments.csv.as_deref().filter(|_| arguments.narrowing.count_by.is_none());
         let csv = csv.map(|path| Table::create(path, arguments)).transpose()?;
-        let files = arguments.out_dir.as_deref().map(|directory| {
-            let draft = fs::create_dir_all(directory)
-                .and_then(|()| TempDir::with_prefix_in(".scribe-", directory));
-            draft
-                .map(|draft| (directory, draft))
-                .map_err(|error| Failure::file("create", directory, &error))
-        });
+        let files = arguments.out_dir.as_deref().map(ResultFiles::create);
         Ok(Results { csv, files: files.transpose()? })
     }
 
@@ -59,14 +95,10 @@ impl<'a> Results<'a> {
         if let Some(csv) = &mut self.csv {
             csv.add(hit, chosen, verifier)?;
         }
-        let Some((directory, draft)) = &self.files else { return Ok(()) };
-        let write = |name: String, bytes: &[u8]| {
-            fs::write(draft.path().join(name), bytes)
-                .map_err(|error| Failure::file("write into", directory, &error))
-        };
+        let Some(files) = &self.files else { return Ok(()) };
         if let Some(Erased { receipt, erasure_receipt, .. }) = erased {
-            write(format!("{index}.tlog-proof"), receipt.to_text().as_bytes())?;
-            return write(
+            files.add(receipt, None)?;
+            return files.write(
                 format!("{index}.erasure.tlog-proof"),
                 erasure_receipt.to_text().as_bytes(),
             );
@@ -75,19 +107,11 @@ impl<'a> Results<'a> {
             Failure::user("--out-dir needs an evidence file with values, and this one has none")
                 .hint("`scribe prove --values` writes one")
         })?;
-        write(format!("{index}.tlog-proof"), opened.receipt.to_text().as_bytes())?;
-        write(format!("{index}.value"), &opened.value)
+        files.add(&opened.receipt, Some(&opened.value))
     }
 
     pub(super) fn finish(self) -> Result<(), Failure> {
-        if let Some((directory, draft)) = &self.files {
-            let moved = fs::read_dir(draft.path()).and_then(|mut files| {
-                files.try_for_each(|file| {
-                    file.and_then(|file| fs::rename(file.path(), directory.join(file.file_name())))
-                })
-            });
-            moved.map_err(|error| Failure::file("write into", directory, &error))?;
-        }
+        self.files.map(ResultFiles::finish).transpose()?;
         self.csv.map_or(Ok(()), Table::finish)
     }
 }

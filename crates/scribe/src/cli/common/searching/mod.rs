@@ -3,6 +3,7 @@
 pub(crate) mod advice;
 pub(crate) mod filter;
 pub(crate) mod in_order;
+pub(crate) mod rows;
 pub(crate) mod search;
 pub(crate) mod summary;
 pub(crate) mod table;

@@ -2,4 +2,6 @@
 
 pub(crate) mod evidence;
 pub(crate) mod proved;
+pub(crate) mod signed;
+pub(crate) mod signers;
 pub(crate) mod trust;

@@ -9,7 +9,7 @@ use scribe_client::{Client, FilePin, MemoryPin, VerifyingClient, Written};
 use scribe_proof::{AsOf, Entry, Included, LeafKind, Prev};
 use serde::Serialize;
 
-use super::trust::{nothing_trusted, trusted_policy};
+use super::trust::{nothing_trusted, or_variables, trusted_policy};
 use crate::cli::output::{Failure, show_key, show_time};
 
 #[derive(Debug, clap::Args)]
@@ -17,10 +17,10 @@ pub(crate) struct ProofArgs {
     /// Verify the result, with --vkey or --policy; exit 3 means that the verification failed
     #[arg(long)]
     proved: bool,
-    /// Public key of the ledger, or a file that holds it
+    /// Public key of the ledger, or a file that holds it [env: SCRIBE_VKEY]
     #[arg(long, value_name = "VKEY", requires = "proved", conflicts_with = "policy")]
     vkey: Option<String>,
-    /// Policy file that says whose signatures are required (c2sp.org/tlog-policy)
+    /// Policy file that says whose signatures are required (c2sp.org/tlog-policy) [env: SCRIBE_POLICY]
     #[arg(long, value_name = "FILE", requires = "proved")]
     policy: Option<PathBuf>,
     /// Keep the newest verified checkpoint in this file, and refuse what is older or of another history. Without it, a
@@ -30,13 +30,18 @@ pub(crate) struct ProofArgs {
 }
 
 impl ProofArgs {
+    /// What the flags or the variables trust.
+    pub(crate) fn policy(&self) -> Result<Option<scribe_proof::Policy>, Failure> {
+        let (vkey, policy) = or_variables(&self.vkey, &self.policy);
+        trusted_policy(vkey.as_deref(), policy.as_deref())
+    }
+
     /// `None` without `--proved`. Sends nothing yet.
     pub(crate) fn verifying(&self, client: &Client) -> Result<Option<VerifyingClient>, Failure> {
         if !self.proved {
             return Ok(None);
         }
-        let policy = trusted_policy(self.vkey.as_deref(), self.policy.as_deref())?;
-        let policy = policy.ok_or_else(|| nothing_trusted("a proof"))?;
+        let policy = self.policy()?.ok_or_else(|| nothing_trusted("a proof"))?;
         let Some(path) = &self.pin else {
             return Ok(Some(VerifyingClient::new(client.clone(), policy, MemoryPin::default())?));
         };

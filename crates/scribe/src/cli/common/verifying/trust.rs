@@ -1,6 +1,6 @@
 //! What `--vkey` and `--policy` trust.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use scribe_client::Client;
@@ -18,6 +18,21 @@ const POLICY_PAUSE: Duration = Duration::from_millis(200);
 const MEMBERS_WAIT: Duration = Duration::from_secs(3);
 
 pub(crate) type Trusted = Box<dyn Trust>;
+
+/// `--vkey` and `--policy`. Without both, `SCRIBE_VKEY` and `SCRIBE_POLICY`; of these two, the policy counts.
+pub(crate) fn or_variables(
+    vkey: &Option<String>,
+    policy: &Option<PathBuf>,
+) -> (Option<String>, Option<PathBuf>) {
+    if vkey.is_some() || policy.is_some() {
+        return (vkey.clone(), policy.clone());
+    }
+    let variable = |name| std::env::var_os(name).filter(|text| !text.is_empty());
+    (
+        variable("SCRIBE_VKEY").map(|text| text.to_string_lossy().into()),
+        variable("SCRIBE_POLICY").map(Into::into),
+    )
+}
 
 /// What `--vkey` or `--policy` trusts, if one is given.
 pub(crate) fn trust(vkey: Option<&str>, policy: Option<&Path>) -> Result<Option<Trusted>, Failure> {

@@ -1,16 +1,17 @@
-//! The output of `scribe query`: lines of text, lines of JSON, or a table.
+//! The results of a query: lines of text, lines of JSON, or a table.
 
 use std::borrow::Cow;
+use std::path::Path;
 
 use scribe_client::verify::{QueryResult, QueryVersion};
 use scribe_client::wire::QueryEntry;
+use scribe_proof::evidence::signed;
 use scribe_proof::field::FieldPath;
-use scribe_proof::filter::{Content, Version};
+use scribe_proof::filter::{Content, Field, Version};
 use scribe_proof::query::Undecided;
 use scribe_proof::readable;
 use serde::Serialize;
 
-use super::Arguments;
 use crate::cli::common::draft::Draft;
 use crate::cli::common::searching::filter::Decoded;
 use crate::cli::common::searching::search::{counted, value_on_one_line};
@@ -46,7 +47,7 @@ struct Group<'a> {
 }
 
 /// Writes each row at once, and keeps none.
-pub(super) struct Rows<'a> {
+pub(crate) struct Rows<'a> {
     output: Output,
     csv: Option<Draft>,
     /// Each `--column`, and whether a row has it.
@@ -56,14 +57,18 @@ pub(super) struct Rows<'a> {
 }
 
 impl<'a> Rows<'a> {
-    pub(super) fn new(arguments: &'a Arguments) -> Result<Rows<'a>, Failure> {
-        let Arguments { column, count_by, undecided, .. } = arguments;
-        let output = arguments.client.output();
-        if output.is_json() && arguments.csv.is_none() && !column.is_empty() {
+    pub(crate) fn new(
+        output: Output,
+        csv: Option<&Path>,
+        column: &'a [FieldPath],
+        count_by: Option<&Field>,
+        undecided: bool,
+    ) -> Result<Rows<'a>, Failure> {
+        if output.is_json() && csv.is_none() && !column.is_empty() {
             return Err(Failure::user("--column is for text and --csv, found --output json")
                 .hint("each line of JSON has the whole value"));
         }
-        let mut csv = arguments.csv.as_deref().map(Draft::create).transpose()?;
+        let mut csv = csv.map(Draft::create).transpose()?;
         if let Some(csv) = &mut csv {
             let names = ENTRY_COLUMNS
                 .into_iter()
@@ -77,14 +82,14 @@ impl<'a> Rows<'a> {
             csv.write(head.as_bytes())?;
         }
         let columns = column.iter().map(|path| (path, false)).collect();
-        Ok(Rows { output, csv, columns, lists_undecided: *undecided, written: 0 })
+        Ok(Rows { output, csv, columns, lists_undecided: undecided, written: 0 })
     }
 
-    pub(super) fn written(&self) -> u64 {
+    pub(crate) fn written(&self) -> u64 {
         self.written
     }
 
-    pub(super) fn told(&mut self, told: &QueryEntry) -> Result<(), Failure> {
+    pub(crate) fn told(&mut self, told: &QueryEntry) -> Result<(), Failure> {
         let (decoded, event_ms, erased_by) = (Decoded::new(told)?, told.event_ms, told.erased_by);
         let (index, undecided) = (told.entry.index, told.undecided.as_deref());
         self.write(
@@ -100,7 +105,7 @@ impl<'a> Rows<'a> {
         )
     }
 
-    pub(super) fn verified(&mut self, found: &QueryResult) -> Result<(), Failure> {
+    pub(crate) fn verified(&mut self, found: &QueryResult) -> Result<(), Failure> {
         let (event_ms, undecided) = (found.event_ms, found.undecided.map(Undecided::name));
         let (index, version) = (found.version.entry().index().get(), found.version.as_version());
         let erased_by = match &found.version {
@@ -120,8 +125,21 @@ impl<'a> Rows<'a> {
         )
     }
 
+    /// For a table.
+    pub(crate) fn signed(&mut self, found: &signed::Row) -> Result<(), Failure> {
+        let row = Row {
+            index: found.entry.index().get(),
+            version: found.version(),
+            event_ms: found.event_ms,
+            undecided: found.undecided.map(Undecided::name),
+            erased_by: None,
+            is_verified: true,
+        };
+        self.write(&row, || ())
+    }
+
     /// One value of `--count-by`.
-    pub(super) fn group(&mut self, value: &str, count: u64) -> Result<(), Failure> {
+    pub(crate) fn group(&mut self, value: &str, count: u64) -> Result<(), Failure> {
         self.written += 1;
         if let Some(csv) = &mut self.csv {
             return csv.write(row([value, &count.to_string()].into_iter()).as_bytes());
@@ -151,7 +169,7 @@ impl<'a> Rows<'a> {
     }
 
     /// Says what a failure means for the output.
-    pub(super) fn cut_short(self, failure: Failure) -> Failure {
+    pub(crate) fn cut_short(self, failure: Failure) -> Failure {
         match self.written {
             _ if failure.exit == Exit::Pipe => failure,
             0 => failure,
@@ -162,7 +180,7 @@ impl<'a> Rows<'a> {
         }
     }
 
-    pub(super) fn finish(self) -> Result<(), Failure> {
+    pub(crate) fn finish(self) -> Result<(), Failure> {
         self.csv.map(Draft::finish).transpose()?;
         for (path, _) in self.columns.iter().filter(|(_, is_filled)| self.written > 0 && !is_filled)
         {

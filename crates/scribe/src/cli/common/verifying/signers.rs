@@ -1,21 +1,21 @@
 //! Checks before the hand-over that an auditor's policy will accept a proof's checkpoints.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use parking_lot::Mutex;
 use scribe_client::Client;
+use scribe_proof::evidence::{EvidenceError, Reason};
 use scribe_proof::{Policy, PolicyError, PolicyReport, SignedCheckpoint, Trust, VerifierKey};
 
-use crate::cli::common::verifying::trust::trusted_policy;
 use crate::cli::output::{Failure, say};
 
 const AGAIN: &str =
     "`scribe policy check POLICY` shows who cosigns now; run the command again when they are back";
 
 /// Demands `--policy`. Without it, demands the key that the node names, and notes who else has not signed.
-pub(super) struct Signers {
+pub(crate) struct Signers {
     demanded: Policy,
+    is_by_node: bool,
     /// The ledger's own policy, and its outside witnesses.
     nodes: Option<Policy>,
     witnesses: Vec<VerifierKey>,
@@ -23,10 +23,16 @@ pub(super) struct Signers {
 }
 
 impl Signers {
-    pub(super) async fn of(client: &Client, policy: Option<&Path>) -> Result<Signers, Failure> {
+    pub(crate) async fn of(client: &Client, policy: Option<Policy>) -> Result<Signers, Failure> {
         let missing = Mutex::default();
-        if let Some(demanded) = trusted_policy(None, policy)? {
-            return Ok(Signers { demanded, nodes: None, witnesses: Vec::new(), missing });
+        if let Some(demanded) = policy {
+            return Ok(Signers {
+                demanded,
+                is_by_node: false,
+                nodes: None,
+                witnesses: Vec::new(),
+                missing,
+            });
         }
         let (ledger, outside) = tokio::try_join!(client.ledger(), client.witnesses())?;
         let key = ledger.verifier_keys.first().and_then(|key| VerifierKey::parse(key).ok());
@@ -36,14 +42,24 @@ impl Signers {
         Ok(Signers {
             demanded: demanded
                 .ok_or_else(|| Failure::unexpected("the node names no key of its ledger"))?,
+            is_by_node: true,
             nodes: Policy::parse(&ledger.policy).ok(),
             witnesses: witnesses.collect(),
             missing,
         })
     }
 
+    /// The user's policy, or else the ledger's own.
+    pub(crate) fn policy(&self) -> &Policy {
+        self.nodes.as_ref().unwrap_or(&self.demanded)
+    }
+
+    pub(crate) fn is_by_node(&self) -> bool {
+        self.is_by_node
+    }
+
     /// Checks the checkpoint of an answer.
-    pub(super) fn check(&self, note: &str) -> Result<(), Failure> {
+    pub(crate) fn check(&self, note: &str) -> Result<(), Failure> {
         let wrong = |error: &dyn std::fmt::Display| {
             Failure::verification(format!(
                 "the node's answer is not valid, and was not written: {error}"
@@ -56,7 +72,7 @@ impl Signers {
         }
     }
 
-    pub(super) fn warn(&self) {
+    pub(crate) fn warn(&self) {
         for who in self.missing.lock().iter() {
             say(format_args!(
                 "warning: {who} has not cosigned this file, so a policy that demands that will refuse it\nhint: {AGAIN}"
@@ -78,7 +94,23 @@ impl Trust for Signers {
 }
 
 /// A later attempt may succeed, so the exit code is not that of a forgery.
-pub(super) fn not_written(quorum: &PolicyError) -> Failure {
+fn not_written(quorum: &dyn std::fmt::Display) -> Failure {
     Failure::unexpected(format!("a cosignature is missing, so nothing was written: {quorum}"))
         .hint(AGAIN)
+}
+
+/// The failure of a file that a node has just sent.
+pub(crate) fn wrong(error: EvidenceError) -> Failure {
+    if let Some(quorum) = error.missing_cosignature() {
+        return not_written(quorum);
+    }
+    if let Reason::TooFewSigners(_) = error.reason {
+        return not_written(&error.reason);
+    }
+    match error.needs_newer_version() {
+        true => Failure::needs_newer(error),
+        false => Failure::verification(format!(
+            "the node's evidence is not valid, and was not written: {error}"
+        )),
+    }
 }

@@ -1,0 +1,3 @@
+//! What the crate `scribe-ledger` needs from this one, and does not re-export. No release promises these names.
+
+pub use crate::observers::audit::signed::{SignedFile, compare_signed};

@@ -1,0 +1,156 @@
+//! Computes each note of a signed result again, by a plain scan of the ledger.
+//!
+//! It uses no index and no summary, so it finds what a majority of the voters has hidden.
+
+use scribe_proof::evidence::signed::{ResultNote, SignedQuery, SignedResult};
+use scribe_proof::filter::{Content, Version};
+use scribe_proof::query::{Judge, Outcome, Tally};
+use scribe_proof::{LeafKind, Metadata, Policy};
+
+use super::evidence::{Compared, FILE, HINT, left_out, visit_entries};
+use super::values::{Entry, Source};
+use super::{AuditError, Finding, Progress};
+
+/// A signed result that is verified.
+#[derive(Debug)]
+pub struct SignedFile {
+    /// What it states.
+    pub result: SignedResult,
+    /// Its notes, in any order.
+    pub notes: Vec<ResultNote>,
+    /// The leaf indexes that it lists, in any order, each with whether the file has its value.
+    pub rows: Vec<(u64, bool)>,
+}
+
+/// Compares a file with the ledger. [`Compared::erased`] counts the versions that were erased after their note: they hide
+/// whether that note's counts were right. It waits for a disk or a node.
+///
+/// # Errors
+/// The first difference; a source without values.
+pub fn compare_signed(
+    source: Source<'_>,
+    policy: Option<&Policy>,
+    mut file: SignedFile,
+    progress: Progress<'_>,
+) -> Result<Compared, AuditError> {
+    file.notes.sort_by_key(|note| note.range.start);
+    file.rows.sort_unstable();
+    let SignedResult { asked, checkpoint, is_empty, .. } = &file.result;
+    let (keys, tree) = (asked.keys(), checkpoint.checkpoint());
+    let mut scan = Rescan {
+        asked,
+        notes: &file.notes,
+        rows: &file.rows,
+        judge: Judge::new(&asked.query),
+        has_later_erasure: false,
+        compared: Compared {
+            tree_size: tree.size.get(),
+            results: file.rows.len() as u64,
+            ..Compared::default()
+        },
+    };
+    let until_ms = asked.query.until_ms.filter(|_| asked.query.time.is_none()).unwrap_or(u64::MAX);
+    let mut has_version = false;
+    let mut next_ms = None;
+    let after_tree_ms = visit_entries(source, policy, tree, progress, |entry| {
+        let (index, leaf) = (entry.index.get(), &entry.leaf);
+        if index >= asked.at {
+            next_ms.get_or_insert(leaf.timestamp_ms);
+        } else if leaf.kind != LeafKind::System && keys.has(leaf.key) {
+            has_version |= leaf.timestamp_ms < until_ms;
+            scan.end_notes_before(index)?;
+            scan.take(entry)?;
+        }
+        Ok(())
+    })?;
+    scan.end_notes_before(u64::MAX)?;
+    if let (None, Source::Live(client, runtime)) = (next_ms, source) {
+        let page = runtime.block_on(client.entries(asked.at).limit(1).with_erasures().send())?;
+        next_ms = page.entries.first().map(|next| next.version.timestamp_ms);
+    }
+    if let Some(ms) = next_ms.or(after_tree_ms).filter(|ms| *ms <= asked.as_of_ms) {
+        let reason = format!(
+            "it claims all entries up to {} ms, but ends before this one of {ms} ms",
+            asked.as_of_ms
+        );
+        return Err(Finding::new(FILE, reason).entry(asked.at).hint(HINT).into());
+    }
+    if has_version == *is_empty {
+        return Err(Finding::new(FILE, "it is wrong about whether its prefix has a version")
+            .hint(HINT)
+            .into());
+    }
+    Ok(scan.compared)
+}
+
+struct Rescan<'a> {
+    asked: &'a SignedQuery,
+    /// Those that the scan has not passed, ascending. The next two fields are of the first.
+    notes: &'a [ResultNote],
+    judge: Judge,
+    has_later_erasure: bool,
+    rows: &'a [(u64, bool)],
+    compared: Compared,
+}
+
+impl Rescan<'_> {
+    fn end_notes_before(&mut self, index: u64) -> Result<(), AuditError> {
+        while let Some((note, rest)) =
+            self.notes.split_first().filter(|(note, _)| note.range.end <= index)
+        {
+            // A source says that a value is gone before the scan reaches the entry that says why.
+            let mut signed: Tally = note.tally.clone();
+            signed.erased = signed.erased.saturating_add(std::mem::take(&mut signed.lost));
+            let found = self.judge.tally();
+            if !self.has_later_erasure && signed != *found {
+                let reason = format!(
+                    "for the leaves {:?} it counts {signed:?}, found {found:?}",
+                    note.range
+                );
+                return Err(Finding::new(FILE, reason).hint(HINT).into());
+            }
+            self.notes = rest;
+            self.judge = Judge::new(&self.asked.query);
+            self.has_later_erasure = false;
+        }
+        Ok(())
+    }
+
+    fn take(&mut self, entry: &Entry<'_>) -> Result<(), AuditError> {
+        let (index, leaf, query) = (entry.index.get(), &entry.leaf, &self.asked.query);
+        let is_outside = self.asked.appended_since_ms > Some(leaf.timestamp_ms)
+            || query.time.is_none()
+                && query.period_has(leaf.timestamp_ms, leaf.timestamp_ms) == Some(false);
+        let Some(note) =
+            self.notes.first().filter(|note| note.range.contains(&index) && !is_outside)
+        else {
+            return Ok(());
+        };
+        let metadata;
+        let content = match entry.erased_by {
+            Some(by) if note.tree.size.contains(by) => Content::Erased,
+            Some(_) => {
+                self.has_later_erasure = true;
+                self.compared.erased += 1;
+                return Ok(());
+            }
+            None if leaf.kind == LeafKind::Delete => Content::Delete,
+            None => {
+                let opening = entry.opening()?;
+                metadata = Metadata::parse(opening.metadata)
+                    .map_err(|error| entry.finding(error.to_string()))?;
+                self.compared.values += 1;
+                Content::Value(opening.value, &metadata)
+            }
+        };
+        let is_due = match self.judge.judge(&Version::of(leaf, content)).outcome {
+            Outcome::Result => !self.asked.undecided,
+            outcome => self.asked.undecided && outcome != Outcome::LeftOut,
+        };
+        // A value that the file calls erased, and that is not, is left out, too.
+        if is_due && self.rows.binary_search(&(index, entry.erased_by.is_none())).is_err() {
+            return Err(left_out(index, leaf.key).into());
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,49 @@
+//! The verdict of a signed result, for `scribe query --out` and `scribe verify`.
+
+use scribe_client::wire::QueryCounts;
+use scribe_proof::evidence::signed::SignedResult;
+use scribe_proof::query::{Gap, Open};
+use serde_json::{Value, json};
+
+use crate::cli::output::{say, shell_word};
+
+pub(crate) fn to_json(result: &SignedResult) -> Value {
+    let (asked, tree, gaps) = (&result.asked, result.checkpoint.checkpoint(), result.gaps());
+    json!({
+        "valid": true,
+        "proves": "query",
+        "conclusive": gaps.is_empty(),
+        "open": Vec::from_iter(gaps.iter().map(|gap| gap.name())),
+        "results": result.tally.results,
+        "counts": QueryCounts::from(&result.tally),
+        "prefix": asked.prefix,
+        "filter": asked.query.filter.as_str(),
+        "time": asked.query.time.as_ref().map(ToString::to_string),
+        "from_ms": asked.query.from_ms,
+        "until_ms": asked.query.until_ms,
+        "since": asked.since,
+        "appended_since_ms": asked.appended_since_ms,
+        "at": asked.at,
+        "as_of_ms": asked.as_of_ms,
+        "limit": asked.limit,
+        "undecided": asked.undecided,
+        "signers": result.signers.signed,
+        "nodes": result.signers.nodes,
+        "origin": tree.origin,
+        "tree_size": tree.size.get(),
+        "root_hash": tree.root.to_hex(),
+        "sentences": result.sentences(),
+    })
+}
+
+/// Names the flags that would close a gap.
+pub(crate) fn say_hints(result: &SignedResult) {
+    let absent = result.tally.missing_fields().filter(|field| field.objects == 0);
+    let flags: String =
+        absent.map(|field| format!(" --may-lack {}", shell_word(&field.name))).collect();
+    if !flags.is_empty() && result.gaps().contains(&Gap::Query(Open::MissingField)) {
+        say(format_args!(
+            "hint: if the name is right, `scribe verify FILE{flags}` accepts that no event has it"
+        ));
+    }
+}

@@ -1,0 +1,123 @@
+//! `scribe query --out`: fetches a signed result, and writes it once all of it is verified.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use scribe_client::wire::QueryProgress;
+use scribe_client::{Client, ErrorCode, QueryRequest};
+use scribe_proof::Trust as _;
+use scribe_proof::evidence::signed::{SignedResult, Statement, Verifier};
+
+use super::Arguments;
+use crate::cli::common::draft::Draft;
+use crate::cli::common::searching::filter::{ScanBar, note_rounded_size};
+use crate::cli::common::searching::rows::Rows;
+use crate::cli::common::verifying::evidence::{metadata_of, note_metadata};
+use crate::cli::common::verifying::signed::{say_hints, to_json};
+use crate::cli::common::verifying::signers::{Signers, wrong};
+use crate::cli::output::{Failure, say};
+
+/// How long one part is asked for again while other files have the node's turns.
+const QUEUE_WAIT: Duration = Duration::from_secs(600);
+
+pub(super) async fn write(
+    arguments: &Arguments,
+    request: &QueryRequest,
+    path: &Path,
+) -> Result<(), Failure> {
+    if arguments
+        .csv
+        .as_deref()
+        .is_some_and(|csv| std::path::absolute(csv).ok() == std::path::absolute(path).ok())
+    {
+        return Err(Failure::user("--out and --csv need a file each, found the same for both"));
+    }
+    if arguments.csv.is_none() && !arguments.column.is_empty() {
+        return Err(Failure::user("--column needs --csv here: a signed result has whole events"));
+    }
+    let client = arguments.client.connect()?;
+    let signers = Signers::of(&client, arguments.proof.policy()?).await?;
+    let mut draft = Draft::create(path)?;
+    let mut table = arguments.csv.is_some().then(|| arguments.rows()).transpose()?;
+    let result = fetch(&client, request, arguments.limit, &signers, &mut draft, &mut table).await?;
+    draft.finish()?;
+    table.map(Rows::finish).transpose()?;
+    result.sentences().into_iter().for_each(say);
+    say_hints(&result);
+    note_rounded_size(request, result.asked.at);
+    let is_stdout = |path: &Path| path.as_os_str() == "-";
+    let place = if is_stdout(path) { Path::new("stdout") } else { path }.display();
+    let whose =
+        if signers.is_by_node() { "the policy that the node names" } else { "what you trust" };
+    say(format_args!("Written to {place}, and verified by {whose}."));
+    signers.warn();
+    let output = arguments.client.output();
+    if output.is_json() && !is_stdout(path) && !arguments.csv.as_deref().is_some_and(is_stdout) {
+        output.print("", &to_json(&result))?;
+    }
+    Ok(())
+}
+
+async fn fetch(
+    client: &Client,
+    request: &QueryRequest,
+    limit: Option<u64>,
+    signers: &Signers,
+    draft: &mut Draft,
+    table: &mut Option<Rows<'_>>,
+) -> Result<SignedResult, Failure> {
+    let other =
+        || Failure::verification("the node's file answers another question, and was not written");
+    let mut parts = client.signed_result(request, limit)?;
+    let mut verifier = Verifier::new(signers.policy().clone());
+    let mut bar = ScanBar::new();
+    let mut progress = QueryProgress::default();
+    let mut names = Vec::new();
+    let mut last_part = Instant::now();
+    loop {
+        let part = match parts.next().await {
+            Ok(Some(part)) => part,
+            Ok(None) => break,
+            Err(error)
+                if error.code() == Some(ErrorCode::Overloaded)
+                    && last_part.elapsed() < QUEUE_WAIT =>
+            {
+                continue;
+            }
+            Err(error)
+                if matches!(
+                    error.code(),
+                    Some(ErrorCode::UnknownParameter | ErrorCode::NoSuchPath)
+                ) =>
+            {
+                return Err(Failure::unexpected("the node is too old for signed results")
+                    .hint("ask an upgraded node; a majority of the voters must be upgraded"));
+            }
+            Err(error) => return Err(error.into()),
+        };
+        last_part = Instant::now();
+        for line in part.split_inclusive(|byte| *byte == b'\n') {
+            let Some(row) = verifier.line(line).map_err(wrong)? else { continue };
+            if names.is_empty() {
+                names.extend(metadata_of(&row.receipt).into_keys());
+            }
+            table.iter_mut().try_for_each(|table| table.signed(&row))?;
+        }
+        let asked = verifier
+            .asked()
+            .filter(|asked| request.is_answered_by(asked, limit))
+            .ok_or_else(other)?;
+        draft.write(&part)?;
+        if let Some((note, checkpoint)) = verifier.note().zip(verifier.checkpoint()) {
+            // The verifier has judged the checkpoint. This notes each outside witness that has not cosigned it.
+            drop(signers.evaluate(checkpoint));
+            progress.total = asked.at - asked.leaves().start;
+            progress.done = progress.done.saturating_add(note.range.end - note.range.start);
+            bar.show(progress);
+        }
+    }
+    drop(bar);
+    let Statement::Query(result) = verifier.finish().map_err(wrong)? else { return Err(other()) };
+    note_metadata("the file", names);
+    Ok(*result)
+}

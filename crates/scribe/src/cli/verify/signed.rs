@@ -1,0 +1,156 @@
+//! Verifies a signed result, or the file of one value, and writes its results.
+
+use scribe_proof::evidence::signed::{Row, SignedResult, Statement};
+use scribe_proof::filter::Field;
+use scribe_proof::{LeafKind, Policy};
+
+use super::narrowing::Counts;
+use super::results::{ResultFiles, expect_other_file};
+use super::{Arguments, Report, check_entry};
+use crate::cli::args::read_key;
+use crate::cli::common::searching::filter::parse_filter;
+use crate::cli::common::searching::rows::Rows;
+use crate::cli::common::verifying::evidence::{EvidenceFile, metadata_of};
+use crate::cli::common::verifying::signed::{say_hints, to_json};
+use crate::cli::output::{Failure, Output, say, show_key};
+
+/// # Errors
+/// Exit 3: the file is not valid, or answers another question than the arguments insist on.
+pub(super) fn verify(
+    arguments: &Arguments,
+    file: EvidenceFile<'_>,
+    policy: Policy,
+    output: Output,
+) -> Result<(), Failure> {
+    refuse_older_flags(arguments)?;
+    let path = file.path;
+    expect_other_file(arguments, path)?;
+    let count_by = arguments.narrowing.count_by.clone();
+    let mut counts = count_by.map(|field| Counts::create(field, arguments)).transpose()?;
+    let lists_undecided = file.signed_query().is_some_and(|asked| asked.undecided);
+    let csv = arguments.csv.as_deref().filter(|_| counts.is_none());
+    let mut table = csv
+        .map(|_| Rows::new(output, csv, &arguments.column, None, lists_undecided))
+        .transpose()?;
+    let files = arguments.out_dir.as_deref().map(ResultFiles::create).transpose()?;
+    let statement = file.read_signed(policy, |row, _| {
+        let Some(row) = row else { return Ok(()) };
+        counts.iter_mut().try_for_each(|counts| counts.add(&row.version()))?;
+        table.iter_mut().try_for_each(|table| table.signed(&row))?;
+        files.iter().try_for_each(|files| files.add(&row.receipt, row.value.as_deref()))
+    })?;
+    let (text, json, mismatch, result) = match statement {
+        Statement::Query(mut result) => {
+            result.may_lack.clone_from(&arguments.may_lack);
+            let origin = show_key(result.checkpoint.checkpoint().origin.as_bytes());
+            let text = format!("{}\nledger {origin}", result.sentences().join("\n"));
+            (text, to_json(&result), other_question(arguments, &result)?, Some(result))
+        }
+        Statement::Entry(row) => {
+            let report = report_of(&row);
+            if let Err(failed) = check_entry(arguments, &row.entry) {
+                say(format_args!("the file has entry {} of {}", report.index, report.shown_key));
+                return Err(failed.into_failure(path));
+            }
+            let insists = arguments.insists_on_search()
+                || arguments.prefix.is_some()
+                || arguments.at.is_some();
+            (
+                report.to_text(),
+                serde_json::json!(report),
+                insists.then_some("the flags of a search"),
+                None,
+            )
+        }
+        _ => return Err(Failure::needs_newer("this kind of file needs a newer version of scribe")),
+    };
+    if let Some(flag) = mismatch {
+        result.as_deref().into_iter().for_each(say_hints);
+        return Err(Failure::verification(format!(
+            "verification failed: the file is valid, but does not match {flag}"
+        ))
+        .hint(format!("it says: {}", text.trim_end())));
+    }
+    files.map(ResultFiles::finish).transpose()?;
+    table.map(Rows::finish).transpose()?;
+    if counts.map_or(Ok(false), |counts| counts.print(output))? || arguments.prints_csv() {
+        say(text.trim_end());
+    } else {
+        output.print(text, &json)?;
+    }
+    result.as_deref().into_iter().for_each(say_hints);
+    Ok(())
+}
+
+fn refuse_older_flags(arguments: &Arguments) -> Result<(), Failure> {
+    let (flags, hint) = if arguments.narrowing.narrows() {
+        (
+            "--filter, its period and --undecided",
+            "the signers' statement is about one question. `scribe query --out` writes a file for another, and --query insists on one",
+        )
+    } else if !arguments.metadata.is_empty() || arguments.ground {
+        (
+            "--metadata and --ground",
+            "--column @meta.NAME shows metadata, and the column `kind` says erased or lost",
+        )
+    } else {
+        return Ok(());
+    };
+    Err(Failure::user(format!(
+        "{flags} are for the files of a list, a history or a field index, and this is none"
+    ))
+    .hint(hint))
+}
+
+fn report_of(row: &Row) -> Report {
+    let is_put = row.entry.kind == LeafKind::Put;
+    let report = Report::new(&row.entry, "", true, is_put);
+    let what = if is_put { "with its value" } else { "which DELETED the key" };
+    let verdict = format!(
+        "valid: entry {} of {}, {what}. A newer version may exist.",
+        report.index, report.shown_key
+    );
+    Report { verdict, metadata: metadata_of(&row.receipt), ..report }
+}
+
+/// The first flag that insists on another question.
+fn other_question(
+    arguments: &Arguments,
+    result: &SignedResult,
+) -> Result<Option<&'static str>, Failure> {
+    let (asked, query) = (&result.asked, &result.asked.query);
+    let filter = arguments.query.as_deref().map(parse_filter).transpose()?;
+    let prefix = arguments.prefix.as_deref().map(read_key).transpose()?;
+    let time = arguments.time.as_ref().map(|path| Field::parse(path.as_str()).ok());
+    // A flag that names a part of the question names all of it: a narrower file must not pass.
+    let names_question = filter.is_some()
+        || prefix.is_some()
+        || time.is_some()
+        || arguments.from.or(arguments.until).is_some();
+    let is_whole =
+        asked.since.or(asked.appended_since_ms).is_none() && !result.is_partial && !asked.undecided;
+    let of_question = [
+        ("these flags without --query FILTER; for all events, pass --query ''", filter.is_some()),
+        ("--query", filter.is_some_and(|filter| filter.as_str() == query.filter.as_str())),
+        ("--query without --prefix", prefix.is_some()),
+        ("--prefix", prefix.as_deref() == Some(asked.prefix.as_bytes())),
+        ("--time", time == query.time.clone().map(Some)),
+        ("--from", arguments.from == query.from_ms),
+        ("--until", arguments.until == query.until_ms),
+        (
+            "--query, because it was made with --since, --appended-since, --limit or --undecided",
+            is_whole,
+        ),
+    ];
+    let others = [
+        ("--entry-key", arguments.entry_key.is_none()),
+        ("--value", arguments.value.is_none()),
+        ("--where", arguments.condition.is_none()),
+        ("--current", !arguments.current),
+        ("--ledger-time", !arguments.ledger_time || query.time.is_none()),
+        ("--at", arguments.at.is_none_or(|at| at == asked.at)),
+        ("--conclusive", !arguments.conclusive || result.gaps().is_empty()),
+    ];
+    let mut checks = of_question.into_iter().filter(|_| names_question).chain(others);
+    Ok(checks.find(|(_, fits)| !fits).map(|(flag, _)| flag))
+}

@@ -1,0 +1,245 @@
+//! `scribe query --out`, `scribe prove --values`, and what `verify` and `audit` say of their files.
+
+use std::fs;
+
+use scribe_proof::evidence::signed::{ListHasher, ResultNote, write_note};
+use scribe_proof::{Note, SigningKey, cosignature, sign_note};
+use serde_json::{Value, json};
+
+use crate::cli_files::expect;
+use crate::cli_node::Served;
+use crate::cli_query::append;
+use crate::processes::Processes;
+
+const MARCH: &str = "--time at --from 2026-03-01 --until 2026-04-01";
+
+fn with_events() -> Served {
+    let node = Served::start();
+    let event = |user, at, amount| json!({"user": user, "at": at, "amount": amount});
+    let february = json!({"user": "ann", "at": "2026-02-10", "error": "denied"});
+    append(
+        &node,
+        "t/b/e",
+        [
+            february,
+            event("Ann", "2026-03-02", -40.5),
+            event("ann", "2026-03-03", 7.5),
+            event("bob", "2026-03-04", 1.5),
+        ],
+    );
+    expect(
+        &node,
+        0,
+        "",
+        "scribe put t/a/e 1 && scribe put t/c/e 1 && scribe checkpoint --print policy > policy",
+    );
+    node
+}
+
+#[test]
+fn verdict_is_of_the_typed_question_and_flags_insist_on_it() {
+    let node = with_events();
+    expect(&node, 0, "No others", &format!("scribe query t/b/ user:ann {MARCH} --out file"));
+    let verify = "SCRIBE_POLICY=policy scribe verify";
+    let question = format!("--prefix t/b/ --query user:ann {MARCH}");
+    for (code, text, flags) in [
+        (
+            0,
+            "2 events below t/b/ match «user:ann», with «at» in March 2026 UTC. Each is in the ledger.\nNo others",
+            "",
+        ),
+        (0, "states your policy's only node.", &format!("--conclusive {question}")[..]),
+        (0, "states one holder of the ledger's key.", &format!("--vkey {}", node.vkey)),
+        (0, r#""conclusive":true"#, "--output json"),
+        (0, "1\tAnn\n1\tann\n", "--count-by user"),
+        (0, ",-40.5,", "--csv - --column amount"),
+        (3, "does not match --query", &question.replace("ann", "bob")),
+        (3, "does not match --prefix", &question.replace("t/b/", "t/")),
+        (3, "does not match --until", &question.replace("--until 2026-04-01", "")),
+        (3, "without --query", "--prefix t/b/"),
+        (1, "about one question", "--filter user:ann"),
+    ] {
+        expect(&node, code, text, &format!("{verify} file {flags}"));
+    }
+    expect(
+        &node,
+        0,
+        "",
+        &format!("scribe query t/b/ user:ann {MARCH} --csv a && {verify} file --csv b && cmp a b"),
+    );
+    expect(
+        &node,
+        3,
+        "made with --since",
+        &format!("scribe query t/b/ user:ann {MARCH} --since 5 --out f && {verify} f {question}"),
+    );
+    expect(
+        &node,
+        3,
+        "--may-lack error",
+        &format!("scribe query t/b/ 'error:*' {MARCH} --out f && {verify} f --conclusive"),
+    );
+    expect(&node, 0, "No others", &format!("{verify} f --conclusive --may-lack error"));
+    for (code, text, change) in [
+        (0, "No others", "sed 's/$/\\r/' file | gzip"),
+        (3, "line 3: its note answers another question", "sed 1s/ann/bob/ file"),
+        (3, "line 3: a signature does not fit", "sed 's/counts 2 3/counts 2 4/' file"),
+        (3, "line 4", "sed 4s/7.5/9.5/ file"),
+        (3, "line 5: results are missing", "sed 4d file"),
+        (3, "line 6: the file is cut off", "head -n 5 file"),
+        (2, "newer version", "sed '1s/\"rules\":1/\"rules\":2/' file"),
+        (1, "indented", "sed 's/^{/{\\n/' file"),
+        (1, "zstd", "printf '\\x28\\xb5\\x2f\\xfd...'"),
+    ] {
+        expect(&node, code, text, &format!("rm -f table; {change} > f; {verify} f --csv table"));
+        assert_eq!(node.path("table").exists(), code == 0, "{change}");
+    }
+    expect(
+        &node,
+        0,
+        "No others",
+        &format!("scribe query '' --out f && {verify} f --prefix '' --query ''"),
+    );
+    let other = Served::start();
+    expect(&node, 3, "line 2", &format!("scribe verify file --vkey {}", other.vkey));
+    expect(&node, 3, "not written", &format!("scribe query t/b/ --out none --vkey {}", other.vkey));
+    assert!(!node.path("none").exists());
+}
+
+#[test]
+fn one_file_has_one_value() {
+    let node = with_events();
+    let index = node.json(&["put", "invoices/7", "paid"])["index"].clone();
+    expect(&node, 0, "", "scribe put invoices/70 x && scribe prove invoices/7 --values --out file");
+    let verify = "scribe verify file --policy policy";
+    expect(
+        &node,
+        0,
+        &format!("valid: entry {index} of invoices/7, with its value. A newer"),
+        &format!("{verify} --out-dir out"),
+    );
+    assert_eq!(fs::read_to_string(node.path(&format!("out/{index}.value"))).unwrap(), "paid");
+    expect(&node, 3, "", &format!("{verify} --entry-key invoices/70"));
+    expect(&node, 3, "flags of a search", &format!("{verify} --conclusive"));
+    expect(&node, 3, "line 3", &format!("sed -i 's/\"paid\"/\"open\"/' file; {verify}"));
+    expect(
+        &node,
+        0,
+        "DELETED",
+        &format!(
+            "scribe delete invoices/7 && scribe prove invoices/7 --values --out file && {verify}"
+        ),
+    );
+    expect(
+        &node,
+        1,
+        "erased",
+        &format!(
+            "scribe erase invoices/7 --yes && scribe prove invoices/7 --index {index} --values --out gone"
+        ),
+    );
+    assert!(!node.path("gone").exists());
+}
+
+#[test]
+fn older_files_say_what_they_lack_and_whom_they_name() {
+    let node = with_events();
+    for how in ["t/b/e --history", "t/b/e --history --values", "--prefix t/b/ --values"] {
+        expect(
+            &node,
+            0,
+            "other keys to its reader: t/a/e, t/c/e\n",
+            &format!("scribe prove {how} --out file"),
+        );
+    }
+    expect(&node, 0, "no earlier events", "scribe prove --prefix t/b/ --values --out file");
+    expect(
+        &node,
+        0,
+        "",
+        "scribe index add t/b/e user && scribe prove --prefix t/b/e --where user=ann --all --out file",
+    );
+    let verify = format!(
+        "scribe verify file --policy policy --conclusive {} --filter",
+        MARCH.replace("--", "--filter-")
+    );
+    for (code, text, filter) in [
+        (0, "No others", "user=ann"),
+        (3, "other texts or spellings", "user:ann"),
+        (3, "other texts or spellings", "-user=ann"),
+        (0, "No others", "error:*"),
+        (3, "mistyped", "eror:*"),
+    ] {
+        expect(&node, code, text, &format!("{verify} '{filter}'"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn audit_names_an_event_that_two_voters_hid_and_accepts_a_later_erasure() {
+    let cluster = Processes::start().await;
+    let (url, home) = (cluster.node(1).url(), cluster.node(1).home.clone());
+    let run = |line: &str| {
+        let mut command = crate::processes::command(&home, &Vec::from_iter(line.split(' ')));
+        let (code, out, said) = crate::processes::outcome(command.env("SCRIBE_SERVER", &url));
+        (code, out + &said)
+    };
+    let says = |code, text: &str, line: &str| {
+        let (found, said) = run(line);
+        assert!(found == code && said.contains(text), "{line}: exit {found}: {said}");
+    };
+    says(0, "", r#"put e/1 {"user":"ann"}"#);
+    says(0, "", r#"put e/2 {"user":"bob"}"#);
+    fs::write(
+        home.join("policy"),
+        cluster.ok(&["checkpoint", "--print", "policy", "--server", &url]),
+    )
+    .unwrap();
+    says(0, "state 3 of your policy's 3 nodes", "query e/ user:ann --out true --policy policy");
+    says(0, "the same results and counts", "audit --policy policy --evidence true");
+
+    let text = fs::read_to_string(home.join("true")).unwrap();
+    let [first, checkpoint, page, row, last] = Vec::from_iter(text.lines())[..] else {
+        panic!("{text}")
+    };
+    let page: Value = serde_json::from_str(page).unwrap();
+    let honest =
+        ResultNote::parse(&Note::parse(page["result"].as_str().unwrap()).unwrap().text).unwrap();
+    let key = |id: u64, name: &str| {
+        SigningKey::parse(fs::read_to_string(cluster.node(id).key_dir().join(name)).unwrap().trim())
+            .unwrap()
+    };
+    let forge = |first: &str, note: &ResultNote, rows: &str, liars: &[u64]| {
+        let mut signed = sign_note(&note.to_text(), &[&key(1, "ledger.key")]).unwrap();
+        signed.signatures.extend(liars.iter().map(|id| {
+            cosignature::sign(&note.to_text(), &key(*id, &format!("node-{id}.key")), 1).unwrap()
+        }));
+        let mut file = format!("{first}\n{checkpoint}\n");
+        write_note(&signed.to_text(), &mut file);
+        fs::write(home.join("false"), format!("{file}{rows}{last}\n")).unwrap();
+    };
+    let mut hiding = honest.clone();
+    (hiding.listed, hiding.tally.results) = (ListHasher::default().listed(), 0);
+    forge(first, &hiding, "", &[1]);
+    says(
+        3,
+        "not verified: line 3: too few of the policy's nodes have signed this result; missing: node-2, node-3",
+        "verify false --policy policy",
+    );
+    forge(first, &hiding, "", &[1, 2]);
+    says(0, "No others", "verify false --policy policy");
+    says(3, "e/1", "audit --policy policy --evidence false");
+    let mut miscounted = honest.clone();
+    miscounted.tally.events += 1;
+    forge(first, &miscounted, &format!("{row}\n"), &[1, 2]);
+    says(3, "it counts", "audit --policy policy --evidence false");
+    let (future, mut postdated) = (first.replace(r#""as_of_ms":"#, r#""as_of_ms":1"#), honest);
+    postdated.question = scribe_proof::sha256(future.as_bytes());
+    forge(&future, &postdated, &format!("{row}\n"), &[1, 2]);
+    says(0, "", "erase e/2 --yes");
+    says(3, "claims all entries", "audit --policy policy --evidence false");
+    says(
+        0,
+        "It cannot check the counts, or 1 value erased since",
+        "audit --policy policy --evidence true",
+    );
+}
