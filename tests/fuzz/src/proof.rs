@@ -7,6 +7,8 @@
 mod filters;
 #[path = "search.rs"]
 mod search;
+#[path = "signed.rs"]
+mod signed;
 
 use scribe_proof::answer::ANSWER_LENGTH_MAX;
 use scribe_proof::leaf::{INDEX_STATE_SUBTYPE, INDEX_SUBTYPE};
@@ -24,12 +26,13 @@ use scribe_proof::{
 
 pub use self::filters::filter;
 pub use self::search::{evidence, field, index_declaration, index_state, search_answer};
+pub use self::signed::{result_note, signed_result};
 
 /// A target's name and function.
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets.
-pub const TARGETS: [Target; 20] = [
+pub const TARGETS: [Target; 22] = [
     ("leaf", leaf),
     ("metadata", metadata),
     ("note", note),
@@ -50,6 +53,8 @@ pub const TARGETS: [Target; 20] = [
     ("search_answer", search_answer),
     ("evidence", evidence),
     ("filter", filter),
+    ("result_note", result_note),
+    ("signed_result", signed_result),
 ];
 
 /// The keys of the vectors in `testdata/`: a corpus made from them has valid signatures.
