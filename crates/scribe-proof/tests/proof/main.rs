@@ -10,6 +10,7 @@ mod limits;
 mod notes;
 mod policy_update;
 mod receipts;
+mod results;
 mod rotation;
 mod shown;
 mod tiles;

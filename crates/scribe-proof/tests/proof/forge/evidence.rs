@@ -47,7 +47,7 @@ fn any<'a>(
 }
 
 /// Removes, repeats or moves a line.
-fn shuffle(rng: &mut Rng, lines: &mut Vec<Line>) -> Option<&'static str> {
+pub fn shuffle<T: Clone>(rng: &mut Rng, lines: &mut Vec<T>) -> Option<&'static str> {
     let last = lines.len().checked_sub(1)?;
     let (one, other) =
         (if rng.one_in(6) { last } else { rng.place(last + 1) }, rng.place(last + 1));

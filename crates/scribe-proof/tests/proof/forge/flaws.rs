@@ -239,3 +239,47 @@ flaws! {
         SignatureUnchecked,
     }
 }
+
+flaws! {
+    /// Of signed results, and files of one value.
+    ResultFlaw {
+        /// A checkpoint need not meet the quorum.
+        CheckpointOfOneNode,
+        /// A signature may be of another note.
+        NoteUnbound,
+        /// The ledger need not have signed a note.
+        LedgerUnsigned,
+        /// Signatures are counted, not nodes.
+        SignaturesCounted,
+        /// An outside witness that signs a note counts as a node.
+        OutsidersAsNodes,
+        /// The policy's quorum is enough, without a majority of the nodes.
+        QuorumAlone,
+        /// A note may be of another tree than its checkpoint.
+        AnyTree,
+        /// A note may answer another question.
+        AnyQuestion,
+        /// The ranges need not join.
+        Gaps,
+        /// The last pages may be missing.
+        EndsEarly,
+        /// Anything may stand in place of the last line.
+        AnyEnd,
+        /// The last entries of a page may be missing.
+        EntriesOptional,
+        /// An entry may have another leaf index than its note lists.
+        IndexesUnbound,
+        /// An entry may have another code than its note lists.
+        CodesUnbound,
+        /// A receipt may be of another tree.
+        ReceiptUnchecked,
+        /// The value need not open the commitment.
+        ValueUnchecked,
+        /// The one value may be of another key.
+        AnyKey,
+        /// The one value may be of another leaf index.
+        AnyIndex,
+        /// The one value may have another code than 0.
+        ValueWithheld,
+    }
+}

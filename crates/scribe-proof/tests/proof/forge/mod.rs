@@ -28,6 +28,8 @@ mod plain;
 mod policies;
 mod proofs;
 mod receipts;
+mod results;
+mod results_judge;
 mod rng;
 mod text;
 mod tiles;
@@ -261,6 +263,11 @@ fn evidence() {
 }
 
 #[test]
+fn results() {
+    run::<results::Results>();
+}
+
+#[test]
 fn control_inclusion() {
     control::<proofs::Inclusion>();
 }
@@ -301,6 +308,11 @@ fn control_evidence() {
 }
 
 #[test]
+fn control_results() {
+    control::<results::Results>();
+}
+
+#[test]
 fn shares_add_up_to_100() {
     let shares = [
         proofs::Inclusion::SHARE,
@@ -311,6 +323,7 @@ fn shares_add_up_to_100() {
         receipts::Receipts::SHARE,
         answers::Answers::SHARE,
         evidence::Evidence::SHARE,
+        results::Results::SHARE,
     ];
     assert_eq!(shares.iter().sum::<u64>(), 100);
 }

@@ -254,7 +254,7 @@ impl Inclusion {
 
 impl Forger for Inclusion {
     const KIND: &'static str = "inclusion";
-    const SHARE: u64 = 34;
+    const SHARE: u64 = 33;
     type Case = InclusionCase;
     type Claim = ();
     type Flaw = InclusionFlaw;

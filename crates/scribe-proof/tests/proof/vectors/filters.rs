@@ -1,9 +1,16 @@
 //! `filter.json`, whose outcomes follow from the rules and not from this crate; and the sentences of a summary.
 
-use scribe_proof::Metadata;
-use scribe_proof::filter::{Content, Field, Filter, Version, parse_moment, quoted};
+use scribe_proof::filter::{Content, Field, Filter, RULES, Version, parse_moment, quoted};
 use scribe_proof::query::{GROUPS_MAX, Groups, Judge, Outcome, Query, Report};
-use serde_json::Value;
+use scribe_proof::{Metadata, sha256};
+use serde_json::{Value, json};
+
+use crate::results::{COUNTS, counts_of};
+
+/// The rules, a number of valid cases from the beginning of `filter.json`, and the hash of their inputs, outcomes, times and counts.
+/// New cases go after the last valid one, and get a new row. Change a row only together with `RULES`.
+const PINS: [(u64, usize, &str); 1] =
+    [(1, 137, "b5172389ffa6bf2bdfd0cc3c36ad148c70a00d1a66925ab7979c3fb42ec09930")];
 
 pub fn name_of(outcome: Outcome) -> &'static str {
     match outcome {
@@ -13,8 +20,9 @@ pub fn name_of(outcome: Outcome) -> &'static str {
     }
 }
 
-#[test]
-fn filter_vectors_hold() {
+/// Checks each case. Returns a line for each valid one, with all that voters must agree on.
+fn check_cases(check: fn(&Value, &str, Value)) -> Vec<String> {
+    let mut lines = Vec::new();
     let file: Value =
         serde_json::from_slice(&std::fs::read(crate::vectors::path("filter")).unwrap()).unwrap();
     for case in file["cases"].as_array().unwrap() {
@@ -40,9 +48,58 @@ fn filter_vectors_hold() {
             Some("lost") => Content::Lost,
             _ => Content::Value(text("value").unwrap().as_bytes(), &metadata),
         };
-        let judged = Judge::new(&query).judge(&Version::new(b"k", b"p41", 1_000, content));
-        assert_eq!(Some(name_of(judged.outcome)), text("outcome"), "{name}");
+        let mut judge = Judge::new(&query);
+        let judged = judge.judge(&Version::new(b"k", b"p41", 1_000, content));
+        let counts = counts_of(judge.tally());
+        check(case, "outcome", name_of(judged.outcome).into());
+        let optional = [
+            ("event_ms", json!(judged.event_ms)),
+            ("counts", COUNTS.into_iter().zip(counts).filter(|(_, count)| *count > 0).collect()),
+            ("doubtful", json!(!query.filter.doubts().is_empty())),
+        ];
+        for (member, found) in optional.into_iter().filter(|(member, _)| case.get(member).is_some())
+        {
+            check(case, member, found);
+        }
+        if let Some(words) = case["notes"].as_array() {
+            let notes = query.filter.notes();
+            let fits =
+                notes.iter().zip(words).all(|(note, words)| note.contains(words.as_str().unwrap()));
+            assert!(fits && notes.len() == words.len(), "{name}: {notes:?}");
+        }
+        let inputs = ["filter", "time", "from", "until", "kind", "value"].map(text);
+        let fields =
+            Vec::from_iter(judge.tally().fields.iter().map(|it| (&it.name, it.events, it.objects)));
+        let line =
+            (inputs, &metadata.pairs, name_of(judged.outcome), judged.event_ms, counts, fields);
+        lines.push(json!(line).to_string());
     }
+    lines
+}
+
+#[test]
+fn filter_vectors_hold() {
+    check_cases(|case, member, found| assert_eq!(found, case[member], "{}", case["name"]));
+}
+
+#[test]
+fn outcomes_and_counts_change_only_with_the_number_of_the_rules() {
+    let lines = check_cases(|_, _, _| ());
+    let hash = |count: usize| sha256(lines[..count.min(lines.len())].concat().as_bytes()).to_hex();
+    for (rules, count, pinned) in PINS {
+        assert_eq!(
+            (RULES, &*hash(count)),
+            (rules, pinned),
+            "an outcome, time or count of filter.json has changed, so voters of two versions would disagree; \
+             hint: raise filter::RULES, and then update PINS. If a text that was a time gets another one, \
+             also raise the summaries' MAGIC in crates/scribe-store/src/store/view/selecting/summary.rs"
+        );
+    }
+    let row = (RULES, lines.len(), hash(lines.len()));
+    assert!(
+        PINS.iter().any(|pin| pin.1 == row.1),
+        "filter.json has new cases; hint: add {row:?} to PINS. Raise filter::RULES if the last release decides or counts one differently"
+    );
 }
 
 fn summary(query: &Query, values: &[&str]) -> Vec<String> {
@@ -113,9 +170,9 @@ fn summary_counts_what_is_open_and_names_a_mistyped_field() {
 #[test]
 fn filter_says_where_it_may_not_mean_what_it_seems_to() {
     for (doubtful, words, plain) in [
-        (r#"a:"*\\x""#, "only a star", r#"a:*"\\x" a="*" a:"\u002a""#),
+        (r#"a:"*\\x""#, "only a star", r#"a:*"\\x" b="*" c:"\u002a""#),
         (r#""x*""#, "only a star", "x"),
-        (r#"a="C:\\x\temp""#, "\\t is a control", r#"a="C:\\temp" a="\u0009\"""#),
+        (r#"a="C:\\x\temp""#, "\\t is a control", r#"a="C:\\temp" b="\u0009\"""#),
         ("ip:192.0.2.0/24", "not as a network", r#"ip:"192.0.2.0/24" a:1.2/3"#),
         ("ip=(x OR 2001:db8::/32)", "not as a network", "a:x::y/1"),
         ("-user=bob OR ann", "For a list", "-bob OR ann"),

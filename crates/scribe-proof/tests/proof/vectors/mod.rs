@@ -13,6 +13,7 @@ mod filters;
 mod notes;
 mod random_filters;
 mod receipts;
+mod results;
 mod rotations;
 mod signatures;
 mod trees;
@@ -43,7 +44,7 @@ use crate::common::*;
 /// A file's name, the function that makes its cases, and the one that checks a case.
 type File = (&'static str, fn() -> Vec<Value>, fn(&Value) -> Result<(), String>);
 
-const FILES: [File; 16] = [
+const FILES: [File; 17] = [
     ("leaf", leaf_cases, check_leaf),
     ("commitment", commitment_cases, check_commitment),
     ("tree", tree_cases, check_tree),
@@ -57,6 +58,7 @@ const FILES: [File; 16] = [
     ("answer", answer_about_keys_cases, check_answer_about_keys),
     ("field", field_cases, check_field),
     ("evidence", evidence_cases, check_evidence),
+    ("result", results::result_cases, results::check_result),
     ("rotation", rotation_cases, check_rotation),
     ("witness-request", request_cases, check_request),
     ("witness-answer", answer_cases, check_answer),

@@ -1,0 +1,152 @@
+//! The plain judge of signed results. It compares lines as data. Without a flaw, what it accepts must be what one scan finds.
+
+use crate::forge::flaws::ResultFlaw::{self, *};
+use crate::forge::results::Case;
+use crate::results::*;
+
+#[derive(Debug, PartialEq)]
+pub enum Claim {
+    Query {
+        question: String,
+        entries: Vec<ListedEntry>,
+        counts: [u64; 10],
+        is_partial: bool,
+    },
+    /// Key, leaf index and value.
+    OneValue(Vec<u8>, u64, Option<Vec<u8>>),
+}
+
+struct Judge<'a> {
+    has_outsiders: bool,
+    flaw: Option<ResultFlaw>,
+    lines: &'a [Line],
+    head: Option<Head>,
+}
+
+pub fn judge(case: &Case, flaw: Option<ResultFlaw>) -> Option<Claim> {
+    let (first, lines) = case.lines.split_first()?;
+    let mut judge = Judge { has_outsiders: case.has_outsiders, flaw, lines, head: None };
+    let claim = match first {
+        Line::Query(question) => judge.query(*question)?,
+        Line::OneValue(key, index) => judge.one_value(key, *index)?,
+        _ => return None,
+    };
+    judge.demand(judge.lines == [Line::End], AnyEnd)?;
+    Some(claim)
+}
+
+impl Judge<'_> {
+    fn demand(&self, is_met: bool, unless: ResultFlaw) -> Option<()> {
+        (is_met || self.flaw == Some(unless)).then_some(())
+    }
+
+    /// Reads a checkpoint if one is next. Returns the one in force.
+    fn checkpoint(&mut self) -> Option<Head> {
+        if let [Line::Checkpoint(head, signers), rest @ ..] = self.lines {
+            // The stolen keys sign each checkpoint.
+            self.demand(
+                self.has_outsiders || signers.contains(&2) || signers.contains(&3),
+                CheckpointOfOneNode,
+            )?;
+            self.head
+                .is_none_or(|before| before.size != head.size && before.is_fork == head.is_fork)
+                .then_some(())?;
+            self.head = Some(*head);
+            self.lines = rest;
+        }
+        self.head
+    }
+
+    fn entry(&mut self) -> Option<ListedEntry> {
+        let Line::Entry(entry) = self.lines.split_off_first()? else { return None };
+        self.demand(Some(entry.head) == self.head, ReceiptUnchecked)?;
+        self.demand(*entry == EntryLine::new(entry.head, entry.index, entry.code), ValueUnchecked)?;
+        Some((entry.index, entry.code, entry.value.clone()))
+    }
+
+    fn one_value(&mut self, key: &str, named: u64) -> Option<Claim> {
+        self.checkpoint()?;
+        let (index, code, value) = self.entry()?;
+        self.demand(key == key_of(index), AnyKey)?;
+        self.demand(index == named, AnyIndex)?;
+        self.demand(code == 0, ValueWithheld)?;
+        assert!(self.flaw.is_some() || value == Some(HEAD.value(named)), "a false value");
+        Some(Claim::OneValue(key.into(), named, value))
+    }
+
+    fn signers(&self, page: &Page) -> Option<()> {
+        self.demand(page.signatures.iter().all(|(_, note)| *note == page.note), NoteUnbound)?;
+        let mut signers: Vec<usize> = page.signatures.iter().map(|(signer, _)| *signer).collect();
+        self.demand(signers.contains(&LEDGER), LedgerUnsigned)?;
+        if self.flaw != Some(SignaturesCounted) {
+            signers.dedup();
+        }
+        let last = if self.has_outsiders && self.flaw == Some(OutsidersAsNodes) { 5 } else { 3 };
+        let nodes = signers.iter().filter(|signer| (1..=last).contains(*signer)).count();
+        let needed = if self.has_outsiders && self.flaw == Some(QuorumAlone) { 1 } else { 2 };
+        (nodes >= needed).then_some(())
+    }
+
+    /// Reads a page with its entries.
+    fn page(&mut self, entries: &mut Vec<ListedEntry>) -> Option<PlainNote> {
+        let head = self.checkpoint()?;
+        let Line::Page(page) = self.lines.split_off_first()? else { return None };
+        self.signers(page)?;
+        self.demand(page.note.head == head, AnyTree)?;
+        for (index, code) in &page.note.listed {
+            if !matches!(self.lines, [Line::Entry(_), ..]) {
+                self.demand(false, EntriesOptional)?;
+                break;
+            }
+            let entry = self.entry()?;
+            self.demand(entry.0 == *index, IndexesUnbound)?;
+            self.demand(entry.1 == *code, CodesUnbound)?;
+            entries.push(entry);
+        }
+        Some(page.note.clone())
+    }
+
+    fn query(&mut self, question: Question) -> Option<Claim> {
+        let all = question.leaves();
+        let mut rest = all.clone();
+        let mut entries = Vec::new();
+        let mut counts = [0; 10];
+        let limit = question.limit.map_or(usize::MAX, |limit| limit as usize);
+        loop {
+            let PlainNote { question: answered, range, counts: more, .. } =
+                self.page(&mut entries)?;
+            self.demand(answered == question, AnyQuestion)?;
+            let is_inside = !range.is_empty() && rest.start <= range.start && range.end <= rest.end;
+            ((is_inside || range == rest) && entries.len() <= limit).then_some(())?;
+            if question.oldest_first {
+                self.demand(range.start == rest.start, Gaps)?;
+                rest.start = range.end;
+            } else {
+                self.demand(range.end == rest.end, Gaps)?;
+                rest.end = range.start;
+            }
+            counts = std::array::from_fn(|at| counts[at] + more[at]);
+            if rest.is_empty()
+                || entries.len() == limit
+                || self.flaw == Some(EndsEarly) && self.lines == [Line::End]
+            {
+                break;
+            }
+        }
+        if self.flaw.is_none() {
+            let listed = question.scan(HEAD, all.clone()).listed.into_iter().take(limit);
+            let truth =
+                listed.map(|(index, code)| (index, code, EntryLine::new(HEAD, index, code).value));
+            assert_eq!(entries, Vec::from_iter(truth), "false results of {question:?}");
+            let covered =
+                if question.oldest_first { all.start..rest.start } else { rest.end..all.end };
+            assert_eq!(counts, question.scan(HEAD, covered).counts, "false counts of {question:?}");
+        }
+        Some(Claim::Query {
+            question: question.to_line(),
+            entries,
+            counts,
+            is_partial: !rest.is_empty(),
+        })
+    }
+}

@@ -1,0 +1,264 @@
+//! A small ledger, and what an honest voter finds in it. The model knows each event's user and time, so it reads no JSON.
+
+use std::ops::Range;
+
+use scribe_proof::field::show_time;
+use scribe_proof::{Hash, Leaf, LeafKind, Metadata, commitment, leaf_hash};
+
+use crate::common::{ORIGIN, bare_leaf, encode};
+use crate::events::MARCH;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Content {
+    System,
+    /// Its field `user`, and the day in its field `t`.
+    Event(&'static str, Option<u64>),
+    Unreadable,
+    Delete,
+    Lost,
+    Erased,
+}
+
+/// Each entry was appended on the [`day`] of its leaf index.
+const ENTRIES: [(&str, Content); 18] = [
+    ("", Content::System),
+    ("old/1", Content::Erased),
+    ("old/1", Content::Lost),
+    ("log/1", Content::Event("ann", Some(3))),
+    ("log/2", Content::Event("bob", Some(4))),
+    ("log/1", Content::Event("ann", Some(5))),
+    ("old/1", Content::Event("ann", Some(6))),
+    ("log/2", Content::Event("ann", Some(2))),
+    ("bad/1", Content::Unreadable),
+    ("bad/1", Content::Event("ann", None)),
+    ("bad/2", Content::Erased),
+    ("bad/2", Content::Lost),
+    ("log/2", Content::Delete),
+    ("log/1", Content::Event("ann", Some(13))),
+    ("old/1", Content::Event("ann", Some(20))),
+    ("log/10", Content::Event("bob", Some(15))),
+    ("log/1", Content::Event("ann", Some(16))),
+    ("log/1", Content::Event("bob", Some(17))),
+];
+
+/// The numbers of a note's line `counts`.
+pub const COUNTS: [&str; 10] = [
+    "results",
+    "events",
+    "lost",
+    "erased",
+    "unreadable",
+    "untimed",
+    "zoneless",
+    "in_names",
+    "early",
+    "ahead",
+];
+pub const RESULTS: usize = 0;
+pub const EVENTS: usize = 1;
+pub const ERASED: usize = 3;
+const IN_NAMES: usize = 7;
+pub const EARLY: usize = 8;
+const AHEAD: usize = 9;
+
+pub const fn day(number: u64) -> u64 {
+    MARCH + number * 86_400_000
+}
+
+pub const fn key_of(index: u64) -> &'static str {
+    ENTRIES[index as usize].0
+}
+
+/// The first entries of the ledger, or of a fork in which each event has another value.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Head {
+    pub origin: &'static str,
+    pub size: u64,
+    pub is_fork: bool,
+}
+
+pub const HEAD: Head = Head { origin: ORIGIN, size: 16, is_fork: false };
+
+impl Head {
+    pub fn value(self, index: u64) -> Vec<u8> {
+        match ENTRIES[index as usize].1 {
+            Content::Event(user, time) => {
+                let time = time.map_or("null".into(), |time| format!("{:?}", show_time(day(time))));
+                format!(
+                    r#"{{"t":{time},"user":"{user}","org":{{"id":{}}}}}"#,
+                    u8::from(self.is_fork)
+                )
+                .into()
+            }
+            Content::Unreadable => b"\xff\0<b>".into(),
+            Content::Lost | Content::Erased => b"gone".into(),
+            Content::System | Content::Delete => Vec::new(),
+        }
+    }
+
+    pub fn leaf(self, index: u64) -> Vec<u8> {
+        let kind = match ENTRIES[index as usize].1 {
+            Content::System => return bare_leaf(LeafKind::System, 1, b"", b""),
+            Content::Delete => LeafKind::Delete,
+            _ => LeafKind::Put,
+        };
+        encode(&Leaf {
+            kind,
+            timestamp_ms: day(index),
+            commitment: commitment(
+                &[index as u8; 16],
+                Metadata::EMPTY_ENCODING,
+                &self.value(index),
+            ),
+            key: key_of(index).as_bytes(),
+            author: b"p1",
+            ..Leaf::PUT
+        })
+    }
+
+    pub fn hashes(self) -> &'static [Hash] {
+        static BOTH: std::sync::LazyLock<[[Hash; ENTRIES.len()]; 2]> =
+            std::sync::LazyLock::new(|| {
+                [false, true].map(|is_fork| {
+                    std::array::from_fn(|index| {
+                        leaf_hash(&Head { is_fork, ..HEAD }.leaf(index as u64))
+                    })
+                })
+            });
+        &BOTH[usize::from(self.is_fork)][..self.size as usize]
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Question {
+    pub version: u64,
+    pub rules: u64,
+    pub prefix: &'static str,
+    /// Empty, one `field:text`, or the word `user`.
+    pub filter: &'static str,
+    pub time: Option<&'static str>,
+    pub from_ms: Option<u64>,
+    pub until_ms: Option<u64>,
+    pub since: Option<u64>,
+    pub appended_since_ms: Option<u64>,
+    pub at: u64,
+    pub as_of_ms: u64,
+    pub limit: Option<u64>,
+    pub oldest_first: bool,
+    pub undecided: bool,
+}
+
+/// Its results are 13, 7, 5 and 3.
+pub const ANN: Question = Question {
+    version: 2,
+    rules: 1,
+    prefix: "log/",
+    filter: "user:ann",
+    time: None,
+    from_ms: None,
+    until_ms: None,
+    since: None,
+    appended_since_ms: None,
+    at: 16,
+    as_of_ms: day(15),
+    limit: None,
+    oldest_first: false,
+    undecided: false,
+};
+
+/// The text that voters sign.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PlainNote {
+    pub head: Head,
+    pub question: Question,
+    pub range: Range<u64>,
+    /// Leaf indexes and codes.
+    pub listed: Vec<(u64, u8)>,
+    pub counts: [u64; 10],
+    pub is_empty: bool,
+    /// Events, objects and name.
+    pub fields: Vec<(u64, u64, &'static str)>,
+}
+
+impl Question {
+    pub fn leaves(&self) -> Range<u64> {
+        self.since.unwrap_or(0).min(self.at)..self.at
+    }
+
+    fn covers(&self, index: u64) -> bool {
+        let is_folder = self.prefix.is_empty() || self.prefix.ends_with('/');
+        index > 0
+            && (key_of(index) == self.prefix || is_folder && key_of(index).starts_with(self.prefix))
+    }
+
+    /// The true note about these leaves.
+    pub fn scan(self, head: Head, range: Range<u64>) -> PlainNote {
+        let names = self.filter.split_once(':').map(|(name, _)| name).into_iter().chain(self.time);
+        let end_ms = self.until_ms.filter(|_| self.time.is_none()).unwrap_or(u64::MAX);
+        let mut note = PlainNote {
+            head,
+            question: self,
+            range: range.clone(),
+            listed: Vec::new(),
+            counts: [0; 10],
+            is_empty: !(0..self.at).any(|index| self.covers(index) && day(index) < end_ms),
+            fields: names.map(|name| (0, 0, name)).collect(),
+        };
+        for index in
+            range.filter(|index| self.covers(*index) && Some(day(*index)) >= self.appended_since_ms)
+        {
+            self.count(index, &mut note);
+        }
+        if !self.oldest_first {
+            note.listed.reverse();
+        }
+        note
+    }
+
+    fn count(&self, index: u64, note: &mut PlainNote) {
+        let content = ENTRIES[index as usize].1;
+        let (user, time) = match content {
+            Content::Event(user, time) => (Some(user), time.map(day)),
+            _ => (None, None),
+        };
+        let event_ms = if self.time.is_some() { time } else { Some(day(index)) };
+        let in_period = match (self.from_ms, self.until_ms) {
+            (None, None) => Some(true),
+            (from, until) => {
+                event_ms.map(|ms| (from.unwrap_or(0)..until.unwrap_or(u64::MAX)).contains(&ms))
+            }
+        };
+        if in_period == Some(false) {
+            return;
+        }
+        if matches!(content, Content::Event(..) | Content::Unreadable) {
+            note.counts[EVENTS] += 1;
+            note.counts[AHEAD] += u64::from(event_ms > Some(day(index + 1)));
+            note.counts[IN_NAMES] += u64::from(self.filter == "user" && user.is_some());
+            for (events, objects, name) in &mut note.fields {
+                *events +=
+                    u64::from(*name == "user" && user.is_some() || *name == "t" && time.is_some());
+                *objects += u64::from(*name == "org" && user.is_some());
+            }
+        }
+        let matches = match content {
+            _ if self.filter.is_empty() => Some(true),
+            Content::Delete => Some(false),
+            _ => user.map(|user| self.filter.strip_prefix("user:") == Some(user)),
+        };
+        let code = match (content, matches, in_period) {
+            (_, Some(false), _) => return,
+            (Content::Lost, ..) => 1,
+            (Content::Erased, ..) => 2,
+            (_, None, _) => 3,
+            (_, _, None) => 4,
+            _ => 0,
+        };
+        let is_undecided = matches.and(in_period).is_none();
+        note.counts[if is_undecided { EVENTS + usize::from(code) } else { RESULTS }] += 1;
+        note.counts[EARLY] += u64::from(is_undecided && Some(day(index + 1)) < self.from_ms);
+        if is_undecided == self.undecided {
+            note.listed.push((index, code));
+        }
+    }
+}
