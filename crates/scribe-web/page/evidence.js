@@ -23,13 +23,13 @@ export function timeText(milliseconds) {
 }
 
 /** @param {string} milliseconds */
-const shortTime = (milliseconds) => timeText(milliseconds).replace(".000 ", " ");
+export const shortTime = (milliseconds) => timeText(milliseconds).replace(".000 ", " ");
 
 /** @param {string} count @param {string} noun */
-const counted = (count, noun) => `${grouped(count)} ${noun}${count === "1" ? "" : "s"}`;
+export const counted = (count, noun) => `${grouped(count)} ${noun}${count === "1" ? "" : "s"}`;
 
-/** @param {Question} question */
-function periodText({ from_ms: from, until_ms: until }) {
+/** @param {{from_ms: string | null, until_ms: string | null}} question */
+export function periodText({ from_ms: from, until_ms: until }) {
   return [from && `from ${shortTime(from)}`, until && `before ${shortTime(until)}`].filter(Boolean).join(" and ");
 }
 
@@ -134,6 +134,7 @@ export function facts({ question, at, time_ms: time, results, search, narrowed, 
 /** @param {Row} row */
 function valueText({ kind, value, is_cut: isCut, length = "0", erased_by: by, is_lost: isLost }) {
   if (by) return ["", `${isLost ? "recorded as lost" : "erased"} by entry ${grouped(by)}`];
+  if (kind === "erased" || kind === "lost") return ["", `${kind}, as the signers state`];
   if (kind === "delete") return ["", "deleted"];
   if (typeof value !== "string") return ["", `${counted(length, "byte")}, not text`];
   return [value, isCut ? `… cut here; it has ${counted(length, "byte")}` : value ? "" : "empty"];
@@ -150,21 +151,30 @@ const UNDECIDED = { lost: "lost", erased: "erased", unreadable: "the filter cann
  */
 export function showRows(section, { question, results: inFile, rows, search, narrowed }, listsUndecided) {
   const results = (listsUndecided ? narrowed?.undecided : narrowed?.results) ?? inFile;
+  // A file has the results of one millisecond in random order.
+  if (search) rows.sort((a, b) => Number(a.time_ms) - Number(b.time_ms) || Number(a.finer_ns) - Number(b.finer_ns) || Number(a.index) - Number(b.index));
+  showTable(section, rows, { results, about: question.about, timeField: narrowed?.time_field ?? search?.time_field, listsUndecided });
+}
+
+/**
+ * @param {HTMLElement} section
+ * @param {Row[]} rows the first of `results`
+ * @param {{results: string, about: string, timeField?: string | null, listsUndecided: boolean}} table
+ */
+export function showTable(section, rows, { results, about, timeField, listsUndecided }) {
   /** @param {string} tag @param {string} className @param {(string | Node)[]} children */
   const make = (tag, className, ...children) => {
     const made = Object.assign(document.createElement(tag), { className });
     made.append(...children);
     return made;
   };
-  // A file has the results of one millisecond in random order.
-  if (search) rows.sort((a, b) => Number(a.time_ms) - Number(b.time_ms) || Number(a.finer_ns) - Number(b.finer_ns) || Number(a.index) - Number(b.index));
   const isOpened = rows.some((row) => row.time_ms !== undefined);
   /** @type {[string, (row: Row) => HTMLElement, boolean][]} */
   const all = [
-    [narrowed?.time_field ?? search?.time_field ?? "Written",
+    [timeField ?? "Written",
       (row) => make("td", "time", row.time_ms ? timeText(row.time_ms) : "–", row.finer_ns === null ? " (written)" : ""), isOpened],
     ["Undecided", (row) => make("td", "", UNDECIDED[row.undecided ?? ""] ?? row.undecided ?? ""), listsUndecided],
-    ["Key", (row) => make("td", "code", row.key), rows.some((row) => row.key !== question.about)],
+    ["Key", (row) => make("td", "code", row.key), rows.some((row) => row.key !== about)],
     ["Entry", (row) => make("td", "number", grouped(row.index)), true],
     ["Kind", (row) => make("td", "", row.kind), !isOpened],
     ["Author", (row) => make("td", "code", row.author ?? ""), rows.some((row) => row.author)],

@@ -1,10 +1,10 @@
 // The page: takes what the user drops, asks the verifier (WebAssembly, from crates/scribe-web/src), shows what it said.
-// crates/scribe-web/build-page puts evidence.js before it, in one module.
+// crates/scribe-web/build-page puts evidence.js and signed.js before it, in one module.
 //
 // It judges nothing itself. Everything from outside is shown as text, never as markup. There is no way out of it: the
 // Content-Security-Policy above allows no connection, and the verifier imports no function.
 (() => {
-  const RECEIPT = 0, TRUST = 1, KEY = 2, PIECE = 3; // crates/scribe-web/src/check.rs, `Input`
+  const RECEIPT = 0, TRUST = 1, KEY = 2, PIECE = 3, MAY_LACK = 8; // crates/scribe-web/src/check.rs, `Input`
   const QUERY = { 4: "filter", 5: "filter-time", 6: "filter-from", 7: "filter-until" }; // likewise
   const PIECE_BYTES = 1024 * 1024;
   const at = (id) => document.getElementById(id);
@@ -46,8 +46,14 @@
     const file = files.receipt || new Blob([at("receipt").value.trim()]);
     return (await file.slice(0, 1024).text()).trimStart().startsWith("{") ? file : null;
   }
+  // What the reader has accepted for one file does not count for the next.
+  function forgetFile() {
+    showAbsent(at("absent"), []);
+    delete document.querySelector("main").dataset.proves;
+  }
   function take(name, file) {
     files[name] = file;
+    if (name === "receipt") forgetFile();
     const field = document.querySelector(`[data-field="${name}"]`);
     const area = at(name);
     area.disabled = Boolean(file);
@@ -88,6 +94,7 @@
     at("verdict-hint").textContent = hint || "";
     at("verdict-hint").hidden = !hint;
     at("verdict").dataset.verdict = kind;
+    if (!["checking", "open", "valid"].includes(kind)) at("absent").hidden = true;
     document.querySelector("main").toggleAttribute("data-waiting", kind === "waiting" && at("trusted").hidden);
   }
   function list(id, pairs) {
@@ -289,7 +296,7 @@
     if (keyText !== "" && !put(KEY, key)) {
       return verdict("unreadable", "Cannot read the entry key", "That is longer than any key.");
     }
-    if (evidence) return checkEvidence(evidence, trust, keyText !== "", run);
+    if (evidence) return checkEvidence(evidence, trust, keyText !== "", valueFile, run);
     exports.verify(keyText === "" ? 0 : 1);
     const found = answer();
     showTrusted(trust, found.cosigned || [], found.checkpoint ? found.checkpoint.signed_by : null);
@@ -365,6 +372,7 @@
   }
   // Returns the verifier's last answer; nothing if something else is being checked by now. `table` gets the parts of the CSV file.
   async function readEvidence({ file, hasKey, hasQuery, listsUndecided }, run, tell, table) {
+    put(MAY_LACK, encode(acceptedFields(at("absent")).join("\n")));
     exports.narrowed_begin(hasQuery, listsUndecided, Boolean(table));
     let found = answer(), told = 0;
     for (let place = 0; found.ok && place < file.size; place += PIECE_BYTES) {
@@ -388,6 +396,9 @@
     }
     return found;
   }
+  // The file's sender must not choose the name of a saved value, which may be a program.
+  const ENDINGS = new Map([["application/pdf", "pdf"], ["application/json", "json"], ["text/plain", "txt"], ["image/png", "png"],
+    ["image/jpeg", "jpg"]]);
   let listed = null; // what the table of results is about
   // The page keeps only the rows that it shows, so it verifies the file again.
   async function save(run) {
@@ -395,11 +406,19 @@
     const found = await readEvidence(listed, run, (percent) => say(`Saving: ${percent} %`), table).finally(() => say("Save as CSV"));
     if (!found) return;
     if (!found.ok) throw new Error(sentence(found.error));
-    const href = URL.createObjectURL(new Blob(table, { type: "text/csv" }));
-    element("a", undefined, { href, download: listed.listsUndecided ? "undecided.csv" : "results.csv" }).click();
+    if (found.proves === "entry") {
+      const bytes = new Uint8Array(found.value_hex.length / 2).map((_, place) => parseInt(found.value_hex.slice(2 * place, 2 * place + 2), 16));
+      const ending = ENDINGS.get(found.metadata.content_type.split(";")[0]) ?? "value";
+      return download([bytes], "application/octet-stream", `${found.entry.index}.${ending}`);
+    }
+    download(table, "text/csv", (found.signed?.lists_undecided ?? listed.listsUndecided) ? "undecided.csv" : "results.csv");
+  }
+  function download(parts, type, name) {
+    const href = URL.createObjectURL(new Blob(parts, { type }));
+    element("a", undefined, { href, download: name }).click();
     setTimeout(() => URL.revokeObjectURL(href), 60000);
   }
-  async function checkEvidence(file, trust, hasKey, run) {
+  async function checkEvidence(file, trust, hasKey, valueFile, run) {
     const listsUndecided = at("undecided").checked;
     const hasQuery = listsUndecided || Object.values(QUERY).some((id) => at(id).value.trim() !== "");
     listed = { file, hasKey, hasQuery, listsUndecided };
@@ -408,6 +427,11 @@
     if (!found) return;
     if (!found.ok) {
       if (found.unmet) return notCosigned(found.unmet);
+      if (found.too_few_signers) {
+        return verdict("unreadable", "Not verified: too few nodes have signed", sentence(found.error),
+          "This alone shows no change: a node may have been away, so ask for the file again. If nodes have joined or left, use the "
+          + "policy of the file’s time.");
+      }
       if (found.step === "values") {
         return verdict("unreadable", "Cannot filter this file", sentence(found.error),
           "Ask for a file from “scribe prove” with --values. To verify this one, leave filter and period empty.");
@@ -417,16 +441,43 @@
         : "The file was cut off, damaged or changed, perhaps only by an editor that saved it: believe nothing in it, and ask for it again.";
       return verdict("mismatch", "Does not match", sentence(found.error), hint);
     }
-    const cosigners = trust.witnesses.filter((_, place) => found.cosigned[place]).map((witness) => witness.name);
-    const toKnow = warnings(found, cosigners);
-    at("warnings").querySelector("ul").replaceChildren(...toKnow.map((text) => element("li", text)));
-    at("warnings").hidden = !toKnow.length;
-    list("evidence", facts(found, cosigners));
     showLedger(found.checkpoint);
     showTrusted(trust, found.cosigned, found.checkpoint.signed_by);
+    document.querySelector("main").dataset.proves = found.proves ?? "";
+    if (found.proves === "query") return showSigned(found, hasQuery);
+    if (found.proves === "entry") return showOneValue(found, hasKey, valueFile, run);
+    const cosigners = trust.witnesses.filter((_, place) => found.cosigned[place]).map((witness) => witness.name);
+    showWarnings(warnings(found, cosigners));
+    list("evidence", facts(found, cosigners));
     showRows(at("results"), found, listsUndecided);
     verdict(...headline(found), verdictText(found),
       `As of the first ${grouped(found.at)} entries. Is this the question you mean? A true answer to another one would be valid, too.`);
+  }
+  function showWarnings(texts) {
+    at("warnings").querySelector("ul").replaceChildren(...texts.map((text) => element("li", text)));
+    at("warnings").hidden = !texts.length;
+  }
+  function showSigned({ signed, rows, listed: results }, hasFilter) {
+    showAbsent(at("absent"), signed.absent);
+    showWarnings(signedWarnings(signed, hasFilter));
+    list("evidence", signedFacts(signed));
+    showTable(at("results"), rows, { results, about: signed.prefix, timeField: signed.time_field, listsUndecided: signed.lists_undecided });
+    verdict(...signedHeadline(signed), signed.sentences.join("\n"),
+      "Is this the question you mean? A true answer to another one would be valid, too.");
+  }
+  async function showOneValue({ entry, metadata, rows }, hasKey, valueFile, run) {
+    const compared = valueFile && await checkValue(valueFile, run);
+    if (run !== runs) return;
+    showEntry(entry, metadata);
+    if (compared && !compared.ok) {
+      return verdict("mismatch", "Does not match", sentence(compared.error), "The file is valid, but does not have the value you gave.");
+    }
+    const isPut = entry.kind === "put";
+    showTable(at("results"), isPut ? rows : [], { results: "1", about: entry.key, listsUndecided: false });
+    at("results").querySelector("h2").textContent = "The value";
+    verdict("valid", isPut ? "Valid: in the ledger, with this value" : "Valid: this entry DELETED the key",
+      `Entry ${entry.index} of ${entry.key}, ${isPut ? "with its value" : "which DELETED the key"}. A newer version may exist.`,
+      (isPut ? "You can save the value below. " : "") + (hasKey ? "" : "Is this the entry you mean? The file of another one would be valid, too."));
   }
   async function checkValue(file, run) {
     exports.value_begin(file.size);
@@ -462,8 +513,9 @@
     row.append(element("span", "", { className: "name" }), input, label, remove);
     field.append(row);
   }
-  for (const id of [...Object.values(QUERY), "undecided"]) at(id).addEventListener("input", changed);
-  at("save").addEventListener("click", () => inTurn(runs, save));
+  for (const id of [...Object.values(QUERY), "undecided", "absent"]) at(id).addEventListener("input", changed);
+  at("receipt").addEventListener("input", forgetFile);
+  for (const id of ["save", "save-value"]) at(id).addEventListener("click", () => inTurn(runs, save));
   at("print").addEventListener("click", () => print());
   at("inputs").addEventListener("submit", (event) => event.preventDefault());
   let inside = 0; // dragenter and dragleave come for every element on the way

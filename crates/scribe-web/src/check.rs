@@ -4,6 +4,7 @@
 
 mod evidence;
 mod query;
+mod signed;
 mod table;
 
 use scribe_proof::answer::{ANSWER_LENGTH_MAX, Found};
@@ -12,8 +13,8 @@ use scribe_proof::policy::POLICY_LENGTH_MAX;
 use scribe_proof::query::Query;
 use scribe_proof::{
     Answer, AsOf, Claim, CommitmentHasher, Entry, Included, KEY_LENGTH_MAX, KeyType, LeafKind,
-    Policy, PolicyError, PolicyReport, Prev, Question, Receipt, SearchAnswer, SignedCheckpoint,
-    SystemKind, Trust, VerifierKey, cosignature, readable,
+    Metadata, Policy, PolicyError, PolicyReport, Prev, Question, Receipt, SearchAnswer,
+    SignedCheckpoint, SystemKind, Trust, VerifierKey, cosignature, readable,
 };
 
 use crate::json::Json;
@@ -40,6 +41,8 @@ pub enum Input {
     From,
     /// Its end.
     Until,
+    /// The fields that all events of a signed result may lack, one in each line.
+    MayLack,
 }
 
 impl Input {
@@ -54,6 +57,7 @@ impl Input {
             5 => Some(Input::TimeField),
             6 => Some(Input::From),
             7 => Some(Input::Until),
+            8 => Some(Input::MayLack),
             _ => None,
         }
     }
@@ -65,7 +69,7 @@ impl Input {
             Input::Trust => POLICY_LENGTH_MAX + 1,
             // In quotes, a control character takes six bytes.
             Input::EntryKey => 2 + 6 * KEY_LENGTH_MAX,
-            Input::Piece => PIECE_LENGTH_MAX,
+            Input::Piece | Input::MayLack => PIECE_LENGTH_MAX,
             Input::Filter | Input::TimeField | Input::From | Input::Until => FILTER_LENGTH_MAX + 1,
         }
     }
@@ -74,7 +78,7 @@ impl Input {
 /// The inputs, and what the last calls found.
 #[derive(Debug, Default)]
 pub struct Session {
-    inputs: [Vec<u8>; 8],
+    inputs: [Vec<u8>; 9],
     trust: Option<Trusted>,
     query: Option<Query>,
     entry: Option<Included<Entry>>,
@@ -99,6 +103,13 @@ impl Trust for Trusted {
 }
 
 impl Trusted {
+    fn to_policy(&self) -> Result<Policy, PolicyError> {
+        match self {
+            Trusted::Key(key) => Policy::from_key(key.clone()),
+            Trusted::Policy(policy) => Ok(policy.clone()),
+        }
+    }
+
     /// Reads a ledger key (one word) or a policy (several).
     fn parse(text: &str) -> Result<Trusted, String> {
         let text_trimmed = text.trim();
@@ -369,14 +380,8 @@ impl Session {
         };
         match entry.check_commitment(computed) {
             Ok(metadata) => {
-                let pairs = metadata.pairs.iter().map(|(name, value)| {
-                    Json::Object(vec![("name", Json::text(name)), ("value", Json::text(value))])
-                });
-                let members = vec![
-                    ("ok", Json::Flag(true)),
-                    ("content_type", Json::text(&metadata.content_type)),
-                    ("pairs", Json::List(pairs.collect())),
-                ];
+                let mut members = describe_metadata(metadata);
+                members.push(("ok", Json::Flag(true)));
                 self.tell(members);
             }
             Err(error) => self.fail("value", error),
@@ -465,6 +470,16 @@ fn describe_entry(included: &Included<Entry>) -> Json {
         ("leaf_hash", Json::text(entry.leaf_hash)),
         ("redacted", Json::Flag(entry.kind != LeafKind::System && entry.is_redacted())),
     ])
+}
+
+fn describe_metadata(metadata: &Metadata) -> Vec<(&'static str, Json)> {
+    let pairs = metadata.pairs.iter().map(|(name, value)| {
+        Json::Object(vec![("name", Json::text(name)), ("value", Json::text(value))])
+    });
+    vec![
+        ("content_type", Json::text(&metadata.content_type)),
+        ("pairs", Json::List(pairs.collect())),
+    ]
 }
 
 fn describe_checkpoint(included: &Included<Entry>) -> Json {

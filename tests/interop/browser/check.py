@@ -18,6 +18,7 @@ import threading
 
 sys.dont_write_bytecode = True
 import evidence_page
+import signed_page
 from webdriver import Browser
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -347,6 +348,7 @@ def main():
             behaviour(page, good, directory, shots)
             keyboard_and_names(browser, shots)
             evidence_page.check(page, directory, shots)
+            signed_page.check(page, directory / "signed", shots)
             no_connection(page, directory)
         problems = [line["message"] for line in browser.messages("browser")
                     if line["level"] == "SEVERE" and "Content Security Policy" not in line["message"]

@@ -49,14 +49,18 @@ def verdict_of(case: dict[str, Any]) -> str:
 
 def saved_table(page: Any, path: pathlib.Path) -> list[list[str]]:
     """Presses "Save as CSV", and reads the file."""
+    return list(csv.reader(saved_bytes(page, "save", path).decode().splitlines()))
+
+
+def saved_bytes(page: Any, button: str, path: pathlib.Path) -> bytes:
     page.browser.chromium("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(path.parent))
-    page.browser.run("document.getElementById('save').click()")
+    page.browser.run("document.getElementById(arguments[0]).click()", button)
     deadline = time.monotonic() + 30
     while not (path.exists() and path.stat().st_size):
         if time.monotonic() > deadline:
             sys.exit(f"browser: the page did not save {path.name}")
         time.sleep(0.05)
-    return list(csv.reader(path.read_text().splitlines()))
+    return path.read_bytes()
 
 
 def check_filter(page: Any, cases: list[dict[str, Any]], directory: pathlib.Path, shots: Callable[[str], None]) -> None:

@@ -1,19 +1,21 @@
 //! Reads an evidence file in pieces. It keeps one line, and the rows that the page can show.
 
+use scribe_proof::evidence::signed::begins_signed_file;
 use scribe_proof::evidence::{
-    Asked, Erased, EvidenceError, Hit, LINE_LENGTH_MAX, Proved, Verifier,
+    Asked, Erased, EvidenceError, Hit, LINE_LENGTH_MAX, Proved, Reason, Verifier,
 };
 use scribe_proof::field::FieldPath;
 use scribe_proof::field_index::TIME_END;
 use scribe_proof::query::{Narrowed, Narrowing, NoValues, Outcome, Undecided, field_of_index};
-use scribe_proof::readable;
+use scribe_proof::{Policy, readable};
 
+use super::signed::SignedFile;
 use super::table::Table;
 use super::{Input, Session, Trusted, describe_checkpoint, kind_name, query};
 use crate::json::Json;
 
 /// Most rows that the page shows. All results are verified. Some vectors have more rows than tests keep.
-const ROWS_MAX: usize = if cfg!(test) { 12 } else { 5_000 };
+pub(super) const ROWS_MAX: usize = if cfg!(test) { 12 } else { 5_000 };
 /// Most characters that it shows of a value.
 const VALUE_CHARACTERS_MAX: usize = 1_000;
 /// A line of this length is too long, with any line end and byte order mark.
@@ -23,6 +25,10 @@ const LINE_LENGTH_REFUSED: usize = LINE_LENGTH_MAX + 6;
 #[derive(Debug)]
 pub(super) struct Reading {
     verifier: Verifier<Trusted>,
+    /// For `signed`. The first line takes it.
+    policy: Option<Policy>,
+    /// If the first line begins such a file, this reads all lines in place of `verifier`.
+    signed: Option<SignedFile>,
     /// The beginning of the next line.
     line: Vec<u8>,
     narrowing: Option<Narrowing>,
@@ -62,6 +68,12 @@ impl Reading {
     }
 
     fn end_line(&mut self) -> Result<(), Refused> {
+        if let Some(policy) = self.policy.take().filter(|_| begins_signed_file(&self.line)) {
+            self.signed = Some(SignedFile::new(policy, self.read.table.take().is_some()));
+        }
+        if let Some(signed) = &mut self.signed {
+            return signed.line(&std::mem::take(&mut self.line)).map_err(Refused::Invalid);
+        }
         let hits = self.verifier.line(&self.line).map_err(Refused::Invalid)?;
         self.line.clear();
         hits.iter().try_for_each(|hit| self.take(hit).map_err(Refused::Bare))
@@ -102,9 +114,6 @@ impl Reading {
     }
 
     fn end(mut self) -> Result<(Proved, Option<Narrowed>, Read), Refused> {
-        if !self.line.is_empty() {
-            self.end_line()?;
-        }
         let proved = self.verifier.finish().map_err(Refused::Invalid)?;
         let narrowed = self.narrowing.map(|narrowing| narrowing.finish(&proved)).transpose();
         self.read.table.iter_mut().for_each(Table::flush);
@@ -133,10 +142,16 @@ impl Session {
         if has_query && self.query.is_none() {
             return self.fail("filter", "give a valid filter first");
         }
+        let policy = match trusted.to_policy() {
+            Ok(policy) => policy,
+            Err(error) => return self.fail("trust", error),
+        };
         let lists_undecided = has_query && lists_undecided;
         let table = writes_csv.then(|| Table::new(lists_undecided));
         self.reading = Some(Reading {
             verifier: Verifier::new(trusted.clone()),
+            policy: Some(policy),
+            signed: None,
             line: Vec::new(),
             narrowing: self.query.as_ref().filter(|_| has_query).map(Narrowing::new),
             lists_undecided,
@@ -154,24 +169,38 @@ impl Session {
         if let Err(refused) = reading.piece(&self.inputs[Input::Piece as usize]) {
             return self.refuse(refused);
         }
-        let (results, csv) = (Json::text(reading.read.results), reading.read.csv());
-        self.tell(vec![("ok", Json::Flag(true)), ("results", results), ("csv", csv)]);
+        let (results, csv) = match &mut reading.signed {
+            Some(signed) => (signed.listed, signed.csv()),
+            // The first line decides which columns the table has.
+            None if reading.policy.is_some() => (0, Json::text("")),
+            None => (reading.read.results, reading.read.csv()),
+        };
+        self.tell(vec![("ok", Json::Flag(true)), ("results", Json::text(results)), ("csv", csv)]);
     }
 
     /// See [`crate::evidence_end`]. Answers `{ok, question, at, time_ms, results, erased, lost, rows, csv, search, narrowed, checkpoint,
-    /// cosigned}`, or an error as [`Session::evidence_piece`] does.
+    /// cosigned}`, or an error as [`Session::evidence_piece`] does. `signed.rs` has the answer for its files.
     pub fn evidence_end(&mut self, has_key: bool) {
-        let (proved, narrowed, mut read) = match self.reading.take().map(Reading::end) {
-            None => return self.fail("evidence", "no evidence file was started"),
-            Some(Err(refused)) => return self.refuse(refused),
-            Some(Ok(ended)) => ended,
+        let Some(mut reading) = self.reading.take() else {
+            return self.fail("evidence", "no evidence file was started");
+        };
+        if !reading.line.is_empty()
+            && let Err(refused) = reading.end_line()
+        {
+            return self.refuse(refused);
+        }
+        if let Some(file) = reading.signed {
+            return self
+                .signed_end(file, has_key)
+                .unwrap_or_else(|error| self.refuse(Refused::Invalid(error)));
+        }
+        let (proved, narrowed, mut read) = match reading.end() {
+            Err(refused) => return self.refuse(refused),
+            Ok(ended) => ended,
         };
         let (about, question) = describe_question(&proved.asked);
-        let given = readable::read_key(&self.inputs[Input::EntryKey as usize]);
-        if has_key && !given.is_ok_and(|given| given == about) {
-            let about = readable::show_key(about);
-            return self
-                .fail("key", format!("the file is about {about}, not about the key you gave"));
+        if has_key && self.refuses_key(about) {
+            return;
         }
         // A later state entry says nothing about the time of an earlier size.
         let state_ms =
@@ -220,6 +249,17 @@ impl Session {
         ]);
     }
 
+    /// Answers with an error if the file is about another key or prefix than the user gave.
+    pub(super) fn refuses_key(&mut self, about: &[u8]) -> bool {
+        let given = readable::read_key(&self.inputs[Input::EntryKey as usize]);
+        let is_other = !given.is_ok_and(|given| given == about);
+        if is_other {
+            let about = readable::show_key(about);
+            self.fail("key", format!("the file is about {about}, not about the key you gave"));
+        }
+        is_other
+    }
+
     fn refuse(&mut self, refused: Refused) {
         self.reading = None;
         let error = match &refused {
@@ -231,6 +271,7 @@ impl Session {
             ("step", Json::text(error.step())),
             ("error", Json::text(error)),
             ("later", Json::Flag(error.needs_newer_version())),
+            ("too_few_signers", Json::Flag(matches!(error.reason, Reason::TooFewSigners(_)))),
             ("unmet", Json::maybe(error.missing_cosignature())),
         ]);
     }
@@ -281,12 +322,7 @@ fn row(
         ]);
     }
     if let Some(opened) = opened {
-        let text = str::from_utf8(&opened.value).ok();
-        let cut = text.and_then(|text| text.char_indices().nth(VALUE_CHARACTERS_MAX));
-        let shown = text.map(|text| {
-            let lines = text[..cut.map_or(text.len(), |(at, _)| at)].split('\n');
-            lines.map(readable::line).collect::<Vec<_>>().join("\n")
-        });
+        members.extend(describe_value(&opened.value));
         members.extend([
             ("time_ms", Json::maybe(event_ms)),
             (
@@ -294,12 +330,23 @@ fn row(
                 Json::maybe(time.map_or(Some(0), |time| time.nanoseconds_in(&opened.value))),
             ),
             ("author", Json::text(readable::show_key(&opened.entry.author))),
-            ("value", shown.map_or(Json::Null, Json::Text)),
-            ("is_cut", Json::Flag(cut.is_some())),
-            ("length", Json::text(opened.value.len())),
         ]);
     }
     Json::Object(members)
+}
+
+pub(super) fn describe_value(value: &[u8]) -> [(&'static str, Json); 3] {
+    let text = str::from_utf8(value).ok();
+    let cut = text.and_then(|text| text.char_indices().nth(VALUE_CHARACTERS_MAX));
+    let shown = text.map(|text| {
+        let lines = text[..cut.map_or(text.len(), |(at, _)| at)].split('\n');
+        lines.map(readable::line).collect::<Vec<_>>().join("\n")
+    });
+    [
+        ("value", shown.map_or(Json::Null, Json::Text)),
+        ("is_cut", Json::Flag(cut.is_some())),
+        ("length", Json::text(value.len())),
+    ]
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The table that the page saves. It has the columns and the order of `scribe verify --csv`.
 
+use scribe_proof::evidence::signed::Row;
 use scribe_proof::evidence::{Erased, Hit};
 use scribe_proof::field::{FieldPath, show_time};
 use scribe_proof::query::{ENTRY_COLUMNS, Undecided, csv_row, value_cell};
@@ -54,7 +55,21 @@ impl Table {
         csv_row(cells.into_iter().chain(undecided.map(|reason| reason.name())))
     }
 
-    /// Adds a row of a list or a history.
+    /// The row of a version in a signed result.
+    pub(super) fn signed_row(row: &Row, kind: &str) -> String {
+        let cells: [&str; 7] = [
+            &row.entry.index().to_string(),
+            &show_key(&row.entry.key),
+            kind,
+            &row.event_ms.map(with_milliseconds).unwrap_or_default(),
+            &with_milliseconds(row.entry.timestamp_ms),
+            &String::from_utf8_lossy(&row.entry.author),
+            &row.value.as_deref().map(value_cell).unwrap_or_default(),
+        ];
+        csv_row(cells.into_iter().chain(row.undecided.map(|reason| reason.name())))
+    }
+
+    /// Adds a row of a list, a history or a signed result.
     pub(super) fn push(&mut self, row: &str) {
         self.text += row;
     }

@@ -1,0 +1,96 @@
+"""The part of check.py that gives signed results and files of one value to the page."""
+
+from __future__ import annotations
+
+import json
+import pathlib
+import sys
+from collections.abc import Callable
+from typing import Any
+
+from evidence_page import ROOT, ROWS, saved_bytes, saved_table
+
+
+class Auditor:
+    def __init__(self, page: Any, directory: pathlib.Path) -> None:
+        self.page = page
+        self.directory = directory
+        self.cases = {case["name"]: case for case in json.loads((ROOT / "testdata/vectors/result.json").read_text())["cases"]}
+
+    def give(self, name: str, verdict: str, *says: str) -> str:
+        case = self.cases[name]
+        path = self.directory / f"{name}.evidence"
+        path.write_bytes(case["evidence"].encode())
+        self.page.paste("trust", case["policy"])
+        self.page.choose("receipt", path)
+        said: str = self.page.expect(name, verdict, says)
+        rows = [] if name == "one delete" else [entry["index"] for entry in case.get("entries", [])]
+        expect(f"{name}: the rows", self.page.browser.run(ROWS), rows)
+        expect(f"{name}: “no others”", "no others" in said.lower(), verdict == "valid" and "open" in case)
+        return said
+
+    def sees(self, name: str) -> object:
+        return self.page.browser.run("return document.getElementById(arguments[0]).offsetParent !== null", name)
+
+
+def expect(what: str, found: object, expected: object) -> None:
+    if found != expected:
+        sys.exit(f"browser: {what}: found {found!r}, must be {expected!r}")
+
+
+def check_queries(auditor: Auditor, shots: Callable[[str], None]) -> None:
+    page, give = auditor.page, auditor.give
+    page.paste("filter", "user:bob")
+    give("several pages", "valid", "4 events below log/ match «user:ann»", "that you typed are not used")
+    expect("the controls", [auditor.sees(name) for name in ("filter", "save", "save-value")], [False, True, False])
+    page.paste("filter", "")
+    give("only early versions", "valid", "among the newer entries", "2 of your policy's 3 nodes")
+    shots("12-signed")
+    give("markup in the filter", "valid", "<b>é</b>")
+    give("the ledger's key alone", "valid", "Only the ledger’s key vouches")
+    give("a limit", "open", "the file stops at its limit")
+    give("erased results", "open", "erased, as the signers state", "deleted")
+    table = saved_table(page, auditor.directory / "results.csv")
+    expect("the saved entries", [row[0] for row in table], ["index", *map(str, range(15, 0, -1))])
+    expect("an erased row", table[-1], ["1", "old/1", "erased", *["2026-03-02T00:00:00.000Z"] * 2, "p1", ""])
+    give("the list of undecided versions", "open", "4 undecided versions")
+    shots("13-signed-undecided")
+    reasons = [row[-1] for row in saved_table(page, auditor.directory / "undecided.csv")]
+    expect("the saved reasons", reasons, ["undecided", "lost", "erased", "untimed", "unreadable"])
+
+    give("a missing field", "open", "«usr» is spelled right")
+    shots("14-missing-field")
+    for verdict in ("valid", "open", "valid"):
+        page.browser.run("document.querySelector('#absent input').click()")
+        page.expect("a click on the field's box", verdict, ["«usr» is spelled right"])
+    # The next file lacks the same field, and does not inherit the tick.
+    give("an accepted field", "open")
+    give("an object cannot be accepted", "open")
+    expect("a box for an object", auditor.sees("absent"), False)
+
+    give("a dropped last entry", "mismatch", "Line 9", "believe nothing")
+    for name, says in [("a newer version", "Needs a newer"), ("newer rules", "Needs a newer"), ("one node of three", "node-3")]:
+        expect(f"{name}: talk of tampering", "believe nothing" in give(name, "unreadable", says), False)
+    shots("15-too-few-signers")
+
+
+def check_one_value(auditor: Auditor, shots: Callable[[str], None]) -> None:
+    page, path = auditor.page, auditor.directory / "8.value"
+    auditor.give("one delete", "valid", "DELETED")
+    auditor.give("one value", "valid", "Entry 8 of bad/1, with its value. A newer version may exist.")
+    expect("the controls", [auditor.sees(name) for name in ("filter", "save", "save-value")], [False, False, True])
+    shots("16-one-value")
+    expect("the saved value", saved_bytes(page, "save-value", path), b"\xff\0<b>")
+    page.paste("value", "another")
+    page.expect("another value beside the file", "mismatch", ["does not have the value you gave"])
+    page.choose("value", path)
+    page.expect("the saved value beside the file", "valid")
+
+
+def check(page: Any, directory: pathlib.Path, shots: Callable[[str], None]) -> None:
+    directory.mkdir()
+    page.open()
+    auditor = Auditor(page, directory)
+    check_queries(auditor, shots)
+    check_one_value(auditor, shots)
+    print("browser: a signed result is green only if it is conclusive; the page saves its table, and one value")
