@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Verify an evidence file of a Scribe ledger (a search, a list or a history) without any Scribe software.
+"""Verify an evidence file of a Scribe ledger (a query, one value, a search, a list or a history) without any Scribe software.
 
 Written from docs/format-search.md, with verify_receipt.py and verify_answer.py beside it. It reads the file as a stream.
-Exit 0: the results are true and complete, for the question that is printed. Exit 1: a file or argument is wrong.
+The file of a query or of one value also needs signed_result.py. A query's filter is not applied again, nor checked for doubts.
+Exit 0: the file is valid. Read the question that is printed, and what it leaves open. Exit 1: a file or argument is wrong.
 Exit 2: the file needs a newer version. Exit 3: something does not match.
 """
 
@@ -13,6 +14,7 @@ import base64
 import bisect
 import contextlib
 import datetime
+import importlib
 import json
 import re
 import shutil
@@ -270,6 +272,11 @@ FIRST = {
     "list": {"prefix": bytes, "values": bool},
     "history": {"key": bytes, "values": bool},
 }
+OPTIONAL: dict[str, type] = {"time": str, "from_ms": int, "until_ms": int, "since": int, "appended_since_ms": int, "limit": int}
+FIRST_SIGNED: dict[str, dict[str, type]] = {
+    "query": {"rules": int, "prefix": str, "filter": str, "at": int, "as_of_ms": int, "oldest_first": bool, "undecided": bool},
+    "entry": {"key": bytes, "index": int},
+}
 LINES: list[dict[str, type]] = [
     {"checkpoint": str, "consistency": str},
     {"answer": str},
@@ -332,6 +339,8 @@ class Evidence:
         self.at: int | None = None
         self.reach = self.untimed = self.erased = 0
         self.first_page: Page | None = None
+        self.line = b""
+        self.signed: Any = None
 
     def evaluate(self, note: Any) -> None:
         """Stands in for the policy: each proof gets a checkpoint whose signatures were verified before."""
@@ -342,7 +351,8 @@ class Evidence:
         self.line_number += 1
         check(line, "evidence: the file is cut off")
         line = line.removeprefix(b"\xef\xbb\xbf") if self.line_number == 1 else line
-        check(len(line.removesuffix(b"\n").removesuffix(b"\r")) <= LINE_MAX, "evidence: the line is too long")
+        self.line = line.removesuffix(b"\n").removesuffix(b"\r")
+        check(len(self.line) <= LINE_MAX, "evidence: the line is too long")
         members = None
         with contextlib.suppress(ValueError):
             members = read_json(line)
@@ -353,6 +363,9 @@ class Evidence:
     def read_question(self) -> None:
         members = self.read_line()
         version = next((value for name, value in members if name == "scribe_evidence"), None)
+        if isinstance(version, Number) and version == "2" and dict(members).get("proves") in list(FIRST_SIGNED):
+            self.read_signed_question(members)
+            return
         if isinstance(version, Number) and receipts.decimal(version) > 1:
             raise NeedsNewerVersion(f"the file has version {version}")
         for proves, types in FIRST.items():
@@ -360,6 +373,18 @@ class Evidence:
             if fields and (fields["scribe_evidence"], fields["proves"]) == (1, proves):
                 self.asked = fields
         check(self.asked, "evidence: the first line has no question")
+
+    def read_signed_question(self, members: Members) -> None:
+        given = dict(members)
+        types = {"scribe_evidence": int, "proves": str, **FIRST_SIGNED[given["proves"]]}
+        if given["proves"] == "query":
+            if isinstance(given.get("rules"), Number) and receipts.decimal(given["rules"]) > 1:
+                raise NeedsNewerVersion(f"the file's filter has rules {given['rules']}")
+            types |= {name: type(None) if given.get(name) is None else kind for name, kind in OPTIONAL.items()}
+        self.asked = read_fields(members, types) or {}
+        check(self.asked, "evidence: the first line has no question")
+        # The other kinds of file do without this module.
+        self.signed = importlib.import_module("signed_result").SignedFile(self)
 
     def next(self, *names: str) -> dict[str, Any]:
         """The next line, which must be of one of these kinds. A checkpoint may come before a proof."""
@@ -373,9 +398,9 @@ class Evidence:
             check(self.note and line[name].find("\n\n") == len(line[name]) - 2 > 0, "evidence: the proof is malformed")
         return line
 
-    def read_any(self) -> dict[str, Any]:
+    def read_any(self, kinds: list[dict[str, type]] = LINES) -> dict[str, Any]:
         members = self.read_line()
-        for types in LINES:
+        for types in kinds:
             if fields := read_fields(members, types):
                 return fields
         raise ValueError("evidence: the line has other fields than the format")
@@ -491,10 +516,15 @@ class Evidence:
             yield from self.named(versions[::-1])
             before = since
 
-    def results(self) -> Iterator[Result]:
+    def results(self) -> Iterator[Any]:
+        """Each is a `Result`, or an `Entry` of signed_result.py."""
         self.read_question()
-        yield from {"find": self.find, "list": self.keys, "history": self.history}[self.asked["proves"]]()
-        check(self.after_page("end"), "evidence: the last line is malformed")
+        if self.signed:
+            yield from self.signed.entries()
+        else:
+            yield from {"find": self.find, "list": self.keys, "history": self.history}[self.asked["proves"]]()
+            check(self.after_page("end"), "evidence: the last line is malformed")
+        self.line_number += 1
         while rest := self.file.read(1 << 16):
             check(not rest.strip(b"\r\n"), "evidence: something follows the last line")
 
@@ -534,8 +564,8 @@ def summary(evidence: Evidence, count: int) -> Iterator[str]:
     yield f"{warning}The search covers the ledger up to {show_time(page.time_ms)}"
 
 
-def row(result: Result) -> str:
-    fields: dict[str, Any] = {"index": result.leaf_index, "kind": result.kind}
+def row(result: Result, **more: object) -> str:
+    fields: dict[str, Any] = {"index": result.leaf_index, "kind": result.kind, **more}
     if result.erased_by is not None:
         fields["erased_by"] = result.erased_by
     for name, data in (("key", result.key), ("value", result.value)):
@@ -545,6 +575,10 @@ def row(result: Result) -> str:
             except UnicodeDecodeError:
                 fields[f"{name}_base64"] = base64.b64encode(data).decode()
     return json.dumps(fields if result.time_ms is None else {**fields, "time": show_time(result.time_ms)})
+
+
+def signed_row(entry: Any) -> str:
+    return row(Result(*entry[:4]), code=entry.code, ledger_time=show_time(entry.ledger_ms))
 
 
 def fail(code: int, message: str) -> NoReturn:
@@ -564,6 +598,7 @@ def main() -> None:
     trust.add_argument("--vkey", help="the ledger's public key")
     trust.add_argument("--policy", type=argparse.FileType("rb"), help="a file that says whose signatures you demand")
     parser.add_argument("--results", action="store_true", help="also print each result as a line of JSON")
+    parser.add_argument("--may-lack", action="append", default=[], metavar="FIELD", help="accept that no event has it")
     args = parser.parse_args()
     try:
         policy = receipts.Policy(args.policy.read().decode() if args.policy else f"log {args.vkey}\nquorum none\n")
@@ -576,14 +611,18 @@ def main() -> None:
             for result in evidence.results():
                 count += 1
                 if args.results:
-                    print(row(result), file=rows)
+                    print(signed_row(result) if evidence.signed else row(result), file=rows)
         except OSError as error:
             fail(1, str(error))
+        except ModuleNotFoundError:
+            fail(1, "this kind of file needs signed_result.py beside this program")
         except NeedsNewerVersion as error:
             fail(2, f"{error}; it needs a newer version of this program")
         except ValueError as error:
+            if evidence.signed and evidence.signed.has_too_few_signers:
+                fail(3, f"not verified: line {evidence.line_number}: {error}. A node may have been away: ask again")
             fail(3, f"verification failed: line {evidence.line_number}: {error}")
-        for line in summary(evidence, count):
+        for line in evidence.signed.summary(args.may_lack, show_time) if evidence.signed else summary(evidence, count):
             print(receipts.visible(line), file=sys.stderr if args.results else sys.stdout)
         rows.seek(0)
         shutil.copyfileobj(rows, sys.stdout)

@@ -1,0 +1,238 @@
+"""The part of verify_evidence.py that verifies a signed result, or the file of one value.
+
+It follows docs/format-results.md, whose steps the comments name. It has no filter, so it leaves out step 6.
+"""
+
+from __future__ import annotations
+
+import collections
+import hashlib
+import re
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import verify_receipt
+
+if TYPE_CHECKING:
+    from verify_evidence import Evidence
+
+# It has no type annotations.
+receipts: Any = verify_receipt
+check: Callable[[object, str], None] = receipts.check
+
+DAY_MS = 86_400_000
+# What the codes 1 to 4 mean.
+UNDECIDED = ("lost", "erased", "unreadable", "untimed")
+COUNTS = ("results", "events", *UNDECIDED, "zoneless", "in_names", "early", "ahead")
+NOTE = re.compile(
+    r"scribe-ledger/result/v1\norigin (?P<origin>.+)\ntree (?P<size>\d+) (?P<root>.+)\nquestion (?P<question>.+)\n"
+    r"range (?P<first>\d+) (?P<end>\d+)\nlisted (?P<listed>\d+) (?P<hash>.+)\ncounts(?P<counts>(?: \d+){10})\n"
+    r"empty (?P<empty>[01])\n(?P<fields>(?:field \d+ \d+ .+\n)*)"
+)
+LINES: list[dict[str, type]] = [
+    {"checkpoint": str, "consistency": str},
+    {"result": str},
+    {"entry": str, "value": bytes, "code": int},
+    {"entry": str, "code": int},
+    {"end": bool},
+]
+
+
+class Entry(NamedTuple):
+    key: bytes
+    leaf_index: int
+    kind: str
+    value: bytes | None
+    ledger_ms: int
+    code: int
+
+
+class Note:
+    """The note of a page. Nothing in it is true before its signatures are verified."""
+
+    def __init__(self, whole: str) -> None:
+        text, _, block = whole.rpartition("\n\n")
+        self.text = text + "\n"
+        parts = NOTE.fullmatch(self.text)
+        if not parts or len(whole.encode()) > 131072 or re.search("[\0-\x09\x0b-\x1f]", whole):
+            raise ValueError("the note is malformed")
+        # A checkpoint has the same lines of signatures.
+        tree = receipts.Checkpoint(f"{parts['origin']}\n{parts['size']}\n{parts['root']}\n\n{block}")
+        self.signatures = tree.signatures
+        self.tree = (tree.origin, tree.size, tree.root)
+        self.question, self.hash = map(receipts.unbase64, parts.group("question", "hash"))
+        self.first, self.end, self.listed = map(receipts.decimal, parts.group("first", "end", "listed"))
+        self.counts = {COUNTS[at]: receipts.decimal(digits) for at, digits in enumerate(parts["counts"].split())}
+        self.is_empty = parts["empty"] == "1"
+        fields = re.findall(r"field (\d+) (\d+) (.+)\n", parts["fields"])
+        self.fields = [(name, receipts.decimal(events), receipts.decimal(objects)) for events, objects, name in fields]
+
+
+class SignedFile:
+    """The lines after the first. Its fields are true only when `entries` has ended without an error."""
+
+    def __init__(self, evidence: Evidence) -> None:
+        self.evidence = evidence
+        self.asked = evidence.asked
+        self.question = receipts.sha256(evidence.line)
+        self.counts: collections.Counter[str] = collections.Counter()
+        self.field_events: collections.Counter[str] = collections.Counter()
+        self.field_objects: collections.Counter[str] = collections.Counter()
+        self.is_empty: bool | None = None
+        self.is_partial = self.has_erased_result = self.is_delete = self.has_too_few_signers = False
+        self.signer_counts: set[int] = set()
+        self.nodes: set[str] = set()
+
+    def next(self, name: str, allows_checkpoint: bool = False) -> dict[str, Any]:
+        line = self.evidence.read_any(LINES)
+        if allows_checkpoint and "checkpoint" in line:
+            self.evidence.take_checkpoint(line["checkpoint"], receipts.unbase64(line["consistency"]))
+            return self.next(name)
+        check(name in line, f"expected {name}, found {', '.join(line)}")
+        check(self.evidence.note, "no checkpoint is before this line")
+        return line
+
+    def entry(self, line: dict[str, Any]) -> Entry:
+        proof, value = line["entry"], line.get("value")
+        check(proof.find("\n\n") == len(proof) - 2 > 0, "the proof is malformed")
+        receipt = proof + self.evidence.note.whole
+        index, (kind, key, time_ms, commitment), opening, _, _ = receipts.verify(receipt, self.evidence)
+        if line["code"] in (1, 2):
+            check(kind == "put" and not opening and value is None, "a lost or erased version must be a redacted put")
+        elif not opening or value is None:
+            raise ValueError("the value or its salt is missing")
+        else:
+            found = receipts.sha256(b"scribe/entry/v1\n", opening, len(value).to_bytes(8, "big"), value)
+            check(found == commitment, "the value is not what the leaf commits to")
+        return Entry(key, index, kind, value, time_ms, line["code"])
+
+    def verify_signers(self, note: Note) -> None:
+        """Step 2."""
+        policy, checkpoint = self.evidence.policy, self.evidence.note
+        ledgers = [key.name for key in policy.logs if key.find(note) is not None]
+        check(checkpoint.origin in ledgers, "no ledger key that you trust has signed the note")
+        node_name = re.escape(checkpoint.origin) + "/node/(0|[1-9][0-9]*)"
+        self.nodes = {name for name, key in policy.witnesses.items() if re.fullmatch(node_name, key.name)}
+        signers = {
+            name for name, key in policy.witnesses.items() if key.find(note if name in self.nodes else checkpoint) is not None
+        }
+        count = len(signers & self.nodes)
+        if (self.nodes and 2 * count <= len(self.nodes)) or not policy.units[policy.quorum[0]](signers):
+            self.has_too_few_signers = True
+            raise ValueError(f"too few of the policy's nodes have signed; missing: {', '.join(sorted(self.nodes - signers))}")
+        self.signer_counts.add(count)
+
+    def note(self) -> Note:
+        """Steps 1, 2 and 4."""
+        note = Note(self.next("result", allows_checkpoint=True)["result"])
+        tree = self.evidence.note
+        check(note.tree == (tree.origin, tree.size, tree.root), "the note is not of the checkpoint before it")
+        check(tree.size >= self.asked["at"], "the checkpoint does not cover the question")
+        check(note.question == self.question, "the note answers another question than the first line")
+        self.verify_signers(note)
+        undecided = sum(note.counts[name] for name in UNDECIDED)
+        listed = undecided if self.asked["undecided"] else note.counts["results"]
+        check(note.listed == listed and note.counts["early"] <= undecided, "the note's counts do not fit each other")
+        check(self.is_empty in (None, note.is_empty) and not (note.is_empty and listed), "the prefix is both empty and not")
+        self.is_empty = note.is_empty
+        self.counts.update(note.counts)
+        for name, events, objects in note.fields:
+            self.field_events[name] += events
+            self.field_objects[name] += objects
+        return note
+
+    def listed(self, note: Note) -> Iterator[Entry]:
+        """Step 5."""
+        prefix = self.asked["prefix"].encode()
+        first, end = note.first, note.end
+        digest = hashlib.sha256()
+        for _ in range(note.listed):
+            entry = self.entry(self.next("entry"))
+            check(entry.code in ((1, 2, 3, 4) if self.asked["undecided"] else (0, 1, 2)), "this code does not belong here")
+            is_below = prefix[-1:] in (b"", b"/") and entry.key.startswith(prefix)
+            check(is_below or entry.key == prefix, "the key is not of the prefix")
+            check(entry.ledger_ms >= (self.asked["appended_since_ms"] or 0), "the entry was appended too early")
+            check(first <= entry.leaf_index < end, "the entry is outside its note's range, repeated or moved")
+            first, end = (entry.leaf_index + 1, end) if self.asked["oldest_first"] else (first, entry.leaf_index)
+            digest.update(entry.leaf_index.to_bytes(8, "big") + bytes([entry.code]))
+            self.has_erased_result |= entry.value is None and not self.asked["undecided"]
+            yield entry
+        check(digest.digest() == note.hash, "the entries are not those that their note lists")
+
+    def pages(self) -> Iterator[Entry]:
+        """Step 3."""
+        asked = self.asked
+        has_period = asked["until_ms"] is None or (asked["from_ms"] or 0) < asked["until_ms"]
+        is_possible = asked["rules"] == 1 and asked["limit"] != 0 and len(asked["prefix"].encode()) <= 1024
+        check(has_period and is_possible, "no possible question")
+        first, end = min(asked["since"] or 0, asked["at"]), asked["at"]
+        room = asked["limit"] or 2**64
+        while True:
+            note = self.note()
+            joins = note.first == first if asked["oldest_first"] else note.end == end
+            is_inside = first <= note.first < note.end <= end or (note.first, note.end) == (first, end)
+            check(joins and is_inside, "the range does not join: a page is missing, repeated or moved")
+            first, end = (note.end, end) if asked["oldest_first"] else (first, note.first)
+            room -= note.listed
+            check(room >= 0, "the pages list more entries than the limit")
+            yield from self.listed(note)
+            self.is_partial = first < end
+            if not (self.is_partial and room):
+                return
+
+    def entries(self) -> Iterator[Entry]:
+        if self.asked["proves"] == "query":
+            yield from self.pages()
+        else:
+            entry = self.entry(self.next("entry", allows_checkpoint=True))
+            named = (self.asked["key"], self.asked["index"], 0)
+            check((entry.key, entry.leaf_index, entry.code) == named, "the first line names another entry")
+            self.is_delete = entry.kind == "delete"
+            yield entry
+        check(self.next("end")["end"], "the last line is malformed")
+
+    def gaps(self, may_lack: list[str]) -> dict[str, str]:
+        """What a query leaves open, by the names of "The verdict"."""
+        asked, counts = self.asked, self.counts
+        absent = [name for name, events in self.field_events.items() if not events]
+        missing = [name for name in absent if self.field_objects[name] or name not in may_lack]
+        undecided = sum(counts[name] for name in UNDECIDED)
+        last_ms = asked["until_ms"] - 1 if asked["until_ms"] else asked["from_ms"] or 0
+        partial = "lists the undecided versions, and not the results" if asked["undecided"] else "stops at its limit"
+        gaps = [
+            ("partial", self.is_partial or asked["undecided"], f"the file {partial}"),
+            ("empty", self.is_empty, "the prefix had no version by then, and may be mistyped"),
+            ("missing_field", counts["events"] and missing, f"no event has a text at {' or '.join(missing)}; see --may-lack"),
+            ("undecided", undecided and (undecided > counts["early"] or counts["ahead"]), "undecided versions may match, too"),
+            ("later", last_ms > asked["as_of_ms"], "the period had not ended by then"),
+            ("erased_result", self.has_erased_result, "the value of a result is erased or lost"),
+            ("doubt", counts["in_names"], "more events would match if a word also looked at names and metadata"),
+        ]
+        return {name: reason for name, applies, reason in gaps if applies}
+
+    def summary(self, may_lack: list[str], show_time: Callable[[int], str]) -> Iterator[str]:
+        asked, origin = self.asked, self.evidence.largest.origin
+        if asked["proves"] == "entry":
+            what = "which DELETED the key" if self.is_delete else "with its value"
+            yield f"valid: entry {asked['index']} of {receipts.show_key(asked['key'])}, {what}. A newer version may exist"
+            yield f"ledger {origin}"
+            return
+        ends = [f"{word} {show_time(ms)}" for word, ms in (("from", asked["from_ms"]), ("before", asked["until_ms"])) if ms]
+        yield f"valid as of the first {asked['at']} entries of {origin}"
+        yield f"prefix: {receipts.show_key(asked['prefix'].encode())}" if asked["prefix"] else "no prefix: all keys"
+        yield f"filter: {asked['filter']}" if asked["filter"] else "no filter: all events"
+        clock = f"the field {asked['time']}" if asked["time"] else "the ledger's time"
+        yield f"period: {' and '.join(ends)}, by {clock}" if ends else "no period: any time"
+        yield f"results: {self.counts['results']}. Undecided: " + ", ".join(f"{self.counts[name]} {name}" for name in UNDECIDED)
+        gaps = self.gaps(may_lack)
+        from_ms = asked["appended_since_ms"] or 0
+        if self.counts["early"] and not gaps:
+            from_ms = max(from_ms, (asked["from_ms"] or 0) - DAY_MS)
+        scope = f" from index {asked['since']} on," if asked["since"] else ""
+        scope += f" appended from {show_time(from_ms)}" if from_ms else " appended"
+        claim = "None is skipped among" if self.is_partial else "These counts are of" if gaps else "No others among"
+        signers = f"and {min(self.signer_counts)} of your policy's {len(self.nodes)} nodes" if self.nodes else "alone"
+        yield f"{claim} the entries{scope} up to {show_time(asked['as_of_ms'])}. Signed by the ledger's key {signers}"
+        yield from (f"not conclusive: {reason}" for reason in gaps.values())
+        yield "not checked: this program does not apply filter and period again, and cannot see whether the filter is doubtful"
+        yield "hint: `scribe verify` and verify.html do both"

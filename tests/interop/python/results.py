@@ -1,0 +1,103 @@
+#!/usr/bin/env python3
+"""Run examples/verify_evidence.py over signed results and files of one value. Exit 1 if it differs.
+
+    results.py                    over testdata/vectors/result.json
+    results.py SCRIBE WORK URL    over new files of a ledger with the policy WORK/policy;
+                              adds them to WORK/cases.json for the web page
+"""
+
+from __future__ import annotations
+
+import io
+import json
+import pathlib
+import subprocess
+import sys
+import tempfile
+from typing import Any
+
+from evidence import ROOT, cases, expect, independent, policy_of
+
+
+def check_vector(case: dict[str, Any]) -> None:
+    file = independent.Evidence(io.BytesIO(case["evidence"].encode()), policy_of(case["policy"]))
+    try:
+        results = list(file.results())
+    except ValueError as error:
+        expect(case, {"valid": False, "line": file.line_number, "needs_filter": None})
+        expect(case, {"needs_newer_version": isinstance(error, independent.NeedsNewerVersion)})
+        expect(case, {"too_few_signers": bool(file.signed and file.signed.has_too_few_signers)})
+        return
+    if case.get("needs_filter"):
+        return
+    rows = [{"index": it.leaf_index, "code": it.code, "value": None if it.value is None else it.value.hex()} for it in results]
+    expect(case, {"valid": True, "entries": rows})
+    if "open" in case:
+        may_lack = [case.get("may_lack")]
+        expect(case, {"counts": dict(file.signed.counts), "open": list(file.signed.gaps(may_lack))})
+        said = "\n".join(file.signed.summary(may_lack, independent.show_time))
+        if ("No others" in said) == bool(case["open"]):
+            sys.exit(f"python: `{case['name']}` leaves {case['open']} open, but says:\n{said}")
+
+
+def command(file: str, policy: str, code: int, says: str, *flags: str) -> list[dict[str, Any]]:
+    """The results that the program prints."""
+    with tempfile.NamedTemporaryFile("w") as trust:
+        print(policy, file=trust, flush=True)
+        program = [sys.executable, "-B", str(ROOT / "examples/verify_evidence.py"), "-", "--policy", trust.name, "--results"]
+        ended = subprocess.run([*program, *flags], input=file, capture_output=True, encoding="utf-8", check=False)
+    if ended.returncode != code or says not in ended.stderr or (code and ended.stdout):
+        sys.exit(f"python: exit {ended.returncode}, must be {code} and say `{says}`:\n{ended.stdout}{ended.stderr}")
+    return [json.loads(line) for line in ended.stdout.splitlines()]
+
+
+def vectors() -> None:
+    named = {case["name"]: case for case in cases("result.json")}
+    for case in named.values():
+        check_vector(case)
+    for name, code, says in [
+        ("only early versions", 0, "No others among the entries appended from 2026-03-05T00:00:00Z up to 2026-03-16"),
+        ("a doubtful filter", 0, "does not apply filter and period again, and cannot see whether the filter is doubtful"),
+        ("an accepted field", 0, "No others"),
+        ("one delete", 0, "DELETED"),
+        ("a dropped last entry", 3, "verification failed: line 9"),
+        ("one node of three", 3, "not verified: line 3"),
+        ("newer rules", 2, "needs a newer version"),
+    ]:
+        command(named[name]["evidence"], named[name]["policy"], code, says, "--may-lack", "usr")
+    unseen = sum("needs_filter" in case for case in named.values())
+    print(f"python: examples/verify_evidence.py agrees on {len(named) - unseen} signed files; {unseen} more need the filter")
+
+
+def real_files(scribe: str, work: pathlib.Path, url: str) -> None:
+    def run(*arguments: str) -> str:
+        return subprocess.check_output([scribe, *arguments], encoding="utf-8")
+
+    values = [json.dumps({"user": user, "number": number}) for number, user in enumerate(["ann", "bob", "ann"])]
+    for value in values:
+        run("put", "signed/app", value, "--server", url)
+    policy = (work / "policy").read_text()
+    for_page = json.loads((work / "cases.json").read_text())
+    for arguments, says, expected in [
+        (["query", "signed/", "user:ann"], "No others", [values[2], values[0]]),
+        (["prove", "signed/app", "--values"], "with its value", [values[2]]),
+    ]:
+        path = work / f"{arguments[0]}.evidence"
+        run(*arguments, "--out", str(path), "--server", url)
+        found = [row["value"] for row in command(path.read_text(), policy, 0, says)]
+        if found != expected:
+            sys.exit(f"python: {path.name} has {found}, must have {expected}")
+        said = json.loads(run("verify", str(path), "--policy", str(work / "policy"), "--output", "json"))
+        words = "\n".join(said["sentences"]) if arguments[0] == "query" else says
+        for_page.append({"name": path.name, "receipt": str(path), "trust": policy, "verdict": "valid", "says": f" {words}"})
+    (work / "cases.json").write_text(json.dumps(for_page))
+    print("python: examples/verify_evidence.py takes a new signed result, and a new file of one value")
+
+
+if __name__ == "__main__":
+    if len(sys.argv) == 4:
+        real_files(sys.argv[1], pathlib.Path(sys.argv[2]), sys.argv[3])
+    elif sys.argv[1:]:
+        print(__doc__)
+    else:
+        vectors()
