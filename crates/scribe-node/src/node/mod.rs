@@ -141,15 +141,15 @@ impl Node {
     }
 
     /// Resolves with the reason when the node must stop: a failed sync, a diverged tree, a contradicting signature, a
-    /// background task that has panicked.
+    /// background task that has panicked, a removed data directory.
     pub fn fatal(&self) -> impl Future<Output = String> + Send + 'static {
         let consensus = self.base().consensus.clone();
         let publisher = self.base().publisher.clone();
         let sequencer = self.base().sequencer.clone();
-        let panicked = self.base().tasks.panicked();
+        let task_failed = self.base().tasks.failed();
         async move {
             tokio::select! {
-                Some(reason) = panicked => reason,
+                Some(reason) = task_failed => reason,
                 reason = consensus.fatal() => reason,
                 () = sequencer.ended() => "the sequencer has ended".to_owned(),
                 reason = publisher.failed() => reason,

@@ -90,7 +90,7 @@ impl Node {
         let (inner, base) = (&self.inner, self.base());
         let reading = Facts {
             is_leaving: inner.leaving.load(Ordering::Relaxed),
-            failure: base.tasks.panic(),
+            failure: base.tasks.fatal(),
             ..self.facts_of_connection()
         };
         let unless_caught_up =

@@ -144,7 +144,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         },
         reason = node.fatal() => {
             Err(Failure::unexpected(format!("the node stopped itself: {reason}"))
-                .hint("what was acknowledged is on disk; see docs/troubleshooting.md before starting again"))
+                .hint("see docs/troubleshooting.md before starting again"))
         }
         () = async {
             tokio::select! {

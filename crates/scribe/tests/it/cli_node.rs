@@ -294,3 +294,26 @@ fn import_names_refused_lines_and_writes_the_others() {
     let (code, _, stderr) = node.run(&["get", "f", "--server", &wrong]);
     assert!(code != 0 && stderr.contains("is not a route"), "{stderr}");
 }
+
+#[test]
+fn first_start_of_an_imported_member_prints_the_new_key() {
+    let old = Served::start();
+    old.ok(&["put", "a", "1", "--wait", "published"]);
+    old.ok(&["export", "--out", "all"]);
+    let copy = ["--data-dir", "copy", "--key-dir", "copykeys"];
+    old.ok(&[&["import", "all"], &copy[..]].concat());
+    old.ok(&[&["cluster", "init"], &copy[..]].concat());
+    let key = fs::read_to_string(old.path("copykeys/ledger.key")).unwrap();
+    let key = scribe_proof::SigningKey::parse(key.trim()).unwrap().verifier_key().to_text();
+    let serve = ["serve", "--member", "--http-addr=127.0.0.1:0", "--raft-addr=127.0.0.1:0"];
+    let new = Served::start_with(old.stop(), ".", &[&serve[..], &copy[..]].concat());
+    assert_eq!(new.vkey, key);
+}
+
+#[test]
+fn node_stops_when_its_data_directory_is_gone() {
+    let mut node = Served::start();
+    node.ok(&["put", "a", "1", "--wait", "published"]);
+    fs::rename(node.path("scribe-data"), node.path("elsewhere")).unwrap();
+    node.server.wait_for("the node stopped itself").unwrap();
+}

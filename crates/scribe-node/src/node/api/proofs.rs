@@ -12,6 +12,7 @@ use scribe_proof::search::Matches;
 use scribe_proof::tile::TilePath;
 use scribe_proof::{Question, Receipt, Search};
 
+use crate::node::start::beginning::is_next_key;
 use crate::node::{
     AdminError, Answered, Entry, EvidencePart, EvidenceRequest, Found, IndexStatus, Node,
     OutsideStats, Paging, PublishError, Published, ReadError, Rotated, SearchError, StoredTile,
@@ -282,10 +283,13 @@ impl Node {
         }
     }
 
-    /// The ledger's keys, as its entries name them. Before the first entry: the key of the key directory.
+    /// The ledger's keys, as its entries name them. Until they name the first key or a chosen new one: that key.
     pub(in crate::node) fn named_keys(&self) -> LedgerKeys {
         let keys = &self.base().keys;
         let named = announced::ledger_keys(&self.base().store, &keys.origin).unwrap_or_default();
-        named.unwrap_or_else(|| LedgerKeys::begin(keys.ledger.first().clone()))
+        let own = keys.ledger.first();
+        named
+            .filter(|named| named.names(own) || !is_next_key(&self.base().options, keys))
+            .unwrap_or_else(|| LedgerKeys::begin(own.clone()))
     }
 }

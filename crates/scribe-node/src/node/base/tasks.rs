@@ -12,8 +12,8 @@ use tokio::task::{AbortHandle, JoinError, JoinHandle};
 pub(crate) struct Tasks {
     /// Each task, and the task that waits for its end.
     running: Mutex<Vec<(AbortHandle, JoinHandle<()>)>>,
-    /// The first panic, with the name of its task.
-    panic: watch::Sender<Option<String>>,
+    /// The first reason to stop the node: a panic, or what a task has found.
+    fatal: watch::Sender<Option<String>>,
     duties: Mutex<BTreeMap<&'static str, DutyRecord>>,
 }
 
@@ -35,7 +35,7 @@ impl Tasks {
 
     /// Takes over a task that runs already.
     pub(crate) fn adopt(&self, name: &'static str, task: JoinHandle<()>) {
-        let (abort, panic) = (task.abort_handle(), self.panic.clone());
+        let (abort, fatal) = (task.abort_handle(), self.fatal.clone());
         let watcher = spawn(async move {
             if let Err(error) = task.await
                 && error.is_panic()
@@ -45,7 +45,7 @@ impl Tasks {
                     hint = "this is a bug: restart the node, and report it",
                     "{reason}"
                 );
-                panic.send_modify(|first| *first = first.take().or(Some(reason)));
+                fatal.send_modify(|first| *first = first.take().or(Some(reason)));
             }
         });
         self.running.lock().push((abort, watcher));
@@ -69,14 +69,18 @@ impl Tasks {
         self.duties.lock().iter().map(|(name, record)| (*name, record.failures)).collect()
     }
 
-    pub(crate) fn panic(&self) -> Option<String> {
-        self.panic.borrow().clone()
+    pub(crate) fn stop_node(&self, reason: String) {
+        self.fatal.send_modify(|first| *first = first.take().or(Some(reason)));
     }
 
-    /// Resolves at the first panic; with `None` if the node is dropped before.
-    pub(crate) fn panicked(&self) -> impl Future<Output = Option<String>> + use<> {
-        let mut panic = self.panic.subscribe();
-        async move { panic.wait_for(Option::is_some).await.ok()?.clone() }
+    pub(crate) fn fatal(&self) -> Option<String> {
+        self.fatal.borrow().clone()
+    }
+
+    /// Resolves at the first reason to stop; with `None` if the node is dropped before.
+    pub(crate) fn failed(&self) -> impl Future<Output = Option<String>> + use<> {
+        let mut fatal = self.fatal.subscribe();
+        async move { fatal.wait_for(Option::is_some).await.ok()?.clone() }
     }
 
     /// Cancels all tasks, and waits for their end. A task that is writing the last signed head finishes first.

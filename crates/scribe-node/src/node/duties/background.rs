@@ -19,13 +19,21 @@ const DISK_WATCH_INTERVAL: Duration = Duration::from_millis(250);
 const PROGRESS_BYTES: u64 = 256 * 1_024;
 const SEAL_WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Watches free space. Below the reserve, writes are refused until space returns.
+/// Watches free space. Below the reserve, writes are refused until space returns. Without its directory, the node stops.
 pub(crate) struct WatchSpace;
 
 impl Duty<Node> for WatchSpace {
     const NAME: &'static str = "free space";
 
     async fn step(&mut self, node: &Node) -> Step {
+        let base = node.base();
+        if base.store.log().is_directory_gone() {
+            base.tasks.stop_node(format!(
+                "the data directory `{}` was removed, emptied or moved while the node ran",
+                base.options.data_dir.display()
+            ));
+            return Ok(Wake::never());
+        }
         let room = &node.inner.disk_room;
         let was_full = room.is_full();
         room.set_free(node.free_bytes());

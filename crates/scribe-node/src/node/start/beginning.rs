@@ -187,14 +187,17 @@ fn known_as(options: &NodeOptions, store: &Store, keys: &Keys) -> Result<KnownAs
     match ledger_keys(store, &keys.origin) {
         Ok(None) => Ok(KnownAs::First),
         Ok(Some(named)) if named.names(keys.ledger.first()) => Ok(KnownAs::Own),
-        Ok(Some(_)) => {
-            let next = std::fs::read_to_string(options.data_dir.join(NEXT_KEY_FILE));
-            let asked_for = next.is_ok_and(|next| next == keys.ledger.first().to_text());
-            Ok(if asked_for { KnownAs::Next } else { KnownAs::Stranger })
-        }
+        Ok(Some(_)) if is_next_key(options, keys) => Ok(KnownAs::Next),
+        Ok(Some(_)) => Ok(KnownAs::Stranger),
         // The unreadable entry announced the key once, so it is not announced again.
         Err(error) => unreadable(store, error).map(|()| KnownAs::Own),
     }
+}
+
+/// Whether an operator chose the key in `ledger.key` to replace the one that the entries name.
+pub(crate) fn is_next_key(options: &NodeOptions, keys: &Keys) -> bool {
+    let next = std::fs::read_to_string(options.data_dir.join(NEXT_KEY_FILE));
+    next.is_ok_and(|next| next == keys.ledger.first().to_text())
 }
 
 /// Refuses keys that belong to another ledger than the data.
