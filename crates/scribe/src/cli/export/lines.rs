@@ -90,10 +90,15 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
     if let (Some(committed), Some(term), Some(index)) =
         (exported.committed_size, exported.last_term, exported.last_log_index)
     {
+        if exported.tree_size > committed {
+            say(format_args!(
+                "the last {} entries are not known to be committed; acknowledged writes may be among them",
+                exported.tree_size - committed
+            ));
+        }
         say(format_args!(
-            "the last {} entries are not known to be committed; acknowledged writes may be among them\n\
-             the log ends in term {term} at log index {index}: of several exports, import the one with the highest term, then the highest index",
-            exported.tree_size - committed
+            "the log ends in term {term} at log index {index}: of several exports, import the one with the highest term, then the highest index\n\
+             before clients use the import, take all old nodes out of the balancer and keep them from starting: if a majority of them returns, it acknowledges writes to the old ledger"
         ));
         compared = compare_with_archive(arguments, exported.cluster_id, (term, index)).await;
     } else if arguments.stale {
