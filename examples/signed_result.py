@@ -199,9 +199,11 @@ class SignedFile:
         undecided = sum(counts[name] for name in UNDECIDED)
         last_ms = asked["until_ms"] - 1 if asked["until_ms"] else asked["from_ms"] or 0
         partial = "lists the undecided versions, and not the results" if asked["undecided"] else "stops at its limit"
+        covers_nothing = (asked["since"] or 0) >= asked["at"] or (asked["appended_since_ms"] or 0) > asked["as_of_ms"]
         gaps = [
             ("partial", self.is_partial or asked["undecided"], f"the file {partial}"),
             ("empty", self.is_empty, "the prefix had no version by then, and may be mistyped"),
+            ("empty", covers_nothing, "the question begins after the last entry that the file covers"),
             ("missing_field", counts["events"] and missing, f"no event has a text at {' or '.join(missing)}; see --may-lack"),
             ("undecided", undecided and (undecided > counts["early"] or counts["ahead"]), "undecided versions may match, too"),
             ("later", last_ms > asked["as_of_ms"], "the period had not ended by then"),
@@ -230,7 +232,8 @@ class SignedFile:
             from_ms = max(from_ms, (asked["from_ms"] or 0) - DAY_MS)
         scope = f" from index {asked['since']} on," if asked["since"] else ""
         scope += f" appended from {show_time(from_ms)}" if from_ms else " appended"
-        claim = "None is skipped among" if self.is_partial else "These counts are of" if gaps else "No others among"
+        claim = "These counts are of" if gaps else "No others among"
+        claim = "Up to its limit, the file skips none of" if self.is_partial else claim
         signers = f"and {min(self.signer_counts)} of your policy's {len(self.nodes)} nodes" if self.nodes else "alone"
         yield f"{claim} the entries{scope} up to {show_time(asked['as_of_ms'])}. Signed by the ledger's key {signers}"
         yield from (f"not conclusive: {reason}" for reason in gaps.values())

@@ -39,7 +39,7 @@ pub struct Filter {
     fields: Vec<Field>,
     doubts: Vec<String>,
     remarks: Vec<String>,
-    pub(crate) repetition: Option<String>,
+    pub(crate) other_meaning: Option<String>,
 }
 
 impl Filter {
@@ -56,7 +56,7 @@ impl Filter {
             fields: parsed.fields,
             doubts: parsed.doubts,
             remarks: parsed.remarks,
-            repetition: parsed.repetition,
+            other_meaning: parsed.other_meaning,
         })
     }
 
@@ -99,7 +99,7 @@ impl Filter {
             has_other.then(|| "Only the letters A to Z ignore case: Ö and ö differ.".into());
         self.doubts
             .iter()
-            .chain(&self.repetition)
+            .chain(&self.other_meaning)
             .chain(&self.remarks)
             .take(NOTES_MAX)
             .cloned()
@@ -141,7 +141,7 @@ impl Default for Filter {
             fields: Vec::new(),
             doubts: Vec::new(),
             remarks: Vec::new(),
-            repetition: None,
+            other_meaning: None,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Queries by a filter, a page at a time. Nothing here is verified.
 
 use scribe_proof::evidence::signed::SignedQuery;
-use scribe_proof::field::show_time;
+use scribe_proof::field::{parse_time, show_time};
 use scribe_proof::filter::{Field, Filter, FilterError};
 use scribe_proof::query::{Groups, Query, Report, TooManyValues};
 
@@ -77,8 +77,13 @@ impl QueryRequest {
 
     /// Whether a signed result answers this question, with this limit. Also look at its `as_of_ms`: an old file is true, too.
     pub fn is_answered_by(&self, found: &SignedQuery, limit: Option<u64>) -> bool {
-        // A node rounds a size down to the end of a transaction.
-        !matches!(self.at, Some(At::Size(size)) if size < found.at)
+        let has_point = match &self.at {
+            None => true,
+            // A node rounds a size down to the end of a transaction.
+            Some(At::Size(size)) => found.at <= *size,
+            Some(At::Time(time)) => parse_time(time) == Some(found.as_of_ms),
+        };
+        has_point
             && (&found.prefix, &found.query, found.limit) == (&self.prefix, &self.query, limit)
             && (found.since, found.appended_since_ms) == (self.since, self.appended_since_ms)
             && (found.oldest_first, found.undecided) == (self.oldest_first, self.undecided)

@@ -101,3 +101,11 @@ pub(crate) fn of_repeated_field(name: &str) -> String {
         shown(name)
     )
 }
+
+/// Of a word without quotes that begins with a dot, as a path of jq does.
+pub(crate) fn of_path(path: &str) -> String {
+    let path = shown(path);
+    format!(
+        "«.{path}» is a word, and is looked for in all values. For a field, write {path}:*. If you mean a word, put it in quotes."
+    )
+}

@@ -50,8 +50,8 @@ pub(crate) struct Parser<'a> {
     pub(crate) doubts: Vec<String>,
     /// Milder than doubts: the filter may well mean what it says.
     pub(crate) remarks: Vec<String>,
-    /// Of `a:x a:y`, which other tools read as OR.
-    pub(crate) repetition: Option<String>,
+    /// Of `a:x a:y` or `.a.b`, which other tools read in another way. It is a doubt only if nothing matches.
+    pub(crate) other_meaning: Option<String>,
 }
 
 impl<'a> Parser<'a> {
@@ -70,7 +70,7 @@ impl<'a> Parser<'a> {
             fields: Vec::new(),
             doubts: Vec::new(),
             remarks: Vec::new(),
-            repetition: None,
+            other_meaning: None,
         };
         parser.spaces();
         let logic =
@@ -167,7 +167,8 @@ impl<'a> Parser<'a> {
                 .iter()
                 .any(|part| matches!(part, Logic::Term(other) if is_rival(&self.terms[*other])))
         {
-            self.repetition = Some(doubts::of_repeated_field(&format!("{}", self.fields[field])));
+            self.other_meaning =
+                Some(doubts::of_repeated_field(&format!("{}", self.fields[field])));
         }
     }
 
@@ -210,6 +211,9 @@ impl<'a> Parser<'a> {
             }
             None => {
                 self.doubt(&first, true);
+                if let Some(path) = first.text.strip_prefix('.').filter(|_| !first.is_quoted) {
+                    self.other_meaning = Some(doubts::of_path(path));
+                }
                 Term { field: None, tests: vec![word(&first)?] }
             }
         };

@@ -88,6 +88,6 @@ pub fn parse_moment(text: &str, now_ms: u64) -> Result<u64, MomentError> {
         .map(|age_ms| now_ms.saturating_sub(age_ms))
         .or_else(|| parse_time_or_day(text))
         .or_else(|| parse_time_without_zone(text))
-        .or_else(|| parse_time(&as_rfc_3339(text)?))
+        .or_else(|| parse_time_without_zone(&as_rfc_3339(text)?))
         .ok_or(MomentError)
 }

@@ -113,7 +113,7 @@ impl Report {
         let (filter, tally) = (&self.query.filter, &self.tally);
         !filter.doubts().is_empty()
             || tally.in_names > 0
-            || filter.repetition.is_some() && tally.results == 0
+            || filter.other_meaning.is_some() && tally.results == 0
     }
 
     /// The summary: first the results, then the undecided versions, then the fields. `lister` is what lists the

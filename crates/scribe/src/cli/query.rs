@@ -203,7 +203,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     if let Some(path) = &arguments.out {
         return tokio::select! {
             () = stop_or_exit()? => Err(Failure::unexpected("the query was stopped, so no file was written")),
-            written = signed::write(&arguments, &request, path) => written,
+            written = signed::write(&arguments, request, path) => written,
         };
     }
     let mut rows = arguments.rows()?;

@@ -100,6 +100,22 @@ fn verdict_is_of_the_typed_question_and_flags_insist_on_it() {
         "No others",
         &format!("scribe query '' --out f && {verify} f --prefix '' --query ''"),
     );
+    expect(
+        &node,
+        0,
+        "appended up to 2026-05-01 08:00:00 UTC",
+        "scribe query t/b/ --at 2026-05-01T10:00+02:00 --out f",
+    );
+    for filter in
+        [".user", "'user:Ann Lee'", "'user:ann user:bob'", "'user eq \"ann\"'", "amount:1..9"]
+    {
+        expect(
+            &node,
+            0,
+            "Not conclusive: the filter may not mean",
+            &format!("scribe query t/b/ {filter} --out f"),
+        );
+    }
     let other = Served::start();
     expect(&node, 3, "line 2", &format!("scribe verify file --vkey {}", other.vkey));
     expect(&node, 3, "not written", &format!("scribe query t/b/ --out none --vkey {}", other.vkey));

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use super::question::SignedQuery;
 use super::signers::SignerCount;
 use crate::checkpoint::SignedCheckpoint;
+use crate::field::show_time;
 use crate::filter::Field;
 use crate::query::{FieldCount, Gap, Open, Report, Tally, counted, grouped, moment};
 use crate::readable::line;
@@ -57,7 +58,9 @@ impl SignedResult {
                 format!("No others among {}", self.scope(Some(asked.query.early_before_ms())))
             }
             true => format!("No others among {}", self.scope(None)),
-            false if self.is_partial => format!("None is skipped among {}", self.scope(None)),
+            false if self.is_partial => {
+                format!("Up to its limit, the file skips none of {}", self.scope(None))
+            }
             false => format!("These counts are of {}", self.scope(None)),
         };
         let mut all = alloc::vec![first, format!("{claim}, {}.", self.signers.state())];
@@ -87,7 +90,8 @@ impl SignedResult {
         let SignedQuery { since, appended_since_ms, as_of_ms, .. } = self.asked;
         let since = since.map(|index| format!(" from index {} on,", grouped(index)));
         let from = from_ms.max(appended_since_ms).map(|ms| format!(" from {}", moment(ms)));
-        let until = moment(as_of_ms - as_of_ms % 1_000);
+        // A day alone would read as if that day were covered.
+        let until = show_time(as_of_ms - as_of_ms % 1_000).replace('T', " ").replace('Z', " UTC");
         format!(
             "the entries{} appended{} up to {until}",
             since.unwrap_or_default(),
@@ -105,8 +109,14 @@ impl SignedResult {
         };
         let missing =
             Vec::from_iter(tally.missing_fields().filter(matters).map(|field| line(&field.name)));
+        let is_in_doubt =
+            self.report().is_in_doubt() || asked.query.filter.may_mean_more() && tally.results == 0;
         let last_ms = asked.query.until_ms.map(|ms| ms.saturating_sub(1)).or(asked.query.from_ms);
-        let empty = if self.ends_by_ledger_time() {
+        let covers_nothing =
+            asked.since >= Some(asked.at) || asked.appended_since_ms > Some(asked.as_of_ms);
+        let empty = if covers_nothing {
+            "the question begins after the last entry that the file covers"
+        } else if self.ends_by_ledger_time() {
             "nothing was appended there before the period's end. The prefix may be mistyped; if events have a time of their own, name that field"
         } else {
             "the prefix may be mistyped"
@@ -123,7 +133,7 @@ impl SignedResult {
         };
         [
             (self.is_partial || asked.undecided, Gap::Query(Open::Partial), partial.into()),
-            (self.is_empty, Gap::Query(Open::Empty), empty.into()),
+            (self.is_empty || covers_nothing, Gap::Query(Open::Empty), empty.into()),
             (
                 !missing.is_empty(),
                 Gap::Query(Open::MissingField),
@@ -146,11 +156,7 @@ impl SignedResult {
                     counted(self.erased_results, "result")
                 ),
             ),
-            (
-                self.report().is_in_doubt(),
-                Gap::Doubt,
-                "the filter may not mean what it says".into(),
-            ),
+            (is_in_doubt, Gap::Doubt, "the filter may not mean what it says".into()),
         ]
         .into_iter()
         .filter_map(|(applies, gap, reason)| applies.then_some((gap, reason)))

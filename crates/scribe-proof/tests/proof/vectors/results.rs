@@ -138,7 +138,7 @@ fn valid_files() -> Vec<Value> {
         asking("markup in the filter", Question { filter: "user:\"<b>é</b>\"", ..ANN }, &[]),
         asking("one key, with a delete", Question { prefix: "log/2", filter: "", ..ANN }, &[]),
         asking("since", Question { since: Some(5), ..ANN }, &[]),
-        asking("since beyond at", Question { since: Some(99), ..ANN }, &[]),
+        asking("since beyond at", Question { since: Some(99), ..ANN }, &["empty"]),
         asking("appended since", Question { appended_since_ms: Some(day(7)), ..ANN }, &[]),
         asking("a limit that cuts nothing", Question { limit: Some(4), ..ANN }, &[]),
         accepted("a limit", &paged(Question { limit: Some(2), ..ANN }, &[16, 12, 7]), &["partial"]),

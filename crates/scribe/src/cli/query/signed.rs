@@ -3,14 +3,14 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use scribe_client::wire::QueryProgress;
+use scribe_client::wire::{At, QueryProgress};
 use scribe_client::{Client, ErrorCode, QueryRequest};
 use scribe_proof::Trust as _;
 use scribe_proof::evidence::signed::{SignedResult, Statement, Verifier};
 
 use super::Arguments;
 use crate::cli::common::draft::Draft;
-use crate::cli::common::searching::filter::{ScanBar, note_rounded_size};
+use crate::cli::common::searching::filter::ScanBar;
 use crate::cli::common::searching::rows::Rows;
 use crate::cli::common::verifying::evidence::{metadata_of, note_metadata};
 use crate::cli::common::verifying::signed::{say_hints, to_json};
@@ -22,7 +22,7 @@ const QUEUE_WAIT: Duration = Duration::from_secs(600);
 
 pub(super) async fn write(
     arguments: &Arguments,
-    request: &QueryRequest,
+    mut request: QueryRequest,
     path: &Path,
 ) -> Result<(), Failure> {
     if arguments
@@ -35,16 +35,28 @@ pub(super) async fn write(
     if arguments.csv.is_none() && !arguments.column.is_empty() {
         return Err(Failure::user("--column needs --csv here: a signed result has whole events"));
     }
+    // --at takes more forms than RFC 3339, and the file's time is compared with it.
+    if let Some(At::Time(text)) = &mut request.at
+        && let Ok(time) = text.parse::<jiff::Timestamp>()
+    {
+        *text = time.to_string();
+    }
     let client = arguments.client.connect()?;
     let signers = Signers::of(&client, arguments.proof.policy()?).await?;
     let mut draft = Draft::create(path)?;
     let mut table = arguments.csv.is_some().then(|| arguments.rows()).transpose()?;
-    let result = fetch(&client, request, arguments.limit, &signers, &mut draft, &mut table).await?;
+    let result =
+        fetch(&client, &request, arguments.limit, &signers, &mut draft, &mut table).await?;
     draft.finish()?;
     table.map(Rows::finish).transpose()?;
     result.sentences().into_iter().for_each(say);
     say_hints(&result);
-    note_rounded_size(request, result.asked.at);
+    if matches!(request.at, Some(At::Size(size)) if result.asked.at < size) {
+        say(format_args!(
+            "note: the file covers only the first {} entries; a node rounds --at down to the end of a transaction",
+            result.asked.at
+        ));
+    }
     let is_stdout = |path: &Path| path.as_os_str() == "-";
     let place = if is_stdout(path) { Path::new("stdout") } else { path }.display();
     let whose =

@@ -10,7 +10,7 @@ use crate::http::app::{App, caught_up, read_size, wait_applied};
 use crate::http::reply::error::ApiError;
 use crate::http::request::caller::Caller;
 use crate::http::request::cursor;
-use crate::http::request::query::{Consistency, Query};
+use crate::http::request::query::{At, Consistency, Query};
 
 /// What the first part has fixed, and where the next one begins. It needs no signature: each voter checks what it signs.
 fn cursor_of(
@@ -92,7 +92,10 @@ pub(super) async fn part(
             times_of(app, parameters)?;
         let at = parameters.at()?;
         let size = read_size(app, at, Consistency::Linearizable, fields).await?;
-        (asked.at, asked.as_of_ms) = signed::horizon(&app.node, at.map(|_| size)).await?;
+        (asked.at, asked.as_of_ms) = match at {
+            Some(At::Time { timestamp_ms }) => (size.get(), timestamp_ms),
+            _ => signed::horizon(&app.node, at.map(|_| size)).await?,
+        };
     }
     let busy = || ApiError::overloaded("too many signed results wait for this node", 1_000);
     let _turn = app.signed_parts.take(caller.id()).await.ok_or_else(busy)?;
