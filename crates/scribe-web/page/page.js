@@ -1,5 +1,5 @@
 // The page: takes what the user drops, asks the verifier (WebAssembly, from crates/scribe-web/src), shows what it said.
-// crates/scribe-web/build-page puts evidence.js and signed.js before it, in one module.
+// crates/scribe-web/build-page puts evidence.js, signed.js and packed.js before it, in one module.
 //
 // It judges nothing itself. Everything from outside is shown as text, never as markup. There is no way out of it: the
 // Content-Security-Policy above allows no connection, and the verifier imports no function.
@@ -32,6 +32,7 @@
   // --- What the user gave ---
 
   const files = {}; // field name -> File; text areas hold the rest
+  let isValueForFile = false; // whether the value came with the receipt or after it
   const encode = (text) => new TextEncoder().encode(text);
   async function read(name) {
     if (files[name]) return new Uint8Array(await files[name].arrayBuffer());
@@ -44,20 +45,27 @@
   // No other proof begins with a brace. An evidence file is never read at once.
   async function evidenceFile() {
     const file = files.receipt || new Blob([at("receipt").value.trim()]);
-    return (await file.slice(0, 1024).text()).trimStart().startsWith("{") ? file : null;
+    return (await unpackedStart(file, 1024)).trimStart().startsWith("{") ? file : null;
   }
   // What the reader has accepted for one file does not count for the next.
   function forgetFile() {
+    isValueForFile = false;
     showAbsent(at("absent"), []);
     delete document.querySelector("main").dataset.proves;
   }
   function take(name, file) {
+    fill(name, file);
+    changed();
+  }
+  function fill(name, file) {
     files[name] = file;
     if (name === "receipt") forgetFile();
+    if (name === "value") isValueForFile = Boolean(file);
     const field = document.querySelector(`[data-field="${name}"]`);
     const area = at(name);
     area.disabled = Boolean(file);
     area.value = "";
+    field.toggleAttribute("data-filled", Boolean(file));
     field.querySelector(".name").textContent = file ? `${file.name}, ${bytesText(file.size)}` : "";
     field.querySelector("button").hidden = !file;
     field.querySelector("label.choose").textContent = file ? "Choose another file" : "Choose a file";
@@ -65,18 +73,67 @@
       field.querySelector("input").value = "";
     } else if (name !== "value" && file.size < 300000) {
       // Only to be looked at; what is verified are the file's bytes.
-      file.text().then((text) => { if (files[name] === file) area.value = text; }, () => {});
+      Promise.all([file.text(), packing(file)]).then(([text, form]) => { if (files[name] === file && !form) area.value = text; }, () => {});
     }
-    changed();
   }
   // A file that was dropped on no field goes where it looks like it belongs; the page shows where that is. Whom to trust is
   // the user's own choice: a file that came along with a receipt, or later, does not make it.
   async function guess(file) {
-    const head = await file.slice(0, 65536).text();
+    const head = await unpackedStart(file, 65536);
     if (head.startsWith("c2sp.org/tlog-proof")) return "receipt";
     if (/^\s*\{[^]*("scribe_evidence"|"c2sp\.org\/tlog-proof@v1\\n)/.test(head)) return "receipt";
+    if (/"scribe_evidence"|c2sp\.org\/tlog-proof@/.test(head) || await packing(file)) return "value";
     const key = /^\s*[^\s+]+\+[0-9a-f]{8}\+[A-Za-z0-9+/]{44}=*\s*$/;
     return file.size < 65536 && (key.test(head) || /^quorum[ \t]/m.test(head)) ? "trust" : "value";
+  }
+
+  // A verdict is about all that was dropped last. So a refusal empties the fields, and the old verdict cannot come back.
+  function refuse(refused, why, hint) {
+    for (const name of ["receipt", "value"]) fill(name, null);
+    document.querySelector("main").removeAttribute("data-evidence");
+    hide();
+    verdict("unreadable", "Not checked", `${refused.map((file) => `“${file.name}”`).join(", ")}: ${why}`, hint);
+  }
+  async function unpackHint(file) {
+    const form = file && await packing(file);
+    return form ? ` “${file.name}” is packed with ${form}. If it holds a receipt or evidence file, unpack it and give that.` : "";
+  }
+  const refuseValue = (refused, value, hint) => refuse(refused,
+    `${refused.length > 1 ? `“${value.name}”` : "this"} does not begin like a receipt or evidence file, and no value is needed here.`,
+    hint || "Drop one evidence file alone, exactly as it was made.");
+  const notUnpacked = (file, form) => verdict("unreadable", "Not checked: the file is packed",
+    `“${file.name}” is packed with ${form}. This page unpacks only an evidence file in one whole gzip stream.`,
+    "Unpack it, and give the file that is in it. If that fails, ask for it again.");
+  let drops = 0;
+  async function takeDrop(dropped, field) {
+    const drop = drops += 1;
+    if (field && field !== "key" && dropped.length === 1) return take(field, dropped[0]);
+    const names = await Promise.all(dropped.map((file) => guess(file).catch(() => "value")));
+    const [receipts, values, trusts] = ["receipt", "value", "trust"].map((name) => dropped.filter((_, place) => names[place] === name));
+    const hint = await unpackHint(values[0]).catch(() => "");
+    if (drop !== drops) return;
+    const trusted = files.trust || at("trust").value !== "";
+    const isTooMany = receipts.length > 1 || values.length > 1;
+    if (isTooMany || (values.length && !receipts.length && trusted && at("value").offsetParent === null)) {
+      const run = outdated();
+      if (isTooMany) {
+        refuse(dropped, "this page checks one receipt or evidence file at a time, with at most one value.",
+          "Drop them one by one. If a value looks like a receipt, drop it on the field “Value”.");
+      } else {
+        refuseValue(dropped, values[0], hint);
+      }
+      return inTurn(run, () => {});
+    }
+    if (receipts.length) fill("receipt", receipts[0]);
+    if (values.length) fill("value", values[0]);
+    if (trusts.length && dropped.length === 1 && !trusted) {
+      fill("trust", trusts[0]);
+    } else if (trusts.length) {
+      at("left-out").textContent = trusts.map((file) => `“${file.name}” names whom to trust and was not taken. `).join("")
+        + "If you have it from somewhere other than the receipt, drop it alone on the field “Whom you trust”.";
+      at("left-out").hidden = false;
+    }
+    changed();
   }
 
   // --- Showing ---
@@ -250,18 +307,24 @@
     last = last.then(() => (run === runs ? work(run) : undefined)).catch((error) => {
       if (run !== runs) return;
       hide();
+      if (error instanceof UnpackError) return notUnpacked(files.receipt, "gzip");
       verdict("unreadable", "The check could not be made", String((error && error.message) || error),
         "Nothing is proved. If it happens again, use `scribe verify`.");
     }).then(() => { if (run === runs) document.body.dataset.settled = "yes"; });
   }
   async function check(run) {
     const evidence = await evidenceFile();
-    const [receipt, trustText] = [evidence || await read("receipt"), await read("trust")];
+    const packed = !evidence && files.receipt && await packing(files.receipt);
+    const valueHint = await unpackHint(files.value);
+    const [receipt, trustText] = [evidence || packed || await read("receipt"), await read("trust")];
     if (run !== runs) return; // something else is being checked by now
     document.querySelector("main").toggleAttribute("data-evidence", Boolean(evidence));
     const keyText = at("key").value;
     const valueFile = files.value || (at("value").value === "" ? null : new Blob([encode(at("value").value)]));
+    // The field is in sight as long as it holds something.
+    at("value").closest(".field").toggleAttribute("data-filled", Boolean(valueFile));
     hide();
+    if (packed) return notUnpacked(files.receipt, packed);
     const mistake = evidence && readQuery();
     showMistake(mistake);
     if (mistake) {
@@ -284,7 +347,7 @@
       if (trust) showTrusted(trust, null, null);
       const missing = [receipt ? null : "the receipt", trust ? null : "whom you trust"].filter(Boolean).join(" and ");
       const nothing = !receipt && !trust && !valueFile;
-      return verdict("waiting", nothing ? "Nothing to check yet" : "Something is missing", `Give ${missing}.`);
+      return verdict("waiting", nothing ? "Nothing to check yet" : "Something is missing", `Give ${missing}.`, receipt ? "" : valueHint);
     }
     if (!evidence && !put(RECEIPT, receipt)) {
       showSteps("receipt", []);
@@ -296,7 +359,7 @@
     if (keyText !== "" && !put(KEY, key)) {
       return verdict("unreadable", "Cannot read the entry key", "That is longer than any key.");
     }
-    if (evidence) return checkEvidence(evidence, trust, keyText !== "", valueFile, run);
+    if (evidence) return checkEvidence(evidence, trust, keyText !== "", valueFile, valueHint, run);
     exports.verify(keyText === "" ? 0 : 1);
     const found = answer();
     showTrusted(trust, found.cosigned || [], found.checkpoint ? found.checkpoint.signed_by : null);
@@ -316,7 +379,7 @@
       if (!metadata) return; // something else is being checked by now
       if (!metadata.ok) {
         showSteps("value", skipped, steps);
-        return verdict("mismatch", "Does not match", sentence(metadata.error), HINTS.value);
+        return verdict("mismatch", "Does not match", sentence(metadata.error), HINTS.value + valueHint);
       }
       showEntry(found.entry, metadata);
     }
@@ -375,20 +438,22 @@
     put(MAY_LACK, encode(acceptedFields(at("absent")).join("\n")));
     exports.narrowed_begin(hasQuery, listsUndecided, Boolean(table));
     let found = answer(), told = 0;
-    for (let place = 0; found.ok && place < file.size; place += PIECE_BYTES) {
-      const piece = new Uint8Array(await file.slice(place, place + PIECE_BYTES).arrayBuffer());
+    if (!found.ok) return found;
+    for await (const [piece, share] of unpackedPieces(file, PIECE_BYTES)) {
       if (run !== runs) return;
       if (!put(PIECE, piece)) throw new Error("a piece of the file is too long");
       exports.evidence_piece();
       found = answer();
+      if (!found.ok) break;
       if (found.csv) table.push(new Blob([found.csv]));
       // In steps, because a screen reader says each one.
-      const percent = 5 * Math.floor(place / file.size * 20);
-      if (found.ok && percent > told) {
+      const percent = 5 * Math.floor(share * 20);
+      if (percent > told && percent < 100) {
         told = percent;
         tell(percent, found.results);
       }
     }
+    if (run !== runs) return;
     if (found.ok) {
       exports.evidence_end(hasKey ? 1 : 0);
       found = answer();
@@ -418,7 +483,7 @@
     element("a", undefined, { href, download: name }).click();
     setTimeout(() => URL.revokeObjectURL(href), 60000);
   }
-  async function checkEvidence(file, trust, hasKey, valueFile, run) {
+  async function checkEvidence(file, trust, hasKey, valueFile, valueHint, run) {
     const listsUndecided = at("undecided").checked;
     const hasQuery = listsUndecided || Object.values(QUERY).some((id) => at(id).value.trim() !== "");
     listed = { file, hasKey, hasQuery, listsUndecided };
@@ -441,11 +506,15 @@
         : "The file was cut off, damaged or changed, perhaps only by an editor that saved it: believe nothing in it, and ask for it again.";
       return verdict("mismatch", "Does not match", sentence(found.error), hint);
     }
+    if (valueFile && found.proves !== "entry") {
+      if (isValueForFile) return refuseValue([files.receipt, valueFile].filter(Boolean), valueFile, valueHint);
+      fill("value", null); // left over from an earlier file
+    }
     showLedger(found.checkpoint);
     showTrusted(trust, found.cosigned, found.checkpoint.signed_by);
     document.querySelector("main").dataset.proves = found.proves ?? "";
     if (found.proves === "query") return showSigned(found, hasQuery);
-    if (found.proves === "entry") return showOneValue(found, hasKey, valueFile, run);
+    if (found.proves === "entry") return showOneValue(found, hasKey, valueFile, valueHint, run);
     const cosigners = trust.witnesses.filter((_, place) => found.cosigned[place]).map((witness) => witness.name);
     showWarnings(warnings(found, cosigners));
     list("evidence", facts(found, cosigners));
@@ -465,12 +534,12 @@
     verdict(...signedHeadline(signed), signed.sentences.join("\n"),
       "Is this the question you mean? A true answer to another one would be valid, too.");
   }
-  async function showOneValue({ entry, metadata, rows }, hasKey, valueFile, run) {
+  async function showOneValue({ entry, metadata, rows }, hasKey, valueFile, valueHint, run) {
     const compared = valueFile && await checkValue(valueFile, run);
     if (run !== runs) return;
     showEntry(entry, metadata);
     if (compared && !compared.ok) {
-      return verdict("mismatch", "Does not match", sentence(compared.error), "The file is valid, but does not have the value you gave.");
+      return verdict("mismatch", "Does not match", sentence(compared.error), `The file is valid, but does not have the value you gave.${valueHint}`);
     }
     const isPut = entry.kind === "put";
     showTable(at("results"), isPut ? rows : [], { results: "1", about: entry.key, listsUndecided: false });
@@ -524,27 +593,14 @@
   addEventListener("dragenter", (event) => { if (draggingFiles(event)) dropping(inside + 1); });
   addEventListener("dragleave", (event) => { if (draggingFiles(event)) dropping(Math.max(0, inside - 1)); });
   addEventListener("dragover", (event) => { if (draggingFiles(event)) event.preventDefault(); });
-  addEventListener("drop", async (event) => {
+  addEventListener("drop", (event) => {
     if (!draggingFiles(event)) return;
     event.preventDefault();
     dropping(0);
     outdated();
     at("left-out").hidden = true;
     const field = event.target.closest && event.target.closest("[data-field]");
-    const dropped = [...event.dataTransfer.files];
-    if (field && dropped.length === 1 && field.dataset.field !== "key") return take(field.dataset.field, dropped[0]);
-    const trusted = files.trust || at("trust").value !== "";
-    for (const file of dropped) {
-      const name = await guess(file).catch(() => "value");
-      if (name !== "trust" || (dropped.length === 1 && !trusted)) {
-        take(name, file);
-      } else {
-        at("left-out").textContent = `“${file.name}” names whom to trust and was not taken. If you have it from somewhere `
-          + "other than the receipt, drop it alone on the field “Whom you trust”.";
-        at("left-out").hidden = false;
-      }
-    }
-    changed();
+    takeDrop([...event.dataTransfer.files], field?.dataset.field);
   });
   start().then(changed, (error) => verdict("unreadable", "The verifier does not start", String(error),
     "This browser may be too old, or forbid WebAssembly. Nothing is proved."));

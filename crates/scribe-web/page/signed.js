@@ -13,11 +13,13 @@ import { counted, grouped, periodText, shortTime } from "./evidence.js";
  * The verdict's kind and title. It is green only if nothing is open.
  * @param {SignedResult} signed
  */
-export function signedHeadline({ results, undecided, open, lists_undecided: listsUndecided, skips_older: skipsOlder }) {
+export function signedHeadline({ results, undecided, open, lists_undecided: listsUndecided, skips_older: skipsOlder, as_of_ms: asOf }) {
   const found = listsUndecided ? counted(undecided, "undecided version") : counted(results, "result");
-  if (open.length) return ["open", `Valid, but not conclusive: ${found}`];
+  // The sender may have chosen an earlier time.
+  const covered = `in the ledger up to ${shortTime(asOf)}`;
+  if (open.length) return ["open", `Valid, but not conclusive: ${found} ${covered}`];
   const claim = results === "0" ? "there is no result" : `${found}, and no others`;
-  return ["valid", `Valid: ${claim}${skipsOlder ? " among the newer entries" : ""}`];
+  return ["valid", `Valid: ${claim} ${covered}${skipsOlder ? "; some older entries are not covered" : ""}`];
 }
 
 /**

@@ -17,6 +17,7 @@ import tempfile
 import threading
 
 sys.dont_write_bytecode = True
+import drops_page
 import evidence_page
 import signed_page
 from webdriver import Browser
@@ -349,6 +350,7 @@ def main():
             keyboard_and_names(browser, shots)
             evidence_page.check(page, directory, shots)
             signed_page.check(page, directory / "signed", shots)
+            drops_page.check(page, directory / "drops", good)
             no_connection(page, directory)
         problems = [line["message"] for line in browser.messages("browser")
                     if line["level"] == "SEVERE" and "Content Security Policy" not in line["message"]

@@ -44,7 +44,8 @@ def check_queries(auditor: Auditor, shots: Callable[[str], None]) -> None:
     give("several pages", "valid", "4 events below log/ match «user:ann»", "that you typed are not used")
     expect("the controls", [auditor.sees(name) for name in ("filter", "save", "save-value")], [False, True, False])
     page.paste("filter", "")
-    give("only early versions", "valid", "among the newer entries", "2 of your policy's 3 nodes")
+    give("only early versions", "valid", "in the ledger up to 2026-", "UTC; some older entries are not covered",
+         "2 of your policy's 3 nodes")
     shots("12-signed")
     give("markup in the filter", "valid", "<b>é</b>")
     give("the ledger's key alone", "valid", "Only the ledger’s key vouches")

@@ -1,0 +1,63 @@
+// Reads a file in pieces, and unpacks gzip on the way. Other packed forms are only recognised.
+
+const PACKED = { gzip: /^1f8b/, zip: /^504b(0304|0506)/, zstd: /^28b52ffd/, xz: /^fd377a585a/, bzip2: /^425a683.3141/,
+  "7z": /^377abcaf271c/, rar: /^526172211a07/, tar: /^.{514}7573746172(00|202000)/ };
+// A browser unpacks a step at once, to up to 1,000 times its size.
+const GZIP_STEP_BYTES = 32 * 1024;
+
+export class UnpackError extends Error {}
+
+/**
+ * The name of the file's packed form, if it has one.
+ * @param {Blob} file
+ */
+export async function packing(file) {
+  const start = new Uint8Array(await file.slice(0, 265).arrayBuffer());
+  const hex = Array.from(start, (byte) => byte.toString(16).padStart(2, "0")).join("");
+  return Object.entries(PACKED).find(([, mark]) => mark.test(hex))?.[0];
+}
+
+/**
+ * Yields the content in pieces of at most `longest` bytes, each with the share of the file that is read.
+ * @param {Blob} file
+ * @param {number} longest
+ * @returns {AsyncGenerator<[Uint8Array, number]>}
+ */
+export async function* unpackedPieces(file, longest) {
+  const isGzip = await packing(file) === "gzip";
+  let place = 0;
+  const stored = new ReadableStream({
+    async pull(stream) {
+      if (place === file.size) return stream.close();
+      const step = file.slice(place, place + (isGzip ? GZIP_STEP_BYTES : longest));
+      place += step.size;
+      return stream.enqueue(new Uint8Array(await step.arrayBuffer()));
+    },
+  }, { highWaterMark: 0 });
+  try {
+    const reader = (isGzip ? stored.pipeThrough(new DecompressionStream("gzip")) : stored).getReader();
+    for (let next = await reader.read(); !next.done; next = await reader.read()) {
+      for (let from = 0; from < next.value.length; from += longest) yield [next.value.subarray(from, from + longest), place / file.size];
+    }
+  } catch (error) {
+    throw isGzip ? new UnpackError(String(error)) : error;
+  }
+}
+
+/**
+ * The start of the content as text: about `length` bytes, or as many as can be unpacked.
+ * @param {Blob} file
+ * @param {number} length
+ */
+export async function unpackedStart(file, length) {
+  let text = "";
+  try {
+    for await (const [piece] of unpackedPieces(file, length)) {
+      text += new TextDecoder().decode(piece);
+      if (text.length >= length) break;
+    }
+  } catch (error) {
+    if (!(error instanceof UnpackError)) throw error;
+  }
+  return text;
+}
