@@ -35,6 +35,11 @@ impl Pattern {
         self.ignores_case && !self.parts.iter().all(|part| part.is_ascii())
     }
 
+    /// The texts between its stars.
+    pub(crate) fn parts(&self) -> &[Vec<u8>] {
+        &self.parts
+    }
+
     /// Its text, if it has no star.
     pub(crate) fn literal(&self) -> Option<&[u8]> {
         match &self.parts[..] {

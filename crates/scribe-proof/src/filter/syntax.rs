@@ -206,8 +206,11 @@ impl<'a> Parser<'a> {
                 let field = Field::named(&first.text, first.is_quoted, first.at.clone())?;
                 let known = self.fields.iter().position(|known| *known == field);
                 self.fields.extend(known.is_none().then_some(field));
-                let field = Some(known.unwrap_or(self.fields.len() - 1));
-                Term { field, tests: self.tests(operator)? }
+                let at = known.unwrap_or(self.fields.len() - 1);
+                let tests = self.tests(operator)?;
+                let field = &self.fields[at];
+                self.doubts.extend(tests.iter().find_map(|test| doubts::of_leaf_part(field, test)));
+                Term { field: Some(at), tests }
             }
             None => {
                 self.doubt(&first, true);

@@ -70,7 +70,7 @@ Example: the errors of the last day, counted
 Example: large exports as a table, each verified
   $ scribe query audit/ 'rows>10000' --csv exports.csv --column actor.id --proved --vkey \"$VKEY\"")]
 #[command(group(clap::ArgGroup::new("verifying").multiple(true).args(["proved", "out"])))]
-#[command(mut_arg("vkey", also_with_out), mut_arg("policy", also_with_out))]
+#[command(mut_args(also_with_out))]
 pub struct Arguments {
     /// One key such as a stream, a name that ends in / for all keys below it, or '' for all keys
     #[arg(value_name = "PREFIX")]
@@ -113,7 +113,10 @@ pub struct Arguments {
 }
 
 fn also_with_out(flag: clap::Arg) -> clap::Arg {
-    flag.requires(clap::builder::Resettable::Reset).requires("verifying")
+    match flag.get_id().as_str() {
+        "vkey" | "policy" => flag.requires(clap::builder::Resettable::Reset).requires("verifying"),
+        _ => flag,
+    }
 }
 
 impl Arguments {

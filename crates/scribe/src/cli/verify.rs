@@ -111,6 +111,9 @@ pub struct Arguments {
     /// Fail unless the file is the signed result of this filter, with exactly the given --prefix, --time, --from and --until
     #[arg(long, value_name = "FILTER", allow_hyphen_values = true, conflicts_with = "old")]
     query: Option<String>,
+    /// With --query: fail unless the file covers all entries that were appended up to this time
+    #[arg(long, value_name = "TIME", value_parser = parse_moment, requires = "query")]
+    up_to: Option<u64>,
     /// In a signed result, accept that no event has this field, as in a month without errors; can be repeated
     #[arg(long, value_name = "FIELD", value_parser = parse_field, conflicts_with = "old")]
     may_lack: Vec<Field>,
@@ -189,8 +192,11 @@ pub struct Arguments {
 
 impl Arguments {
     fn insists_on_search(&self) -> bool {
-        let has_flag =
-            self.all || self.current || self.ledger_time || self.values || self.conclusive;
+        self.values || self.insists_on_question()
+    }
+
+    fn insists_on_question(&self) -> bool {
+        let has_flag = self.all || self.current || self.ledger_time || self.conclusive;
         let has_question =
             self.query.is_some() || self.condition.is_some() || !self.may_lack.is_empty();
         has_flag || has_question || self.time.is_some() || self.from.or(self.until).is_some()

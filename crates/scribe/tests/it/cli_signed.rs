@@ -56,6 +56,8 @@ fn verdict_is_of_the_typed_question_and_flags_insist_on_it() {
         (3, "does not match --query", &question.replace("ann", "bob")),
         (3, "does not match --prefix", &question.replace("t/b/", "t/")),
         (3, "does not match --until", &question.replace("--until 2026-04-01", "")),
+        (0, "No others", &format!("{question} --up-to 2026-04-03")),
+        (3, "does not match --up-to", &format!("{question} --up-to 2999-01-01")),
         (3, "without --query", "--prefix t/b/"),
         (1, "about one question", "--filter user:ann"),
     ] {
@@ -106,9 +108,18 @@ fn verdict_is_of_the_typed_question_and_flags_insist_on_it() {
         "appended up to 2026-05-01 08:00:00 UTC",
         "scribe query t/b/ --at 2026-05-01T10:00+02:00 --out f",
     );
-    for filter in
-        [".user", "'user:Ann Lee'", "'user:ann user:bob'", "'user eq \"ann\"'", "amount:1..9"]
-    {
+    for filter in [
+        ".user",
+        "'user:Ann Lee'",
+        "'user:ann user:bob'",
+        "'user eq \"ann\"'",
+        "amount:1..9",
+        "@author:ann",
+        "@author:*ann*",
+        "@kind:erased",
+        "@key:t/b/",
+        "'NOT @key:t/b/'",
+    ] {
         expect(
             &node,
             0,
@@ -116,6 +127,8 @@ fn verdict_is_of_the_typed_question_and_flags_insist_on_it() {
             &format!("scribe query t/b/ {filter} --out f"),
         );
     }
+    expect(&node, 0, "No others", "scribe query t/b/ '@kind:PUT @key:t/b/*' --out f");
+    expect(&node, 0, "compares the whole text", "scribe query t/b/ user:an --out f");
     let other = Served::start();
     expect(&node, 3, "line 2", &format!("scribe verify file --vkey {}", other.vkey));
     expect(&node, 3, "not written", &format!("scribe query t/b/ --out none --vkey {}", other.vkey));
@@ -132,7 +145,7 @@ fn one_file_has_one_value() {
         &node,
         0,
         &format!("valid: entry {index} of invoices/7, with its value. A newer"),
-        &format!("{verify} --out-dir out"),
+        &format!("{verify} --values --out-dir out"),
     );
     assert_eq!(fs::read_to_string(node.path(&format!("out/{index}.value"))).unwrap(), "paid");
     expect(&node, 3, "", &format!("{verify} --entry-key invoices/70"));

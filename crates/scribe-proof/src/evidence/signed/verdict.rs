@@ -9,6 +9,7 @@ use super::signers::SignerCount;
 use crate::checkpoint::SignedCheckpoint;
 use crate::field::show_time;
 use crate::filter::Field;
+use crate::filter::term::Term;
 use crate::query::{FieldCount, Gap, Open, Report, Tally, counted, grouped, moment};
 use crate::readable::line;
 
@@ -66,6 +67,19 @@ impl SignedResult {
         let mut all = alloc::vec![first, format!("{claim}, {}.", self.signers.state())];
         all.extend(reasons.into_iter().map(|(_, reason)| format!("Not conclusive: {reason}.")));
         all.extend(of_query);
+        if tally.ahead == 0 && (1..tally.undecided()).contains(&tally.early) {
+            all.push(format!(
+                "Of the undecided versions, {} came over a day before the period, and {} later.",
+                grouped(tally.early),
+                grouped(tally.undecided() - tally.early)
+            ));
+        }
+        let mut terms = asked.query.filter.terms.iter();
+        if tally.results == 0 && tally.events > 0 && terms.any(Term::names_whole_texts) {
+            all.push(
+                "A term like a:x compares the whole text. Only a:*x* finds a part of it.".into(),
+            );
+        }
         all
     }
 

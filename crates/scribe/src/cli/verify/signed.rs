@@ -52,7 +52,7 @@ pub(super) fn verify(
                 say(format_args!("the file has entry {} of {}", report.index, report.shown_key));
                 return Err(failed.into_failure(path));
             }
-            let insists = arguments.insists_on_search()
+            let insists = arguments.insists_on_question()
                 || arguments.prefix.is_some()
                 || arguments.at.is_some();
             (
@@ -149,6 +149,7 @@ fn other_question(
         ("--current", !arguments.current),
         ("--ledger-time", !arguments.ledger_time || query.time.is_none()),
         ("--at", arguments.at.is_none_or(|at| at == asked.at)),
+        ("--up-to", arguments.up_to.is_none_or(|ms| ms <= asked.as_of_ms)),
         ("--conclusive", !arguments.conclusive || result.gaps().is_empty()),
     ];
     let mut checks = of_question.into_iter().filter(|_| names_question).chain(others);
