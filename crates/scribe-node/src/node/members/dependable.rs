@@ -132,8 +132,8 @@ fn dependable(
         let links = unreachable.get(&id);
         let cut = links.into_iter().flatten().flatten().find(|id| caught_up.contains(id));
         let leads = said.state == "leader" && caught_up.contains(&id);
-        // An older version says only whether its disk is full.
-        let full = (leads && said.disk_full).then(|| "its disk is nearly full".to_owned());
+        // A follower still takes entries, but only until its reserve is used up.
+        let full = said.disk_full.then(|| "its disk is nearly full".to_owned());
         let problem = if let Some(reason) = said.cannot_commit.clone().or(full) {
             is_writable &= !leads;
             Some(reason)
@@ -153,4 +153,34 @@ fn dependable(
     }
     dependable.retain(|_| is_writable);
     dependable
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::consensus::{Member, PeerAddress};
+
+    #[test]
+    fn follower_with_a_full_disk_is_named_and_not_counted() {
+        let mut members =
+            [(1, "leader"), (2, "follower"), (3, "follower")].map(|(node_id, state)| {
+                let said = StatusAnswer {
+                    state: state.into(),
+                    disk_full: node_id == 3,
+                    ..Default::default()
+                };
+                let member = Member {
+                    node_id,
+                    voter: true,
+                    address: PeerAddress::default(),
+                    matched: None,
+                    last_seen: None,
+                };
+                MemberStatus { member, status: Ok(said) }
+            });
+        let counted = dependable(&mut members, &[1, 2, 3].into(), &BTreeMap::new());
+        assert_eq!(counted, [1, 2].into());
+        let reason = members[2].status.as_ref().unwrap().not_ready.as_deref();
+        assert_eq!(reason, Some("its disk is nearly full"));
+    }
 }

@@ -98,7 +98,9 @@ pub(super) async fn run(arguments: &Arguments, path: &Path) -> Result<(), Failur
         }
         say(format_args!(
             "the log ends in term {term} at log index {index}: of several exports, import the one with the highest term, then the highest index\n\
-             before clients use the import, take all old nodes out of the balancer and keep them from starting: if a majority of them returns, it acknowledges writes to the old ledger"
+             before clients use the import, take all old nodes out of the balancer and keep them from starting: if a majority of them returns, it acknowledges writes to the old ledger\n\
+             this log may lack the last erasures and revocations: import it with --erasures, and revoke those tokens again\n\
+             no erasure of the new ledger reaches this file, the old directories or the old archive: delete them in the end"
         ));
         compared = compare_with_archive(arguments, exported.cluster_id, (term, index)).await;
     } else if arguments.stale {
