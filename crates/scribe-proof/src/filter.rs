@@ -3,7 +3,7 @@
 //!
 //! It uses no library, floats or Unicode tables, so a filter means the same in every build.
 
-mod doubts;
+pub(crate) mod doubts;
 mod error;
 mod number;
 pub(crate) mod paths;

@@ -276,7 +276,7 @@
     receipt: "This is no receipt, or it was changed or damaged on its way.",
     inclusion: "The receipt was changed: this entry, this index and this proof do not belong to this checkpoint.",
     origin: "Is the key or policy you gave the one of the ledger that made this receipt?",
-    signature: "Is the key or policy the one of this ledger? If it is, the checkpoint was not signed by those you trust.",
+    signature: "Is the key or policy the one of this ledger, and of that time? After a key rotation, older files need the older policy. If it is the right one, the checkpoint was not signed by those you trust.",
     later: "Everything held, but the entry is of a later format. A newer version of this page may read it.",
     key: "The receipt is valid, but for the entry shown below and not for the key you gave.",
     question: "It may be a true answer, but to another question than the one about the key you gave.",

@@ -5,7 +5,8 @@ import { counted, grouped, periodText, shortTime } from "./evidence.js";
  * @typedef {{name: string, shown: string}} AbsentField
  * @typedef {{prefix: string, filter: string, time_field: string | null, from_ms: string | null, until_ms: string | null,
  *   since: string | null, appended_since_ms: string | null, at: string, as_of_ms: string, limit: string | null,
- *   lists_undecided: boolean, skips_older: boolean, results: string, undecided: string, signers: string, nodes: string,
+ *   lists_undecided: boolean, skips_older: boolean, has_chosen_start: boolean,
+ *   results: string, undecided: string, signers: string, nodes: string,
  *   absent: AbsentField[], open: string[], sentences: string[]}} SignedResult
  */
 
@@ -13,10 +14,12 @@ import { counted, grouped, periodText, shortTime } from "./evidence.js";
  * The verdict's kind and title. It is green only if nothing is open.
  * @param {SignedResult} signed
  */
-export function signedHeadline({ results, undecided, open, lists_undecided: listsUndecided, skips_older: skipsOlder, as_of_ms: asOf }) {
+export function signedHeadline(signed) {
+  const { results, undecided, open, lists_undecided: listsUndecided, skips_older: skipsOlder, as_of_ms: asOf } = signed;
   const found = listsUndecided ? counted(undecided, "undecided version") : counted(results, "result");
   // The sender may have chosen an earlier time.
-  const covered = `in the ledger up to ${shortTime(asOf)}`;
+  const place = signed.has_chosen_start ? "in a part of the ledger: from a start that the sender chose," : "in the ledger";
+  const covered = `${place} up to ${shortTime(asOf)}`;
   if (open.length) return ["open", `Valid, but not conclusive: ${found} ${covered}`];
   const claim = results === "0" ? "there is no result" : `${found}, and no others`;
   return ["valid", `Valid: ${claim} ${covered}${skipsOlder ? "; some older entries are not covered" : ""}`];

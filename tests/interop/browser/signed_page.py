@@ -44,6 +44,7 @@ def check_queries(auditor: Auditor, shots: Callable[[str], None]) -> None:
     give("several pages", "valid", "4 events below log/ match «user:ann»", "that you typed are not used")
     expect("the controls", [auditor.sees(name) for name in ("filter", "save", "save-value")], [False, True, False])
     page.paste("filter", "")
+    give("since", "valid", "from a start that the sender chose")
     give("only early versions", "valid", "in the ledger up to 2026-", "UTC; some older entries are not covered",
          "2 of your policy's 3 nodes")
     shots("12-signed")

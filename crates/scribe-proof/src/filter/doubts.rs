@@ -4,6 +4,7 @@
 use alloc::format;
 use alloc::string::String;
 
+use super::Filter;
 use super::number::Number;
 use super::term::Test;
 use super::time::EventTime;
@@ -141,4 +142,30 @@ pub(crate) fn of_leaf_part(field: &Field, test: &Test) -> Option<String> {
         _ => return None,
     };
     Some(sentence.into())
+}
+
+/// Why a filter that has found nothing may be unable to find anything.
+pub(crate) fn of_no_result(filter: &Filter) -> Option<&'static str> {
+    let is_time = |test: &Test| match test {
+        Test::Like(pattern) => pattern.literal().is_some_and(|text| {
+            let is_digits =
+                |range| text.get(range).is_some_and(|it: &[u8]| it.iter().all(u8::is_ascii_digit));
+            is_digits(0..4)
+                && text.get(4) == Some(&b'-')
+                && is_digits(5..7)
+                && matches!(text.get(7), None | Some(b'-'))
+        }),
+        _ => false,
+    };
+    if filter.fields().contains(&Field::Key) {
+        Some(
+            "Perhaps no key fits the term with @key. Name the keys as the prefix, which is checked.",
+        )
+    } else if filter.terms.iter().flat_map(|term| &term.tests).any(is_time) {
+        Some(
+            "A date in a term is compared as a whole text. Name the time field and give a period, or write = for that text.",
+        )
+    } else {
+        None
+    }
 }

@@ -121,7 +121,7 @@ fn describe_result(result: &SignedResult) -> Json {
             ("shown", Json::text(&field.name)),
         ])
     });
-    let skips_older = asked.since.or(asked.appended_since_ms).is_some() || tally.has_only_early();
+    let has_chosen_start = asked.since.or(asked.appended_since_ms).is_some();
     Json::Object(vec![
         ("prefix", Json::text(readable::show_key(asked.prefix.as_bytes()))),
         ("filter", Json::text(asked.query.filter.as_str())),
@@ -134,7 +134,8 @@ fn describe_result(result: &SignedResult) -> Json {
         ("as_of_ms", Json::text(asked.as_of_ms)),
         ("limit", Json::maybe(asked.limit)),
         ("lists_undecided", Json::Flag(asked.undecided)),
-        ("skips_older", Json::Flag(skips_older)),
+        ("skips_older", Json::Flag(tally.has_only_early())),
+        ("has_chosen_start", Json::Flag(has_chosen_start)),
         ("results", Json::text(tally.results)),
         ("undecided", Json::text(tally.undecided())),
         ("signers", Json::text(result.signers.signed)),

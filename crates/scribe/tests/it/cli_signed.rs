@@ -117,6 +117,8 @@ fn verdict_is_of_the_typed_question_and_flags_insist_on_it() {
         "@author:ann",
         "@author:*ann*",
         "@kind:erased",
+        "@key:t/b",
+        "at:2026-03",
         "@key:t/b/",
         "'NOT @key:t/b/'",
     ] {

@@ -151,7 +151,7 @@ impl Reading {
         start: Start,
         turn: Box<dyn Send>,
     ) -> Result<Page, QueryError> {
-        self.giving_way(turn, move |store| page(store, &wanted, start)).await?
+        self.giving_way(turn, 1, move |store| page(store, &wanted, start)).await?
     }
 
     /// Works with less priority than writers. A low priority alone leaves a scan most of a core, so it also rests
@@ -159,6 +159,7 @@ impl Reading {
     pub(crate) async fn giving_way<T: Send + 'static>(
         &self,
         turn: Box<dyn Send>,
+        rest_factor: u32,
         work: impl FnOnce(&Store) -> T + Send + 'static,
     ) -> Result<T, ReadError> {
         let (began, size) = (Instant::now(), self.base.applied_size());
@@ -168,7 +169,7 @@ impl Reading {
         });
         let read = read.await;
         let written = self.base.applied_size().get().saturating_sub(size.get());
-        let rest = rest_after(began.elapsed(), written);
+        let rest = (rest_factor * rest_after(began.elapsed(), written)).min(REST_MAX);
         if !rest.is_zero() {
             tokio::time::sleep(rest).await;
         }

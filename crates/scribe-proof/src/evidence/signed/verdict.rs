@@ -8,8 +8,8 @@ use super::question::SignedQuery;
 use super::signers::SignerCount;
 use crate::checkpoint::SignedCheckpoint;
 use crate::field::show_time;
-use crate::filter::Field;
 use crate::filter::term::Term;
+use crate::filter::{Field, doubts};
 use crate::query::{FieldCount, Gap, Open, Report, Tally, counted, grouped, moment};
 use crate::readable::line;
 
@@ -67,6 +67,7 @@ impl SignedResult {
         let mut all = alloc::vec![first, format!("{claim}, {}.", self.signers.state())];
         all.extend(reasons.into_iter().map(|(_, reason)| format!("Not conclusive: {reason}.")));
         all.extend(of_query);
+        all.extend(self.doubt_of_no_result().map(String::from));
         if tally.ahead == 0 && (1..tally.undecided()).contains(&tally.early) {
             all.push(format!(
                 "Of the undecided versions, {} came over a day before the period, and {} later.",
@@ -81,6 +82,10 @@ impl SignedResult {
             );
         }
         all
+    }
+
+    fn doubt_of_no_result(&self) -> Option<&'static str> {
+        doubts::of_no_result(&self.asked.query.filter).filter(|_| self.tally.results == 0)
     }
 
     fn report(&self) -> Report {
@@ -123,8 +128,9 @@ impl SignedResult {
         };
         let missing =
             Vec::from_iter(tally.missing_fields().filter(matters).map(|field| line(&field.name)));
-        let is_in_doubt =
-            self.report().is_in_doubt() || asked.query.filter.may_mean_more() && tally.results == 0;
+        let is_in_doubt = self.report().is_in_doubt()
+            || self.doubt_of_no_result().is_some()
+            || asked.query.filter.may_mean_more() && tally.results == 0;
         let last_ms = asked.query.until_ms.map(|ms| ms.saturating_sub(1)).or(asked.query.from_ms);
         let covers_nothing =
             asked.since >= Some(asked.at) || asked.appended_since_ms > Some(asked.as_of_ms);

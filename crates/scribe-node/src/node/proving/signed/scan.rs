@@ -25,6 +25,8 @@ pub(super) const VOTER_WAIT: Duration = Duration::from_secs(8);
 /// after so many, or so long.
 const VOTER_PAGES_MAX: usize = 4;
 const VOTER_SCAN_TIME: Duration = Duration::from_secs(1);
+/// All voters scan, so writers have no undisturbed majority. A scan therefore rests longer than that of a plain query.
+const REST_FACTOR: u32 = 2;
 
 /// When a scan stops before the end of its leaves.
 #[derive(Debug, Clone, Copy)]
@@ -98,7 +100,7 @@ impl Proofs {
                 .await;
         let turn =
             Arc::new(turn.map_err(|_| unavailable("too many signed results wait for this node"))?);
-        self.reading.giving_way(Box::new(Arc::clone(&turn)), work).await
+        self.reading.giving_way(Box::new(Arc::clone(&turn)), REST_FACTOR, work).await
     }
 
     pub(super) fn expect_no_later_erasure(
