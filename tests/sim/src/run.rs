@@ -263,7 +263,8 @@ impl World {
             self.court.tell(|judge, at| judge.signed(at, id, last.size, last.root));
         }
         if let Some(archive) = &mut self.archive {
-            archive.observe(machine, &node, signed.map(|last| last.size));
+            let mut mix = self.clients.http.mix.lock();
+            archive.observe(machine, &node, signed.map(|last| last.size), &mut mix);
         }
         let sealed = node.sealed_list();
         let told = self.sealed.entry(machine.id).or_default();

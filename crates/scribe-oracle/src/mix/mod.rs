@@ -92,6 +92,11 @@ impl Mix {
         next
     }
 
+    /// Tells the judge that a node has evicted these leaves, at some moment after it had this tree size.
+    pub fn note_eviction(&mut self, leaves: std::ops::Range<u64>, size: u64) {
+        self.writes.evictions.push((leaves, size));
+    }
+
     /// Judges the responses since the last call. No request may be on its way, and `ledger` must have all entries.
     ///
     /// # Errors

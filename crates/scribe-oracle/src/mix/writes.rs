@@ -54,6 +54,8 @@ pub(super) struct Writes {
     by_id: BTreeMap<u64, Attempts>,
     /// The id of the write that was acknowledged at each first index.
     owners: BTreeMap<u64, u64>,
+    /// Leaves that a node has evicted, with a tree size that it had before.
+    pub(super) evictions: Vec<(std::ops::Range<u64>, u64)>,
 }
 
 impl View<'_> {
@@ -210,12 +212,16 @@ impl Writes {
         Ok(shown)
     }
 
-    /// The same plain write again is the same version.
+    /// The same plain write again is the same version, unless that version is erased or evicted.
     fn check_changes(&self, ledger: &Ledger, write: &Write, index: u64) -> Verdict {
         let Some(before) = ledger.newest(&write.steps[0].key, index) else { return Ok(()) };
         let earlier = self.owners.get(&before).map(|id| self.by_id[id].write.repeat);
         let is_repeated = (write.repeat, earlier) == (Repeat::IfChanged, Some(Repeat::IfChanged))
             && ledger.row(before)?.erased_by.is_none()
+            && !self
+                .evictions
+                .iter()
+                .any(|(leaves, size)| leaves.contains(&before) && *size <= index)
             && ledger.has(write, before);
         require!(
             !is_repeated,

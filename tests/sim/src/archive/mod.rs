@@ -19,6 +19,7 @@ use std::sync::Arc;
 use scribe::node::{Node, Published};
 use scribe::store::paths::{LOG_DIR, file_path};
 use scribe::store::segment::frame::LogIndex;
+use scribe_oracle::mix::Mix;
 use scribe_proof::index::TreeSize;
 use turmoil::Sim;
 
@@ -42,6 +43,8 @@ pub struct Archive {
     court: Court,
     /// By machine: the segments that it had evicted at the last look.
     evicted: BTreeMap<u64, BTreeSet<u32>>,
+    /// By machine: its tree size at the last look.
+    sizes: BTreeMap<u64, u64>,
     /// The largest checkpoint that a node has shown.
     newest: Option<Arc<Published>>,
     drill_ms: u64,
@@ -94,6 +97,7 @@ impl Archive {
             trace: trace.clone(),
             court: court.clone(),
             evicted: BTreeMap::new(),
+            sizes: BTreeMap::new(),
             newest: None,
             looked_ms: 0,
         }))
@@ -125,7 +129,13 @@ impl Archive {
     }
 
     /// Judges what a node says about the archive, and what it has evicted. `signed` is the size of its last signed head.
-    pub fn observe(&mut self, machine: &Machine, node: &Node, signed: Option<TreeSize>) {
+    pub fn observe(
+        &mut self,
+        machine: &Machine,
+        node: &Node,
+        signed: Option<TreeSize>,
+        mix: &mut Mix,
+    ) {
         let name = &machine.name;
         self.store.called_archived(name, node.archived_size().unwrap_or_default());
         if let Some(signed) = signed.filter(|_| self.shape.first) {
@@ -133,6 +143,7 @@ impl Archive {
         }
         let shown = [self.newest.take(), node.checkpoint()];
         self.newest = shown.into_iter().flatten().max_by_key(|published| published.size);
+        let size_before = self.sizes.insert(machine.id, node.applied_size().get()).unwrap_or(0);
         let before = self.evicted.entry(machine.id).or_default();
         if !machine.is_healthy() || node.evicted().is_none_or(|(count, _)| count == 0) {
             return before.clear();
@@ -146,6 +157,8 @@ impl Archive {
                 }
             } else if before.insert(number) {
                 self.store.count("evictions");
+                let footer = &segment.footer;
+                mix.note_eviction(footer.start_size.get()..footer.end_size.get(), size_before);
                 let (read, length) =
                     (self.store.read_back(machine.id, number), segment.file_length);
                 if read < length {
