@@ -62,7 +62,8 @@ Example: changes of teams in March, from other countries
       --time at --from 2026-03-01 --until 2026-04-01
 
 Example: for an auditor, all that a user did in March
-  $ scribe query audit/app user:ann --time at --from 2026-03-01 --until 2026-04-01 --out march.evidence
+  $ scribe query audit/app user:ann --time at --from 2026-03-01 --until 2026-04-01 \\
+      --out march.evidence
 
 Example: the errors of the last day, counted
   $ scribe query audit/app 'error:*' --from 24h --count-by error

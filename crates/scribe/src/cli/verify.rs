@@ -85,8 +85,8 @@ Example: an auditor's file, with a table of its results
   $ scribe verify march.evidence --policy policy.txt --csv march.csv --column verb
 
 Example: in a script, accept only a conclusive answer to this question
-  $ scribe verify march.evidence --policy policy.txt --conclusive --prefix audit/app --query user:ann \\
-      --time at --from 2026-03-01 --until 2026-04-01
+  $ scribe verify march.evidence --policy policy.txt --conclusive --prefix audit/app \\
+      --query user:ann --time at --from 2026-03-01 --until 2026-04-01
 
 Example: the value of an old receipt was erased, and is not lost
   $ scribe verify old.proof --erasure T-17/erasure.proof --done T-17/done.proof --vkey \"$VKEY\"
