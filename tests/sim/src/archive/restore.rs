@@ -30,7 +30,7 @@ pub const HOST: &str = "restorer";
 /// The machine's number at the store while it practises. It may only read then.
 pub const DRILL: u64 = 100;
 /// Its number after the loss of all other machines.
-const HEIR: u64 = 101;
+pub(super) const HEIR: u64 = 101;
 /// The judge's numbers of restored nodes begin here.
 const FIRST_NODE: u64 = 1_000;
 /// How long a node that may not write gets to do so all the same.
@@ -266,6 +266,13 @@ impl Restorer {
         node.publish(size).await.map_err(|error| format!("no checkpoint: {error}"))?;
         if newest.is_some_and(|newest| node.root_at(newest.size) != Ok(newest.root)) {
             return Err(format!("the node signs another history than the checkpoint of {signed}"));
+        }
+        let uploaded = self.store.lock().heads_after_loss.clone();
+        if let Some(head) = uploaded.iter().find(|head| node.root_at(head.size) != Ok(head.root)) {
+            return Err(format!(
+                "the archive's checkpoint of {} is not of the node's tree",
+                head.size
+            ));
         }
         node.shutdown().await;
         Ok(())

@@ -13,8 +13,8 @@ use scribe::archive::progress::ArchiveOptions;
 use scribe::store::segment::format::SegmentHeader;
 use scribe_oracle::packed;
 use scribe_oracle::segment::differ_only_in_private;
-use scribe_proof::SignedCheckpoint;
 use scribe_proof::index::TreeSize;
+use scribe_proof::{Checkpoint, SignedCheckpoint};
 
 use super::accepted::Accepted;
 use super::link::Link;
@@ -75,6 +75,8 @@ pub(super) struct State {
     read_back: BTreeMap<(u64, u32), u64>,
     /// Largest size that a node has called archived.
     called: TreeSize,
+    /// Checkpoints of the restored node. They may cover its own write, which the lost ledger never had.
+    pub(super) heads_after_loss: Vec<Checkpoint>,
     counts: Counts,
     trace: Trace,
     court: Court,
@@ -110,7 +112,7 @@ impl State {
         self.trace.line(format_args!("store: n{by} puts `{name}`, {} bytes", bytes.len()));
         let Some(place) = Place::parse(name) else {
             if name == CHECKPOINT {
-                self.judge_checkpoint(&bytes);
+                self.judge_checkpoint(by, &bytes);
             }
             self.others.insert(name.to_owned(), bytes);
             return true;
@@ -151,12 +153,17 @@ impl State {
         true
     }
 
-    fn judge_checkpoint(&self, note: &[u8]) {
+    fn judge_checkpoint(&mut self, by: u64, note: &[u8]) {
         let Ok(signed) = SignedCheckpoint::parse(&String::from_utf8_lossy(note)) else {
             return self.court.violated("archive: its checkpoint is none");
         };
         let head = signed.checkpoint();
-        self.court.tell(|judge, at| judge.checkpoint_held(at, "the archive", head.size, head.root));
+        if by == super::restore::HEIR {
+            self.heads_after_loss.push(head.clone());
+        } else {
+            self.court
+                .tell(|judge, at| judge.checkpoint_held(at, "the archive", head.size, head.root));
+        }
         self.expect_accepted("its checkpoint covers", head.size);
     }
 
@@ -213,6 +220,7 @@ impl Store {
             unmended: false,
             read_back: BTreeMap::new(),
             called: TreeSize::EMPTY,
+            heads_after_loss: Vec::new(),
             counts: Counts::from([("archives", 1)]),
             trace: trace.clone(),
             court: court.clone(),
