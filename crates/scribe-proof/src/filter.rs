@@ -3,7 +3,7 @@
 //!
 //! It uses no library, floats or Unicode tables, so a filter means the same in every build.
 
-pub(crate) mod doubts;
+mod doubts;
 mod error;
 mod number;
 pub(crate) mod paths;
@@ -11,6 +11,7 @@ mod pattern;
 mod syntax;
 pub(crate) mod term;
 mod time;
+pub(crate) mod unmatchable;
 mod version;
 
 use alloc::string::String;

@@ -13,6 +13,7 @@ use super::error::FilterError;
 use super::number::Number;
 use super::pattern::Pattern;
 use super::term::{Logic, Term, Test};
+use super::unmatchable::of_leaf_part;
 use super::version::{Field, is_plain};
 use crate::json::{Scanner, decode};
 use crate::readable;
@@ -209,7 +210,7 @@ impl<'a> Parser<'a> {
                 let at = known.unwrap_or(self.fields.len() - 1);
                 let tests = self.tests(operator)?;
                 let field = &self.fields[at];
-                self.doubts.extend(tests.iter().find_map(|test| doubts::of_leaf_part(field, test)));
+                self.doubts.extend(tests.iter().find_map(|test| of_leaf_part(field, test)));
                 Term { field: Some(at), tests }
             }
             None => {

@@ -9,7 +9,7 @@ use super::signers::SignerCount;
 use crate::checkpoint::SignedCheckpoint;
 use crate::field::show_time;
 use crate::filter::term::Term;
-use crate::filter::{Field, doubts};
+use crate::filter::{Field, unmatchable};
 use crate::query::{FieldCount, Gap, Open, Report, Tally, counted, grouped, moment};
 use crate::readable::line;
 
@@ -85,7 +85,7 @@ impl SignedResult {
     }
 
     fn doubt_of_no_result(&self) -> Option<&'static str> {
-        doubts::of_no_result(&self.asked.query.filter).filter(|_| self.tally.results == 0)
+        unmatchable::of_no_result(&self.asked.query.filter).filter(|_| self.tally.results == 0)
     }
 
     fn report(&self) -> Report {
