@@ -52,7 +52,7 @@ def test_download(node: Node, ledger: Any, tmp_path: Path) -> None:
     download(file, "log", " n>3\n", **BOUNDS)
     assert verdict(file, node.vkey) == (2, ["partial"]) and file.stat().st_mode & 0o777 == 0o600
     download(file, "", since=10**6, undecided=True)
-    assert verdict(file, node.vkey) == (0, ["partial"])
+    assert verdict(file, node.vkey) == (0, ["partial", "empty"])
     for path, options in [(file, {"count_by": "n"}), (file, {"limit": 0}), (file, {"limt": 1}), (tmp_path, {})]:
         with pytest.raises(scribe.InvalidArgument):
             download(path, "log", **options)
