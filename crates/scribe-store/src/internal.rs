@@ -181,3 +181,8 @@ pub const RESTORE_UNFINISHED: &str = "unfinished\n";
 pub fn is_unfinished_restore(data_dir: &std::path::Path) -> bool {
     std::fs::read_to_string(data_dir.join("RESTORED")).is_ok_and(|text| text == RESTORE_UNFINISHED)
 }
+
+/// Whether the data directory was removed, emptied or moved. Open files would still take writes, which no restart finds.
+pub fn is_directory_gone(store: &crate::store::Store) -> bool {
+    store.log().is_directory_gone()
+}

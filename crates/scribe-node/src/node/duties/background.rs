@@ -27,7 +27,7 @@ impl Duty<Node> for WatchSpace {
 
     async fn step(&mut self, node: &Node) -> Step {
         let base = node.base();
-        if base.store.log().is_directory_gone() {
+        if scribe_store::internal::is_directory_gone(&base.store) {
             base.tasks.stop_node(format!(
                 "the data directory `{}` was removed, emptied or moved while the node ran",
                 base.options.data_dir.display()

@@ -611,9 +611,7 @@ impl Log {
         self.inner.disk.free_bytes(&self.inner.dir).unwrap_or(0)
     }
 
-    /// Whether the directory was removed, emptied or moved. Open files would still take writes, which no restart finds.
-    #[doc(hidden)]
-    pub fn is_directory_gone(&self) -> bool {
+    pub(crate) fn is_directory_gone(&self) -> bool {
         let vote = self.inner.dir.join(crate::store::paths::VOTE_NAME);
         matches!(self.inner.disk.exists(&vote), Ok(false))
     }
