@@ -179,7 +179,7 @@ impl Forwarder {
         if path.leader == Some(leader) { path.failed_probes } else { 0 }
     }
 
-    /// Tries the path to a new leader, or to one that left a message unanswered. A balancer sends no write to a node
+    /// Probes the leader after an election, or after an unanswered message. A balancer sends no write to a node
     /// that is not ready, so writes cannot show that the path is open again.
     pub(crate) async fn probe(&self, leader: Option<NodeId>) {
         let link = &self.link;

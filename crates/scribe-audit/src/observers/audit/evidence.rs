@@ -13,7 +13,7 @@ use super::values::{Entry, Values};
 use super::{AuditError, Finding, Progress, directory, live, tiles};
 
 pub(super) const FILE: &str = "the evidence file";
-pub(super) const HINT: &str = "those who signed the file have lied: keep the file and the ledger";
+pub(super) const HINT: &str = "the file's signers have lied: keep the file and the ledger";
 
 /// What a scan has found to be as the file says.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]

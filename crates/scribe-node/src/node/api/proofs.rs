@@ -283,7 +283,7 @@ impl Node {
         }
     }
 
-    /// The ledger's keys, as its entries name them. Until they name the first key or a chosen new one: that key.
+    /// The ledger's keys, as its entries name them. A first key or an operator's next key counts before its entry exists.
     pub(in crate::node) fn named_keys(&self) -> LedgerKeys {
         let keys = &self.base().keys;
         let named = announced::ledger_keys(&self.base().store, &keys.origin).unwrap_or_default();

@@ -194,7 +194,7 @@ fn known_as(options: &NodeOptions, store: &Store, keys: &Keys) -> Result<KnownAs
     }
 }
 
-/// Whether an operator chose the key in `ledger.key` to replace the one that the entries name.
+/// Whether an operator has chosen `ledger.key` as the ledger's next key.
 pub(crate) fn is_next_key(options: &NodeOptions, keys: &Keys) -> bool {
     let next = std::fs::read_to_string(options.data_dir.join(NEXT_KEY_FILE));
     next.is_ok_and(|next| next == keys.ledger.first().to_text())

@@ -17,7 +17,7 @@ use crate::readable::line;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SignedResult {
-    /// The question. Compare it with the one that you mean.
+    /// The question that the file answers. The caller must compare it with its own question.
     pub asked: SignedQuery,
     /// The counts of all pages.
     pub tally: Tally,

@@ -221,7 +221,7 @@ impl Forger for Results {
                 change_line(rng, &mut lines)
             });
         }
-        // One value rests on its checkpoint alone, so its policy must be one that the stolen keys do not meet.
+        // Only the checkpoint protects the file of one value. So the stolen keys must not satisfy its policy.
         Case { has_outsiders: is_query && rng.one_in(2), lines }
     }
 
