@@ -8,6 +8,7 @@ use crate::consensus::{ConsensusError, Leadership, NodeId};
 
 /// Longest time for a majority to confirm the leader before a change.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(3);
+const ROUND_PAUSE: Duration = Duration::from_millis(50);
 
 impl Node {
     /// Carries out a request if this node leads.
@@ -36,8 +37,16 @@ impl Node {
             return reading.mark_time_here(request.time_ms, term).await;
         }
         // Without a majority, a change could be neither finished nor undone.
-        let confirmed =
-            tokio::time::timeout(MAJORITY_TIMEOUT, consensus.leader_barrier(term)).await;
+        let confirming = async {
+            loop {
+                match consensus.leader_barrier(term).await {
+                    // One round waits only as long as a heartbeat, and a busy voter may miss it.
+                    Err(ConsensusError::NoQuorum) => tokio::time::sleep(ROUND_PAUSE).await,
+                    outcome => return outcome,
+                }
+            }
+        };
+        let confirmed = tokio::time::timeout(MAJORITY_TIMEOUT, confirming).await;
         if !consensus.is_leader() || self.health().current_term != term {
             return deposed();
         }

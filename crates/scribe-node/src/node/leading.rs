@@ -47,11 +47,14 @@ impl Faults {
         if has_majority { self } else { Faults(self.0 & !needing_majority.0) }
     }
 
-    fn in_status(status: &StatusAnswer) -> Faults {
+    /// A voter's faults, as a leader with the faults `own` counts them.
+    fn in_status(status: &StatusAnswer, own: Faults) -> Faults {
+        // A stuck leader keeps its followers from catching up, so their readiness says nothing against them.
+        let is_stuck = own.and_if(true, Fault::CannotCommit) == own;
         // Up to 0.1.1, a member does not say which fault it has.
         let guess = Faults(0).and_if(status.not_ready.is_some(), Fault::KeysWithheld);
         (status.faults.map_or(guess, Faults))
-            .and_if(status.not_ready.is_some() || status.disk_full, Fault::NotReady)
+            .and_if(status.not_ready.is_some() && !is_stuck || status.disk_full, Fault::NotReady)
             .and_if(status.leaving, Fault::MustNotLead)
     }
 }
@@ -166,7 +169,7 @@ impl Node {
     }
 
     /// The other voters that answer.
-    async fn candidates(&self) -> Vec<Candidate> {
+    async fn candidates(&self, own_faults: Faults) -> Vec<Candidate> {
         let own = self.base().consensus.node_id();
         let members = self.base().consensus.members().into_iter();
         let others = members.filter(|member| member.voter && member.node_id != own);
@@ -175,7 +178,7 @@ impl Node {
                 (member.node_id, self.inner.members.ask_status(member.node_id).await.ok()?);
             let keys: Vec<_> = status.archive_keys.iter().copied().map(KeyId).collect();
             // A member may find these two faults only when it leads.
-            let faults = Faults::in_status(&status)
+            let faults = Faults::in_status(&status, own_faults)
                 .and_if(
                     self.inner.archiving.member_has_other_archive(id, &status),
                     Fault::OtherArchive,
@@ -197,7 +200,7 @@ impl Node {
             return HandedOver::NotLeading;
         }
         let deadline = Instant::now() + HAND_OVER_TIMEOUT;
-        let others = self.candidates().await;
+        let others = self.candidates(own).await;
         let successors = successors(own.worth_leaving(&others, consensus.voters().len()), others);
         if successors.is_empty() {
             return HandedOver::NoVoter;
@@ -292,8 +295,8 @@ mod tests {
     #[test]
     fn member_of_an_earlier_release_that_is_not_ready_takes_over_only_from_one_that_must_go() {
         let older = StatusAnswer { not_ready: Some("why".to_owned()), ..StatusAnswer::default() };
-        let faults = Faults::in_status(&older);
+        let faults = Faults::in_status(&older, Faults(0));
         assert!(Faults::of(&[KeysWithheld]) < faults && faults < Faults::of(&[MustNotLead]));
-        assert_eq!(Faults::in_status(&StatusAnswer::default()), Faults::of(&[]));
+        assert_eq!(Faults::in_status(&StatusAnswer::default(), Faults(0)), Faults::of(&[]));
     }
 }

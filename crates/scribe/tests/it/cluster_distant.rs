@@ -180,6 +180,25 @@ async fn leader_leaves_over_links_that_pass_heartbeats_but_no_entries() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stuck_leader_leaves_although_it_keeps_a_follower_from_catching_up() {
+    let cluster = TestCluster::with(3, |options| options.consensus = Default::default()).await;
+    let id = cluster.leader().await;
+    let [behind, current] = cluster.all_but(id)[..] else { unreachable!() };
+    let long = || put("long", &"v".repeat(40_000));
+    put_behind_relay(&cluster, behind, Duration::ZERO, 8_000).await;
+    // Only the leader's links are broken.
+    cluster.node(current).consensus().unregister_peers();
+    cluster.node(id).append(long()).await.unwrap();
+    eventually("one follower is not ready", async || cluster.node(behind).ready().is_err()).await;
+    put_behind_relay(&cluster, current, Duration::ZERO, 8_000).await;
+    let (leader, write) = (cluster.node(id).clone(), long());
+    let writing = tokio::spawn(async move { leader.append(write).await });
+    eventually("the other one leads", async || cluster.node(current).health().is_leader).await;
+    writing.abort();
+    eventually("writes work", async || cluster.node(current).append(long()).await.is_ok()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_leader_does_not_send_entries_again_that_its_followers_have() {
     let cluster = linked(Duration::ZERO, 14_000).await;
     for number in 0..10 {

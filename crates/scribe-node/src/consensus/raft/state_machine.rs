@@ -128,7 +128,7 @@ impl StateMachine {
                     && own != *root
                 {
                     return Err(corrupt(format!(
-                        "this node's root at tree size {size} is {own}, the agreed one is {root}"
+                        "this node's root hash at tree size {size} is {own}, the agreed one is {root}"
                     )));
                 }
                 (
