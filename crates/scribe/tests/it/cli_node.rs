@@ -311,6 +311,14 @@ fn first_start_of_an_imported_member_prints_the_new_key() {
 }
 
 #[test]
+fn write_is_not_acknowledged_into_a_removed_log() {
+    let node = Served::start();
+    node.ok(&["put", "a", "1", "--wait", "published"]);
+    fs::rename(node.path("scribe-data/log"), node.path("elsewhere")).unwrap();
+    assert_ne!(node.run(&["put", "b", "2"]).0, 0);
+}
+
+#[test]
 fn node_stops_when_its_data_directory_is_gone() {
     let mut node = Served::start();
     node.ok(&["put", "a", "1", "--wait", "published"]);

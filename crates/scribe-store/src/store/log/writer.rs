@@ -175,6 +175,11 @@ impl Writer {
             file.sync_data().map_err(|error| self.error("sync", error))?;
             self.inner.counters.synced(begun.elapsed().as_micros() as u64);
         }
+        // An open file still takes writes after its directory is removed, but no restart would find them.
+        if matches!(self.inner.disk.exists(&self.inner.log_dir), Ok(false)) {
+            let reason = "the data directory was removed, emptied or moved while the node ran";
+            return Err(self.error("find", io::Error::new(io::ErrorKind::NotFound, reason)));
+        }
         Ok(())
     }
 
