@@ -27,7 +27,7 @@ COUNTS = ("results", "events", *UNDECIDED, "zoneless", "in_names", "early", "ahe
 NOTE = re.compile(
     r"scribe-ledger/result/v1\norigin (?P<origin>.+)\ntree (?P<size>\d+) (?P<root>.+)\nquestion (?P<question>.+)\n"
     r"range (?P<first>\d+) (?P<end>\d+)\nlisted (?P<listed>\d+) (?P<hash>.+)\ncounts(?P<counts>(?: \d+){10})\n"
-    r"empty (?P<empty>[01])\n(?P<fields>(?:field \d+ \d+ .+\n)*)"
+    r"erased (?P<by_retention>\d+) (?P<by_order>\d+)\nempty (?P<empty>[01])\n(?P<fields>(?:field \d+ \d+ .+\n)*)"
 )
 LINES: list[dict[str, type]] = [
     {"checkpoint": str, "consistency": str},
@@ -63,6 +63,7 @@ class Note:
         self.question, self.hash = map(receipts.unbase64, parts.group("question", "hash"))
         self.first, self.end, self.listed = map(receipts.decimal, parts.group("first", "end", "listed"))
         self.counts = {COUNTS[at]: receipts.decimal(digits) for at, digits in enumerate(parts["counts"].split())}
+        self.erased = {name: receipts.decimal(parts[name]) for name in ("by_retention", "by_order")}
         self.is_empty = parts["empty"] == "1"
         fields = re.findall(r"field (\d+) (\d+) (.+)\n", parts["fields"])
         self.fields = [(name, receipts.decimal(events), receipts.decimal(objects)) for events, objects, name in fields]
@@ -76,6 +77,7 @@ class SignedFile:
         self.asked = evidence.asked
         self.question = receipts.sha256(evidence.line)
         self.counts: collections.Counter[str] = collections.Counter()
+        self.erased: collections.Counter[str] = collections.Counter()
         self.field_events: collections.Counter[str] = collections.Counter()
         self.field_objects: collections.Counter[str] = collections.Counter()
         self.is_empty: bool | None = None
@@ -136,6 +138,7 @@ class SignedFile:
         check(self.is_empty in (None, note.is_empty) and not (note.is_empty and listed), "the prefix is both empty and not")
         self.is_empty = note.is_empty
         self.counts.update(note.counts)
+        self.erased.update(note.erased)
         for name, events, objects in note.fields:
             self.field_events[name] += events
             self.field_objects[name] += objects
@@ -226,6 +229,8 @@ class SignedFile:
         clock = f"the field {asked['time']}" if asked["time"] else "the ledger's time"
         yield f"period: {' and '.join(ends)}, by {clock}" if ends else "no period: any time"
         yield f"results: {self.counts['results']}. Undecided: " + ", ".join(f"{self.counts[name]} {name}" for name in UNDECIDED)
+        if any(self.erased.values()):
+            yield f"erased: {self.erased['by_retention']} by a rule of retention, {self.erased['by_order']} on someone's order"
         gaps = self.gaps(may_lack)
         from_ms = asked["appended_since_ms"] or 0
         if self.counts["early"] and not gaps:

@@ -276,7 +276,7 @@
     receipt: "This is no receipt, or it was changed or damaged on its way.",
     inclusion: "The receipt was changed: this entry, this index and this proof do not belong to this checkpoint.",
     origin: "Is the key or policy you gave the one of the ledger that made this receipt?",
-    signature: "Is the key or policy the one of this ledger, and of that time? After a key rotation, older files need the older policy. If it is the right one, the checkpoint was not signed by those you trust.",
+    signature: "Is the key or policy the one of this ledger, and of that time? After a key rotation, older files need the policy of “scribe policy show --former-keys”. If it is the right one, the checkpoint was not signed by those you trust.",
     later: "Everything held, but the entry is of a later format. A newer version of this page may read it.",
     key: "The receipt is valid, but for the entry shown below and not for the key you gave.",
     question: "It may be a true answer, but to another question than the one about the key you gave.",
@@ -496,6 +496,10 @@
         return verdict("unreadable", "Not verified: too few nodes have signed", sentence(found.error),
           "This alone shows no change: a node may have been away, so ask for the file again. If nodes have joined or left, use the "
           + "policy of the file’s time.");
+      }
+      if (found.other_ledger_key) {
+        return verdict("unreadable", "Not verified: the policy has another ledger key", sentence(found.error),
+          "This alone shows no change: the ledger may have replaced its key. Ask for the policy of “scribe policy show --former-keys”.");
       }
       if (found.step === "values") {
         return verdict("unreadable", "Cannot filter this file", sentence(found.error),

@@ -46,6 +46,11 @@ pub enum Reason {
     /// Too few of the policy's nodes have signed a result. That is no sign of a forgery. It has the names of the others.
     #[error("too few of the policy's nodes have signed this result; missing: {}", .0.join(", "))]
     TooFewSigners(Vec<String>),
+    /// The policy's cosigners vouch for a checkpoint that none of its ledger keys has signed. That is no sign of a forgery.
+    #[error(
+        "the policy's nodes have cosigned this file's checkpoint, but it has no signature of the policy's ledger key"
+    )]
+    OtherLedgerKey,
 }
 
 impl From<ReceiptError> for Reason {
@@ -81,7 +86,7 @@ impl EvidenceError {
     pub const fn step(&self) -> &'static str {
         match &self.reason {
             Reason::Line(_) | Reason::Version(_) | Reason::Rules(_) => "evidence",
-            Reason::TooFewSigners(_) => "signature",
+            Reason::TooFewSigners(_) | Reason::OtherLedgerKey => "signature",
             Reason::Consistency(..) => "consistency",
             Reason::Proof(error) => error.step(),
         }

@@ -28,7 +28,7 @@ mod signers;
 mod verdict;
 mod verifier;
 
-pub use self::note::{ListHasher, ResultNote};
+pub use self::note::{ErasedCounts, ListHasher, ResultNote};
 pub use self::question::{SignedQuery, begins_signed_file};
 pub use self::row::{Row, code_of, file_of_value, write_note, write_row};
 pub use self::signers::SignerCount;

@@ -272,6 +272,7 @@ impl Session {
             ("error", Json::text(error)),
             ("later", Json::Flag(error.needs_newer_version())),
             ("too_few_signers", Json::Flag(matches!(error.reason, Reason::TooFewSigners(_)))),
+            ("other_ledger_key", Json::Flag(matches!(error.reason, Reason::OtherLedgerKey))),
             ("unmet", Json::maybe(error.missing_cosignature())),
         ]);
     }

@@ -461,7 +461,7 @@ fn mismatch(path: &Path, error: &ReceiptError) -> Failure {
         ),
         ReceiptError::Redacted => failure.hint("leave --value out to check existence only"),
         ReceiptError::Signature(_) | ReceiptError::Origin(_) => {
-            failure.hint("is --vkey (or --policy) the one of the ledger that made the receipt, and of that time?")
+            failure.hint("is --vkey (or --policy) the one of the ledger that made the receipt, and of that time? `scribe policy show --former-keys` has replaced keys, too")
         }
         ReceiptError::Line { .. } | ReceiptError::TooLong { .. } => failure.hint(format!(
             "`{}` is no receipt or was changed; `scribe prove` writes receipts",

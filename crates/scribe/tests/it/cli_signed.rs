@@ -138,6 +138,50 @@ fn verdict_is_of_the_typed_question_and_flags_insist_on_it() {
 }
 
 #[test]
+fn one_policy_verifies_the_files_before_and_after_a_rotation() {
+    let node = with_events();
+    expect(&node, 0, "", "scribe query t/b/ user:ann --out old && scribe cluster rotate-key");
+    expect(
+        &node,
+        0,
+        "need --former-keys",
+        "scribe query t/b/ user:ann --out new && scribe policy show > now",
+    );
+    expect(&node, 3, "this alone shows no change", "scribe verify old --policy now");
+    expect(&node, 0, "", "scribe policy show --former-keys > all");
+    expect(
+        &node,
+        0,
+        "No others",
+        "scribe verify old --policy all && scribe verify new --policy all",
+    );
+}
+
+#[test]
+fn verdict_tells_retention_from_an_order() {
+    let node = with_events();
+    expect(&node, 0, "", "scribe retention set t/b/ --after 1ms --yes && scribe erase t/a/e --yes");
+    for (text, question) in [
+        ("Each erased version went by a rule of retention.", "t/b/ user:ann"),
+        ("Each erased version went on someone's order", "t/a/ user:ann"),
+        ("4 went by a rule of retention, and 1 on someone's order.", "t/ ''"),
+    ] {
+        expect(
+            &node,
+            0,
+            text,
+            &format!("scribe query {question} --out file; scribe verify file --policy policy"),
+        );
+        expect(
+            &node,
+            0,
+            "the same results and counts",
+            "scribe audit --policy policy --evidence file",
+        );
+    }
+}
+
+#[test]
 fn one_file_has_one_value() {
     let node = with_events();
     let index = node.json(&["put", "invoices/7", "paid"])["index"].clone();
@@ -263,6 +307,10 @@ async fn audit_names_an_event_that_two_voters_hid_and_accepts_a_later_erasure() 
     miscounted.tally.events += 1;
     forge(first, &miscounted, &format!("{row}\n"), &[1, 2]);
     says(3, "it counts", "audit --policy policy --evidence false");
+    let mut excusing = honest.clone();
+    excusing.erased.by_retention = 1;
+    forge(first, &excusing, &format!("{row}\n"), &[1, 2]);
+    says(3, "by_retention", "audit --policy policy --evidence false");
     let (future, mut postdated) = (first.replace(r#""as_of_ms":"#, r#""as_of_ms":1"#), honest);
     postdated.question = scribe_proof::sha256(future.as_bytes());
     forge(&future, &postdated, &format!("{row}\n"), &[1, 2]);

@@ -2,10 +2,13 @@
 //!
 //! It uses no index and no summary, so it finds what a majority of the voters has hidden.
 
-use scribe_proof::evidence::signed::{ResultNote, SignedQuery, SignedResult};
+use std::collections::BTreeMap;
+
+use scribe_proof::erasure::{Action, Erasure};
+use scribe_proof::evidence::signed::{ErasedCounts, ResultNote, SignedQuery, SignedResult};
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::query::{Judge, Outcome, Tally};
-use scribe_proof::{LeafKind, Metadata, Policy};
+use scribe_proof::{LeafIndex, LeafKind, Metadata, Policy};
 
 use super::evidence::{Compared, FILE, HINT, left_out, visit_entries};
 use super::values::{Entry, Source};
@@ -43,6 +46,7 @@ pub fn compare_signed(
         rows: &file.rows,
         judge: Judge::new(&asked.query),
         has_later_erasure: false,
+        erased_by: BTreeMap::new(),
         compared: Compared {
             tree_size: tree.size.get(),
             results: file.rows.len() as u64,
@@ -52,8 +56,15 @@ pub fn compare_signed(
     let until_ms = asked.query.until_ms.filter(|_| asked.query.time.is_none()).unwrap_or(u64::MAX);
     let mut has_version = false;
     let mut next_ms = None;
+    let mut erased = ErasedCounts::default();
     let after_tree_ms = visit_entries(source, policy, tree, progress, |entry| {
         let (index, leaf) = (entry.index.get(), &entry.leaf);
+        if let Some(versions) = scan.erased_by.remove(&entry.index)
+            && let Ok(Action::Erase { ground, .. }) =
+                Erasure::of_leaf(leaf, entry.index).map(|it| it.action)
+        {
+            erased.count(ground, versions);
+        }
         if index >= asked.at {
             next_ms.get_or_insert(leaf.timestamp_ms);
         } else if leaf.kind != LeafKind::System && keys.has(leaf.key) {
@@ -75,6 +86,10 @@ pub fn compare_signed(
         );
         return Err(Finding::new(FILE, reason).entry(asked.at).hint(HINT).into());
     }
+    if erased != file.result.erased {
+        let reason = format!("it counts {:?}, found {erased:?}", file.result.erased);
+        return Err(Finding::new(FILE, reason).hint(HINT).into());
+    }
     if has_version == *is_empty {
         return Err(Finding::new(FILE, "it is wrong about whether its prefix has a version")
             .hint(HINT)
@@ -90,6 +105,8 @@ struct Rescan<'a> {
     judge: Judge,
     has_later_erasure: bool,
     rows: &'a [(u64, bool)],
+    /// How many counted versions each erase entry covers. The scan learns its ground later.
+    erased_by: BTreeMap<LeafIndex, u64>,
     compared: Compared,
 }
 
@@ -143,7 +160,11 @@ impl Rescan<'_> {
                 Content::Value(opening.value, &metadata)
             }
         };
-        let is_due = match self.judge.judge(&Version::of(leaf, content)).outcome {
+        let outcome = self.judge.judge(&Version::of(leaf, content)).outcome;
+        if let Some(by) = entry.erased_by.filter(|_| outcome != Outcome::LeftOut) {
+            *self.erased_by.entry(by).or_default() += 1;
+        }
+        let is_due = match outcome {
             Outcome::Result => !self.asked.undecided,
             outcome => self.asked.undecided && outcome != Outcome::LeftOut,
         };

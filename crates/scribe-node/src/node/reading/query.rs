@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use scribe_proof::erasure::{Action, Ground, Keys};
-use scribe_proof::evidence::signed::code_of;
+use scribe_proof::evidence::signed::{ErasedCounts, code_of};
 use scribe_proof::filter::{Content, DAY_MS, Field, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{LeafKind, Metadata};
@@ -95,6 +95,8 @@ pub struct Page {
     pub listed: Vec<(Entry, Judged, u8)>,
     /// Results and undecided versions.
     pub tally: Tally,
+    /// Why some of them are erased.
+    pub erased: ErasedCounts,
     /// The results by the field `count_by`.
     pub groups: Groups,
     /// The results by time.
@@ -226,11 +228,13 @@ pub(crate) fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<P
     let (mut judge, mut refusal, mut listed_bytes) = (Judge::new(query), None, 0);
     // The events of a stream mostly have the same metadata.
     let mut metadata = (Bytes::new(), Metadata::default());
-    let gone = |by: LeafIndex| {
-        let action = store.with_erasures(|all| all.entry(by).map(|entry| entry.erasure.action))?;
-        let is_lost = matches!(action, Some(Action::Erase { ground: Ground::Lost, .. }));
-        io::Result::Ok(if is_lost { Content::Lost } else { Content::Erased })
+    let ground_of = |by: LeafIndex| {
+        store.with_erasures(|all| match all.entry(by).map(|entry| entry.erasure.action) {
+            Some(Action::Erase { ground, .. }) => ground,
+            _ => Ground::Request,
+        })
     };
+    let gone = |ground| if ground == Ground::Lost { Content::Lost } else { Content::Erased };
     // The search by time may ask the archive, so it waits for the first erased version.
     let mut early_end = None;
     let mut visit = |selected| {
@@ -241,13 +245,16 @@ pub(crate) fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<P
                     Some(end) => end,
                     None => *early_end.insert(size_before(store, query.early_before_ms())?),
                 };
-                judge.judge(&wanted.any_erased(gone(by)?, index.get() < end));
+                let ground = ground_of(by)?;
+                let judged = judge.judge(&wanted.any_erased(gone(ground), index.get() < end));
+                page.erased.count(ground, (judged.outcome != Outcome::LeftOut).into());
                 return Ok(true);
             }
         };
         let leaf = entry.parsed()?;
-        let content = match (&entry.private, entry.erased_by) {
-            (_, Some(by)) => gone(by)?,
+        let ground = entry.erased_by.map(ground_of).transpose()?;
+        let content = match (&entry.private, ground) {
+            (_, Some(ground)) => gone(ground),
             (Some(private), _) if leaf.kind == LeafKind::Put => {
                 if metadata.0 != private.metadata {
                     metadata = (private.metadata.clone(), entry.metadata()?);
@@ -258,6 +265,9 @@ pub(crate) fn page(store: &Store, wanted: &PageWanted, start: Start) -> Result<P
         };
         let version = Version::of(&leaf, content);
         let judged = judge.judge(&version);
+        if let Some(ground) = ground.filter(|_| judged.outcome != Outcome::LeftOut) {
+            page.erased.count(ground, 1);
+        }
         if judged.outcome == Outcome::Result {
             let count = |field: &Field| page.groups.count(field.texts(&version)).err();
             refusal = query.count_by.as_ref().and_then(count);

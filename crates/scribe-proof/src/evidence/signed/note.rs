@@ -8,6 +8,7 @@ use core::ops::Range;
 use sha2::{Digest as _, Sha256};
 
 use crate::checkpoint::Checkpoint;
+use crate::erasure::Ground;
 use crate::hash::{Hash, sha256};
 use crate::index::{TreeSize, parse_decimal};
 use crate::query::{FieldCount, Tally};
@@ -42,6 +43,33 @@ impl ListHasher {
     }
 }
 
+/// The erased versions among the results and the undecided versions, by the ground of the first entry that erases each.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ErasedCounts {
+    /// Those that a rule of retention has erased.
+    pub by_retention: u64,
+    /// Those that someone has ordered erased. A lost value is in neither count.
+    pub by_order: u64,
+}
+
+impl ErasedCounts {
+    /// Adds so many versions that one entry erases.
+    pub fn count(&mut self, ground: Ground, versions: u64) {
+        match ground {
+            Ground::Lost => {}
+            Ground::Retention => self.by_retention = self.by_retention.saturating_add(versions),
+            _ => self.by_order = self.by_order.saturating_add(versions),
+        }
+    }
+
+    /// Adds the counts of other leaves.
+    pub fn add(&mut self, other: ErasedCounts) {
+        self.count(Ground::Retention, other.by_retention);
+        self.count(Ground::Request, other.by_order);
+    }
+}
+
 /// What a scan of some leaves has found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -56,6 +84,8 @@ pub struct ResultNote {
     pub listed: (u64, Hash),
     /// The counts.
     pub tally: Tally,
+    /// Why versions are erased.
+    pub erased: ErasedCounts,
     /// Whether the prefix has no version below the question's `at`, or none before the end of a period by the ledger's time.
     pub is_empty: bool,
 }
@@ -86,13 +116,14 @@ impl ResultNote {
             range,
             listed: ListHasher::default().listed(),
             tally: Tally::default(),
+            erased: ErasedCounts::default(),
             is_empty: false,
         }
     }
 
     /// The text to sign.
     pub fn to_text(&self) -> String {
-        let ResultNote { tree, question, range, listed, tally, is_empty } = self;
+        let ResultNote { tree, question, range, listed, tally, erased, is_empty } = self;
         let mut lines = Vec::from([
             HEADER.into(),
             format!("origin {}", tree.origin),
@@ -104,6 +135,7 @@ impl ResultNote {
                 "counts {}",
                 counts_of(&mut tally.clone()).map(|count| count.to_string()).join(" ")
             ),
+            format!("erased {} {}", erased.by_retention, erased.by_order),
             format!("empty {}", u8::from(*is_empty)),
         ]);
         lines.extend(
@@ -127,6 +159,7 @@ impl ResultNote {
         for (count, digits) in counts_of(&mut tally).into_iter().zip(next()?.split(' ')) {
             *count = parse_decimal(digits)?;
         }
+        let (by_retention, by_order) = number_and_rest(next()?)?;
         let is_empty = next()? == "1";
         while let Some(line) = next() {
             let (events, rest) = number_and_rest(line)?;
@@ -139,6 +172,7 @@ impl ResultNote {
             range: start..parse_decimal(end)?,
             listed: (count, hash(listed)?),
             tally,
+            erased: ErasedCounts { by_retention, by_order: parse_decimal(by_order)? },
             is_empty,
         };
         // This checks the header, the name of each line, and that nothing is left over.

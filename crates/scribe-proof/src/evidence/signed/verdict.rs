@@ -4,6 +4,7 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
+use super::note::ErasedCounts;
 use super::question::SignedQuery;
 use super::signers::SignerCount;
 use crate::checkpoint::SignedCheckpoint;
@@ -21,6 +22,8 @@ pub struct SignedResult {
     pub asked: SignedQuery,
     /// The counts of all pages.
     pub tally: Tally,
+    /// Why versions are erased.
+    pub erased: ErasedCounts,
     /// As [`super::ResultNote::is_empty`].
     pub is_empty: bool,
     /// Whether the file stops at its limit, before it has covered all leaves.
@@ -67,6 +70,7 @@ impl SignedResult {
         let mut all = alloc::vec![first, format!("{claim}, {}.", self.signers.state())];
         all.extend(reasons.into_iter().map(|(_, reason)| format!("Not conclusive: {reason}.")));
         all.extend(of_query);
+        all.extend(self.grounds());
         all.extend(self.doubt_of_no_result().map(String::from));
         if tally.ahead == 0 && (1..tally.undecided()).contains(&tally.early) {
             all.push(format!(
@@ -82,6 +86,19 @@ impl SignedResult {
             );
         }
         all
+    }
+
+    fn grounds(&self) -> Option<String> {
+        Some(match (self.erased.by_retention, self.erased.by_order) {
+            (0, 0) => return None,
+            (_, 0) => "Each erased version went by a rule of retention.".into(),
+            (0, _) => "Each erased version went on someone's order, and not by retention.".into(),
+            (by_retention, by_order) => format!(
+                "Of the erased versions, {} went by a rule of retention, and {} on someone's order.",
+                grouped(by_retention),
+                grouped(by_order)
+            ),
+        })
     }
 
     fn doubt_of_no_result(&self) -> Option<&'static str> {

@@ -4,10 +4,10 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use super::note::{ListHasher, ResultNote};
+use super::note::{ErasedCounts, ListHasher, ResultNote};
 use super::question::{FirstLine, SignedQuery};
 use super::row::{ORDINARY, Row, code_of};
-use super::signers::SignerCount;
+use super::signers::{SignerCount, has_other_ledger_key};
 use super::verdict::SignedResult;
 use crate::checkpoint::SignedCheckpoint;
 use crate::evidence::checkpoints::{Checkpoints, Under};
@@ -55,6 +55,7 @@ struct Pages {
     /// The leaves that no note has covered.
     uncovered: Range<u64>,
     tally: Tally,
+    erased: ErasedCounts,
     erased_results: u64,
     signers: Option<SignerCount>,
     /// The last note, its rows so far, and the leaves after the last of them.
@@ -160,7 +161,14 @@ impl Verifier {
                 if let Body::Query(pages) = body {
                     pages.expect_whole_page()?;
                 }
-                self.checkpoints.add(&self.policy, &note, &proof)?;
+                let added = self.checkpoints.add(&self.policy, &note, &proof);
+                added.map_err(|reason| {
+                    if has_other_ledger_key(&self.policy, &note) {
+                        Reason::OtherLedgerKey
+                    } else {
+                        reason
+                    }
+                })?;
             }
             (Some(Line::End), _) => {
                 self.checkpoints.expect_used()?;
@@ -186,6 +194,7 @@ impl Body {
                 uncovered: asked.leaves(),
                 asked: *asked,
                 tally: Tally::default(),
+                erased: ErasedCounts::default(),
                 erased_results: 0,
                 signers: None,
                 note: None,
@@ -224,6 +233,7 @@ impl Body {
                 tally: pages.tally.clone(),
                 is_empty: pages.note.as_ref()?.is_empty,
                 is_partial: !pages.uncovered.is_empty(),
+                erased: pages.erased,
                 erased_results: pages.erased_results,
                 signers: pages.signers?,
                 checkpoint: largest.clone(),
@@ -275,6 +285,7 @@ impl Pages {
         )?;
         let signers = SignerCount::verify(policy, &signed, under)?;
         self.tally.add(&note.tally);
+        self.erased.add(note.erased);
         let names = self.judge.tally().fields.iter().map(|field| &field.name);
         let fits = note.listed.0 == self.rows_of(&note.tally)
             && self.asked.limit.is_none_or(|limit| self.rows_of(&self.tally) <= limit)

@@ -175,6 +175,8 @@ pub struct PlainNote {
     /// Leaf indexes and codes.
     pub listed: Vec<(u64, u8)>,
     pub counts: [u64; 10],
+    /// By retention, which has erased the keys below `old/`, and by order.
+    pub erased: [u64; 2],
     pub is_empty: bool,
     /// Events, objects and name.
     pub fields: Vec<(u64, u64, &'static str)>,
@@ -201,6 +203,7 @@ impl Question {
             range: range.clone(),
             listed: Vec::new(),
             counts: [0; 10],
+            erased: [0; 2],
             is_empty: !(0..self.at).any(|index| self.covers(index) && day(index) < end_ms),
             fields: names.map(|name| (0, 0, name)).collect(),
         };
@@ -254,6 +257,7 @@ impl Question {
             (_, _, None) => 4,
             _ => 0,
         };
+        note.erased[usize::from(!key_of(index).starts_with("old/"))] += u64::from(code == 2);
         let is_undecided = matches.and(in_period).is_none();
         note.counts[if is_undecided { EVENTS + usize::from(code) } else { RESULTS }] += 1;
         note.counts[EARLY] += u64::from(is_undecided && Some(day(index + 1)) < self.from_ms);

@@ -158,6 +158,7 @@ impl PlainNote {
             format!("range {} {}", self.range.start, self.range.end),
             format!("listed {} {}", self.listed.len(), sha256(&Vec::from_iter(listed)).to_base64()),
             format!("counts {}", self.counts.map(|count| count.to_string()).join(" ")),
+            format!("erased {} {}", self.erased[0], self.erased[1]),
             format!("empty {}", u8::from(self.is_empty)),
         ];
         lines.extend(

@@ -349,7 +349,18 @@ fn wrong_signers() -> Vec<Value> {
         ),
         refused("a checkpoint of one node", 2, "is not met", &signed_by(&[LEDGER, 1], &MAJORITY)),
         refused("a foreign ledger", 2, "example.com/other", &lying(ANN, |it| it.head = FOREIGN)),
-        refused("a foreign key", 2, "signature", &signed_by(&[STRANGER, 1, 2], &[STRANGER, 1, 2])),
+        refused(
+            "a foreign key",
+            2,
+            "is not signed by any key",
+            &signed_by(&[STRANGER, 1], &[STRANGER, 1]),
+        ),
+        refused(
+            "a ledger key of another time",
+            2,
+            "nodes have cosigned",
+            &signed_by(&[STRANGER, 1, 2], &[STRANGER, 1, 2]),
+        ),
     ]
 }
 

@@ -1,5 +1,7 @@
 //! `scribe policy show`: the policy a node proposes.
 
+use scribe_proof::Rotation;
+
 use crate::cli::args::ClientArgs;
 use crate::cli::common::verifying::trust::with_all_voters;
 use crate::cli::output::{Failure, print_document, say};
@@ -12,6 +14,10 @@ use crate::cli::output::{Failure, print_document, say};
 #[command(after_help = "Example:
   $ scribe policy show --server https://ledger.example > ledger.policy")]
 pub struct Arguments {
+    /// Also trust the ledger keys that a rotation has replaced, so that one policy verifies older and newer files. A
+    /// majority of the nodes must still cosign. Delete the line of a key that was stolen
+    #[arg(long)]
+    former_keys: bool,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -20,7 +26,19 @@ pub struct Arguments {
 /// The node cannot be reached.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let output = arguments.client.output();
-    let ledger = with_all_voters(&arguments.client.connect()?).await?;
+    let mut ledger = with_all_voters(&arguments.client.connect()?).await?;
+    for note in ledger.rotations.iter().rev().filter(|_| arguments.former_keys) {
+        let rotation = Rotation::parse(note).map_err(|error| {
+            Failure::verification(format!("a rotation the node shows is refused: {error}"))
+        })?;
+        let (index, key) = (rotation.index(), rotation.old());
+        ledger
+            .policy
+            .insert_str(0, &format!("# Entry {index} has replaced this key.\nlog {key}\n"));
+    }
+    if !arguments.former_keys && !ledger.rotations.is_empty() {
+        say("note: files from before the ledger's key was replaced need --former-keys");
+    }
     if output.is_json() {
         return output.print("", &serde_json::json!({ "policy": ledger.policy }));
     }

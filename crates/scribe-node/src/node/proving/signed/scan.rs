@@ -155,6 +155,7 @@ fn scan(
             other => ReadError::Invalid(other.to_string()),
         })?;
         note.tally.add(&found.tally);
+        note.erased.add(found.erased);
         for (entry, _, code) in found.listed {
             listed.add(entry.index.get(), code);
             rows.extend(matches!(budget, ScanBudget::Rows(_)).then_some((entry, code)));

@@ -140,9 +140,16 @@ fn refused(error: &EvidenceError, line: &[u8]) -> Failure {
                 .hint("this alone shows no change: a node may have been away, so ask for the file again")
                 .hint("if members have joined or left, use the policy of the file's time: `scribe policy update` makes a newer one");
         }
+        Reason::OtherLedgerKey => {
+            return Failure::verification(format!("not verified: {error}"))
+                .hint("this alone shows no change: the ledger may have replaced its key")
+                .hint("ask for the policy of `scribe policy show --former-keys`, which verifies older and newer files");
+        }
         Reason::Proof(AnswerError::Receipt(
             ReceiptError::Signature(_) | ReceiptError::Origin(_),
-        )) => "is --vkey (or --policy) the one of the ledger that made the file, and of that time?",
+        )) => {
+            "is --vkey (or --policy) the one of the ledger that made the file, and of that time? `scribe policy show --former-keys` has replaced keys, too"
+        }
         Reason::Line(_) if is_blank || line.trim_ascii().contains(&b'\r') => {
             "an editor may have added blank lines, or CR as a line end. Undo that, and verify again: \
              tr '\\r' '\\n' < FILE | grep '[^[:space:]]' > NEW"

@@ -13,6 +13,8 @@ pub(crate) fn to_json(result: &SignedResult) -> Value {
         "valid": true,
         "proves": "query",
         "conclusive": gaps.is_empty(),
+        "erased_by_retention": result.erased.by_retention,
+        "erased_by_order": result.erased.by_order,
         "open": Vec::from_iter(gaps.iter().map(|gap| gap.name())),
         "results": result.tally.results,
         "counts": QueryCounts::from(&result.tally),

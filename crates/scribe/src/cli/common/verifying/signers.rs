@@ -107,6 +107,10 @@ pub(crate) fn wrong(error: EvidenceError) -> Failure {
     if let Reason::TooFewSigners(_) = error.reason {
         return not_written(&error.reason);
     }
+    if error.reason == Reason::OtherLedgerKey {
+        return Failure::verification(format!("not verified, and not written: {}", error.reason))
+            .hint("if the ledger has replaced its key, `scribe policy update` takes the new one");
+    }
     match error.needs_newer_version() {
         true => Failure::needs_newer(error),
         false => Failure::verification(format!(
