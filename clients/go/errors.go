@@ -118,7 +118,7 @@ type OutcomeUnknown struct {
 }
 
 func (e *OutcomeUnknown) Error() string {
-	if errors.Is(e.Last, errNoReceipt) {
+	if errors.Is(e.Last, errNoReceipt) || errors.Is(e.Last, errRepeatOrder) {
 		return e.Last.Error()
 	}
 	return fmt.Sprintf("outcome unknown: %v; hint: send the same write again with idempotency key %s", e.Last, e.IdempotencyKey)

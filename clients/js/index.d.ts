@@ -381,6 +381,68 @@ export interface Ordered {
   /** The first few of the keys. */
   firstKeys?: string[];
 }
+/** Where a person's data is. Leave out what you do not need: `undefined` is refused. */
+export interface Places {
+  /** All versions of these keys go, and the keys are deleted. */
+  keys?: readonly (string | Uint8Array)[];
+  /** The same for all keys below these names. Each ends in `/`. */
+  prefixes?: readonly string[];
+  /** As in a query, but without ages. The results go, and their keys stay. */
+  searches?: readonly { prefix: string; filter: string; time?: string; from?: Moment; until?: Moment }[];
+}
+export interface ForgetOptions extends CallOptions {
+  /** Limits the wait until the bytes are gone. The default is two hours. */
+  timeoutMs?: number;
+  /** Accepts that versions stay which could match, but are unreadable or untimed. */
+  keepUndecided?: boolean;
+}
+/** Values that stay because of the hold at the index `hold`. Several holds may keep the same value. */
+export interface HeldPart {
+  hold: number;
+  reference: string;
+  place: string;
+  values: number;
+  untilMs?: number;
+}
+/** How far an order is, by the node's word. docs/api.md describes the fields. */
+export interface OrderStatus {
+  reference: string;
+  treeSize: number;
+  state: 'requested' | 'unfinished' | 'cancelled' | 'in_force' | 'done' | 'none';
+  values: number;
+  newest?: number;
+  beganMs?: number;
+  places: string[];
+  waiting: { author: string; first: number; values: number; places: string[]; readyMs: number }[];
+  cancelledValues: number;
+  partial: boolean;
+}
+/** What would go, and what would stay, by the node's word. docs/api.md describes the fields. `forget` refuses a copy of it. */
+export interface ForgetPlan {
+  treeSize: number;
+  values: number;
+  keys: number;
+  firstKeys: string[];
+  wouldDelete: number;
+  held: HeldPart[];
+  undecided: number;
+  firstUndecided: number[];
+  guarded: boolean;
+  notes: string[];
+  earlier: OrderStatus;
+}
+/** An order that is done. `forget` says what is proved. */
+export interface Forgotten {
+  /** Keep this text: `scribe verify` checks it offline. */
+  file: string;
+  /** How many values the order has erased, in all its runs. */
+  values: number;
+  held: HeldPart[];
+  undecided: number;
+  notes: string[];
+  /** The order has further entries, which the caller may not see. */
+  partial: boolean;
+}
 /** An erasure entry as docs/api.md describes it. */
 export interface ErasureView {
   index: number;
@@ -441,6 +503,24 @@ export class Ledger {
     /** Is called in place of yielding a version whose value is erased. */
     onErased?: (erased: Erased) => unknown;
   }): AsyncGenerator<Included, void, void>;
+  /**
+   * Erases what no hold keeps of a person's data, for good, and waits until the bytes are gone. If anything else stays, it throws
+   * `NotForgotten`. After that, or after `OutcomeUnknown`, the same call finishes the order.
+   *
+   * It is proved that the ledger has the file's erase entries, under this reference, that it has reported them done, and that it
+   * has the holds' entries. That the entries reach these places, that nothing else stays, and all counts are the node's word.
+   * `scribe verify` also checks the file's receipts of erased versions.
+   */
+  forget(reference: string, options: Places & ForgetOptions): Promise<Forgotten>;
+  /** The same for a plan that you have shown. It erases no more than that. */
+  forget(plan: ForgetPlan, options?: ForgetOptions): Promise<Forgotten>;
+  /** What `forget` would erase, and what would stay. It writes nothing. */
+  planForget(reference: string, places: Places & CallOptions): Promise<ForgetPlan>;
+  orderStatus(reference: string, options?: CallOptions): Promise<OrderStatus>;
+  /** Confirms an order's requests. `below` is the `treeSize` of the status that you have read: later requests go on waiting. */
+  confirmOrder(reference: string, below: number, options?: CallOptions): Promise<OrderStatus>;
+  /** Cancels the requests that `confirmOrder` would confirm. */
+  cancelOrder(reference: string, below: number, options?: CallOptions): Promise<OrderStatus>;
   /** Erases values for good. Names, times and authors stay. Returns when that is in force, and its entries are verified. */
   erase(options: EraseOptions): Promise<Ordered>;
   /** Waits until an erasure is carried out everywhere, and returns the done entry. After 10 minutes, or `timeoutMs`: `Unreachable`. */
@@ -506,6 +586,13 @@ export class Refused extends Error {
   readonly erasedBy?: number;
   /** With the code `erased`: the node says that the value is lost, and that no one ordered its erasure. */
   readonly lost?: boolean;
+}
+/** `forget` has found nothing, or values stay that no hold keeps. */
+export class NotForgotten extends Error {
+  readonly reason: 'waiting' | 'left' | 'undecided' | 'nothing_found';
+  readonly status: OrderStatus;
+  /** The order's verified file so far. It may be empty. */
+  readonly file: string;
 }
 /** The value of `entry` is gone for good, by the order `erasure`: both are proved. After a write, all of it is appended. */
 export class Erased extends Error {

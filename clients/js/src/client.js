@@ -11,6 +11,7 @@ import { covers, summaryOf, verifyEvidence } from './evidence.js';
 import { parsePath, readField, TIME_END } from './field.js';
 import { builtin } from './files.js';
 import { evidenceParts, findPages, sortResults, toQuestion } from './find.js';
+import { decideOrder, forget, orderStatus, planForget } from './forget.js';
 import { BUNDLE_LENGTH_MAX, bundlePath, verifyBundle, WIDTH } from './leaves.js';
 import { checkCondition, checkOptions, checkWait } from './options.js';
 import { query } from './query.js';
@@ -646,6 +647,35 @@ export class Ledger {
     return { verify, error, end: isWhole ? Math.max(...appended.map(({ index }) => index + 1)) : undefined };
   }
 
+  /** Erases what no hold keeps of a person's data, for good, and waits until the bytes are gone. index.d.ts says what is proved. */
+  async forget(referenceOrPlan, options) {
+    return forget(this.#forOrder(options), referenceOrPlan, options);
+  }
+
+  /** What `forget` would erase, and what would stay. This result and the next three are the node's word. */
+  async planForget(reference, places) {
+    return planForget(this.#forOrder(places), reference, places);
+  }
+
+  async orderStatus(reference, options) {
+    return orderStatus(this.#forOrder(options), reference, options);
+  }
+
+  async confirmOrder(reference, below, options) {
+    return decideOrder(this.#forOrder(options), 'confirm', reference, below, options);
+  }
+
+  async cancelOrder(reference, below, options) {
+    return decideOrder(this.#forOrder(options), 'cancel', reference, below, options);
+  }
+
+  #forOrder(options) {
+    const requests = this.#requests.until(options?.signal);
+    const verify = async (receipt) => this.#acceptErasure(requests, await provedErasure(receipt, this.#trust), receipt);
+    const acknowledge = (size) => this.#acknowledged = Math.max(this.#acknowledged, size);
+    return { requests, verify, acknowledge, meet: () => this.#meet(requests), prove: (index) => this.#erasure(requests, index) };
+  }
+
   /**
    * Erases the values of a `key` or a `prefix` for good. Names, times and authors stay. Try `dryRun` first. Returns when the erasure
    * is in force, and its entries are verified.
@@ -677,6 +707,10 @@ export class Ledger {
     const receipt = await requests.call(`/v1/erasures/${index}/receipt`, { read: (answer) => answer.text(RECEIPT_LENGTH_MAX) });
     const found = await provedErasure(receipt, this.#trust);
     check(found.index === index, 'erasure', `the receipt is for the entry at index ${found.index}, asked for was ${index}`, receipt);
+    return this.#acceptErasure(requests, found, receipt);
+  }
+
+  async #acceptErasure(requests, found, receipt) {
     await this.#include(requests, found, receipt);
     return this.#lastErasure = Object.freeze(toErasure(found, receipt));
   }

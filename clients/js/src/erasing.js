@@ -61,7 +61,7 @@ export function toErasure(found, receipt) {
  * @param {Erasure} done
  * @param {Erasure} erasure
  */
-function checkDone(done, erasure) {
+export function checkDone(done, erasure) {
   if (done.action === 'done' && Number(done.below) > erasure.index) return done;
   throw new VerificationFailed('erasure', `entry ${done.index} does not report erasure ${erasure.index} as done`, done.receipt);
 }

@@ -22,6 +22,9 @@ export class Refused extends ScribeError {}
 /** The value of `entry` is gone for good, by the order `erasure`: both are proved. After a write, all of it is appended. */
 export class Erased extends ScribeError {}
 
+/** `forget` has found nothing, or values stay that no hold keeps. `reason` says which. */
+export class NotForgotten extends ScribeError {}
+
 /** The write may be in the ledger. Sent again with the same `idempotencyKey`, it is appended at most once. */
 export class OutcomeUnknown extends ScribeError {}
 

@@ -43,7 +43,7 @@ export function toWhole(number, name, hint = '') {
  * @param {unknown} moment
  * @param {string} name
  */
-function toMoment(moment, name, takesAge = true) {
+export function toMoment(moment, name, takesAge = true) {
   if (moment === undefined || moment === null) return undefined;
   const text = moment instanceof Date ? moment.toJSON() : moment;
   if (typeof text === 'string') {

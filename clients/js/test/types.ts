@@ -47,6 +47,9 @@ await cars.save(`${cars.asOf} ${cars.length} ${cars[0].eventTime.getTime()} ${(a
 (await ledger.find('cars/', 'owner', '17')).evidence;
 // @ts-expect-error: it is not made by hand
 new Included();
+(await ledger.forget(await ledger.planForget('T-17', { searches: [{ prefix: 'audit/', filter: 'a=1' }] }), { timeoutMs: 1 })).file.trim();
+// @ts-expect-error: the keys are a list
+await ledger.forget('T-17', { keys: 'mail/7f3a' });
 // @ts-expect-error: a key is no number
 await ledger.get(7);
 const steps: string[] = (await verifyReceipt(later.receipt, parseTrust(''), { key: 'a', value: new Uint8Array() })).steps;

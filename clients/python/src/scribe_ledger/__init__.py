@@ -28,6 +28,7 @@ from .errors import (
     Erased,
     InvalidArgument,
     NeedsNewerVersion,
+    NotForgotten,
     OutcomeUnknown,
     Refused,
     ScribeError,
@@ -36,6 +37,7 @@ from .errors import (
     VerificationFailed,
 )
 from .find import CompleteMatches, Match, Matches, UnverifiedMatch
+from .forget import ForgetPlan, Forgotten, HeldPart, OrderStatus, WaitingRequests
 from .query import QueryResult, UnverifiedQueryResult
 from .results import AsyncQueryResults, QueryResults, QueryWarning
 from .summary import SearchSummary
@@ -51,6 +53,9 @@ __all__ = [
     "Erased",
     "Erasure",
     "FieldCount",
+    "ForgetPlan",
+    "Forgotten",
+    "HeldPart",
     "Included",
     "IncludedValue",
     "InvalidArgument",
@@ -60,6 +65,8 @@ __all__ = [
     "Match",
     "Matches",
     "NeedsNewerVersion",
+    "NotForgotten",
+    "OrderStatus",
     "Ordered",
     "OutcomeUnknown",
     "QueryResult",
@@ -77,6 +84,7 @@ __all__ = [
     "UnverifiedQueryResult",
     "VerificationFailed",
     "Versions",
+    "WaitingRequests",
     "Write",
     "connect",
     "connect_async",

@@ -44,6 +44,7 @@ from .find import (
     find_unverified,
     to_search,
 )
+from .forget import ForgetPlan, Forgotten, OrderStatus, Places, decide_order, forget, order_status, plan_forget
 from .pools import Pool, Pools
 from .query import QueryOptions, QueryResult, Scan, UnverifiedQueryResult
 from .results import AsyncQueryResults
@@ -204,6 +205,28 @@ class AsyncLedger:
     def transaction(self) -> Transaction[Awaitable[list[IncludedValue]]]:
         """See `Ledger.transaction`. Await its `commit()`."""
         return Transaction(lambda body, writes, wait: self._run(self._core.transact(body, writes, wait)))
+
+    async def forget(
+        self, reference: str | ForgetPlan, *, timeout: float = 7200.0, keep_undecided: bool = False, **places: Unpack[Places]
+    ) -> Forgotten:
+        """See `Ledger.forget`."""
+        return await self._run(forget(self._core, reference, places, timeout, keep_undecided))
+
+    async def plan_forget(self, reference: str, **places: Unpack[Places]) -> ForgetPlan:
+        """See `Ledger.plan_forget`."""
+        return await self._run(plan_forget(self._core, reference, places))
+
+    async def order_status(self, reference: str) -> OrderStatus:
+        """See `Ledger.order_status`."""
+        return await self._run(order_status(self._core, reference))
+
+    async def confirm_order(self, reference: str, below: int) -> OrderStatus:
+        """See `Ledger.confirm_order`."""
+        return await self._run(decide_order(self._core, "confirm", reference, below))
+
+    async def cancel_order(self, reference: str, below: int) -> OrderStatus:
+        """See `Ledger.cancel_order`."""
+        return await self._run(decide_order(self._core, "cancel", reference, below))
 
     async def erase(self, key: Key | None = None, **options: Unpack[EraseOptions]) -> Ordered:
         """See `Ledger.erase`."""

@@ -45,6 +45,7 @@ from .find import (
     find_unverified,
     to_search,
 )
+from .forget import ForgetPlan, Forgotten, OrderStatus, Places, decide_order, forget, order_status, plan_forget
 from .pools import Pool, Pools
 from .query import QueryOptions, QueryResult, Scan, UnverifiedQueryResult
 from .results import QueryResults
@@ -242,6 +243,39 @@ class Ledger:
     def transaction(self) -> Transaction[list[IncludedValue]]:
         """Writes that take effect together or not at all: `ledger.transaction().put(…).delete(…).check(…).commit()`."""
         return Transaction(lambda body, writes, wait: self._run(self._core.transact(body, writes, wait)))
+
+    def forget(
+        self, reference: str | ForgetPlan, *, timeout: float = 7200.0, keep_undecided: bool = False, **places: Unpack[Places]
+    ) -> Forgotten:
+        """Erases what no hold keeps of a person's data, for good, and waits up to `timeout` seconds until the bytes are gone.
+
+        Pass a reference and places. Or pass a plan from `plan_forget`: then no more goes than it has shown. If anything but
+        held values stays, it raises `NotForgotten`. After that, or after `OutcomeUnknown`, the same call finishes the order.
+
+        It is proved that the ledger has the file's erase entries, under this reference, that it has reported them done, and
+        that it has the holds' entries. That the entries reach these places, that nothing else stays, and all counts are the
+        node's word. `scribe verify` also checks the file's receipts of erased versions.
+        """
+        return self._run(forget(self._core, reference, places, timeout, keep_undecided))
+
+    def plan_forget(self, reference: str, **places: Unpack[Places]) -> ForgetPlan:
+        """What `forget` would erase, and what would stay, by the node's word. It writes nothing."""
+        return self._run(plan_forget(self._core, reference, places))
+
+    def order_status(self, reference: str) -> OrderStatus:
+        """How far the order with this reference is, by the node's word."""
+        return self._run(order_status(self._core, reference))
+
+    def confirm_order(self, reference: str, below: int) -> OrderStatus:
+        """Confirms an order's requests. The result is the node's word.
+
+        `below` is the `tree_size` of the status that you have read: later requests go on waiting.
+        """
+        return self._run(decide_order(self._core, "confirm", reference, below))
+
+    def cancel_order(self, reference: str, below: int) -> OrderStatus:
+        """Cancels the requests that `confirm_order` would confirm."""
+        return self._run(decide_order(self._core, "cancel", reference, below))
 
     def erase(self, key: Key | None = None, **options: Unpack[EraseOptions]) -> Ordered:
         """Erases the values of a key, or of a `prefix`, for good. Names, times and authors stay. Try `dry_run=True` first.

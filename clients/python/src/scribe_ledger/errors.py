@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from .entries import Included
     from .erasure import Erasure
+    from .forget import OrderStatus
 
 TEXT_MAX = 1_000
 
@@ -84,6 +85,18 @@ class Erased(ScribeError):
         """`erasure` records a loss, and is no order."""
         what = f"is lost, as entry {erasure.index} records" if self.lost else f"was erased by entry {erasure.index}"
         super().__init__(f"the value of entry {entry.index} {what} ({why})")
+
+
+class NotForgotten(ScribeError):
+    """`forget` has found nothing, or values stay that no hold keeps."""
+
+    def __init__(self, reason: str, why: str, status: OrderStatus, file: str = "") -> None:
+        self.reason = reason
+        """`waiting`, `left`, `undecided` or `nothing_found`."""
+        self.file = file
+        """The order's verified file so far. It may be empty."""
+        self.status = status
+        super().__init__(visible(f"order {status.reference} {why}"))
 
 
 class VerificationFailed(ScribeError):
