@@ -192,6 +192,14 @@ groups:
           summary: An erasure is not done.
           description: "A member or the archive of {{ $labels.job }} still has values that were erased {{ $value | humanizeDuration }} ago."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribeerasurepending
+      - alert: ScribeErasureRequestWaits
+        expr: max by (job) (scribe_erasure_request_waiting_seconds) > 72 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A request to erase waits for someone.
+          description: "A request in {{ $labels.job }} could have been confirmed {{ $value | humanizeDuration }} ago, or its order was interrupted."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribeerasurerequestwaits
       - alert: ScribeRetentionStopped
         expr: max by (job) (scribe_retention_stopped) == 1
         for: 24h

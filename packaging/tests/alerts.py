@@ -337,7 +337,10 @@ with fault("all nodes start from an old copy", "LedgerForked", "ArchiveTaken"):
         os.rename(f"{directory}.old", directory)
     start(*NODES)
 # After the fork: the witness would refuse these clocks.
-with fault("all clocks are a month fast", "RetentionStopped"):
+with fault("a request is forgotten, and all clocks are a month fast", "RetentionStopped", "ErasureRequestWaits"):
+    poll("a write", lambda: attempt(*operator("put", "person", "value")).returncode == 0)
+    run(*operator("erasure", "guard", "--delay", "1h"))
+    assert attempt(*operator("forget", "T-17", "--key", "person", "--yes")).returncode == 2
     kill(*NODES)
     # For Prometheus, a new certificate would not be valid yet.
     start(*NODES, keep_certificates=True, **clock("+30d"))

@@ -160,6 +160,12 @@ tests:
       - { series: 'scribe_erasure_interval_seconds{job="scribe",instance="a"}', values: 600x25 }
     alert_rule_test: [{ alertname: ScribeErasurePending, eval_time: 20m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeErasurePending",alertstate="firing"})', eval_time: 21m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribeErasureRequestWaits, after three days
+    interval: 1m
+    input_series:
+      - { series: 'scribe_erasure_request_waiting_seconds{job="scribe",instance="a"}', values: 258900+60x15 }
+    alert_rule_test: [{ alertname: ScribeErasureRequestWaits, eval_time: 10m }]
+    promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribeErasureRequestWaits",alertstate="firing"})', eval_time: 11m, exp_samples: [{ value: 1, labels: '{}' }] }]
   - name: ScribeRetentionStopped, after a day, also across a change of leader
     interval: 1m
     input_series:

@@ -6,6 +6,7 @@ mod access;
 mod append;
 mod cluster;
 mod erasure;
+mod forget;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
@@ -40,6 +41,7 @@ use serde::de::DeserializeOwned;
 
 pub use append::Append;
 pub use erasure::{ListErasures, OrderErasure};
+pub use forget::{ForgetOutcome, ShowProgress};
 pub(crate) use part::Line;
 pub use query::{QueryPages, QueryRequest};
 pub(crate) use read::Told;
@@ -601,7 +603,15 @@ impl Answer {
 
 /// Reads a whole body of at most `length_max` bytes.
 async fn read_body(response: reqwest::Response, length_max: usize) -> Result<Bytes, Failure> {
-    let mut response = response;
+    read_pieces(response, length_max, &|_| {}).await
+}
+
+/// As [`read_body`], and shows each piece as it comes.
+async fn read_pieces(
+    mut response: reqwest::Response,
+    length_max: usize,
+    show: &(dyn Fn(&[u8]) + Sync),
+) -> Result<Bytes, Failure> {
     let mut body = BytesMut::new();
     loop {
         let chunk = match tokio::time::timeout(BODY_IDLE_TIMEOUT, response.chunk()).await {
@@ -618,6 +628,7 @@ async fn read_body(response: reqwest::Response, length_max: usize) -> Result<Byt
                 "an answer may have {length_max} bytes, found more"
             )));
         }
+        show(&chunk);
         body.extend_from_slice(&chunk);
     }
 }

@@ -38,6 +38,7 @@ pub mod client;
 pub mod code;
 mod erased;
 pub mod error;
+pub mod order_file;
 pub mod retry;
 pub mod token;
 pub mod verify;

@@ -12,6 +12,7 @@ pub mod bytes;
 mod capped;
 pub mod cluster;
 mod erasure;
+mod forget;
 mod format;
 mod history;
 pub mod json;
@@ -44,8 +45,13 @@ pub use cluster::{
 pub use erasure::{
     ArchiveErasure, ERASURE_INDEXES_MAX, EVENT_ERASED, EVENT_ERASURE, EntryPageWithErasures,
     ErasedProblem, ErasureList, ErasureOutcome, ErasureRequest, ErasureView, HeldValues,
-    KeyEntryWithErasure, KeyListWithErasures, KeysGetWithErasures, NodeErasure,
+    KeyEntryWithErasure, KeyListWithErasures, KeysGetWithErasures, NodeErasure, OrderPart,
     WatchEventWithErasures, WithErasure,
+};
+pub use forget::{
+    FORGET_PLACES_MAX, ForgetPlan, ForgetRequest, ForgetSearch, HeldPart, ORDER_ENTRIES_MAX,
+    OrderFileEnd, OrderFilePage, OrderFileRequest, OrderLine, OrderNote, OrderRequest, OrderStatus,
+    RemainingValues, WaitingRequests,
 };
 pub use format::{Format, LevelRequest, MemberFormat, WithFormat};
 pub use history::{AuthoredHistory, AuthoredVersion};

@@ -46,13 +46,14 @@ pub mod derived {
 
 /// The erasures, holds and rules that came after an older copy of the ledger.
 pub mod later {
+    pub use crate::node::erasing::pause::is_stop;
     pub use crate::node::restore::again::{
         Listed, Repetition, SharedPast, Steps, add_erasure, keys_of, request,
     };
     pub use crate::node::restore::listed::{
-        List, ListError, keep_for_start, repeat_now, too_small,
+        List, ListError, is_paused, keep_for_start, pause_import, repeat_now, too_small,
     };
-    pub use crate::node::restore::owed::{Numbered, Owed, is_stop};
+    pub use crate::node::restore::owed::{Numbered, Owed};
 }
 
 /// Which versions an erasure by content takes.
@@ -62,6 +63,69 @@ pub mod rows {
     };
     pub use crate::node::erasing::owners::{Owner, divide};
     pub use crate::node::erasing::pieces::{Pieces, Version};
+    pub use crate::node::erasing::strictness::{FilterRefusal, expect_clear};
+}
+
+/// Orders that forget a person.
+pub mod forget {
+    use futures::future::BoxFuture;
+    use scribe_client::wire::{
+        ForgetPlan, ForgetRequest, OrderFilePage, OrderFileRequest, OrderRequest, OrderStatus,
+    };
+
+    pub use crate::node::erasing::forget::caller::{OrderCaller, Visibility};
+    pub use crate::node::erasing::forget::file::PageDraft;
+    pub use crate::node::erasing::forget::selection::names_order;
+    pub use crate::node::erasing::forget::writing::OrderFailure;
+    use crate::node::{Node, OrderError, Published, ReadError};
+
+    /// Finds what would go and what would stay. The caller must be allowed to read each search's prefix.
+    pub fn plan<'a>(
+        node: &'a Node,
+        request: &'a ForgetRequest,
+        caller: &'a OrderCaller,
+    ) -> BoxFuture<'a, Result<ForgetPlan, OrderError>> {
+        Box::pin(node.inner.erasing.plan_forget(&node.inner.reading, request, caller))
+    }
+
+    /// Erases the parts of a plan, or confirms or cancels an order's requests.
+    pub fn send<'a>(
+        node: &'a Node,
+        request: OrderRequest,
+        caller: &'a OrderCaller,
+    ) -> BoxFuture<'a, Result<OrderStatus, OrderFailure>> {
+        Box::pin(node.inner.erasing.send_order(request, caller))
+    }
+
+    /// What the ledger has under a reference.
+    pub fn status<'a>(
+        node: &'a Node,
+        reference: &'a str,
+        caller: &'a OrderCaller,
+    ) -> BoxFuture<'a, Result<OrderStatus, OrderError>> {
+        Box::pin(node.inner.erasing.order_status(reference, caller))
+    }
+
+    /// Chooses the lines of the next page of an order's file. The rights are those of [`plan`].
+    pub fn draft_page<'a>(
+        node: &'a Node,
+        request: &'a OrderFileRequest,
+        caller: &'a OrderCaller,
+    ) -> BoxFuture<'a, Result<PageDraft, OrderError>> {
+        Box::pin(node.inner.erasing.draft_page(&node.inner.reading, request, caller))
+    }
+
+    /// Adds the receipts. Blocks.
+    ///
+    /// # Errors
+    /// An entry or the tree cannot be read.
+    pub fn finish_page(
+        node: &Node,
+        draft: PageDraft,
+        published: &Published,
+    ) -> Result<OrderFilePage, ReadError> {
+        draft.with_receipts(&node.inner.erasing, &node.inner.reading, published)
+    }
 }
 
 /// The pages of a query.
@@ -69,7 +133,7 @@ pub mod query {
     use futures::future::BoxFuture;
 
     use crate::node::Node;
-    pub use crate::node::reading::query::{Bars, Page, PageWanted, QueryError, Start};
+    pub use crate::node::reading::query::{Bars, Listing, Page, PageWanted, QueryError, Start};
 
     /// Reads one page. `turn` is kept as long as the work lasts, also if the caller has gone. Damage is an error, never a
     /// count.

@@ -81,6 +81,11 @@ impl Filter {
         self.terms.iter().any(|term| term.field.is_none())
     }
 
+    /// Whether a term stands inside a NOT. Only then can a mistyped field widen the filter.
+    pub fn has_negation(&self) -> bool {
+        (0..self.terms.len()).any(|term| self.logic.negates(term, false))
+    }
+
     /// A sentence for each part that probably means something else than it says, such as a star in quotes. Such a filter
     /// erases nothing, and proves no "No others".
     pub fn doubts(&self) -> &[String] {

@@ -50,6 +50,7 @@
 
 extern crate alloc;
 
+pub mod age;
 pub mod answer;
 pub mod checkpoint;
 pub mod commitment;

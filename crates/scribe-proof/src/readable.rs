@@ -177,6 +177,26 @@ pub fn without_edits(text: &str) -> Option<(String, &'static str)> {
     found.map(|found| (cleaned, found))
 }
 
+/// A value as one line in which every character can be seen. JSON stays JSON.
+pub fn value_on_one_line(value: &[u8]) -> String {
+    let mut line = String::new();
+    for letter in String::from_utf8_lossy(value).trim_ascii().chars() {
+        match letter {
+            // JSON has these only between its parts.
+            '\n' | '\r' | '\t' => line.push(' '),
+            ' '..='~' => line.push(letter),
+            _ if self::line(letter.encode_utf8(&mut [0; 4])).starts_with(letter) => {
+                line.push(letter)
+            }
+            // An invisible one gets the escape of JSON, so that the column stays JSON.
+            _ => line.extend(
+                letter.encode_utf16(&mut [0; 2]).iter().map(|unit| alloc::format!("\\u{unit:04x}")),
+            ),
+        }
+    }
+    line
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -50,6 +50,17 @@ def compare(trial: Trial, work: Path) -> None:
         for check in (("verify", "evidence"), ("audit", first.url), ("audit", first.url, "--evidence", "evidence")):
             trial.succeeds(f"{name}: `{check[0]}` of the other version", second.binary, first, *check, "--policy", "../policy")
 
+    make_leader(nodes, old)
+    settled(request("PUT", path_of("people/7/name"), "forgotten", {"Idempotency-Key": "name"}), old)
+    settled(request("POST", "/v1/streams/audit/order", EVENTS, LINES | {"Idempotency-Key": "order"}), old)
+    places = ("--prefix=people/7/", "--in=audit/", "--filter=user=forgotten")
+    file = json.loads(new.ask(trial.new, "forget", "T-17", *places, "--yes", "--json"))["file"]
+    for order_check in (("verify", file, "--done", file), ("audit", old.url)):
+        # Lists of receipts came with the same release as that flag.
+        if order_check[0] == "audit" or "--filter" in trial.old.output("verify", "--help", cwd=work):
+            name = f"erasure: `forget` under the old leader, and the old `{order_check[0]}`"
+            trial.succeeds(name, trial.old, new, *order_check, "--policy", "../policy")
+
     new.stop()
     new.start(trial.old).publish()
     trial.succeeds("erasure: a member goes back", trial.old, new, "audit", new.url, "--policy", "../policy")

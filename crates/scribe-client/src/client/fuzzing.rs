@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 
 use super::ndjson::Lines;
 use super::sse::Events;
+use crate::order_file::OrderVerifier;
 use crate::verify::check_entry;
 use crate::wire;
 use crate::witness::WitnessAddress;
@@ -14,8 +15,29 @@ use crate::witness::WitnessAddress;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets.
-pub const TARGETS: &[Target] =
-    &[("answer", answer), ("answer_stream", answer_stream), ("witness_address", witness_address)];
+pub const TARGETS: &[Target] = &[
+    ("answer", answer),
+    ("answer_stream", answer_stream),
+    ("order_file", order_file),
+    ("witness_address", witness_address),
+];
+
+/// The file of an order. The key has signed only the orders of `testdata/order-files.json`.
+pub fn order_file(data: &[u8]) {
+    const KEY: &str = "example.com/ledger+85ef7871+AXYIkOhktr9jQ4OvJgk+fBh4fXxYMZrmIewPXioIYHRg";
+    let key = scribe_proof::VerifierKey::parse(KEY).expect("a key");
+    let mut verifier = OrderVerifier::default();
+    let refusals =
+        data.split(|byte| *byte == b'\n').filter(|line| verifier.line(line, &key).is_err()).count();
+    if let Ok(verdict) = verifier.finish() {
+        assert_eq!(refusals, 0, "a refusal was forgotten");
+        assert!(matches!(
+            (&*verdict.reference, verdict.values),
+            ("T-17", 1..=3) | ("T-18", 1) | (_, 0)
+        ));
+        assert!(verdict.sentences().iter().all(|sentence| !sentence.contains('\n')));
+    }
+}
 
 /// Reads a body, writes it and reads it again.
 fn json<T: DeserializeOwned + Serialize>(body: &[u8]) -> Option<T> {

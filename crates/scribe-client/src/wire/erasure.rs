@@ -270,8 +270,39 @@ with_keys! {
     }
 }
 
+with_keys! {
+    /// A part of a plan: a range with `below`, or one key with `indexes`.
+    #[serde(deny_unknown_fields)]
+    pub struct OrderPart {
+        /// All versions among so many entries go. Each key whose newest version is among them is deleted.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub below: Option<u64>,
+        /// These versions go, ascending and at most 1,024. The key is not deleted.
+        #[serde(default, deserialize_with = "some_indexes", skip_serializing_if = "Option::is_none")]
+        pub indexes: Option<Vec<u64>>,
+    }
+}
+
+impl OrderPart {
+    /// All versions of these keys among the first `below` entries.
+    pub fn range(keys: &Keys, below: u64) -> Self {
+        let mut part = Self { below: Some(below), ..Self::default() };
+        part.name_keys(keys);
+        part
+    }
+
+    /// Some versions of one key.
+    pub fn versions(key: &[u8], indexes: Vec<u64>) -> Self {
+        let mut part = Self { indexes: Some(indexes), ..Self::default() };
+        part.name_keys(&Keys::one(key));
+        part
+    }
+}
+
 /// Refuses `null`: a caller's unset variable must not widen an erasure to all versions.
-fn some_number<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
+pub(super) fn some_number<'de, D: serde::Deserializer<'de>>(
+    from: D,
+) -> Result<Option<u64>, D::Error> {
     u64::deserialize(from).map(Some)
 }
 

@@ -133,6 +133,10 @@ fn erasures(out: &mut String, node: &Node) {
             node.erasure_pending().as_secs(),
         ),
         (
+            "scribe_erasure_request_waiting_seconds For how long the oldest request that waits could have been confirmed; 0 without one",
+            node.inner.erasing.request_waiting().as_secs(),
+        ),
+        (
             "scribe_erasure_interval_seconds The setting `erase_interval`",
             node.base().options.erase_interval_ms / 1_000,
         ),

@@ -4,13 +4,13 @@ mod again;
 mod commands;
 mod filtered;
 mod found;
-mod spellings;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest, ErasureView};
 use scribe_client::{Client, Keys};
+use scribe_node::internal::forget::names_order;
 
 use super::common::erasure::covers::{
     check_name, count, note_wide_prefix, show_keys, tell_held, tell_keys,
@@ -29,6 +29,8 @@ const NAMED_MAX: usize = 20;
 
 /// Erase values for good; their proofs stay valid
 ///
+/// To forget a person, use `scribe forget`.
+///
 /// Removes value, metadata and salt from every node and from the archive. Keys, times and authors stay for ever, and old
 /// receipts stay valid. There is no way back, so without --yes the command only counts.
 ///
@@ -42,21 +44,8 @@ const NAMED_MAX: usize = 20;
 /// Operators may erase, and principals with `scribe access add NAME --erase PREFIX/`. The first erasure raises the ledger's
 /// format level to 5. Under a guard the command writes a request, and exits with 2: see `scribe erasure guard`.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example: forget a customer, and keep the proof of that
-  $ scribe erase --prefix customers/1042/
-  $ scribe erase --prefix customers/1042/ --reference T-17 --yes --wait 10m --out-dir T-17
-
-Example: forget a customer, but keep the invoices that a hold covers
-  $ scribe erase --prefix customers/1042/ --except-held --yes
-
-Example: one version had a password
-  $ scribe erase config/database --index 41 --ground mistake --yes
-
-Example: one person's events in all streams; the dry run prints the command that erases them
-  $ scribe erase --prefix audit/ --filter 'user.username=u-1042'
-
-Example: the same by an index, without a scan
-  $ scribe erase audit/k8s --where user.username=u-1042 --yes")]
+#[command(after_help = "Example: one version had a password
+  $ scribe erase config/database --index 41 --ground mistake --yes")]
 #[command(group(clap::ArgGroup::new("what").required(true).args(["key", "prefix", "again"])))]
 pub struct Arguments {
     #[command(flatten)]
@@ -168,7 +157,7 @@ async fn erase(
             found::requests(&client, &arguments, keys, condition).await?
         }
         (Some(keys), None, _) => match filtered {
-            Some(filtered) => filtered.requests(&arguments),
+            Some(filtered) => filtered.requests(&client, &arguments).await?,
             None => {
                 let mut request = arguments.request(keys);
                 request.index = arguments.index;
@@ -231,6 +220,16 @@ async fn erase(
         let overlaps =
             |view: &ErasureView| view.keys().ok().flatten().is_some_and(|its| its.overlaps(&keys));
         arguments.follow.follow_earlier(&client, overlaps).await?;
+    }
+    if let Some(name) = arguments.reference.reference.as_deref().filter(|name| names_order(name))
+        && done.requested
+        && requests.len() > 1
+        && matches!(arguments.ground, None | Some(Ground::Request))
+        && arguments.again.is_none()
+    {
+        say(format_args!(
+            "note: `scribe erasure confirm {name}` confirms all requests of this order"
+        ));
     }
     let keeps = requests.iter().any(|request| request.tombstones == Some(false));
     arguments.follow.report(&client, output, &done, if keeps { " --no-delete" } else { "" }).await

@@ -1,16 +1,21 @@
 //! `scribe erasure`: lists erasures, says how far they are, and guards them.
 
+mod order;
+
+use std::convert::Infallible;
 use std::path::PathBuf;
 
 use scribe_client::Client;
 use scribe_client::wire::{ErasureList, ErasureRequest, ErasureView};
 
+use super::common::erasure::ages::{parse_age, show_age, warn_of_short_age};
 use super::common::erasure::covers::{tell_entry, tell_keys, warn_of_hold, warn_of_later};
 use super::common::erasure::erasing::{FollowArgs, show_progress, write_list};
 use super::common::erasure::erasures::{
-    NodeArgs, ReferenceArgs, author, entries, erases, expect_in_force, in_words, parse_age, print,
-    send, show_age, show_state, whole_list,
+    NodeArgs, ReferenceArgs, author, erases, expect_in_force, in_words, print, send, show_state,
+    transaction_of, whole_list,
 };
+use super::common::erasure::orders::show_waiting;
 use super::common::erasure::rules::{DryRunArgs, dry_run, end_rule, write_rule};
 use super::common::searching::search::counted;
 use super::output::{Failure, say, show_time};
@@ -21,12 +26,13 @@ const USUAL_DELAY_MAX_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
 /// List erasures, see who still has their bytes, or guard them
 ///
 /// Each erasure, hold, rule of retention and guard is an entry of the ledger, so `scribe audit` checks that each erasure
-/// obeyed the rules. `scribe erase` erases.
+/// obeyed the rules. `scribe forget` erases.
 #[derive(Debug, clap::Args)]
 #[command(
     disable_help_subcommand = true,
-    after_help = "Example: is erasure 4711 done?
-  $ scribe erasure status 4711
+    after_help = "Example: what waits, and is order T-17 done?
+  $ scribe erasure status
+  $ scribe erasure status T-17
 
 Example: each erasure waits three days, and needs two people
   $ scribe erasure guard --delay 72h --second-author"
@@ -34,6 +40,16 @@ Example: each erasure waits three days, and needs two people
 pub struct Arguments {
     #[command(subcommand)]
     verb: Verb,
+}
+
+#[derive(Debug, Clone)]
+enum Target {
+    Entry(u64),
+    Order(String),
+}
+
+fn parse_target(text: &str) -> Result<Target, Infallible> {
+    Ok(text.parse().map_or_else(|_| Target::Order(text.to_owned()), Target::Entry))
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -48,13 +64,13 @@ enum Verb {
         #[command(flatten)]
         node: NodeArgs,
     },
-    /// Say how far an erasure is, and who still has its bytes
-    #[command(after_help = "Example: wait until it is done, and keep the receipts
-  $ scribe erasure status 4711 --wait 1h --out-dir T-17")]
+    /// Say how far an order or an erasure is, and who still has its bytes
+    #[command(after_help = "Example: wait until it is done
+  $ scribe erasure status T-17 --wait 1h")]
     Status {
-        /// Index of its entry [default: the newest erasure]
-        #[arg(value_name = "INDEX")]
-        index: Option<u64>,
+        /// The reference of an order, or the index of an entry [default: the newest erasure, and all requests that wait]
+        #[arg(value_name = "REFERENCE|INDEX", value_parser = parse_target)]
+        index: Option<Target>,
         #[command(flatten)]
         follow: FollowArgs,
         #[command(flatten)]
@@ -81,15 +97,18 @@ enum Verb {
         #[command(flatten)]
         node: NodeArgs,
     },
-    /// Carry out a request that has waited long enough
+    /// Carry out an order or a request that has waited long enough
     #[command(after_help = "Example: read the request, then confirm it
-  $ scribe erasure status 4711
-  $ scribe erasure confirm 4711 --wait 10m")]
+  $ scribe erasure status T-17
+  $ scribe erasure confirm T-17 --wait 10m")]
     Confirm {
-        /// Index of the request
-        #[arg(value_name = "INDEX")]
-        index: u64,
-        /// Do not delete a key whose newest version is erased: for streams
+        /// The reference of an order, or the index of one request
+        #[arg(value_name = "REFERENCE|INDEX", value_parser = parse_target)]
+        index: Target,
+        /// With a reference: only the requests among so many entries, as `scribe erasure status` has shown them
+        #[arg(long, value_name = "SIZE")]
+        below: Option<u64>,
+        /// With an index: do not delete a key whose newest version is erased: for streams
         #[arg(long)]
         no_delete: bool,
         #[command(flatten)]
@@ -99,13 +118,13 @@ enum Verb {
         #[command(flatten)]
         node: NodeArgs,
     },
-    /// Cancel a request
+    /// Cancel an order's requests, or one request
     #[command(after_help = "Example:
-  $ scribe erasure cancel 4711")]
+  $ scribe erasure cancel T-17")]
     Cancel {
-        /// Index of the request
-        #[arg(value_name = "INDEX")]
-        index: u64,
+        /// The reference of an order, or the index of one request
+        #[arg(value_name = "REFERENCE|INDEX", value_parser = parse_target)]
+        index: Target,
         #[command(flatten)]
         reference: ReferenceArgs,
         #[command(flatten)]
@@ -140,7 +159,11 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             }
             all.iter().try_for_each(|view| print(node.output(), view))
         }
-        Verb::Status { index, follow, node } => status(index, &follow, &node).await,
+        Verb::Status { index, follow, node } => match index {
+            Some(Target::Order(reference)) => order::status(&reference, &follow, &node).await,
+            Some(Target::Entry(index)) => status(index, &follow, &node).await,
+            None => overview(&follow, &node).await,
+        },
         Verb::Guard { delay, second_author, reference, dry, node } => {
             let (client, request) =
                 (node.connect()?, reference.add_to(ErasureRequest::guard(delay, second_author)));
@@ -151,9 +174,22 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             warn_of_guard(&client, delay, second_author).await;
             outcome.map_or(Ok(()), |outcome| expect_in_force(&outcome, ""))
         }
-        Verb::Confirm { index, no_delete, dry, follow, node } => {
+        Verb::Confirm { index: Target::Order(_), no_delete: true, .. }
+        | Verb::Confirm { index: Target::Entry(_), below: Some(_), .. } => {
+            Err(Failure::user("--no-delete goes with an index, and --below with a reference")
+                .hint("an order deletes only the keys that its plan has shown"))
+        }
+        Verb::Confirm { index: Target::Order(reference), below, dry, follow, node, .. } => {
+            order::confirm(&reference, below, &dry, &follow, &node).await
+        }
+        Verb::Confirm { index: Target::Entry(index), no_delete, dry, follow, node, .. } => {
             let (client, mut request) = (node.connect()?, ErasureRequest::confirm(index));
             request.tombstones = no_delete.then_some(false);
+            if let Some(rule) =
+                client.erasure(index).await.ok().filter(|view| view.action == "retain")
+            {
+                warn_of_short_age(rule.age_ms);
+            }
             if dry.dry_run {
                 if let Ok(view) = client.erasure(index).await {
                     warn_of_later(&client, &view).await;
@@ -173,15 +209,49 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             {
                 warn_of_later(&client, &view).await;
             }
-            follow.report(&client, node.output(), &outcome, "").await
+            let reported = follow.report(&client, node.output(), &outcome, "").await;
+            warn_of_other_requests(&client, index).await;
+            reported
         }
-        Verb::Cancel { index, reference, dry, node } => {
+        Verb::Cancel { index: Target::Order(_), reference, .. }
+            if reference.reference.is_some() =>
+        {
+            Err(Failure::user(
+                "--reference goes with an index: an order is cancelled under its own reference",
+            ))
+        }
+        Verb::Cancel { index: Target::Order(reference), dry, node, .. } => {
+            order::cancel(&reference, &dry, &node).await
+        }
+        Verb::Cancel { index: Target::Entry(index), reference, dry, node } => {
             end_rule(&node, (&reference, &dry), index, "request that waits", |view| {
                 view.state == "requested"
             })
-            .await
+            .await?;
+            warn_of_other_requests(&node.connect()?, index).await;
+            Ok(())
         }
     }
+}
+
+/// Names the requests in other transactions that may be of the same command as this entry.
+async fn warn_of_other_requests(client: &Client, index: u64) {
+    // Only the message depends on these requests.
+    let Some(own) = client.erasure(index).await.ok().filter(|own| own.action == "erase") else {
+        return;
+    };
+    let mut others = whole_list(client, Some("erase")).await.unwrap_or_default().erasures;
+    let together = transaction_of(client, &own).await.unwrap_or_default();
+    others.retain(|it| {
+        it.reference == own.reference
+            && together.binary_search_by_key(&it.index, |own| own.index).is_err()
+    });
+    let lead = if own.reference.is_some() {
+        "warning: the order is not complete. This still waits"
+    } else {
+        "note: this still waits"
+    };
+    show_waiting(&others).iter().for_each(|line| say(format_args!("{lead}: {line}")));
 }
 
 /// The guard also guards its own end, so a mistake in it lasts.
@@ -200,16 +270,23 @@ async fn warn_of_guard(client: &Client, delay_ms: u64, second_author: bool) {
     }
 }
 
-async fn status(index: Option<u64>, follow: &FollowArgs, node: &NodeArgs) -> Result<(), Failure> {
-    let client = node.connect()?;
-    let index = match index {
-        Some(index) => index,
-        None => {
-            let (all, _) = entries(&client, Some("erase")).await?;
-            let newest = all.iter().rev().find(|view| erases(view));
-            newest.ok_or_else(|| Failure::user("there is no erasure that you may see"))?.index
+/// Lists what waits, and says how far the newest erasure is.
+async fn overview(follow: &FollowArgs, node: &NodeArgs) -> Result<(), Failure> {
+    let all = whole_list(&node.connect()?, None).await?.erasures;
+    let waiting = show_waiting(&all);
+    // On stderr: scripts read the newest erasure from stdout.
+    waiting.iter().for_each(|line| say(format_args!("waiting: {line}")));
+    match all.iter().rfind(|view| erases(view)) {
+        Some(newest) => status(newest.index, follow, node).await,
+        None if waiting.is_empty() || follow.is_given() || node.output().is_json() => {
+            Err(Failure::user("there is no erasure that you may see"))
         }
-    };
+        None => Ok(()),
+    }
+}
+
+async fn status(index: u64, follow: &FollowArgs, node: &NodeArgs) -> Result<(), Failure> {
+    let client = node.connect()?;
     let mut view = client.erasure(index).await?;
     let is_erasure = erases(&view);
     if is_erasure {
@@ -228,6 +305,9 @@ async fn status(index: Option<u64>, follow: &FollowArgs, node: &NodeArgs) -> Res
         tell_entry(&client, "the request covers", &view).await;
         warn_of_later(&client, &view).await;
         warn_of_hold(&client, index).await;
+    }
+    if view.reference.is_some() {
+        warn_of_other_requests(&client, index).await;
     }
     match !is_erasure && follow.is_given() {
         true => Err(Failure::user(format!(

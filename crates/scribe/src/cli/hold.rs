@@ -2,16 +2,17 @@
 
 use scribe_client::wire::ErasureRequest;
 
+use super::common::erasure::ages::{parse_age, warn_of_short_age};
 use super::common::erasure::covers::{check_name, count, note_wide_prefix, tell};
 use super::common::erasure::erasures::{
-    NodeArgs, RangeArgs, ReferenceArgs, entries, is_open, parse_age, print,
+    NodeArgs, RangeArgs, ReferenceArgs, entries, is_open, print,
 };
 use super::common::erasure::rules::{DryRunArgs, dry_run, end_rule, write_rule};
 use super::output::{Failure, say};
 
 /// Forbid erasures of some keys: a legal hold, or a duty to keep
 ///
-/// The ledger refuses each erasure that overlaps a hold; `scribe erase --except-held` erases around it. Retention leaves
+/// The ledger refuses each erasure that overlaps a hold; `scribe forget` erases around it. Retention leaves
 /// held values alone. Writes and deletes go on.
 /// Only operators add and end holds. An operator can end each hold, but not in secret: both are entries of the ledger.
 #[derive(Debug, clap::Args)]
@@ -34,7 +35,7 @@ enum Verb {
     Add {
         #[command(flatten)]
         range: RangeArgs,
-        /// Hold only entries that are younger than this, such as 10y
+        /// Hold only entries that are younger than this, such as 6mo or 10y; m is minutes
         #[arg(long, value_name = "DURATION", value_parser = parse_age)]
         younger_than: Option<u64>,
         #[command(flatten)]
@@ -106,6 +107,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 }
             };
             note_wide_prefix(&keys);
+            warn_of_short_age(younger_than);
             check_name(&client, &keys, is_empty, probe).await;
             Ok(())
         }

@@ -22,6 +22,7 @@ mod erase;
 mod erasure;
 mod export;
 mod find;
+mod forget;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
 mod get;
@@ -91,7 +92,7 @@ struct CommandLine {
 const GROUPS: [(&str, &str); 6] = [
     ("Write and read", "put"),
     ("Prove and check", "prove"),
-    ("Erase", "erase"),
+    ("Erase", "forget"),
     ("Run a ledger", "serve"),
     ("Move data", "convert"),
     ("Tools", "top"),
@@ -116,6 +117,7 @@ enum Verb {
     Audit(audit::Arguments),
     Monitor(monitor::Arguments),
     Witness(Box<witness::Arguments>),
+    Forget(Box<forget::Arguments>),
     Erase(Box<erase::Arguments>),
     Erasure(Box<erasure::Arguments>),
     Hold(Box<hold::Arguments>),
@@ -197,6 +199,7 @@ async fn run(verb: Verb) -> Result<(), Failure> {
         Verb::Query(arguments) => query::run(*arguments).await,
         Verb::Find(arguments) => find::run(arguments).await,
         Verb::Index(arguments) => index::run(arguments).await,
+        Verb::Forget(arguments) => forget::run(*arguments).await,
         Verb::Erase(arguments) => erase::run(*arguments).await,
         Verb::Erasure(arguments) => erasure::run(*arguments).await,
         Verb::Hold(arguments) => hold::run(*arguments).await,

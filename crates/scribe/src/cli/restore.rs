@@ -222,6 +222,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     bar.finish_and_clear();
     let (restored, carried) = restored?;
     warn_of_losses(&carried);
+    if scribe_node::internal::later::is_paused(&config.data_dir) {
+        say(super::common::erasure::later::STOPPED_RULES);
+    }
     super::common::erasure::later::warn_of_left(&carried.not_repeated);
     if warn_if_moved(&bucket, restored.size).await? && signs && note.is_none() {
         return Err(Failure::user("an archive that has moved cannot say what the ledger signed last")

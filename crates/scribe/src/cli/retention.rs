@@ -7,13 +7,14 @@ use scribe_client::{Client, Keys};
 use scribe_node::internal::later::is_stop;
 
 use super::args::read_key;
+use super::common::erasure::ages::{parse_age, show_age, warn_of_short_age};
 use super::common::erasure::covers::{
     check_name, count, note_wide_prefix, tell, tell_keys, warn_of_positions,
 };
 use super::common::erasure::erasing::{FollowArgs, RUN_RETENTION};
 use super::common::erasure::erasures::{
-    NodeArgs, ReferenceArgs, entries, expect_in_force, expect_start, is_open, parse_age, print,
-    send, show_age, show_counts,
+    NodeArgs, ReferenceArgs, entries, expect_in_force, expect_start, is_open, print, send,
+    show_counts,
 };
 use super::common::erasure::rules::{DryRunArgs, end_rule, write_rule};
 use super::output::{Failure, say};
@@ -44,7 +45,7 @@ enum Verb {
         /// The rule is for all keys that begin with this text
         #[arg(value_name = "PREFIX")]
         prefix: OsString,
-        /// Erase each value at this age, such as 90d or 7y; m is minutes
+        /// Erase each value at this age, such as 90d, 18mo or 7y; m is minutes
         #[arg(long, value_name = "DURATION", value_parser = parse_age)]
         after: u64,
         #[command(flatten)]
@@ -99,6 +100,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             let keys = expect_start(Keys::prefix(&read_key(&prefix)?))?;
             let request = reference.add_to(ErasureRequest::retain(&keys, after));
             note_wide_prefix(&keys);
+            warn_of_short_age(Some(after));
             let client = node.connect()?;
             let due = match yes {
                 true => write_rule(&client, &node, &request).await?,

@@ -6,6 +6,7 @@ mod evidence;
 mod filter;
 mod lines;
 mod narrowing;
+mod order;
 mod results;
 mod signed;
 
@@ -65,6 +66,8 @@ const HEAD_LENGTH: u64 = 64 * 1_024;
 /// --filter, --filter-from and --filter-until narrow such a file, a list or a history. Each result is a line with time, index,
 /// key and value, or with --output json an object; the verdict then goes to stderr. With --csv or --out-dir, the results go
 /// there. The verdict says "No others" only if nothing is open, and only of the versions that the file's question covers.
+///
+/// The file of `scribe forget` needs no further flag. The verdict says what is proved, and what is only stated.
 ///
 /// With --erasure, the command verifies that an erasure covers the receipt's entry; with --done, that the ledger reported
 /// it as carried out. `scribe erase --out-dir` writes both files. The receipt of an erasure can be verified by itself, too.

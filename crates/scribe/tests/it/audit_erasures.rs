@@ -348,7 +348,7 @@ async fn monitor_reports_each_erasure_hold_guard_and_request() {
             "entry {erasure} by n1 is an erasure on the ground `request`: the keys below `gone/`"
         ),
         "a hold on the keys below `kept/`; reference T-17",
-        "a guard with a delay of 3d, and a second author",
+        "a guard with a delay of 3 days, and a second author",
         "is a request for an erasure",
     ];
     assert_eq!(warnings.len(), expected.len(), "{told}");

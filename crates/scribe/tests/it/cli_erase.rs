@@ -117,7 +117,7 @@ fn holds_guard_and_retention_decide_what_is_erased() {
     }
     says(&node, 1, "hold add a/", "--prefix takes all keys below it");
     let hold = json(&node, "hold add --prefix a/ --younger-than 10y")["index"].clone();
-    says(&node, 0, "hold list", "hold the keys below `a/` while younger than 10y");
+    says(&node, 0, "hold list", "hold the keys below `a/` while younger than 10 years");
     says(&node, 1, "erase a/1 --yes", "(held)");
     says(&node, 1, &format!("retention end {hold}"), "is no rule of retention");
     says(&node, 1, &format!("erasure cancel {hold}"), "is no request");

@@ -29,7 +29,7 @@ fn customer_is_forgotten_but_held_invoices_stay_and_are_named() {
     says(&node, 1, "erase --prefix c/1/ --yes", "for 10 years");
     let stays = [
         "2 values of 2 keys, because of entry",
-        "while younger than 10y (tax)",
+        "while younger than 10 years (tax)",
         "keys: c/1/invoices/1, c/1/invoices/2",
         "(case-88)",
     ];
@@ -265,7 +265,7 @@ fn end_names_the_rule_that_takes_over_and_a_hold_that_is_ending_does_not_serve_a
         &node,
         0,
         &format!("retention end {narrow} --dry-run"),
-        "after 90d) can take these values",
+        "after 90 days) can take these values",
     );
     let hold = json(&node, "hold add --prefix shop/")["index"].clone();
     says(&node, 0, "hold add --prefix shop/", "nothing was written");

@@ -42,6 +42,10 @@ impl Served {
         Served { server, dir, _log: log, url, vkey }
     }
 
+    pub fn log(&self) -> String {
+        self.server.said_since_start()
+    }
+
     pub fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }

@@ -107,7 +107,9 @@ impl Kept {
     }
 
     fn expect_repeated(&self, node: Served) {
-        assert_eq!(in_force(&node), self.rules);
+        let (pauses, rules): (Vec<_>, Vec<_>) =
+            in_force(&node).into_iter().partition(|rule| rule.contains("-needs-review"));
+        assert_eq!((pauses.len(), &rules), (2, &self.rules));
         expect_erased(node);
     }
 }
@@ -126,17 +128,14 @@ fn import_and_repair_repeat_a_list_before_the_first_start() {
     let home = kept.new_machine();
     let said = offline(home.path(), 0, "import export --erasures list");
     assert!(said.contains("2 erasures, 2 holds and 2 changes"), "{said}");
-    assert!(said.contains("is not repeated: guard with a delay of 3d"), "{said}");
+    assert!(said.contains("is not repeated: guard with a delay of 3 days"), "{said}");
     let said = offline(home.path(), 0, "import export --erasures list");
     assert!(said.contains("0 erasures, 0 holds and 0 changes"), "{said}");
     kept.expect_repeated(serve(home));
 
     let home = kept.new_machine();
     let said = offline(home.path(), 0, "import export");
-    assert!(
-        said.contains("has 2 rules of retention") && said.contains("repair --erasures"),
-        "{said}"
-    );
+    assert!(said.contains("retention is stopped") && said.contains("repair --erasures"), "{said}");
     assert!(offline(home.path(), 1, "repair --erasures list --below 2").contains("with --of"));
     let repair = format!("repair --erasures list {}", kept.below);
     let too_large = repair.replace("--below ", "--below 9");
@@ -288,7 +287,7 @@ fn new_keys_stop_retention_and_an_older_list_undoes_nothing_that_the_archive_kno
     let copy = serve(home, &new);
     run(&copy, 0, &format!("erase --again {list} --yes"));
     let rules = in_force(&copy).join("\n");
-    for part in ["`logs/` after 10y", "-was-changed", "-needs-review"] {
+    for part in ["`logs/` after 10 years", "-was-changed", "-needs-review"] {
         assert!(rules.contains(part), "{rules}");
     }
     assert!(run(&copy, 0, "retention list").contains("stopped for the keys below `mail/`"));
@@ -328,4 +327,36 @@ fn new_keys_of_the_library_stop_retention_too() {
     let outcome = new_keys(&NodeOptions { data_dir, key_dir, ..NodeOptions::default() }).unwrap();
     assert!(outcome.summary.contains("retention"), "{outcome:?}");
     assert!(in_force(&serve(home)).concat().contains("-needs-review"));
+}
+
+#[test]
+fn restore_pauses_retention_and_the_pause_lets_an_erasure_be_repeated() {
+    let folder = tempfile::tempdir().unwrap();
+    let url = format!("file://{}", folder.path().display());
+    let serving = ["serve", "--http-addr", "127.0.0.1:0", "--archive", &url];
+    let node = Served::start_with(tempfile::tempdir().unwrap(), ".", &serving);
+    run(&node, 0, "retention set logs/ --after 1d --yes");
+    let size = index_of(&node, "put logs/1 value --wait archived").as_u64().unwrap() + 1;
+    run(&node, 0, "export --out export");
+    run(&node, 0, "erase logs/1 --yes --wait 2m");
+    run(&node, 0, "erasure list --out list");
+    let origin = node.vkey.split('+').next().unwrap().to_owned();
+    let (old, new) = (node.stop(), tempfile::tempdir().unwrap());
+
+    offline(new.path(), 0, &format!("import {}/export", old.path().display()));
+    let copy = serve(new);
+    run(&copy, 1, "erase logs/1 --yes");
+    run(
+        &copy,
+        0,
+        &format!("erase --again {}/list --below {size} --of {origin} --yes", old.path().display()),
+    );
+    assert!(run(&copy, 0, "history logs/1").contains("erased by"));
+    run(&copy, 0, &format!("audit {} --vkey {}", copy.url, copy.vkey));
+
+    fs::remove_dir_all(old.path().join("scribe-data")).unwrap();
+    fs::remove_file(old.path().join("scribe-keys/last-signed")).unwrap();
+    let said = offline(old.path(), 0, &format!("restore {url} --trust-checkpoint archive"));
+    assert!(said.contains("retention is stopped"), "{said}");
+    assert!(in_force(&Served::start_with(old, ".", &serving)).concat().contains("-needs-review"));
 }

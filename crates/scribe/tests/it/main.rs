@@ -28,6 +28,7 @@ mod cli_evidence;
 mod cli_export_pipe;
 mod cli_export_tiles;
 mod cli_files;
+mod cli_forget;
 mod cli_help;
 mod cli_import_again;
 mod cli_log;

@@ -17,7 +17,7 @@ use crate::traces::plain;
 
 impl Life<'_> {
     /// Whether all that *done* waits for is there.
-    fn can_finish(&self) -> bool {
+    pub fn can_finish(&self) -> bool {
         let away = [State::Lagging, State::DiskLost, State::AllLost];
         self.store.is_whole() && !away.iter().any(|state| self.is(*state))
     }
@@ -38,7 +38,7 @@ impl Life<'_> {
             Ok(list.and_then(|list| {
                 let mut erasures = list["erasures"].as_array().into_iter().flatten();
                 // Retention may wait an hour for the end of its segment.
-                match erasures.find(|it| it["state"] != "done" && it["ground"] != "retention") {
+                match erasures.find(|it| it["state"] == "in_force" && it["ground"] != "retention") {
                     Some(open) if life.can_finish() => {
                         Err(life.nodes[n].get(&format!("/v1/erasures/{}", open["index"])).text())
                     }

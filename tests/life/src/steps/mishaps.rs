@@ -41,7 +41,7 @@ impl Life<'_> {
     }
 
     /// The holds or rules of retention in force whose prefix begins so.
-    fn in_force(&mut self, action: &str, prefix: &str) -> Done<Vec<Value>> {
+    pub fn in_force(&mut self, action: &str, prefix: &str) -> Done<Vec<Value>> {
         let (n, target) = (self.any_running(), format!("/v1/erasures?action={action}&limit=1000"));
         let list =
             self.until("a node lists its rules", |life| Ok(life.nodes[n].get(&target).json()))?;
@@ -52,7 +52,7 @@ impl Life<'_> {
         Ok(list["erasures"].as_array().into_iter().flatten().filter(is_wanted).cloned().collect())
     }
 
-    fn heal(&mut self) -> Done {
+    pub fn heal(&mut self) -> Done {
         self.healed |= !self.store.is_whole();
         self.make_store_whole()
     }

@@ -4,6 +4,7 @@ mod archive;
 mod cluster;
 mod erasure;
 pub mod events;
+mod forget;
 pub mod ledger;
 mod mishaps;
 mod restore;
@@ -57,6 +58,7 @@ pub static STEPS: &[Step] = &[
     step("find", 5, &[Indexed], &[AllLost], events::find),
     step("evidence", 7, &[Indexed], &[AllLost], events::evidence),
     step("confide", 2, &[], &[AllLost], erasure::confide),
+    step("forget", 8, &[], &[AllLost, Release], forget::person),
     step("erase-key", 4, &[], &[AllLost, Release], erasure::key),
     step("erase-version", 4, &[], &[AllLost, Release], erasure::version),
     step("erase-prefix", 6, &[], &[AllLost, Release], erasure::by_prefix),

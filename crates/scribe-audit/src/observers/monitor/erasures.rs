@@ -1,5 +1,6 @@
 //! Says in words what new erasure entries do. An auditor can then look at a value while its request waits.
 
+use scribe_proof::age::show_age;
 use scribe_proof::erasure::{Action, Erasure, Ground};
 use scribe_proof::readable::show_key;
 
@@ -25,11 +26,15 @@ fn message(logged: &Logged, more: usize) -> Option<String> {
             }
         }
         Action::Hold { age_ms: 0 } => format!("a hold on {keys}"),
-        Action::Hold { age_ms } => format!("a hold on {keys}, while younger than {}", span(age_ms)),
-        Action::Retain { age_ms } => format!("a rule that erases {keys} after {}", span(age_ms)),
+        Action::Hold { age_ms } => {
+            format!("a hold on {keys}, while younger than {}", show_age(age_ms))
+        }
+        Action::Retain { age_ms } => {
+            format!("a rule that erases {keys} after {}", show_age(age_ms))
+        }
         Action::Guard { delay_ms, second_author } => {
             let second = if second_author { "a" } else { "no" };
-            format!("a guard with a delay of {}, and {second} second author", span(delay_ms))
+            format!("a guard with a delay of {}, and {second} second author", show_age(delay_ms))
         }
         Action::End { of } => format!("the end of entry {of}"),
         Action::Allow { principal } => format!("the right of p{principal} to erase {keys}"),
@@ -45,12 +50,4 @@ fn message(logged: &Logged, more: usize) -> Option<String> {
     message.extend((!reference.is_empty()).then(|| format!("; reference {reference}")));
     message.extend((more > 0).then(|| format!("; its transaction has {more} more")));
     Some(message)
-}
-
-/// In the largest unit that is exact.
-fn span(ms: u64) -> String {
-    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s")];
-    let exact = units.into_iter().find(|(unit, _)| ms > 0 && ms.is_multiple_of(*unit));
-    let (unit, name) = exact.unwrap_or((1, "ms"));
-    format!("{}{name}", ms / unit)
 }

@@ -18,13 +18,43 @@ fn answer_stream() {
 }
 
 #[test]
+fn order_file() {
+    replay::replay(TARGETS, "order_file", false);
+}
+
+#[test]
+fn order_files_are_read_as_the_vectors_say() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testdata/order-files.json");
+    let vectors: serde_json::Value = serde_json::from_slice(&fs::read(path).unwrap()).unwrap();
+    let key = scribe_proof::VerifierKey::parse(vectors["vkey"].as_str().unwrap()).unwrap();
+    for case in vectors["cases"].as_array().unwrap() {
+        let mut verifier = crate::order_file::OrderVerifier::default();
+        let read = case["file"]
+            .as_str()
+            .unwrap()
+            .lines()
+            .try_for_each(|line| verifier.line(line.as_bytes(), &key));
+        match read.and_then(|()| verifier.finish()) {
+            Ok(verdict) => assert!(
+                case["values"] == verdict.values && case["held"] == verdict.held.len(),
+                "{}",
+                case["name"]
+            ),
+            Err(error) => {
+                assert!(error.to_string().contains(case["error"].as_str().unwrap()), "{error}")
+            }
+        }
+    }
+}
+
+#[test]
 fn witness_address() {
     replay::replay(TARGETS, "witness_address", false);
 }
 
 #[test]
 fn no_target_is_forgotten() {
-    assert_eq!(TARGETS.len(), 3);
+    assert_eq!(TARGETS.len(), 4);
     replay::check_programs(TARGETS, "scribe_client::fuzzing");
 }
 

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use scribe_client::wire::{ERASURE_INDEXES_MAX, EntryView, ErasureRequest};
+use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureRequest};
 use scribe_proof::Metadata;
 use scribe_proof::filter::{Content, Version};
-use scribe_proof::query::{Judge, Outcome, Query, Tally};
+use scribe_proof::query::{Judge, Outcome, Query, Report, counted};
 
 use super::pieces::Pieces;
+use super::strictness::{FilterRefusal, Spellings, expect_names};
 
 /// The indexes of each key.
 pub type Found = BTreeMap<Vec<u8>, Vec<u64>>;
@@ -20,9 +21,6 @@ pub type Undecided = BTreeMap<u64, (Vec<u8>, &'static str)>;
 pub struct JudgedDifferently(u64);
 
 /// Judges each version that a query lists once more: an erasure cannot be taken back.
-///
-/// Each result that fits only by ignoring case goes to `inexact`. The caller must then erase nothing: `Ann` may be another
-/// person than `ann`.
 #[derive(Debug)]
 pub struct FilterJudge {
     judge: Judge,
@@ -33,6 +31,7 @@ pub struct FilterJudge {
     found: Found,
     undecided: Undecided,
     pieces: Pieces,
+    spellings: Spellings,
     /// Author, time and metadata of each piece that waits for the others.
     facts: BTreeMap<u64, (Vec<u8>, u64, Metadata)>,
 }
@@ -44,10 +43,12 @@ pub struct Matches {
     pub found: Found,
     /// Those that stay, though they could match.
     pub undecided: Undecided,
-    /// Says how many results have each field.
-    pub exact: Tally,
-    /// Counts the events that were joined from pieces.
-    pub joined: Tally,
+    /// A field that may be mistyped. The caller must then erase nothing, unless it knows why no event has it.
+    pub missing_name: Option<FilterRefusal>,
+    /// Results that fit only by ignoring case. The caller must then erase nothing: `Ann` may be another person than `ann`.
+    pub other_case: Option<FilterRefusal>,
+    /// Warnings and notes for the user.
+    pub notes: Vec<String>,
 }
 
 impl FilterJudge {
@@ -62,53 +63,54 @@ impl FilterJudge {
             found: Found::new(),
             undecided: Undecided::new(),
             pieces: Pieces::default(),
+            spellings: Spellings::new(query),
             facts: BTreeMap::new(),
         }
     }
 
-    /// Takes an entry that the node lists as a result, or as undecided. `version` is that entry, decoded.
+    /// Takes an entry that the node lists as a result, or as undecided. It has a leaf index, and a position in its transaction.
     ///
     /// # Errors
     /// It is neither what the node says, nor without a value.
     pub fn take(
         &mut self,
-        entry: &EntryView,
+        (index, position): (u64, u64),
         version: &Version<'_>,
         is_undecided: bool,
-        inexact: &mut dyn FnMut(&Version<'_>),
     ) -> Result<(), JudgedDifferently> {
         // A delete has no value, and an erased or lost version has none left.
-        let Content::Value(_, metadata) = version.content else { return Ok(()) };
+        let Content::Value(value, metadata) = version.content else { return Ok(()) };
         match (self.judge.judge(version).outcome, is_undecided) {
-            (Outcome::Result, false) => self.add(version, &[entry.index], inexact),
+            (Outcome::Result, false) => self.add(version, &[index]),
             (Outcome::Undecided(reason), true) => {
-                self.undecided.insert(entry.index, (version.key.to_vec(), reason.name()));
+                self.undecided.insert(index, (version.key.to_vec(), reason.name()));
             }
-            _ => return Err(JudgedDifferently(entry.index)),
+            _ => return Err(JudgedDifferently(index)),
         }
-        if self.pieces.take(version.key, entry) {
+        if let Some((_, label)) = metadata.pairs.iter().find(|(name, _)| name == "piece")
+            && self.pieces.take_value(
+                (version.key.to_vec(), index),
+                position,
+                label,
+                value.to_vec(),
+            )
+        {
             let mut metadata = metadata.clone();
             metadata.pairs.retain(|(name, _)| name != "piece");
-            self.facts
-                .insert(entry.index, (version.author.to_vec(), version.timestamp_ms, metadata));
+            self.facts.insert(index, (version.author.to_vec(), version.timestamp_ms, metadata));
         }
         Ok(())
     }
 
-    fn add(
-        &mut self,
-        version: &Version<'_>,
-        indexes: &[u64],
-        inexact: &mut dyn FnMut(&Version<'_>),
-    ) {
+    fn add(&mut self, version: &Version<'_>, indexes: &[u64]) {
         if self.exact.judge(version).outcome != Outcome::Result {
-            inexact(version);
+            self.spellings.add(version);
         }
         self.found.entry(version.key.to_vec()).or_default().extend(indexes);
     }
 
     /// Judges each event whose pieces are all there. If that decides it, its pieces are no longer undecided.
-    pub fn join(&mut self, is_end: bool, inexact: &mut dyn FnMut(&Version<'_>)) {
+    pub fn join(&mut self, is_end: bool) {
         for (pieces, value) in self.pieces.join(is_end) {
             let indexes: Vec<u64> = pieces.iter().map(|(_, index)| *index).collect();
             let facts: Vec<_> =
@@ -119,7 +121,7 @@ impl FilterJudge {
             };
             let version = Version::new(key, author, *time_ms, Content::Value(&value, metadata));
             match self.joined.judge(&version).outcome {
-                Outcome::Result => self.add(&version, &indexes, inexact),
+                Outcome::Result => self.add(&version, &indexes),
                 // The node has found a word in the bytes of a piece, but it is in no value.
                 Outcome::LeftOut => {
                     let found = self.found.entry(key.clone()).or_default();
@@ -132,15 +134,37 @@ impl FilterJudge {
         }
     }
 
-    /// Call this after the last page.
-    pub fn finish(mut self, inexact: &mut dyn FnMut(&Version<'_>)) -> Matches {
-        self.join(true, inexact);
+    /// The keys and undecided versions that it keeps in memory.
+    pub(super) fn items(&self) -> usize {
+        self.found.len() + self.undecided.len()
+    }
+
+    /// Call this after the last page, with the query's report. It adds the fields of the joined events to that.
+    pub fn finish(mut self, report: &mut Report) -> Matches {
+        self.join(true);
         for indexes in self.found.values_mut() {
             indexes.sort_unstable();
             indexes.dedup();
         }
-        let (exact, joined) = (self.exact.tally().clone(), self.joined.tally().clone());
-        Matches { found: self.found, undecided: self.undecided, exact, joined }
+        let joined = self.joined.tally();
+        for (field, more) in report.tally.fields.iter_mut().zip(&joined.fields) {
+            field.events += more.events;
+        }
+        let mut notes = Vec::from_iter((joined.events > 0).then(|| {
+            format!(
+                "note: joined and read, though a query cannot: {} stored in pieces, with {} among them",
+                counted(joined.events, "event"),
+                counted(joined.results, "result")
+            )
+        }));
+        notes.extend(self.spellings.warnings(self.exact.tally()));
+        Matches {
+            found: self.found,
+            undecided: self.undecided,
+            missing_name: expect_names(report).err(),
+            other_case: self.spellings.expect_none().err(),
+            notes,
+        }
     }
 }
 

@@ -4,17 +4,22 @@
 mod borders;
 pub(super) mod erase;
 pub(super) mod finish;
+pub(crate) mod forget;
 pub(crate) mod matching;
 pub(crate) mod order;
 mod ordering;
 pub(crate) mod owners;
+pub(crate) mod pause;
 pub(crate) mod pieces;
 mod plan;
 pub(super) mod progress;
 pub(super) mod retain;
 mod rolls;
+pub(crate) mod strictness;
 mod survey;
 mod tombstones;
+mod transaction;
+mod view;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -54,6 +59,10 @@ struct State {
     retention_problem: Mutex<Option<String>>,
     /// Held while a rule of retention runs on this node.
     retaining: tokio::sync::Mutex<()>,
+    /// Held while this node searches for a plan, which bounds their memory.
+    searching: tokio::sync::Mutex<()>,
+    /// Held while this node writes an order, so that its retry finds all entries.
+    ordering: tokio::sync::Mutex<()>,
 }
 
 impl Erasing {

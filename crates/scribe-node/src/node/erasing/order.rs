@@ -167,3 +167,7 @@ pub enum OrderError {
         cause: Box<OrderError>,
     },
 }
+
+pub(super) fn invalid(rule: impl ToString, hint: Option<&str>) -> OrderError {
+    AppendError::Invalid { rule: rule.to_string(), hint: hint.map(str::to_owned) }.into()
+}

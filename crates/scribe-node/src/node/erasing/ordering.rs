@@ -5,9 +5,10 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_store::internal::CompactErasures as _;
 
 use super::Erasing;
-use super::order::{ErasureOrder, Order, OrderError, Ordered, Scope};
-use super::plan::{Plan, Terms};
+use super::order::{ErasureOrder, Order, OrderError, Ordered, Scope, invalid};
+use super::pause::passes_pause;
 use super::survey::{self, Survey};
+use super::transaction::{Terms, TransactionPlan};
 use crate::access::rules::NotAllowed;
 use crate::ledger::erasures::{Broken, Erasures, Facts, Logged, State};
 use crate::limits;
@@ -17,10 +18,6 @@ use crate::sequencer::derived::is_same_request;
 use crate::sequencer::job::Job;
 use crate::sequencer::{ErasureWrite, Planned, key_hash};
 use crate::world::blocking;
-
-fn invalid(rule: impl ToString, hint: Option<&str>) -> OrderError {
-    AppendError::Invalid { rule: rule.to_string(), hint: hint.map(str::to_owned) }.into()
-}
 
 impl Erasing {
     pub(crate) async fn order_within(
@@ -183,7 +180,11 @@ impl Erasing {
         Ok(written)
     }
 
-    fn expect_allowed(&self, erasure: &Erasure, writer: &Writer) -> Result<(), OrderError> {
+    pub(super) fn expect_allowed(
+        &self,
+        erasure: &Erasure,
+        writer: &Writer,
+    ) -> Result<(), OrderError> {
         erasure.check().map_err(|rule| invalid(rule, None))?;
         let judged = self.base.with_erasures(|all| all.judge_author(erasure, &writer.author()))?;
         Ok(judged.map_err(AppendError::from)?)
@@ -203,17 +204,21 @@ impl Erasing {
     }
 
     /// A count of all values of a ledger takes long, and must not hold up a hold. So only some orders count.
-    async fn plan_rules(&self, entries: Vec<Erasure>, counts: bool) -> Result<Plan, ReadError> {
+    async fn plan_rules(
+        &self,
+        entries: Vec<Erasure>,
+        counts: bool,
+    ) -> Result<TransactionPlan, ReadError> {
         let found =
             if counts { self.survey_entries(entries.clone()).await? } else { Survey::default() };
-        Ok(Plan::of(entries, found))
+        Ok(TransactionPlan::of(entries, found))
     }
 
     async fn plan_confirmation(
         &self,
         index: LeafIndex,
         order: &ErasureOrder,
-    ) -> Result<Plan, OrderError> {
+    ) -> Result<TransactionPlan, OrderError> {
         let confirm = |Logged { index, mut erasure, .. }| {
             (erasure.requested, erasure.basis) = (false, Some(index));
             erasure
@@ -233,10 +238,10 @@ impl Erasing {
         &self,
         order: &ErasureOrder,
         scope: Scope,
-        plan: Plan,
+        plan: TransactionPlan,
         tombstones: bool,
     ) -> Result<Ordered, OrderError> {
-        let Plan { mut entries, found, covers, partly, held } = plan;
+        let TransactionPlan { mut entries, found, covers, partly, held } = plan;
         let mut ordered = Ordered { partly, held, ..found.shown() };
         let same = self.base.with_erasures(|all| {
             for erasure in entries.iter_mut().filter(|erasure| erasure.basis.is_none()) {
@@ -254,13 +259,14 @@ impl Erasing {
             Some(_) if entries.is_empty() => ordered.entries = found.earlier.into_iter().collect(),
             Some(same) => ordered.entries = same,
             None => {
+                let passes = self.base.with_erasures(|all| passes_pause(all, &entries))?;
+                let writer = if passes { Writer::Ledger } else { order.writer };
                 let planned = self.with_times(entries).await?;
-                self.judge_planned(order, &planned)?;
+                self.judge_planned(&writer, &planned)?;
                 if !order.dry_run {
                     let idempotency =
                         order.idempotency_key.clone().map(|key| (key, order.fingerprint(scope)));
-                    ordered.entries =
-                        self.append_erasures(planned, order.writer, idempotency).await?;
+                    ordered.entries = self.append_erasures(planned, writer, idempotency).await?;
                     ordered.written = true;
                 }
             }
@@ -272,16 +278,20 @@ impl Erasing {
         Ok(ordered)
     }
 
-    fn judge_planned(&self, order: &ErasureOrder, planned: &[Planned]) -> Result<(), OrderError> {
-        let (author, now_ms) = (order.writer.author(), self.base.ledger_time_ms());
+    pub(super) fn judge_planned(
+        &self,
+        writer: &Writer,
+        planned: &[Planned],
+    ) -> Result<(), OrderError> {
+        let (author, now_ms) = (writer.author(), self.base.ledger_time_ms());
         let judge = |all: &Erasures, Planned { erasure, newest_ms }: &Planned| {
             all.judge(erasure, &Facts { author: &author, now_ms, newest_ms: *newest_ms })
         };
         let judged =
             self.base.with_erasures(|all| planned.iter().try_for_each(|one| judge(all, one)))?;
-        Ok(judged.map_err(|broken| match (broken, &order.what) {
+        Ok(judged.map_err(|broken| match broken {
             // The right to confirm is checked by now, so the author is the request's own.
-            (Broken::Forbidden(rule), Order::Confirm { .. }) => {
+            Broken::Forbidden(rule) if planned.iter().any(|one| one.erasure.basis.is_some()) => {
                 let hint = match planned.iter().all(|one| one.erasure.erases()) {
                     true => "another principal with the right to erase these keys confirms it, or the operator of another node",
                     false => "only the operator of another node confirms a rule; if this node is alone, \
@@ -289,17 +299,23 @@ impl Erasing {
                 };
                 NotAllowed { hint: Some(hint.to_owned()), ..NotAllowed::forbidden(rule) }.into()
             }
-            (broken, _) => AppendError::from(broken),
+            broken => AppendError::from(broken),
         })?)
     }
 
     /// Adds the time of the newest leaf that each erasure reaches.
-    async fn with_times(&self, entries: Vec<Erasure>) -> Result<Vec<Planned>, ReadError> {
+    pub(super) async fn with_times(
+        &self,
+        entries: Vec<Erasure>,
+    ) -> Result<Vec<Planned>, ReadError> {
         // Only holds with an age and retention ask for it, and the leaf may be in an archive that is away. A hold that
         // comes meanwhile then finds the youngest age.
-        let has_ages = self.base.with_erasures(|all| all.holds().any(|(_, age_ms)| age_ms > 0))?;
         let mut planned = Vec::with_capacity(entries.len());
         for erasure in entries {
+            let has_ages = self.base.with_erasures(|all| {
+                all.holds()
+                    .any(|(hold, age_ms)| age_ms > 0 && hold.erasure.keys.overlaps(&erasure.keys))
+            })?;
             let newest_ms = match erasure.action {
                 Action::Erase { below, ground, .. } if has_ages || ground == Ground::Retention => {
                     self.time_of(below.last_index().unwrap_or_default()).await?

@@ -24,18 +24,32 @@ pub struct Pieces(BTreeMap<Version, Piece>);
 impl Pieces {
     /// Keeps the entry if it is a piece, and says so.
     pub fn take(&mut self, key: &[u8], entry: &EntryView) -> bool {
+        let position = entry.transaction.map_or(0, |it| it.position.into());
+        entry.metadata.get("piece").is_some_and(|label| {
+            entry.value_bytes().is_ok_and(|value| {
+                self.take_value((key.to_vec(), entry.index), position, label, value)
+            })
+        })
+    }
+
+    /// The same for a version with this position in its transaction, and this text in its metadata `piece`.
+    pub(super) fn take_value(
+        &mut self,
+        version: Version,
+        position: u64,
+        label: &str,
+        bytes: Vec<u8>,
+    ) -> bool {
         let piece = || {
-            let (number, all) = entry.metadata.get("piece")?.split_once('/')?;
+            let (number, all) = label.split_once('/')?;
             Some(Piece {
                 number: number.parse().ok()?,
                 all: all.parse().ok()?,
-                transaction: entry
-                    .index
-                    .checked_sub(entry.transaction.map_or(0, |it| it.position.into()))?,
-                bytes: entry.value_bytes().ok()?,
+                transaction: version.1.checked_sub(position)?,
+                bytes,
             })
         };
-        piece().map(|piece| self.0.insert((key.to_vec(), entry.index), piece)).is_some()
+        piece().map(|piece| self.0.insert(version, piece)).is_some()
     }
 
     /// Removes each whole event, and returns its versions with its value.

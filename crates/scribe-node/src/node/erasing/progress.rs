@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use scribe_proof::index::LeafIndex;
+use scribe_store::internal::CompactErasures as _;
 
 use super::Erasing;
 use super::{ErasureStats, Finished};
 use crate::cluster::messages::StatusAnswer;
 use crate::consensus::NodeId;
+use crate::ledger::erasures::State;
 
 /// The names of the duties whose problems a member reports.
 pub(super) const IN_FILES: &str = "erase in files";
@@ -111,6 +113,19 @@ impl Erasing {
         Duration::from_millis(
             since.map_or(0, |since| self.base.later_time_ms().saturating_sub(since).max(1)),
         )
+    }
+
+    /// For how long the oldest request that waits could have been confirmed.
+    pub(crate) fn request_waiting(&self) -> Duration {
+        let ready_ms = self.base.with_erasures(|all| {
+            let mut requests =
+                all.orders_from(LeafIndex::FIRST).iter().filter(|it| it.erasure.requested);
+            let oldest =
+                requests.find(|it| all.state(it.index) == Some((State::Requested, None)))?;
+            Some(oldest.timestamp_ms.saturating_add(all.guard().unwrap_or_default().0))
+        });
+        let ready_ms = ready_ms.ok().flatten().unwrap_or(u64::MAX);
+        Duration::from_millis(self.base.later_time_ms().saturating_sub(ready_ms))
     }
 
     pub(crate) fn retention_problem(&self) -> Option<String> {

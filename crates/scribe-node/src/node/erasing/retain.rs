@@ -8,6 +8,7 @@ use scribe_proof::index::LeafIndex;
 use tokio::time::Instant;
 
 use super::Erasing;
+use super::pause::pause_of;
 use crate::consensus::Leadership;
 use crate::node::base::duty::{Duty, Step, Wake};
 use crate::node::{OrderError, Writer};
@@ -62,7 +63,9 @@ impl Duty<Erasing> for Retain {
             }
             runs.insert(*rule, Run { next: Instant::now() + pause, problem, after });
         }
-        *erasing.state.retention_problem.lock() = runs.values().find_map(|run| run.problem.clone());
+        let paused = || store.with_erasures(pause_of).unwrap_or_default().filter(|_| leads);
+        let problem = runs.values().find_map(|run| run.problem.clone()).or_else(paused);
+        *erasing.state.retention_problem.lock() = problem;
         Ok(match rules.is_empty() {
             // The store keeps the sender.
             true => Wake::when(async move { changes.changed().await.unwrap_or(()) }),

@@ -6,11 +6,12 @@ use std::io;
 use scribe_proof::erasure::{Action, Erasure, Ground, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
-use scribe_store::internal::{CompactErasures as _, Put, fold_puts};
+use scribe_store::internal::{CompactErasures as _, Put};
 
 use super::Erasing;
 use super::borders::RightBorders;
 use super::order::Ordered;
+use super::view::LedgerView;
 use crate::limits;
 use crate::node::error::ReadError;
 use crate::store::Store;
@@ -18,9 +19,6 @@ use crate::world::blocking;
 
 /// Keys that a count names.
 const FIRST_KEYS_MAX: usize = 5;
-
-/// Puts, each with its key.
-pub(super) type Versions = Vec<(Vec<u8>, LeafIndex)>;
 
 /// The values of some keys that are not erased yet.
 #[derive(Debug, Default)]
@@ -71,7 +69,7 @@ pub(super) struct Due {
 impl Survey {
     /// The values of some keys among the first `below` entries, but not among the first `from`.
     pub(super) fn of_range(
-        store: &Store,
+        store: &impl LedgerView,
         keys: &Keys,
         (from, below): (TreeSize, TreeSize),
         erased: Erased,
@@ -83,8 +81,7 @@ impl Survey {
             _ => from.max(store.with_erasures(|all| all.reached(keys))?),
         };
         let count = |sum: &mut Survey, put: Put<'_>| sum.count(store, put, counts_lost).map(drop);
-        let found = fold_puts(
-            store,
+        let found = store.fold_puts(
             keys,
             from.get()..below.get(),
             matches!(erased, Erased::Current { .. }),
@@ -93,22 +90,27 @@ impl Survey {
         Ok(Survey { below, ..found })
     }
 
-    /// The versions must be sorted by key. Returns those that are not erased yet.
-    pub(super) fn of_versions(
-        store: &Store,
-        versions: &Versions,
+    /// Counts some puts of one key, and returns those that are not erased yet.
+    pub(super) fn count_versions(
+        &mut self,
+        store: &impl LedgerView,
+        key: &[u8],
+        indexes: &[u64],
         counts_lost: bool,
-    ) -> io::Result<(Survey, Versions)> {
-        let (mut survey, size) = (Survey::default(), store.applied_size());
+    ) -> io::Result<Vec<u64>> {
+        let newest = store.newest(key)?;
         let mut left = Vec::new();
-        for (key, index) in versions {
-            let is_current = store.latest(key, size)?.is_some_and(|newest| newest.index == *index);
-            survey.below = survey.below.max(index.tree_size());
-            if survey.count(store, Put { key, index: *index, is_current }, counts_lost)? {
-                left.push((key.clone(), *index));
+        for index in indexes.iter().copied().map(LeafIndex::new) {
+            self.below = self.below.max(index.tree_size());
+            if self.count(
+                store,
+                Put { key, index, is_current: newest == Some(index) },
+                counts_lost,
+            )? {
+                left.push(index.get());
             }
         }
-        Ok((survey, left))
+        Ok(left)
     }
 
     /// The values that a hold with this age keeps now.
@@ -124,10 +126,13 @@ impl Survey {
 
     fn count(
         &mut self,
-        store: &Store,
+        store: &impl LedgerView,
         Put { key, index, is_current }: Put<'_>,
         counts_lost: bool,
     ) -> io::Result<bool> {
+        if store.is_requested(key, index) {
+            return Ok(false);
+        }
         self.deletable += u64::from(is_current);
         if let Some(by) = store.with_erasures(|all| {
             all.erased_by(key, index).filter(|_| !(counts_lost && all.is_only_lost(key, index)))
@@ -159,6 +164,8 @@ impl Survey {
         self.current += other.current;
         self.deletable += other.deletable;
         self.below = self.below.max(other.below);
+        self.span =
+            self.span.into_iter().chain(other.span).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
         self.first_keys.extend(other.first_keys);
         self.first_keys.truncate(FIRST_KEYS_MAX);
         self.earlier.extend(other.earlier);
@@ -181,7 +188,11 @@ impl Survey {
 }
 
 /// How many entries have this age.
-pub(super) fn size_at_age(store: &Store, age_ms: u64, now_ms: u64) -> io::Result<TreeSize> {
+pub(super) fn size_at_age(
+    store: &impl LedgerView,
+    age_ms: u64,
+    now_ms: u64,
+) -> io::Result<TreeSize> {
     now_ms.checked_sub(age_ms).map_or(Ok(TreeSize::EMPTY), |until_ms| store.size_at_time(until_ms))
 }
 
@@ -190,7 +201,7 @@ impl Erasing {
     pub(super) async fn survey_entries(&self, entries: Vec<Erasure>) -> Result<Survey, ReadError> {
         let (store, now_ms) = (self.base.store.clone(), self.base.ledger_time_ms());
         let found = blocking::io(move || {
-            let (mut total, mut versions, mut has_lost) = (Survey::default(), Vec::new(), false);
+            let (mut total, mut has_lost) = (Survey::default(), false);
             let mut has_range = false;
             for mut erasure in entries {
                 let mut has_ended = false;
@@ -204,10 +215,10 @@ impl Erasing {
                 let Erasure { action, keys, .. } = erasure;
                 has_range |= matches!(action, Action::Erase { only_last: false, .. });
                 match action {
-                    // Behind a range, it repeats one of its versions: see `Planner::keep_keys`.
+                    // Behind a range, it repeats one of its versions: see `keep_keys` in `transaction.rs`.
                     Action::Erase { only_last: true, .. } if has_range => {}
                     Action::Erase { below, only_last: true, .. } => {
-                        versions.extend(below.last_index().map(|index| (keys.start, index)));
+                        total.count_versions(&store, &keys.start, &[below.get() - 1], has_lost)?;
                     }
                     Action::Erase { below, .. } => total.add(Survey::of_range(
                         &store,
@@ -227,7 +238,6 @@ impl Erasing {
                     _ => {}
                 }
             }
-            total.add(Survey::of_versions(&store, &versions, has_lost)?.0);
             Ok(total)
         });
         Ok(found.await?)

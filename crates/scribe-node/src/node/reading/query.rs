@@ -11,7 +11,7 @@ use scribe_proof::evidence::signed::{ErasedCounts, code_of};
 use scribe_proof::filter::{Content, DAY_MS, Field, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::{LeafKind, Metadata};
-use scribe_proof::query::{Groups, Judge, Judged, Outcome, Query, Tally, TooManyValues};
+use scribe_proof::query::{Groups, Judge, Judged, Outcome, Query, Tally, TooManyValues, Undecided};
 use scribe_store::internal::{CompactErasures as _, Selected, Selection, Stretch, select};
 use tokio::time::Instant;
 
@@ -28,6 +28,17 @@ const BARS_MAX: usize = 500;
 /// Longest rest after a page. Its client waits meanwhile.
 const REST_MAX: Duration = Duration::from_secs(1);
 
+/// Which versions a page lists.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Listing {
+    /// The results.
+    Results,
+    /// The undecided versions.
+    Undecided,
+    /// The results, and the undecided versions that have a value: all that an erasure must look at.
+    Erasable,
+}
+
 /// What one page asks for.
 #[derive(Debug, Clone)]
 pub struct PageWanted {
@@ -37,8 +48,8 @@ pub struct PageWanted {
     pub query: Query,
     /// Most versions to list. With 0, the page only counts.
     pub limit: usize,
-    /// Whether it lists the undecided versions in place of the results.
-    pub lists_undecided: bool,
+    /// Which ones.
+    pub listing: Listing,
     /// Whether it counts the results by time.
     pub has_chart: bool,
     /// The order of the versions.
@@ -53,8 +64,11 @@ impl PageWanted {
     fn lists(&self, outcome: Outcome) -> bool {
         match outcome {
             _ if self.limit == 0 => false,
-            Outcome::Result => !self.lists_undecided,
-            outcome => self.lists_undecided && outcome != Outcome::LeftOut,
+            Outcome::Result => self.listing != Listing::Undecided,
+            Outcome::Undecided(Undecided::Lost | Undecided::Erased) => {
+                self.listing == Listing::Undecided
+            }
+            outcome => self.listing != Listing::Results && outcome != Outcome::LeftOut,
         }
     }
 

@@ -124,6 +124,7 @@ pub(super) fn uncovered_marks(store: &Store) -> io::Result<Vec<LeafIndex>> {
 
 /// Keeps the erasures and holds that come after the store's entries, and the keys that those erasures have deleted. Blocks.
 pub(super) fn keep(store: &Store, found: Later) -> io::Result<Carried> {
+    listed::pause_retention(store).map_err(io::Error::other)?;
     let (size, data_dir) = (store.applied_size(), store.directory());
     let (later, own) = (LaterEntries::archived(&found.leaves, size), in_force(store)?);
     let rules = own

@@ -10,9 +10,10 @@ use scribe_proof::leaf::Leaf;
 use scribe_store::internal::{CompactErasures as _, fold_puts};
 
 use super::kept::{LATER_FILE, in_force, of_lines, read_if_there, to_lines};
-use super::owed::{LaterEntries, Owed, is_stop, pauses};
+use super::owed::{LaterEntries, Owed, pauses};
 use crate::consensus;
 use crate::keys::put_private;
+use crate::node::erasing::pause::is_stop;
 use crate::node::options::{NodeOptions, StartError};
 use crate::node::start::opening::open_stopped;
 use crate::node::{Node, OrderError};
@@ -75,15 +76,15 @@ pub fn keep_for_start(
         let mut owed = planned(store, &list, size)?;
         owed.doubts.extend(notes);
         let restored = LaterEntries::archived(&archived(store)?, size).owed(&in_force(store)?);
-        owed.is_stopped |= restored.is_stopped || options.data_dir.join(PAUSE_FILE).exists();
+        owed.is_stopped |= restored.is_stopped || is_paused(&options.data_dir);
         let text = [format!("{size}\n").into_bytes(), to_lines(list.leaves.iter())?].concat();
         put_private(&options.data_dir.join(FILE), &text).map_err(StartError::from)?;
         Ok(owed)
     })
 }
 
-/// For a stopped node that may lack the ledger's last entries: has its next start stop each rule of retention with a hold.
-/// Returns whether it has such a rule. Blocks.
+/// Has the next start stop each rule of retention with a hold. Each way back calls this: neither a copy, nor a list, nor a
+/// checkpoint can show that no hold came after it. Returns whether it has such a rule. Blocks.
 pub(in crate::node) fn pause_retention(store: &Store) -> Result<bool, StartError> {
     let has_rules = store.with_erasures(|own| own.retentions().next().is_some());
     let has_rules = has_rules.context("read the rules of retention in", store.directory())?;
@@ -91,6 +92,20 @@ pub(in crate::node) fn pause_retention(store: &Store) -> Result<bool, StartError
         put_private(&store.directory().join(PAUSE_FILE), b"")?;
     }
     Ok(has_rules)
+}
+
+/// Pauses retention for a node that has imported an export.
+///
+/// # Errors
+/// The directory cannot be written.
+pub async fn pause_import(node: &Node) -> io::Result<()> {
+    let store = node.base().store.clone();
+    blocking::io(move || pause_retention(&store).map(drop).map_err(io::Error::other)).await
+}
+
+/// Whether the next start of this directory pauses retention.
+pub fn is_paused(data_dir: &std::path::Path) -> bool {
+    data_dir.join(PAUSE_FILE).exists()
 }
 
 fn with_stopped<T>(

@@ -10,10 +10,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Leaf;
 
 use crate::ledger::erasures::{Erasures, State, again};
-
-/// How the references of the holds end that stop a rule of retention.
-const CHANGED: &str = "-was-changed";
-const UNCHECKED: &str = "-needs-review";
+use crate::node::erasing::pause::{CHANGED, UNCHECKED, is_stop};
 
 /// An erasure entry, and its leaf index.
 pub type Numbered = (LeafIndex, Erasure);
@@ -241,13 +238,6 @@ fn stop(rule: LeafIndex, keys: &Keys) -> Erasure {
     let mut hold = Erasure::new(Action::Hold { age_ms: 0 }, keys.clone());
     hold.reference = format!("rule-{rule}{CHANGED}");
     hold
-}
-
-/// Whether a hold with this reference stops a rule of retention after a way back. No list ends it, because none can show
-/// that it is the newest.
-pub fn is_stop(reference: &str) -> bool {
-    reference.starts_with("rule-")
-        && [CHANGED, UNCHECKED].iter().any(|end| reference.ends_with(end))
 }
 
 /// A hold for each rule of retention that none stops yet, for a copy that may lack later holds.

@@ -48,6 +48,24 @@ impl Draft {
         self.file.write_all(bytes).map_err(|error| Failure::file("write", &self.path, &error))
     }
 
+    /// Gives the file the first of these names that is free, and returns it. They must be in the directory of its path.
+    pub(crate) fn finish_as_new(self, name: impl Fn(u64) -> PathBuf) -> Result<PathBuf, Failure> {
+        let failed = |error| Failure::file("write", &name(1), &error);
+        let mut file = self.file.into_inner().map_err(|error| failed(error.into_error()))?;
+        file.as_file().sync_all().map_err(failed)?;
+        let mut number = 1;
+        loop {
+            match file.persist_noclobber(name(number)) {
+                Ok(_) => return Ok(name(number)),
+                Err(taken) if taken.error.kind() == io::ErrorKind::AlreadyExists => {
+                    file = taken.file
+                }
+                Err(other) => return Err(failed(other.error)),
+            }
+            number += 1;
+        }
+    }
+
     pub(crate) fn finish(self) -> Result<(), Failure> {
         let Draft { path, target, file } = self;
         let failed = |error| Failure::file("write", &path, &error);

@@ -4,14 +4,13 @@ use std::collections::BTreeSet;
 
 use scribe_client::wire::{At, ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, Keys, QueryRequest};
-use scribe_node::internal::rows::{FilterJudge, Found, Matches, Undecided, in_requests};
-use scribe_proof::filter::Version;
+use scribe_node::internal::rows::{
+    FilterJudge, FilterRefusal, Found, Matches, Undecided, expect_clear, in_requests,
+};
 use scribe_proof::query::Report;
-use scribe_proof::readable;
 
 use super::Arguments;
 use super::commands::{erase_command, query_command};
-use super::spellings::Spellings;
 use crate::access::reach::keys_of;
 use crate::cli::common::erasure::covers::{count, show_keys};
 use crate::cli::common::searching::filter::{Decoded, ScanBar, note_rounded_size, parse_filter};
@@ -19,6 +18,8 @@ use crate::cli::common::searching::search::{counted, grouped};
 use crate::cli::output::{Failure, say, show_key};
 use crate::limits::PAGE_LIMIT_MAX;
 
+/// Fewer results in a row keep an entry each.
+const RUN_MIN: usize = 100;
 /// Keys that a message names.
 const KEYS_NAMED: usize = 5;
 /// Undecided versions that a message names.
@@ -33,15 +34,7 @@ pub(super) fn question(
     let prefix = str::from_utf8(&keys.start)
         .map_err(|_| Failure::user("the prefix of a query is UTF-8, found other bytes"))?;
     let filter = parse_filter(filter)?;
-    if filter.is_empty() {
-        return Err(Failure::user("an empty filter would erase every version")
-            .hint("is a variable of the shell unset? To erase all versions, leave --filter out"));
-    }
-    if filter.may_mean_more() {
-        let mut failure = Failure::user("nothing was erased: the filter may not mean what it says");
-        failure.hints.extend(filter.notes());
-        return Err(failure);
-    }
+    expect_clear(&filter).map_err(refused)?;
     if arguments.below.is_some() && arguments.yes && arguments.scope.has_age() {
         return Err(Failure::user(
             "--below --yes erases what a dry run has counted, but an age such as 24h has moved since",
@@ -68,39 +61,54 @@ impl Filtered {
     /// Reads all results. Refuses a name that may be mistyped, and a result in another letter case.
     pub(super) async fn read(client: &Client, mut request: QueryRequest) -> Result<Self, Failure> {
         let (is_bounded, mut matching) = (request.at.is_some(), FilterJudge::new(&request.query));
-        let mut spellings = Spellings::new(&request.query);
-        let inexact = &mut |version: &Version<'_>| spellings.add(version);
-        let (mut report, size) = read_pages(client, &request, &mut matching, inexact).await?;
+        let (mut report, size) = read_pages(client, &request, &mut matching).await?;
         note_rounded_size(&request, size);
         request.at = Some(At::Size(size));
         if report.tally.unreadable + report.tally.untimed > 0 {
             let mut others = request.clone();
             others.undecided = true;
-            read_pages(client, &others, &mut matching, inexact).await?;
+            read_pages(client, &others, &mut matching).await?;
         }
-        let Matches { found, undecided, exact, joined } = matching.finish(inexact);
-        for (field, more) in report.tally.fields.iter_mut().zip(&joined.fields) {
-            field.events += more.events;
+        let Matches { found, undecided, missing_name, other_case, notes } =
+            matching.finish(&mut report);
+        if let Some(refusal) = missing_name.or(other_case) {
+            return Err(refused(refusal));
         }
-        expect_names(&report)?;
-        spellings.expect_none()?;
-        report.sentences("`scribe query` with --undecided").into_iter().for_each(say);
-        if joined.events > 0 {
-            say(format_args!(
-                "note: joined and read, though a query cannot: {} stored in pieces, with {} among them",
-                counted(joined.events, "event"),
-                counted(joined.results, "result")
-            ));
-        }
-        spellings.warn_of_absent(&exact);
+        report.sentences("`scribe query` with --undecided").into_iter().chain(notes).for_each(say);
         Ok(Filtered { request, is_bounded, size, found, undecided })
     }
 
     /// No request deletes a key: nothing tells a stream from a row.
-    pub(super) fn requests(&self, arguments: &Arguments) -> Vec<ErasureRequest> {
-        let mut request = arguments.request(&keys_of(&self.request.prefix));
-        (request.below, request.tombstones) = (self.is_bounded.then_some(self.size), Some(false));
-        in_requests(&request, &self.found)
+    pub(super) async fn requests(
+        &self,
+        client: &Client,
+        arguments: &Arguments,
+    ) -> Result<Vec<ErasureRequest>, Failure> {
+        let request = |keys: &Keys, below| {
+            let mut request = arguments.request(keys);
+            (request.below, request.tombstones) = (below, Some(false));
+            request
+        };
+        let mut singles = self.found.clone();
+        let mut requests = Vec::new();
+        for (key, indexes) in &mut singles {
+            // A range must take the place of a whole request: under a guard, each needs its confirmation.
+            let least = if self.found.len() == 1 {
+                indexes.len().clamp(RUN_MIN, ERASURE_INDEXES_MAX)
+            } else {
+                ERASURE_INDEXES_MAX
+            };
+            let length = leading_run(client, key, indexes, least).await?;
+            requests.extend(
+                indexes
+                    .drain(..length)
+                    .next_back()
+                    .map(|last| request(&Keys::one(key), Some(last + 1))),
+            );
+        }
+        let template =
+            request(&keys_of(&self.request.prefix), self.is_bounded.then_some(self.size));
+        Ok([requests, in_requests(&template, &singles)].concat())
     }
 
     /// The command that erases what this one has counted.
@@ -141,13 +149,15 @@ impl Filtered {
 
     async fn tell_others(&self, client: &Client, shown: &ErasureOutcome) -> Result<(), Failure> {
         let mut partly: BTreeSet<_> = shown.partly.iter().cloned().collect();
-        // The results of such a key are in several requests, and each has taken the others for values that stay.
-        for (key, indexes) in self.found.iter().filter(|(_, all)| all.len() > ERASURE_INDEXES_MAX) {
+        // The results of such a key are a range, or are in several requests. Neither says whether other values stay.
+        for (key, indexes) in self.found.iter().filter(|(_, all)| all.len() >= RUN_MIN) {
             let mut all = ErasureRequest::erase(&Keys::one(key));
             all.except_held = true;
             let all = count(client, &all).await?;
             if all.held.is_empty() && all.values <= indexes.len() as u64 {
                 partly.remove(&show_key(key));
+            } else if all.values > indexes.len() as u64 {
+                partly.insert(show_key(key));
             }
         }
         let first: Vec<_> = partly.iter().take(KEYS_NAMED).cloned().collect();
@@ -181,24 +191,43 @@ impl Filtered {
     }
 }
 
-/// `-usr:x` is true for every event, and `usr:x` for none.
-fn expect_names(report: &Report) -> Result<(), Failure> {
-    let missing = report.tally.missing_fields().map(|field| readable::line(&field.name));
-    let missing: Vec<_> = missing.map(|name| format!("«{name}»")).collect();
-    let rule = match (report.is_empty, missing.is_empty()) {
-        (true, _) => "the prefix must have a version, found none".to_owned(),
-        (_, false) => {
-            format!("an event must have each field, found none with {}", missing.join(", "))
+fn refused(FilterRefusal { rule, hints }: FilterRefusal) -> Failure {
+    Failure { hints, ..Failure::user(rule) }
+}
+
+/// How many of these versions are the oldest values of their key, without another between them; 0 if fewer than `least`. It
+/// asks only for counts, which each release gives.
+async fn leading_run(
+    client: &Client,
+    key: &[u8],
+    indexes: &[u64],
+    least: usize,
+) -> Result<usize, Failure> {
+    let (mut known, mut too_long, mut length) = (0, indexes.len() + 1, least);
+    while (least.max(known + 1)..too_long).contains(&length) {
+        let mut request = ErasureRequest::erase(&Keys::one(key));
+        request.below = Some(indexes[length - 1] + 1);
+        request.except_held = true;
+        let found = count(client, &request).await?;
+        if found.values == length as u64 && found.held.is_empty() {
+            known = length
+        } else {
+            too_long = length
         }
-        _ => return Ok(()),
-    };
-    let mut failure = Failure::user(format!("nothing was erased: {rule}"));
-    let sentences = report.sentences("`scribe query` with --undecided");
-    // The first one would present the results of a mistake.
-    failure.hints.extend(sentences.into_iter().skip(usize::from(!report.is_empty)));
-    Err(failure.maybe_hint((report.tally.erased > 0).then(|| {
-        "if an earlier command has erased all such events, `scribe erasure status` says whether it is done".to_owned()
-    })))
+        length = known.midpoint(too_long);
+    }
+    // If a result was erased meanwhile, another value has taken its place in the count.
+    for request in in_requests(
+        &ErasureRequest::erase(&Keys::one(key)),
+        &Found::from([(key.to_vec(), indexes[..known].to_vec())]),
+    ) {
+        if Some(count(client, &request).await?.values)
+            != request.indexes.map(|some| some.len() as u64)
+        {
+            return Ok(0);
+        }
+    }
+    Ok(known)
 }
 
 /// Gives the versions that a query lists to `matching`. Returns the query's report, and its tree size.
@@ -206,20 +235,20 @@ async fn read_pages(
     client: &Client,
     request: &QueryRequest,
     matching: &mut FilterJudge,
-    inexact: &mut impl FnMut(&Version<'_>),
 ) -> Result<(Report, u64), Failure> {
     let (mut pages, mut bar) = (client.query(request), ScanBar::new());
     while let Some(page) = pages.next(PAGE_LIMIT_MAX as u64).await? {
         for told in &page.entries {
             let decoded = Decoded::new(told)?;
-            matching.take(&told.entry, &decoded.version(), request.undecided, inexact).map_err(
-                |error| {
+            let position = told.entry.transaction.map_or(0, |it| it.position.into());
+            matching
+                .take((told.entry.index, position), &decoded.version(), request.undecided)
+                .map_err(|error| {
                     Failure::unexpected(format!("nothing was erased: {error}"))
                         .hint("use the `scribe` of the node's release")
-                },
-            )?;
+                })?;
         }
-        matching.join(false, inexact);
+        matching.join(false);
         bar.show(page.progress);
     }
     Ok((pages.report().clone(), pages.tree_size().unwrap_or_default()))

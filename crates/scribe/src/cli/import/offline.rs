@@ -6,7 +6,7 @@ use std::path::Path;
 use scribe_audit::export::checked::Checked;
 use scribe_audit::export::lines::End;
 use scribe_audit::export::missing::Lost;
-use scribe_node::internal::later::{List, Owed, repeat_now};
+use scribe_node::internal::later::{List, Owed, is_paused, pause_import, repeat_now};
 use scribe_proof::erasure::Erasure;
 use scribe_proof::leaf::SystemKind;
 use scribe_proof::{Hash, Leaf, LeafIndex, TreeSize};
@@ -19,7 +19,6 @@ use super::reading::read_line;
 use super::{Arguments, Input, LineFormat, copy_failed, is_file, open};
 use crate::cli::args::expect_no_member;
 use crate::cli::common::erasure::later;
-use crate::cli::common::searching::search::counted;
 use crate::cli::common::searching::summary::say_gone;
 use crate::cli::common::serving::node::{node_options, start_failure, start_node};
 use crate::cli::logging::start_logging;
@@ -110,10 +109,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         outcome => outcome.map(|read| (read, None)),
     };
-    let rules = node.with_erasures(|all| all.retentions().count()).unwrap_or(0);
+    let paused = pause_import(&node).await;
     let public_key = node.key_after_import().to_text();
     node.shutdown().await;
     let ((skipped, summary), owed) = outcome?;
+    paused.map_err(|error| Failure::unexpected(format!("cannot pause retention: {error}")))?;
     let imported =
         Imported { tree_size: summary.size.get(), root_hash: summary.root.to_hex(), skipped };
     say(format_args!(
@@ -129,19 +129,16 @@ pub(super) async fn run(arguments: Arguments) -> Result<(), Failure> {
             summary.again.len()
         ));
     }
-    match &owed {
-        Some(owed) => {
-            say(format_args!("repeated from the list: {}", later::describe(owed)));
-            later::warn_of(owed);
+    if let Some(owed) = &owed {
+        say(format_args!("repeated from the list: {}", later::describe(owed)));
+        later::warn_of(owed);
+    }
+    if marker.parent().is_some_and(is_paused) && !owed.as_ref().is_some_and(|owed| owed.is_stopped)
+    {
+        if owed.is_none() {
+            later::warn_of_missing(summary.size.get());
         }
-        None if rules > 0 && summary.end.is_some() => say(format_args!(
-            "warning: the ledger has {} of retention, and the first start erases what is due. Holds and changes of rules \
-             that came after the export are not in it\nhint: before that start, run `scribe repair --erasures FILE --below {}` \
-             with the file of `scribe erasure list --out`",
-            counted(rules as u64, "rule"),
-            summary.size
-        )),
-        None => {}
+        say(later::STOPPED_RULES);
     }
     let output = arguments.client.output();
     if output.is_json() {

@@ -1,16 +1,17 @@
 //! The receipt of an erasure: the receipts of the erase entry and of a done entry.
 
-use std::io::Read;
+use std::io::{BufRead as _, BufReader, Read};
 use std::path::Path;
 
 use scribe_client::IncludedErasure;
+use scribe_client::order_file::{LINE_LENGTH_MAX, format_of};
 use scribe_client::wire::ErasureView;
 use scribe_convert::input::Text;
 use scribe_proof::erasure::{ErasureError, Ground};
 use scribe_proof::policy::Trust;
 use scribe_proof::{Entry, Included, Receipt, SystemKind};
 
-use super::{Arguments, expect_no_search, mismatch};
+use super::{Arguments, expect_no_search, mismatch, order};
 use crate::cli::common::erasure::erasing::parse_lines;
 use crate::cli::common::erasure::erasures::{author, erases, in_words, show_reason};
 use crate::cli::common::files::{parse_signed, proof_text, read_proof_text};
@@ -115,8 +116,23 @@ pub(super) fn verify_list(
         ))
         .hint("`scribe verify RECEIPT --erasure LIST` checks that it covers an entry"));
     }
+    let mut input = BufReader::new(input);
+    let mut first = Vec::new();
+    let read = input.by_ref().take(LINE_LENGTH_MAX as u64).read_until(b'\n', &mut first);
+    read.map_err(|error| Failure::file("read", path, &error))?;
+    let is_of_order = |line: &[u8]| arguments.done.is_none() && format_of(line).is_some();
+    if is_of_order(&first) {
+        return order::verify(path, first.chain(input), trust, output);
+    }
+    // An order's file may have another encoding, or a changed first line. But it may also follow a whole list.
+    let text = proof_text(path, first.chain(input), FILE_LENGTH_MAX)?;
+    if text.lines().any(|line| is_of_order(line.as_bytes()))
+        && parse_lines(&text).all(|(_, line)| line.map_or(true, |line| line.partial))
+    {
+        return order::verify(path, text.as_bytes(), trust, output);
+    }
     let (mut views, mut erasing) = (Vec::new(), Vec::new());
-    find_in(path, &proof_text(path, input, FILE_LENGTH_MAX)?, trust, |one| {
+    find_in(path, &text, trust, |one| {
         views.push(view(one));
         erasing.extend(
             one.erasure.erases().then(|| (one.entry.index(), one.entry.origin().to_owned())),

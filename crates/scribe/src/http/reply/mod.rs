@@ -3,3 +3,4 @@
 pub mod body;
 pub(crate) mod error;
 pub(crate) mod headers;
+pub(crate) mod progress;

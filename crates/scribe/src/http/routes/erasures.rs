@@ -47,7 +47,7 @@ pub(super) fn sees(caller: &Caller, erasures: &Erasures, erasure: &Erasure) -> b
 
 /// Whether an entry that the caller [sees] has only names that it knows. A range that goes around a hold ends with the held
 /// name. The caller may need its receipt to verify a read, but no list shows it unasked.
-fn names_no_stranger(caller: &Caller, erasures: &Erasures, erasure: &Erasure) -> bool {
+pub(super) fn names_no_stranger(caller: &Caller, erasures: &Erasures, erasure: &Erasure) -> bool {
     let keys = &erasure.keys;
     let is_own = |(id, principal): (u64, &Principal)| {
         principal.write_all

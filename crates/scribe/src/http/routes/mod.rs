@@ -8,6 +8,7 @@ pub(crate) mod convert;
 pub(crate) mod entries;
 mod erasures;
 pub(crate) mod exporter;
+mod forget;
 pub(crate) mod health;
 mod indexes;
 pub(crate) mod keys;

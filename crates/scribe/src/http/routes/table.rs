@@ -12,8 +12,8 @@ use utoipa::openapi::HttpMethod;
 
 use super::openapi::{self, Described};
 use super::{
-    access, answer, bulk, cluster, entries, erasures, health, indexes, ledger, metrics, proofs,
-    queries, receipts, search, transactions, watch,
+    access, answer, bulk, cluster, entries, erasures, forget, health, indexes, ledger, metrics,
+    proofs, queries, receipts, search, transactions, watch,
 };
 use crate::http::app::App;
 use crate::http::reply::error::{ApiError, Reply, json_bytes};
@@ -145,6 +145,18 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
         needs: Needs::Read, purpose: Purpose::Read, label: Route::Watch, serve: Some(|| get(watch::watch)),
         query: &["from", "prefix", "key", "key_encoding"], headers: &["Last-Event-ID"], body: None,
         status: StatusCode::OK, answer: ("text/event-stream", "") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/erasures/plans", id: "plan_forget", summary: "Find what an order to forget a person would erase, and what would stay",
+        needs: Needs::Erase, purpose: Purpose::Read, label: Route::Other, serve: Some(|| post(forget::plan)),
+        query: &[], headers: &[], body: Some((JSON, "ForgetRequest")), status: StatusCode::OK, answer: (JSON, "ForgetPlan") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/erasures/orders", id: "send_order", summary: "Erase the parts of a plan for good; or confirm or cancel the requests of an order",
+        needs: Needs::Erase, purpose: Purpose::Other, label: Route::Other, serve: Some(|| post(forget::order)),
+        query: &[], headers: &[], body: Some((JSON, "OrderRequest")), status: StatusCode::OK, answer: (JSON, "OrderStatus") },
+    RouteSpec { method: HttpMethod::Get, path: "/v1/erasures/orders/{reference}", id: "order_status", summary: "How far an order is",
+        needs: Needs::Erasures, purpose: Purpose::Read, label: Route::Other, serve: Some(|| get(forget::status)),
+        query: &[], headers: &[], body: None, status: StatusCode::OK, answer: (JSON, "OrderStatus") },
+    RouteSpec { method: HttpMethod::Post, path: "/v1/erasures/files", id: "order_file", summary: "A page of the file of an order that is done",
+        needs: Needs::Erase, purpose: Purpose::Read, label: Route::Other, serve: Some(|| post(forget::file)),
+        query: &[], headers: &["Scribe-Witnessed"], body: Some((JSON, "OrderFileRequest")), status: StatusCode::OK, answer: (JSON, "OrderFilePage") },
     RouteSpec { method: HttpMethod::Post, path: "/v1/erasures", id: "erase", summary: "Erase values for good; or set a hold, a rule of retention, the guard or a right to erase",
         needs: Needs::Erase, purpose: Purpose::Other, label: Route::Other, serve: Some(|| post(erasures::order)),
         query: &[], headers: &["Idempotency-Key"], body: Some((JSON, "ErasureRequest")),

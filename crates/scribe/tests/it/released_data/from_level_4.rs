@@ -78,12 +78,19 @@ impl Opened {
 
     /// Starts a node, and compares its entries and responses with those of the release.
     pub async fn compared(home: &Path, options: &NodeOptions, level: u32) -> Self {
+        let is_paused = scribe_node::internal::later::is_paused(&options.data_dir);
         let opened = Self::start(home, options).await;
         compare_entries(&opened.node, home).await;
         for (path, released) in stored::<BTreeMap<String, Value>>(home, "responses") {
             let get = async || opened.server.get(&path).await;
             eventually("the field index is built", async || get().await.status != 503).await;
-            assert_keeps(&released, &get().await.json(), &path);
+            let mut today = get().await.json();
+            if is_paused && path == "/v1/erasures" {
+                // After an import or a restore, one more hold pauses the rule of retention.
+                let pause = today["erasures"].as_array_mut().unwrap().pop().unwrap();
+                assert!(pause["reference"].as_str().unwrap().ends_with("-needs-review"), "{pause}");
+            }
+            assert_keeps(&released, &today, &path);
         }
         assert_eq!(opened.node.format_level().get(), level);
         opened

@@ -27,15 +27,22 @@ impl Deleted {
         }
         let asked = (erasure.keys, leaf.timestamp_ms);
         if self.0.as_ref().is_none_or(|(last, _)| *last != asked) {
-            let found = are_deleted(client, &asked.0, below.get(), receipt.index.get()).await;
+            let found =
+                are_deleted(client, &asked.0, below.get(), receipt.index.get(), leaf.author).await;
             self.0 = Some((asked, found));
         }
         self.0.as_ref()?.1
     }
 }
 
-/// Whether each of the keys that existed at `size` is gone, or had a tombstone as its next version.
-async fn are_deleted(client: &Client, keys: &Keys, below: u64, size: u64) -> Option<bool> {
+/// Whether each of the keys that existed at `size` is gone, or had a tombstone of the erasure's author as its next version.
+async fn are_deleted(
+    client: &Client,
+    keys: &Keys,
+    below: u64,
+    size: u64,
+    author: &[u8],
+) -> Option<bool> {
     let now = list(client, keys, None).await?;
     if now.keys.is_empty() {
         return Some(true);
@@ -51,7 +58,10 @@ async fn are_deleted(client: &Client, keys: &Keys, below: u64, size: u64) -> Opt
             async |at| Some(list(client, &key, Some(at)).await?.keys.pop().map(|it| it.index));
         let (mut same, mut changed) = (size, now.tree_size);
         let mut next = newest(changed).await?;
-        while next.is_some_and(|next| next != version.index) && same + 1 < changed {
+        if next.is_none() {
+            continue;
+        }
+        while next != Some(version.index) && same + 1 < changed {
             let middle = same.midpoint(changed);
             match newest(middle).await? {
                 Some(index) if index == version.index => same = middle,
@@ -59,6 +69,11 @@ async fn are_deleted(client: &Client, keys: &Keys, below: u64, size: u64) -> Opt
             }
         }
         if next.is_some() {
+            return Some(false);
+        }
+        // A program may have deleted the key, and begun it anew.
+        let tombstone = client.entry(same).send().await;
+        if tombstone.is_ok_and(|entry| entry.author.unwrap_or_default().as_bytes() != author) {
             return Some(false);
         }
     }

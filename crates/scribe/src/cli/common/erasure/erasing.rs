@@ -221,7 +221,7 @@ impl FollowArgs {
         let order =
             if self.out_dir.is_some() { order_of(client, &view).await? } else { Vec::new() };
         let [first, .., last] = order[..] else { return self.follow(client, view, &[index]).await };
-        self.keep_one(client, "erasure.proof", index).await?;
+        self.keep_first(client, index).await?;
         say(format_args!(
             "note: verify with erasures.jsonl, which gets the {} erasures from {first} to {last}; erasure.proof has only one",
             order.len()
@@ -275,9 +275,9 @@ impl FollowArgs {
     async fn keep(&self, client: &Client, entries: &[u64]) -> Result<(), Failure> {
         let Some(directory) = &self.out_dir else { return Ok(()) };
         match *entries {
-            [index] => self.keep_one(client, "erasure.proof", index).await?,
+            [index] => self.keep_first(client, index).await?,
             [first, second] if repeats(client, first, second).await? => {
-                self.keep_one(client, "erasure.proof", first).await?
+                self.keep_first(client, first).await?
             }
             _ => {}
         }
@@ -302,6 +302,16 @@ impl FollowArgs {
             done = kept;
         }
         self.keep_one(client, "done.proof", done).await
+    }
+
+    /// A check that has passed with `erasure.proof` must pass after a second order, too.
+    async fn keep_first(&self, client: &Client, index: u64) -> Result<(), Failure> {
+        let path = self.out_dir.as_ref().map(|directory| directory.join("erasure.proof"));
+        let kept = path.and_then(|path| Receipt::parse(&read_list(&path).ok()?).ok());
+        if kept.is_some_and(|kept| kept.index.get() != index) {
+            return Ok(());
+        }
+        self.keep_one(client, "erasure.proof", index).await
     }
 
     async fn keep_one(&self, client: &Client, name: &str, index: u64) -> Result<(), Failure> {
@@ -341,7 +351,7 @@ pub(crate) fn nothing_to_erase(outcome: &ErasureOutcome) -> &'static str {
 }
 
 /// Waits until an erasure is done, and says who holds it up whenever that changes.
-async fn wait(
+pub(crate) async fn wait(
     client: &Client,
     mut view: ErasureView,
     patience: Duration,

@@ -9,15 +9,13 @@ use scribe_client::wire::{
 };
 use scribe_client::{Client, Error, Keys};
 
+use super::ages::show_age;
 use crate::cli::args::{ClientArgs, key_bytes, read_key, socket_client};
 use crate::cli::common::searching::search::counted;
 use crate::cli::output::{Failure, Format, Output, say, show_time};
-use crate::cli::settings::units::{format_duration_ms, parse_count, parse_duration_ms};
 use crate::http::server::operators::SOCKET_FILE;
 use crate::limits::PAGE_LIMIT_MAX;
 
-/// 365.25 days.
-const YEAR_MS: u64 = 31_557_600_000;
 /// A node counts each value and deletes each key before it responds.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 /// Longest pause between two transactions that count as one command's.
@@ -103,24 +101,6 @@ pub(crate) fn expect_start(keys: Keys) -> Result<Keys, Failure> {
     }
 }
 
-/// Milliseconds of a duration, which may be in years.
-pub(crate) fn parse_age(text: &str) -> Result<u64, String> {
-    let age_ms = match text.strip_suffix('y') {
-        Some(years) => parse_count(years).ok().and_then(|years| years.checked_mul(YEAR_MS)),
-        None => parse_duration_ms(text).ok(),
-    };
-    age_ms.ok_or_else(|| {
-        "a time is a whole number with a unit: ms, s, m (minutes), h, d or y (365.25 days)".into()
-    })
-}
-
-pub(crate) fn show_age(age_ms: u64) -> String {
-    match age_ms > 0 && age_ms.is_multiple_of(YEAR_MS) {
-        true => format!("{}y", age_ms / YEAR_MS),
-        false => format_duration_ms(age_ms),
-    }
-}
-
 pub(crate) async fn send(
     client: &Client,
     request: &ErasureRequest,
@@ -193,7 +173,7 @@ pub(crate) async fn transaction_of(
     Ok(own.unwrap_or_default().to_vec())
 }
 
-fn are_together(one: &ErasureView, next: &ErasureView) -> bool {
+pub(super) fn are_together(one: &ErasureView, next: &ErasureView) -> bool {
     (one.index + 1, one.timestamp_ms) == (next.index, next.timestamp_ms) && are_alike(one, next)
 }
 
@@ -201,9 +181,15 @@ fn are_alike(one: &ErasureView, other: &ErasureView) -> bool {
     (&one.author, &one.ground, &one.reference) == (&other.author, &other.ground, &other.reference)
 }
 
-/// The erase entries of the command that wrote this one. No entry names its command, so this errs towards too many.
+/// The erase entries of this one's order. Without a reference, no entry names its command, so this errs towards too many.
 pub(crate) async fn order_of(client: &Client, view: &ErasureView) -> Result<Vec<u64>, Error> {
     let (mut all, _) = entries(client, Some("erase")).await?;
+    if view.reference.is_some() {
+        all.retain(|it| {
+            erases(it) && (&it.ground, &it.reference) == (&view.ground, &view.reference)
+        });
+        return Ok(all.iter().map(|it| it.index).collect());
+    }
     all.retain(|it| erases(it) && are_alike(it, view));
     let transactions: Vec<_> = all.chunk_by(are_together).collect();
     let is_of_many =
@@ -309,19 +295,4 @@ pub(crate) fn in_words(view: &ErasureView) -> String {
 pub(crate) fn show_counts(outcome: &ErasureOutcome) -> String {
     let (values, keys) = (counted(outcome.values, "value"), counted(outcome.keys, "key"));
     format!("{values} of {keys}, {} of them current", outcome.current)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn printed_age_parses_to_the_same_number() {
-        for text in ["10y", "90d", "72m", "1ms"] {
-            assert_eq!(show_age(parse_age(text).unwrap()), text);
-        }
-        for wrong in ["", "y", "90", "1.5y", "3M", "99999999999y"] {
-            assert!(parse_age(wrong).is_err(), "{wrong}");
-        }
-    }
 }

@@ -5,13 +5,14 @@ use std::time::{Duration, Instant};
 use scribe_client::client::Find;
 use scribe_client::wire::{FindPage, FoundEntry, IndexView};
 use scribe_client::{Client, Error, ErrorCode};
+use scribe_proof::Search;
 use scribe_proof::evidence::Proved;
 use scribe_proof::field::{parse_time_or_day, show_time};
 use scribe_proof::field_index::TIME_END;
 use scribe_proof::filter::quoted;
 use scribe_proof::query::{self, field_of_index, moment};
 pub(crate) use scribe_proof::query::{counted, grouped};
-use scribe_proof::{Search, readable};
+pub(crate) use scribe_proof::readable::value_on_one_line;
 
 use crate::cli::output::{Failure, ProgressUnit, progress, say, shell_word, show_key};
 
@@ -191,26 +192,6 @@ pub(crate) fn key_and_value(found: &FoundEntry) -> Result<(Vec<u8>, Vec<u8>), Fa
     let value = if entry.value_length == 0 { Ok(Vec::new()) } else { entry.value_bytes() };
     let both = entry.key_bytes().and_then(|key| Ok((key, value?)));
     both.map_err(|error| Failure::unexpected(format!("unexpected answer: {error}")))
-}
-
-/// A value as one column of a line.
-pub(crate) fn value_on_one_line(value: &[u8]) -> String {
-    let mut line = String::new();
-    for letter in String::from_utf8_lossy(value).trim_ascii().chars() {
-        match letter {
-            // JSON has these only between its parts.
-            '\n' | '\r' | '\t' => line.push(' '),
-            ' '..='~' => line.push(letter),
-            _ if readable::line(letter.encode_utf8(&mut [0; 4])).starts_with(letter) => {
-                line.push(letter)
-            }
-            // An invisible one gets the escape of JSON, so that the column stays JSON.
-            _ => line.extend(
-                letter.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")),
-            ),
-        }
-    }
-    line
 }
 
 /// Users' text inside a sentence. In quotes, it cannot pass for the sentence's own words.

@@ -1,20 +1,65 @@
-//! Results that a filter takes in passing: in another letter case, or because they lack a field. `Ann` may be another
-//! person than `ann`.
+//! Where an erasure is stricter than a query: it refuses a filter that may mean more than it says. Pure.
 
 use std::collections::BTreeSet;
 
-use scribe_proof::filter::{Field, Version, quoted};
-use scribe_proof::query::{Query, Tally};
-use scribe_proof::readable;
-
-use crate::cli::common::searching::search::{counted, grouped, value_on_one_line};
-use crate::cli::output::{Failure, say};
+use scribe_proof::filter::{Field, Filter, Version, quoted};
+use scribe_proof::query::{Query, Report, Tally, counted, grouped};
+use scribe_proof::readable::{self, value_on_one_line};
 
 /// Spellings that the refusal lists.
 const LISTED_MAX: usize = 20;
 /// Characters of one that it shows.
 const SHOWN_MAX: usize = 200;
 
+/// Why a filter erases nothing.
+#[derive(Debug)]
+pub struct FilterRefusal {
+    /// The rule, and what was found.
+    pub rule: String,
+    /// What to do.
+    pub hints: Vec<String>,
+}
+
+/// Checks a filter before any event is read.
+///
+/// # Errors
+/// It is empty or doubtful.
+pub fn expect_clear(filter: &Filter) -> Result<(), FilterRefusal> {
+    let (rule, hints) = if filter.is_empty() {
+        let hint =
+            "is a variable unset? To erase all versions, name the key or prefix without a filter";
+        ("an empty filter would erase every version", vec![hint.to_owned()])
+    } else if filter.may_mean_more() {
+        ("nothing was erased: the filter may not mean what it says", filter.notes())
+    } else {
+        return Ok(());
+    };
+    Err(FilterRefusal { rule: rule.to_owned(), hints })
+}
+
+/// `-usr:x` is true for every event, and `usr:x` for none.
+pub(super) fn expect_names(report: &Report) -> Result<(), FilterRefusal> {
+    let missing = report.tally.missing_fields().map(|field| readable::line(&field.name));
+    let missing: Vec<_> = missing.map(|name| format!("«{name}»")).collect();
+    let rule = match (report.is_empty, missing.is_empty()) {
+        (true, _) => "the prefix must have a version, found none".to_owned(),
+        (_, false) => {
+            format!("an event must have each field, found none with {}", missing.join(", "))
+        }
+        _ => return Ok(()),
+    };
+    // The first sentence would present the results of a mistake.
+    let mut hints = report
+        .sentences("`scribe query` with --undecided")
+        .split_off(usize::from(!report.is_empty));
+    hints.extend((report.tally.erased > 0).then(|| {
+        "if an earlier command has erased all such events, `scribe erasure status` says whether it is done".to_owned()
+    }));
+    Err(FilterRefusal { rule: format!("nothing was erased: {rule}"), hints })
+}
+
+/// Results that a filter takes in passing: in another letter case, or because they lack a field.
+#[derive(Debug)]
 pub(super) struct Spellings {
     fields: Vec<Field>,
     has_words: bool,
@@ -72,37 +117,37 @@ impl Spellings {
     }
 
     /// Refuses results that fit only by ignoring case.
-    pub(super) fn expect_none(&self) -> Result<(), Failure> {
+    pub(super) fn expect_none(&self) -> Result<(), FilterRefusal> {
         if self.inexact == 0 {
             return Ok(());
         }
         let listed: Vec<_> = self.terms.iter().take(LISTED_MAX).map(String::as_str).collect();
         let more = if self.terms.len() > LISTED_MAX { " and more" } else { "" };
-        Err(Failure::user(format!(
+        let rule = format!(
             "nothing was erased: a result must match in letter case too, found {} in another case",
             counted(self.inexact, "result")
-        ))
-        .maybe_hint(
+        );
+        let mut hints = Vec::from_iter(
             (!listed.is_empty())
                 .then(|| format!("the other spellings: {}{more}", listed.join("  "))),
-        )
-        .hint("`=` respects case: name each spelling that you mean, as in user=(ann OR Ann), or for words, ann OR Ann"))
+        );
+        hints.push("`=` respects case: name each spelling that you mean, as in user=(ann OR Ann), or for words, ann OR Ann".to_owned());
+        Err(FilterRefusal { rule, hints })
     }
 
     /// `-country:DE` is also true for each event without a country.
-    pub(super) fn warn_of_absent(&self, tally: &Tally) {
+    pub(super) fn warnings(&self, tally: &Tally) -> Vec<String> {
+        let mut warnings = Vec::new();
         let is_in_filter = |name: &str| self.fields.iter().any(|field| field.to_string() == name);
         for field in tally.fields.iter().filter(|field| is_in_filter(&field.name)) {
             if field.events < tally.events {
                 let (lacking, name) =
                     (grouped(tally.events - field.events), readable::line(&field.name));
-                say(format_args!("warning: «{name}» is missing in {lacking} of the results"));
+                warnings.push(format!("warning: «{name}» is missing in {lacking} of the results"));
             }
         }
-        if self.has_words {
-            say(
-                "warning: a word finds each text that contains it, in any field of the value: ann also finds joanna",
-            );
-        }
+        let word = "warning: a word finds each text that contains it, in any field of the value: ann also finds joanna";
+        warnings.extend(self.has_words.then(|| word.to_owned()));
+        warnings
     }
 }

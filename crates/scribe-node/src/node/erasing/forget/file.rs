@@ -1,0 +1,220 @@
+//! The file of an order, page by page. `docs/format-erasure.md` has the format.
+
+use std::io;
+
+use scribe_client::wire::{
+    OrderFileEnd, OrderFilePage, OrderFileRequest, OrderLine, OrderNote, RemainingValues,
+};
+use scribe_proof::Receipt;
+use scribe_proof::erasure::Action;
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_store::internal::read_many;
+
+use super::caller::{OrderCaller, Visibility};
+use super::status::{OrderEntry, fold_values, order_entries};
+use crate::ledger::erasures::State;
+use crate::node::erasing::Erasing;
+use crate::node::erasing::order::{OrderError, invalid};
+use crate::node::reading::Reading;
+use crate::node::{Published, ReadError};
+use crate::store::Store;
+
+const PAGE_LINES: usize = 1_000;
+/// Most receipts of versions in one file. A larger count is only stated.
+const VERSIONS_MAX: u64 = 10_000;
+
+/// What the pages so far have had. It needs no signature: a forged one only spoils its sender's file.
+#[derive(Debug, Default)]
+struct FileCursor {
+    next: u64,
+    lines: u64,
+    versions: u64,
+    is_partial: bool,
+}
+
+impl FileCursor {
+    fn parse(text: &str) -> Option<FileCursor> {
+        let number = |part: &str| part.parse().ok().filter(|number| *number < u64::MAX / 2);
+        let [next, lines, versions, partial] =
+            text.splitn(4, '.').map(number).collect::<Option<Vec<u64>>>()?[..]
+        else {
+            return None;
+        };
+        Some(FileCursor { next, lines, versions, is_partial: partial > 0 })
+    }
+
+    fn to_text(&self) -> String {
+        format!("{}.{}.{}.{}", self.next, self.lines, self.versions, u8::from(self.is_partial))
+    }
+}
+
+/// A line without its receipts.
+#[derive(Debug)]
+struct LineDraft {
+    entry: LeafIndex,
+    versions: Vec<LeafIndex>,
+    note: OrderNote,
+}
+
+/// A page that needs only a checkpoint.
+#[derive(Debug, Default)]
+pub struct PageDraft {
+    reference: String,
+    lines: Vec<LineDraft>,
+    cursor: FileCursor,
+    has_next: bool,
+    /// The done entry of the newest erase entry.
+    done: Option<LeafIndex>,
+    remains: Option<RemainingValues>,
+}
+
+impl PageDraft {
+    /// The checkpoint must cover so many entries.
+    pub fn size(&self) -> TreeSize {
+        self.lines.iter().map(|line| line.entry).max().unwrap_or_default().tree_size()
+    }
+
+    fn push(
+        &mut self,
+        entry: LeafIndex,
+        versions: Vec<LeafIndex>,
+        values: u64,
+        until_ms: Option<u64>,
+    ) {
+        let mut note = OrderNote::default();
+        note.format = OrderNote::FORMAT;
+        note.reference.clone_from(&self.reference);
+        note.values = values;
+        note.until_ms = until_ms;
+        self.cursor.lines += 1;
+        self.cursor.versions += versions.len() as u64;
+        self.lines.push(LineDraft { entry, versions, note });
+    }
+
+    /// Adds the next erase entries. Blocks.
+    fn with_erasures(
+        mut self,
+        store: &Store,
+        visibility: &dyn Visibility,
+    ) -> io::Result<Result<PageDraft, OrderError>> {
+        for entry in order_entries(store, &self.reference, LeafIndex::new(self.cursor.next))? {
+            let OrderEntry { logged, state, closed_by } = entry?;
+            if !store.with_erasures(|all| visibility.sees_entry(all, &logged.erasure))? {
+                self.cursor.is_partial = true;
+                continue;
+            }
+            match state {
+                State::Confirmed | State::Ended => continue,
+                State::Requested | State::InForce => {
+                    let rule = format!(
+                        "order {} has no file yet: entry {} is not done",
+                        self.reference, logged.index
+                    );
+                    return Ok(Err(invalid(
+                        rule,
+                        Some("repeat the order's `scribe forget`, which waits for it"),
+                    )));
+                }
+                State::Done if self.lines.len() == PAGE_LINES => {
+                    self.cursor.next = logged.index.get();
+                    self.has_next = true;
+                    break;
+                }
+                State::Done => self.done = closed_by,
+            }
+            let room = VERSIONS_MAX.saturating_sub(self.cursor.versions) as usize;
+            let add = |(listed, others): &mut (Vec<LeafIndex>, u64), key: &[u8], index| {
+                if listed.len() < room && visibility.sees_key(key) {
+                    listed.push(index)
+                } else {
+                    *others += 1
+                }
+            };
+            let (mut listed, others) = match logged.erasure.action {
+                Action::Erase { only_last: false, .. } => fold_values(store, &logged, add)?,
+                _ => Default::default(),
+            };
+            listed.sort_unstable();
+            self.push(logged.index, listed, others, None);
+        }
+        Ok(Ok(self))
+    }
+
+    fn end(&mut self, remains: RemainingValues) {
+        for held in &remains.held {
+            self.push(LeafIndex::new(held.hold), Vec::new(), held.values, held.until_ms);
+        }
+        if let Some(done) = self.done {
+            self.push(done, Vec::new(), 0, None);
+        }
+        let mut end = OrderFileEnd::default();
+        end.lines = self.cursor.lines;
+        end.partial = self.cursor.is_partial;
+        end.undecided = remains.undecided;
+        end.left = remains.left;
+        if let Some(last) = self.lines.last_mut() {
+            last.note.end = Some(end);
+        }
+        self.remains = Some(remains);
+    }
+
+    /// Blocks.
+    pub(crate) fn with_receipts(
+        self,
+        erasing: &Erasing,
+        reading: &Reading,
+        published: &Published,
+    ) -> Result<OrderFilePage, ReadError> {
+        let wanted =
+            self.lines.iter().flat_map(|line| line.versions.iter().copied().chain([line.entry]));
+        let mut entries = read_many(&erasing.base.store, wanted.collect());
+        let mut next_receipt = || {
+            let missing =
+                || ReadError::Unavailable("an entry of the order is not applied here".to_owned());
+            reading.receipt(&entries.next().transpose()?.flatten().ok_or_else(missing)?, published)
+        };
+        let mut page = OrderFilePage::default();
+        for LineDraft { versions, note, .. } in self.lines {
+            let mut line = OrderLine::default();
+            line.order = note;
+            line.partial = true;
+            for _ in versions {
+                let redacted =
+                    Receipt { opening: None, checkpoint_note: String::new(), ..next_receipt()? };
+                line.order.versions.push(redacted.to_text());
+            }
+            line.erasure = next_receipt()?.to_text();
+            page.text += &serde_json::to_string(&line).map_err(io::Error::other)?;
+            page.text.push('\n');
+        }
+        page.next = self.has_next.then(|| self.cursor.to_text());
+        page.remains = self.remains;
+        Ok(page)
+    }
+}
+
+impl Erasing {
+    pub(crate) async fn draft_page(
+        &self,
+        reading: &Reading,
+        asked: &OrderFileRequest,
+        caller: &OrderCaller,
+    ) -> Result<PageDraft, OrderError> {
+        self.allowed_selection(&asked.request, caller).await?;
+        let cursor = asked.cursor.as_deref().map_or(Some(FileCursor::default()), FileCursor::parse);
+        let cursor =
+            cursor.ok_or_else(|| invalid("the cursor is not the `next` of a page", None))?;
+        let draft = PageDraft {
+            reference: asked.request.reference.clone(),
+            cursor,
+            ..PageDraft::default()
+        };
+        let visibility = caller.visibility.clone();
+        let mut draft =
+            self.read_store(move |store| draft.with_erasures(store, &*visibility)).await??;
+        if !draft.has_next {
+            draft.end(self.remaining_values(reading, &asked.request, asked.since, caller).await?);
+        }
+        Ok(draft)
+    }
+}

@@ -1,0 +1,9 @@
+//! Orders that forget a person (decision 46). An order is all erase entries and requests with one reference and the ground
+//! *request*, so the ledger itself says how far it is, and a rerun finishes it.
+
+pub(crate) mod caller;
+pub(crate) mod file;
+mod planning;
+pub(crate) mod selection;
+mod status;
+pub(crate) mod writing;

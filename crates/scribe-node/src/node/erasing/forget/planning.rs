@@ -1,0 +1,409 @@
+//! Searches the places of a request, and plans its order.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::ops::Range;
+
+use scribe_client::wire::{
+    ERASURE_INDEXES_MAX, ForgetPlan, ForgetRequest, HeldPart, ORDER_ENTRIES_MAX, OrderPart,
+    RemainingValues,
+};
+use scribe_proof::erasure::{Action, Keys};
+use scribe_proof::filter::{Content, Version};
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_proof::leaf::LeafKind;
+use scribe_proof::query::{Outcome, Query, Report, counted, grouped};
+use scribe_proof::readable::show_key;
+use scribe_store::internal::CompactErasures as _;
+
+use super::caller::OrderCaller;
+use super::selection::{Selection, refused, whole_entry};
+use super::status::{order_entries, view_of};
+use crate::limits;
+use crate::node::ReadError;
+use crate::node::erasing::Erasing;
+use crate::node::erasing::matching::{FilterJudge, Found, Matches};
+use crate::node::erasing::order::{OrderError, invalid};
+use crate::node::erasing::pause::is_stop;
+use crate::node::erasing::plan::{HoldsAround, Plan, holds_since, plan_order};
+use crate::node::erasing::survey::{Erased, Survey};
+use crate::node::reading::Reading;
+use crate::node::reading::query::{
+    Listing, Page, PageWanted, QueryError, Start, has_no_version, page,
+};
+use crate::store::Store;
+
+/// Most results of a request's searches. Each takes 8 to 32 bytes of memory.
+const RESULTS_MAX: u64 = 10_000_000;
+const UNDECIDED_NAMED: usize = 20;
+
+/// What the searches of a request have found together.
+#[derive(Default)]
+struct SearchResults {
+    found: Found,
+    results: u64,
+    undecided: BTreeSet<u64>,
+    notes: Vec<String>,
+}
+
+/// Why the places are searched.
+#[derive(Clone, Copy)]
+enum SearchPurpose {
+    /// The results are erased, so the filter is checked.
+    Plan,
+    /// The results from this leaf on are only counted.
+    Count { since: u64 },
+}
+
+fn too_many(what: &str, allowed: u64) -> OrderError {
+    let rule = format!(
+        "nothing was erased: one run takes at most {} {what}, found more",
+        grouped(allowed)
+    );
+    invalid(
+        rule,
+        Some(
+            "narrow the prefix or the period, and repeat the request for the rest under the same reference",
+        ),
+    )
+}
+
+impl Erasing {
+    pub(crate) async fn plan_forget(
+        &self,
+        reading: &Reading,
+        request: &ForgetRequest,
+        caller: &OrderCaller,
+    ) -> Result<ForgetPlan, OrderError> {
+        let mut shown = ForgetPlan::default();
+        let selection = self.allowed_selection(request, caller).await?;
+        shown.earlier = self.order_status(&request.reference, caller).await?;
+        shown.tree_size = shown.earlier.tree_size;
+        let size = TreeSize::new(shown.tree_size);
+        let (own, visibility) = (selection.clone(), caller.visibility.clone());
+        shown.notes = self
+            .read_store(move |store| {
+                notes_on_names(store, &own, size, &|key| visibility.sees_key(key))
+            })
+            .await?;
+        let searched = self
+            .search(reading, &request.reference, &selection, (SearchPurpose::Plan, size), caller)
+            .await?;
+        // A request may be cancelled, so the file's search must meet its versions again.
+        let requested =
+            searched.found.values().filter_map(|indexes| indexes.first().copied()).min();
+        let requested = requested.filter(|_| !shown.earlier.waiting.is_empty());
+        let (plan, oldest_held) =
+            self.plan_around_holds(&request.reference, selection, searched.found, size).await?;
+        if plan.entry_count() > ORDER_ENTRIES_MAX {
+            return Err(too_many("single versions", ORDER_ENTRIES_MAX as u64));
+        }
+        let staying = [oldest_held, searched.undecided.first().copied(), requested];
+        shown.since = staying.into_iter().flatten().fold(size.get(), u64::min);
+        shown.held = self.held_parts(&plan).await?;
+        shown.notes.extend(searched.notes);
+        shown.notes.extend(shown.held.iter().filter(|held| is_stop(&held.reference)).map(|held| {
+            format!("warning: hold {} only pauses retention since a recovery; an operator ends it with `scribe hold end`", held.hold)
+        }));
+        let positions = Keys::prefix(b"sources/");
+        if plan.ranges.iter().any(|part| part.keys.overlaps(&positions))
+            || plan.versions.keys().any(|key| positions.has(key))
+        {
+            shown.notes.push("warning: `scribe append --source` keeps its positions below sources/; a source stops when one is erased".to_owned());
+        }
+        let counts = plan.found.shown();
+        shown.values = counts.values;
+        shown.keys = counts.keys;
+        shown.would_delete = plan.found.deletable;
+        let named = counts.first_keys.iter().filter(|key| caller.visibility.sees_key(key));
+        shown.first_keys = named.map(|key| show_key(key)).collect();
+        shown.undecided = searched.undecided.len() as u64;
+        shown.first_undecided = searched.undecided.into_iter().take(UNDECIDED_NAMED).collect();
+        shown.guarded = self.base.with_erasures(|all| all.guard().is_some())?;
+        shown.parts = self.read_store(move |_| Ok(parts_of(plan))).await?;
+        Ok(shown)
+    }
+
+    /// What the places of a request have now. Its searches begin at the leaf `since`.
+    pub(super) async fn remaining_values(
+        &self,
+        reading: &Reading,
+        request: &ForgetRequest,
+        since: u64,
+        caller: &OrderCaller,
+    ) -> Result<RemainingValues, OrderError> {
+        let selection = self.allowed_selection(request, caller).await?;
+        let size = self.base.applied_size();
+        let searched = self
+            .search(
+                reading,
+                &request.reference,
+                &selection,
+                (SearchPurpose::Count { since }, size),
+                caller,
+            )
+            .await?;
+        let (plan, _) =
+            self.plan_around_holds(&request.reference, selection, searched.found, size).await?;
+        let mut remains = RemainingValues::default();
+        remains.held = self.held_parts(&plan).await?;
+        remains.undecided = searched.undecided.len() as u64;
+        remains.left = plan.found.values;
+        Ok(remains)
+    }
+
+    /// Without the right to erase, a principal may not learn how many values there are.
+    pub(super) async fn allowed_selection(
+        &self,
+        request: &ForgetRequest,
+        caller: &OrderCaller,
+    ) -> Result<Selection, OrderError> {
+        let selection = Selection::of(request)?;
+        self.begin(&request.reference).await?;
+        for keys in selection.places() {
+            self.expect_allowed(&whole_entry(&request.reference, keys), &caller.writer)?;
+        }
+        Ok(selection)
+    }
+
+    async fn plan_around_holds(
+        &self,
+        reference: &str,
+        selection: Selection,
+        found: Found,
+        size: TreeSize,
+    ) -> Result<(Plan, Option<u64>), OrderError> {
+        let around = HoldsAround {
+            holds: self.base.with_erasures(|all| holds_since(all, &Keys::default(), None))?,
+            now_ms: self.base.ledger_time_ms(),
+            borders: self.right_borders().await?,
+        };
+        let reference = reference.to_owned();
+        self.read_store(move |store| {
+            plan_order(&view_of(store, &reference)?, &around, &selection.ranges, found, size)
+        })
+        .await
+    }
+
+    async fn held_parts(&self, plan: &Plan) -> Result<Vec<HeldPart>, ReadError> {
+        let mut parts = Vec::new();
+        for (index, kept) in &plan.held {
+            let mut part = HeldPart::default();
+            part.hold = index.get();
+            part.values = kept.values;
+            if let Some(hold) =
+                self.base.with_erasures(|all| Some(all.entry(*index)?.erasure.clone()))?
+            {
+                if let (Action::Hold { age_ms: age_ms @ 1.. }, Some((_, newest))) =
+                    (hold.action, kept.span)
+                {
+                    part.until_ms = Some(self.time_of(newest).await?.saturating_add(age_ms));
+                }
+                part.place = hold.keys.to_string();
+                part.reference = hold.reference;
+            }
+            parts.push(part);
+        }
+        Ok(parts)
+    }
+
+    async fn search(
+        &self,
+        reading: &Reading,
+        reference: &str,
+        selection: &Selection,
+        (purpose, size): (SearchPurpose, TreeSize),
+        caller: &OrderCaller,
+    ) -> Result<SearchResults, OrderError> {
+        let mut all = SearchResults::default();
+        let since =
+            if let SearchPurpose::Count { since } = purpose { since.min(size.get()) } else { 0 };
+        let length = size.get() - since;
+        for (number, (prefix, query)) in (1..).zip(&selection.searches) {
+            let _turn = self.state.searching.lock().await;
+            let progress = |left| {
+                caller.report(number * length - left, selection.searches.len() as u64 * length)
+            };
+            let (matches, report) =
+                scan(reading, prefix, query, since..size.get(), &all, &progress).await?;
+            let Matches { found, undecided, missing_name, other_case, notes } = matches;
+            if let SearchPurpose::Plan = purpose {
+                let keys = Keys::of_name(prefix);
+                let is_rerun = (missing_name.is_some() || found.is_empty())
+                    && self.has_erased(reference, keys.clone()).await?;
+                // The order itself, or retention, may have erased the last event with a field. But inside a NOT, a
+                // mistyped field would take other people's events.
+                let is_explained = is_rerun || report.tally.events == 0 && report.tally.erased > 0;
+                let may_lack = is_explained && (found.is_empty() || !query.filter.has_negation());
+                if let Some(refusal) = missing_name.filter(|_| !may_lack).or(other_case) {
+                    return Err(refused(refusal));
+                }
+                all.notes.extend(
+                    (found.is_empty() && !is_rerun).then(|| {
+                        format!("warning: no value in {keys} matches; is the filter right?")
+                    }),
+                );
+                all.notes.extend(notes);
+            }
+            all.results += report.tally.results;
+            let stays = |key: &[u8]| !selection.ranges.iter().any(|keys| keys.has(key));
+            all.undecided.extend(
+                undecided.into_iter().filter(|(_, (key, _))| stays(key)).map(|(index, _)| index),
+            );
+            all = self.read_store(move |_| Ok(all.with(found))).await?;
+        }
+        Ok(all)
+    }
+
+    /// Whether an order has erased versions of these keys.
+    async fn has_erased(&self, reference: &str, keys: Keys) -> Result<bool, OrderError> {
+        let reference = reference.to_owned();
+        self.read_store(move |store| {
+            order_entries(store, &reference, LeafIndex::FIRST)?.try_fold(false, |has, entry| {
+                let erasure = entry?.logged.erasure;
+                Ok(has || erasure.erases() && erasure.keys.overlaps(&keys))
+            })
+        })
+        .await
+    }
+}
+
+impl SearchResults {
+    /// Adds the results of a search. A version that one search finds is not undecided.
+    fn with(mut self, found: Found) -> SearchResults {
+        for (key, more) in found {
+            let indexes = self.found.entry(key).or_default();
+            indexes.extend(more);
+            indexes.sort_unstable();
+            indexes.dedup();
+        }
+        for index in self.found.values().flatten() {
+            self.undecided.remove(index);
+        }
+        self
+    }
+}
+
+/// Reads all pages of one search. `progress` gets the number of leaves that are left.
+async fn scan(
+    reading: &Reading,
+    prefix: &str,
+    query: &Query,
+    leaves: Range<u64>,
+    before: &SearchResults,
+    progress: &(dyn Fn(u64) + Sync),
+) -> Result<(Matches, Report), OrderError> {
+    let mut report = Report::new(Some(prefix.to_owned()), query.clone());
+    let mut judge = FilterJudge::new(query);
+    let mut start = Start::First { leaves, appended_since_ms: None };
+    loop {
+        let wanted = PageWanted {
+            prefix: prefix.to_owned(),
+            query: query.clone(),
+            limit: limits::PAGE_LIMIT_MAX,
+            listing: Listing::Erasable,
+            has_chart: false,
+            newest_first: false,
+        };
+        let read = reading
+            .giving_way(Box::new(()), 1, move |store| judge_page(store, &wanted, start, judge));
+        let page;
+        (page, judge) = read.await??;
+        report.tally.add(&page.tally);
+        report.is_empty |= page.is_empty;
+        if before.found.len() + before.undecided.len() + judge.items() > ORDER_ENTRIES_MAX {
+            return Err(too_many(
+                "keys with results and unreadable versions",
+                ORDER_ENTRIES_MAX as u64,
+            ));
+        }
+        if before.results + report.tally.results > RESULTS_MAX {
+            return Err(too_many("results", RESULTS_MAX));
+        }
+        if page.left.is_empty() {
+            return Ok(reading
+                .giving_way(Box::new(()), 0, move |_| (judge.finish(&mut report), report))
+                .await?);
+        }
+        progress(page.left.end - page.left.start);
+        start = Start::Later(page.left);
+    }
+}
+
+/// Blocks.
+fn judge_page(
+    store: &Store,
+    wanted: &PageWanted,
+    start: Start,
+    mut judge: FilterJudge,
+) -> Result<(Page, FilterJudge), ReadError> {
+    let mut page = page(store, wanted, start).map_err(|error| match error {
+        QueryError::Read(error) => error,
+        other => ReadError::Invalid(other.to_string()),
+    })?;
+    for (entry, judged, _) in std::mem::take(&mut page.listed) {
+        let leaf = entry.parsed()?;
+        let is_undecided = judged.outcome != Outcome::Result;
+        let Some(private) = entry
+            .private
+            .as_ref()
+            .filter(|_| leaf.kind == LeafKind::Put && entry.erased_by.is_none())
+        else {
+            // A result without a value has nothing to erase.
+            page.tally.results -= u64::from(!is_undecided);
+            continue;
+        };
+        let metadata = entry.metadata()?;
+        let version = Version::of(&leaf, Content::Value(&private.value, &metadata));
+        let place = (entry.index.get(), leaf.transaction_position.into());
+        judge
+            .take(place, &version, is_undecided)
+            .map_err(|error| ReadError::Invalid(error.to_string()))?;
+    }
+    judge.join(false);
+    Ok((page, judge))
+}
+
+/// Names each key or prefix that may be mistyped. Blocks.
+fn notes_on_names(
+    store: &Store,
+    selection: &Selection,
+    size: TreeSize,
+    sees_key: &dyn Fn(&[u8]) -> bool,
+) -> io::Result<Vec<String>> {
+    let mut notes = Vec::new();
+    for keys in &selection.ranges {
+        if has_no_version(store, keys.clone(), size)? {
+            notes.push(format!("warning: nothing was ever written to {keys}; is the name right?"));
+        }
+    }
+    let places = selection.places();
+    for key in places.iter().filter_map(Keys::as_one) {
+        let below = Keys::prefix(&[key, b"/"].concat());
+        if sees_key(&below.start) && !places.iter().any(|keys| keys.contains(&below)) {
+            let values =
+                Survey::of_range(store, &below, (TreeSize::EMPTY, size), Erased::Skip)?.values;
+            notes.extend((values > 0).then(|| {
+                format!(
+                    "warning: `{}` names one key, and leaves out {} in {below}",
+                    show_key(key),
+                    counted(values, "value")
+                )
+            }));
+        }
+    }
+    Ok(notes)
+}
+
+fn parts_of(plan: Plan) -> Vec<OrderPart> {
+    let mut parts = Vec::with_capacity(plan.ranges.len() + plan.versions.len());
+    parts.extend(plan.ranges.iter().map(|part| OrderPart::range(&part.keys, part.below.get())));
+    for (key, indexes) in plan.versions {
+        parts.extend(
+            indexes
+                .chunks(ERASURE_INDEXES_MAX)
+                .map(|some| OrderPart::versions(&key, some.to_vec())),
+        );
+    }
+    parts
+}

@@ -1,0 +1,97 @@
+//! A whole order in words, and the requests that wait.
+
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
+use scribe_client::order_file::day_of;
+use scribe_client::wire::{ErasureView, OrderStatus, QueryProgress};
+use scribe_client::{Error, ErrorCode};
+use scribe_node::internal::forget::names_order;
+use scribe_proof::readable;
+
+use super::erasures::{are_together, author, in_words};
+use crate::cli::common::searching::filter::ScanBar;
+use crate::cli::common::searching::search::counted;
+use crate::cli::output::{Failure, show_time};
+
+pub(crate) fn progress_bar() -> impl Fn(QueryProgress) + Sync {
+    let bar = Mutex::new(ScanBar::new());
+    move |progress| bar.lock().show(progress)
+}
+
+pub(crate) fn call_failed(error: Error) -> Failure {
+    match error {
+        Error::OutcomeUnknown { last, .. } => {
+            Failure::unexpected(format!("the order may be written in part: {last}"))
+        }
+        _ if matches!(error.code(), Some(ErrorCode::NoSuchPath | ErrorCode::MethodNotAllowed)) => {
+            Failure::user("this node's version knows no orders by reference").hint(
+                "ask a node with a newer version, or use `scribe erase` and the index of an entry",
+            )
+        }
+        _ => error.into(),
+    }
+}
+
+pub(crate) fn show_order(status: &OrderStatus) -> String {
+    let state = match status.state.as_str() {
+        "requested" => "waits for its confirmation",
+        "unfinished" => "is not finished: repeat its `scribe forget`",
+        "cancelled" if status.newest.is_some() => "is cancelled in part",
+        "cancelled" => "is cancelled",
+        "in_force" => "is in force, but its bytes are not gone yet",
+        "done" => "is done, as far as it was planned",
+        _ => "has erased nothing",
+    };
+    let since = status.began_ms.map(|ms| format!(" of {}", day_of(ms))).unwrap_or_default();
+    let partial =
+        if status.partial { " (partial: it has entries outside your rights)" } else { "" };
+    let mut lines = vec![format!("order {}{since}{partial} {state}", status.reference)];
+    lines.extend(status.newest.map(|_| {
+        format!("erased: {} in {}", counted(status.values, "value"), status.places.join(", "))
+    }));
+    lines.extend(status.waiting.iter().filter(|_| status.state == "requested").map(|it| {
+        let (values, places, ready) =
+            (counted(it.values, "value"), it.places.join(", "), show_time(it.ready_ms));
+        format!(
+            "requested by {}: {values} in {places}; it can be confirmed from {ready} on",
+            it.author
+        )
+    }));
+    lines.extend((status.cancelled_values > 0).then(|| {
+        format!("cancelled, and still there: {}", counted(status.cancelled_values, "value"))
+    }));
+    Vec::from_iter(lines.iter().map(|line| readable::line(line))).join("\n  ")
+}
+
+/// The reference by which `status`, `confirm` and `cancel` find this entry.
+pub(crate) fn order_name(view: &ErasureView) -> Option<&str> {
+    view.reference
+        .as_deref()
+        .filter(|name| view.ground.as_deref() == Some("request") && names_order(name))
+}
+
+/// One line for each order among these entries that has a waiting request, and for each other transaction of requests.
+pub(crate) fn show_waiting(all: &[ErasureView]) -> Vec<String> {
+    let mut firsts = BTreeMap::new();
+    for first in
+        all.chunk_by(are_together).filter_map(|some| some.iter().find(|it| it.state == "requested"))
+    {
+        firsts.entry(order_name(first).ok_or(first.index)).or_insert(first);
+    }
+    let mut firsts = Vec::from_iter(firsts.into_values());
+    firsts.sort_by_key(|first| first.index);
+    let line = |first: &ErasureView| {
+        let what = order_name(first).map_or_else(
+            || in_words(first),
+            |name| format!("order {name}; see `scribe erasure status {name}`"),
+        );
+        format!(
+            "request {}, by {} on {}: {what}",
+            first.index,
+            author(first),
+            day_of(first.timestamp_ms)
+        )
+    };
+    firsts.into_iter().map(line).collect()
+}

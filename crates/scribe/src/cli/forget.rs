@@ -1,0 +1,323 @@
+//! `scribe forget`: shows a plan, asks, erases, waits, and writes one file. The node makes each decision.
+
+use std::ffi::OsString;
+use std::io::{self, IsTerminal as _};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use scribe_client::Client;
+use scribe_client::order_file::{OrderVerifier, day_of};
+use scribe_client::wire::{
+    ForgetPlan, ForgetRequest, OrderFileRequest, OrderRequest, OrderStatus, RemainingValues,
+};
+use scribe_proof::filter::Field;
+use scribe_proof::readable;
+use serde_json::json;
+
+use super::args::{key_bytes, parse_duration};
+use super::common::draft::Draft;
+use super::common::erasure::covers::show_keys;
+use super::common::erasure::erasing::wait;
+use super::common::erasure::erasures::NodeArgs;
+use super::common::erasure::orders::{call_failed, progress_bar, show_order};
+use super::common::searching::filter::{parse_field, parse_filter, parse_moment_or_age};
+use super::common::searching::search::counted;
+use super::common::verifying::signers::Signers;
+use super::output::{Failure, ProgressUnit, progress, say, show_time};
+
+/// Forget a person: erase their values for good, and write one file that proves it
+///
+/// Shows what goes and what stays, and asks. Then it erases what no hold keeps, waits until the bytes are gone from every node
+/// and the archive, and writes REFERENCE-DATE.jsonl for `scribe verify`. Keys, times and authors stay for ever. Without a
+/// terminal, it only shows the plan, unless it has --yes.
+///
+/// The same command finishes the order: after a crash, after a confirmation, or when a hold has ended. Each file covers all
+/// runs so far, and none is replaced.
+///
+/// Exit 1: the request is refused, or values stay that no hold keeps. Exit 2: the order is not done yet. Under a guard, it waits
+/// for `scribe erasure confirm REFERENCE`.
+///
+/// Operators may forget, and principals with the right to erase these keys. --in needs the right to read, too.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: a customer's own keys, and their events among those of others
+  $ scribe forget T-17 --prefix customers/1042/ --in audit/ --filter user.id=u-1042
+
+Example: all events of a stream from before 2020
+  $ scribe forget old-logs --in logs/app --filter @kind:put --time at --until 2020-01-01")]
+#[command(group(clap::ArgGroup::new("places").required(true).multiple(true).args(["key", "prefix", "within"])))]
+pub struct Arguments {
+    /// Names the order, such as a ticket: at most 64 of A-Z a-z 0-9 - _ . It stays for ever: put no name into it
+    #[arg(value_name = "REFERENCE")]
+    reference: String,
+    /// Erase all versions of this key, and delete it; can be repeated
+    #[arg(long, value_name = "KEY")]
+    key: Vec<OsString>,
+    /// The same for all keys below this name, which ends in /; can be repeated
+    #[arg(long, value_name = "PREFIX/")]
+    prefix: Vec<String>,
+    /// Erase the events that match --filter in this stream, or in all below a name that ends in /; can be repeated
+    #[arg(long = "in", value_name = "NAME")]
+    within: Vec<String>,
+    /// As in `scribe query`. Give one for all --in, or one for each, in their order
+    #[arg(long, value_name = "FILTER", allow_hyphen_values = true)]
+    filter: Vec<String>,
+    /// The field with the event's time [default: the time when the ledger took the event]
+    #[arg(long, value_name = "FIELD", value_parser = parse_field)]
+    time: Option<Field>,
+    /// Only events from this day, time or age on. A period goes only with --in
+    #[arg(long, value_name = "TIME", value_parser = parse_moment_or_age)]
+    from: Option<u64>,
+    /// Only events before this day, time or age
+    #[arg(long, value_name = "TIME", value_parser = parse_moment_or_age)]
+    until: Option<u64>,
+    /// Exit with 0 although unreadable versions stay. Look at them first; the file still counts them
+    #[arg(long)]
+    keep_undecided: bool,
+    /// Erase without asking
+    #[arg(long)]
+    yes: bool,
+    /// Only show the plan
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+    /// How long to wait until the bytes are gone
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "2h")]
+    wait: Duration,
+    /// Write the file into this directory [default: the current one]
+    #[arg(long, value_name = "DIR")]
+    out_dir: Option<PathBuf>,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+impl Arguments {
+    /// Refuses each flag that would be ignored: without it, more would go.
+    fn request(&self) -> Result<ForgetRequest, Failure> {
+        let (places, filters) = (self.within.len(), self.filter.len());
+        if filters != places && (filters != 1 || places == 0) {
+            let rule = format!(
+                "give one --filter for all --in, or one for each; found {places} --in and {filters} --filter"
+            );
+            return Err(Failure::user(rule)
+                .hint("a filter narrows only --in. --key and --prefix take all versions"));
+        }
+        let has_period = self.time.is_some() || self.from.or(self.until).is_some();
+        if has_period && !(self.key.is_empty() && self.prefix.is_empty()) {
+            return Err(Failure::user("--time, --from and --until narrow only --in, and --key and --prefix take all versions")
+                .hint("for a period, use --in NAME --filter @kind:put. For both, run two commands with the same reference"));
+        }
+        let mut request = ForgetRequest::new(&self.reference);
+        request.prefixes.clone_from(&self.prefix);
+        for key in &self.key {
+            request = request.key(key_bytes(key, false)?);
+        }
+        for (name, filter) in self.within.iter().zip(self.filter.iter().cycle()) {
+            request = request.search(name, parse_filter(filter)?.as_str());
+        }
+        for search in &mut request.searches {
+            search.time = self.time.as_ref().map(ToString::to_string);
+            search.from_ms = self.from;
+            search.until_ms = self.until;
+        }
+        Ok(request)
+    }
+
+    fn file_name(&self, number: u64) -> PathBuf {
+        let today = day_of(jiff::Timestamp::now().as_millisecond().unsigned_abs());
+        let number = if number > 1 { format!("-{number}") } else { String::new() };
+        self.out_dir
+            .clone()
+            .unwrap_or_default()
+            .join(format!("{}-{today}{number}.jsonl", self.reference))
+    }
+}
+
+/// # Errors
+/// A refusal, or values stay that no hold keeps (exit 1). The order waits (exit 2).
+pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+    let request = arguments.request()?;
+    let (client, output, reference) =
+        (arguments.node.connect()?, arguments.node.output(), &arguments.reference);
+    let mut plan = client.plan_forget(&request, &progress_bar()).await.map_err(call_failed)?;
+    let acts = arguments.yes || !arguments.dry_run && io::stdin().is_terminal();
+    if acts && output.is_json() {
+        say(show_plan(&request, &plan));
+    } else {
+        output.print(show_plan(&request, &plan), &plan)?;
+    }
+    plan.notes.iter().for_each(|note| say(readable::line(note)));
+    if !acts {
+        say("nothing was erased: this is only the plan, and --yes carries it out");
+        return Ok(());
+    }
+    // A directory that cannot be written must show before anything is erased.
+    if let Some(directory) = &arguments.out_dir {
+        std::fs::create_dir_all(directory)
+            .map_err(|error| Failure::file("create", directory, &error))?;
+    }
+    Draft::create(&arguments.file_name(1))?;
+    if !arguments.yes && !plan.parts.is_empty() {
+        ask(reference, plan.guarded)?;
+    }
+    let again =
+        |failure: Failure| failure.hint("the same command plans again, and finishes the order");
+    let order = OrderRequest::erase(reference, std::mem::take(&mut plan.parts));
+    let status =
+        client.send_order(&order, &progress_bar()).await.map_err(call_failed).map_err(again)?;
+    drop(order);
+    if !status.waiting.is_empty() {
+        output.print(show_order(&status), &json!({"complete": false, "order": status}))?;
+        return Err(waiting(&status));
+    }
+    let finishing = async {
+        if let Some(newest) = status.newest {
+            wait(&client, client.erasure(newest).await?, arguments.wait).await?;
+        }
+        write_file(&client, &arguments, OrderFileRequest::new(request, plan.since)).await
+    };
+    let (file, remains) = finishing.await.map_err(again)?;
+    let outcome = expect_complete(&arguments, file.is_some(), &remains);
+    let word = match outcome {
+        Err(_) => "not complete",
+        Ok(()) if status.newest.is_none() => "nothing was erased, because holds keep all",
+        Ok(()) if status.partial => {
+            "done with your part; the order has other keys, so the file is partial"
+        }
+        Ok(()) => "done",
+    };
+    if file.is_some() || output.is_json() {
+        let told = json!({"complete": outcome.is_ok(), "file": file, "values": status.values, "partial": status.partial, "remains": remains});
+        output.print(format_args!("{word}: wrote {}", file.unwrap_or_default()), &told)?;
+    }
+    outcome
+}
+
+fn show_plan(request: &ForgetRequest, plan: &ForgetPlan) -> String {
+    let mut lines = Vec::from_iter(
+        (plan.earlier.state != "none").then(|| format!("so far: {}", show_order(&plan.earlier))),
+    );
+    // An age such as 18m means minutes, so the plan shows what it has become.
+    if let Some(search) = request.searches.first().filter(|it| it.from_ms.or(it.until_ms).is_some())
+    {
+        let ends = [(" from ", search.from_ms), (" before ", search.until_ms)];
+        let ends =
+            ends.iter().filter_map(|(word, ms)| Some(format!("{word}{}", show_time((*ms)?))));
+        lines.push(format!("only:  events{}", ends.collect::<String>()));
+    }
+    let mut goes =
+        format!("goes:  {} of {}", counted(plan.values, "value"), counted(plan.keys, "key"));
+    if plan.would_delete > 0 {
+        goes += &format!(
+            "; {} {} deleted",
+            counted(plan.would_delete, "key"),
+            if plan.would_delete == 1 { "is" } else { "are" }
+        );
+    }
+    lines.push(goes);
+    lines.extend(show_keys(&plan.first_keys, plan.keys).map(|keys| format!("keys:  {keys}")));
+    lines.extend(plan.held.iter().map(|held| format!("stays: {held}")));
+    let undecided = Vec::from_iter(plan.first_undecided.iter().map(u64::to_string));
+    lines.extend(show_keys(&undecided, plan.undecided).map(|entries| {
+        format!(
+            "stays: {} that could match, but cannot be read: entry {entries}",
+            counted(plan.undecided, "version")
+        )
+    }));
+    lines.join("\n")
+}
+
+fn ask(reference: &str, is_guarded: bool) -> Result<(), Failure> {
+    eprint!(
+        "Type {reference} to {}: ",
+        if is_guarded { "request their erasure" } else { "erase them for good" }
+    );
+    let mut answer = String::new();
+    if io::stdin().read_line(&mut answer).is_ok() && answer.trim() == reference {
+        return Ok(());
+    }
+    Err(Failure::user(format!("nothing was erased: the answer was not {reference}")))
+}
+
+fn waiting(OrderStatus { reference, state, .. }: &OrderStatus) -> Failure {
+    if state == "requested" {
+        return Failure::unexpected(format!("not done: the ledger has a guard, so order {reference} waits for its confirmation"))
+            .hint(format!("the approver runs `scribe erasure confirm {reference}`. Then repeat this command, which writes the file"));
+    }
+    Failure::unexpected(format!(
+        "not done: another run of order {reference}, with other places, is not finished"
+    ))
+    .hint(format!("repeat that command, or give it up with `scribe erasure cancel {reference}`"))
+}
+
+/// Verifies the file as it comes. There is none if the order has no erase entry, and nothing is held.
+async fn write_file(
+    client: &Client,
+    arguments: &Arguments,
+    mut asked: OrderFileRequest,
+) -> Result<(Option<String>, RemainingValues), Failure> {
+    client.want_witnesses();
+    let signers = Signers::of(client, None).await?;
+    let wrong = |error| {
+        Failure::verification(format!("the node's file is not valid, and was not written: {error}"))
+    };
+    let mut draft = Draft::create(&arguments.file_name(1))?;
+    let mut verifier = OrderVerifier::default();
+    let mut lines = 0;
+    let bar =
+        progress(None, ProgressUnit::Entries).with_finish(indicatif::ProgressFinish::AndClear);
+    let remains = loop {
+        let page = client.order_file(&asked, &|_| bar.tick()).await?;
+        for line in page.text.lines() {
+            verifier.line(line.as_bytes(), &signers).map_err(wrong)?;
+            lines += 1;
+        }
+        draft.write(page.text.as_bytes())?;
+        bar.set_position(lines);
+        match page.remains {
+            Some(remains) if lines == 0 => return Ok((None, remains)),
+            Some(remains) => break remains,
+            None => asked.cursor = page.next,
+        }
+    };
+    let verdict = verifier.finish().map_err(wrong)?;
+    if verdict.reference != arguments.reference {
+        return Err(Failure::verification(
+            "the node's file is of another order, and was not written",
+        ));
+    }
+    signers.warn();
+    if verdict.may_keep_versions {
+        say(
+            "warning: the archive's store may keep older versions of its objects, with these values; delete those versions",
+        );
+    }
+    let path = draft.finish_as_new(|number| arguments.file_name(number))?;
+    Ok((Some(path.display().to_string()), remains))
+}
+
+fn expect_complete(
+    arguments: &Arguments,
+    has_file: bool,
+    remains: &RemainingValues,
+) -> Result<(), Failure> {
+    if remains.left > 0 {
+        let rule = format!(
+            "not erased: {} that came after the plan, or left a hold since",
+            counted(remains.left, "value")
+        );
+        return Err(Failure::user(rule)
+            .hint("stop the program that still writes them, and repeat this command"));
+    }
+    if remains.undecided > 0 && !arguments.keep_undecided {
+        let rule = format!(
+            "not erased: {} that could match. A filter never erases what is unreadable or untimed",
+            counted(remains.undecided, "version")
+        );
+        return Err(Failure::user(rule).hint("`scribe query NAME FILTER --undecided` lists them").hint(format!(
+            "`scribe erase KEY --index N --no-delete --reference {} --yes` erases one. Repeat this command with --keep-undecided to keep the rest",
+            arguments.reference
+        )));
+    }
+    has_file.then_some(()).ok_or_else(|| {
+        Failure::user("nothing was erased, and no file was written: these places have no value")
+    })
+}

@@ -1,0 +1,205 @@
+//! `/v1/erasures/plans`, `/orders` and `/files`: forget a person.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use http::HeaderMap;
+use scribe_client::ErrorCode;
+use scribe_client::wire::{ForgetRequest, OrderFileRequest, OrderRequest, json};
+use scribe_node::internal::forget::{self, OrderCaller, OrderFailure, Visibility};
+use scribe_proof::erasure::Erasure;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::cluster::fresh;
+use super::erasures::{names_no_stranger, sees};
+use super::prove;
+use super::transactions::read_json;
+use crate::http::app::App;
+use crate::http::reply::error::{ApiError, Reply, bad_json};
+use crate::http::reply::progress::{accepts_progress, reply_when_done};
+use crate::http::request::caller::{Caller, Needs};
+use crate::http::request::operator::Operator;
+use crate::ledger::erasures::Erasures;
+use crate::limits;
+use crate::node::{Purpose, Writer};
+use crate::world::blocking;
+
+/// Longest body with a [`ForgetRequest`], in bytes.
+const REQUEST_LENGTH_MAX: usize = 2 * 1_024 * 1_024;
+
+impl Visibility for Caller {
+    fn sees_entry(&self, all: &Erasures, entry: &Erasure) -> bool {
+        sees(self, all, entry) && names_no_stranger(self, all, entry)
+    }
+
+    fn sees_key(&self, key: &[u8]) -> bool {
+        self.check(Needs::Names).is_ok() || self.reads(key).is_ok()
+    }
+}
+
+/// One request to these routes.
+#[derive(Clone)]
+struct Exchange {
+    app: App,
+    caller: Caller,
+    fields: HeaderMap,
+    of_order: OrderCaller,
+}
+
+impl Exchange {
+    fn new(app: App, caller: Caller, request: &Request) -> Exchange {
+        let of_order = OrderCaller {
+            writer: caller.writer(&app),
+            visibility: Arc::new(caller.clone()),
+            progress: Arc::default(),
+        };
+        Exchange { app, caller, fields: request.headers().clone(), of_order }
+    }
+
+    /// Reads the body of an operator, or of a principal with some right to erase. The node judges the keys.
+    async fn read<T: DeserializeOwned + Send + 'static>(
+        &mut self,
+        operator: Result<Operator, ApiError>,
+        request: Request,
+        length_max: usize,
+    ) -> Result<T, ApiError> {
+        let app = &self.app;
+        let operator = if self.caller.principal().is_some() { None } else { Some(operator?) };
+        let body = read_json(app, request, length_max).await?;
+        if let Some(operator) = operator {
+            operator.confirm(app).await?;
+            self.of_order.writer = Writer::Operator(app.node.health().node_id);
+        }
+        if let Some((id, principal)) = self.caller.principal() {
+            app.node.barrier().await?;
+            if app.node.with_erasures(|all| all.rights_of(id).next().is_none())? {
+                let name = &principal.name;
+                return Err(ApiError::forbidden(format!("`{name}` may not erase")).hint(format!(
+                    "an operator gives the right: `scribe access change {name} --erase PREFIX/`, with its other rights"
+                )));
+            }
+        }
+        let bytes = body.bytes.clone();
+        let parsed =
+            blocking::run(move || json::from_slice(&bytes)).await.map_err(ApiError::task_failed)?;
+        parsed.map_err(|error| bad_json(&error))
+    }
+
+    /// A count of results tells of the values.
+    fn expect_readable(&self, request: &ForgetRequest) -> Result<(), ApiError> {
+        request.searches.iter().try_for_each(|search| self.caller.reads_name(&search.prefix))
+    }
+
+    async fn reply<T, F>(self, work: impl FnOnce(Exchange) -> F) -> Reply
+    where
+        T: Serialize + Send + 'static,
+        F: Future<Output = Result<T, ApiError>> + Send + 'static,
+    {
+        let progress = accepts_progress(&self.fields).then(|| Arc::clone(&self.of_order.progress));
+        let work = work(self);
+        let written = async move {
+            let result = work.await?;
+            blocking::run(move || serde_json::to_vec(&result).unwrap_or_default())
+                .await
+                .map_err(ApiError::task_failed)
+        };
+        reply_when_done(Box::pin(written), progress).await.map(fresh)
+    }
+
+    /// The response may have begun long ago, and nothing is told after a revocation.
+    async fn if_still_allowed<T>(
+        &self,
+        outcome: Result<T, impl Into<ApiError>>,
+    ) -> Result<T, ApiError> {
+        self.caller.check_again(&self.app, Purpose::Read).await?;
+        outcome.map_err(Into::into)
+    }
+}
+
+/// `POST /v1/erasures/plans`
+pub(crate) async fn plan(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    operator: Result<Operator, ApiError>,
+    request: Request,
+) -> Reply {
+    let mut exchange = Exchange::new(app, caller, &request);
+    let asked: ForgetRequest = exchange.read(operator, request, REQUEST_LENGTH_MAX).await?;
+    exchange.expect_readable(&asked)?;
+    let work = |it: Exchange| async move {
+        it.if_still_allowed(forget::plan(&it.app.node, &asked, &it.of_order).await).await
+    };
+    exchange.reply(work).await
+}
+
+/// `POST /v1/erasures/orders`
+pub(crate) async fn order(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    operator: Result<Operator, ApiError>,
+    request: Request,
+) -> Reply {
+    let mut exchange = Exchange::new(app, caller, &request);
+    let asked: OrderRequest =
+        exchange.read(operator, request, limits::JSON_BODY_LENGTH_MAX).await?;
+    let work = |it: Exchange| async move {
+        forget::send(&it.app.node, asked, &it.of_order).await.map_err(failed)
+    };
+    exchange.reply(work).await
+}
+
+fn failed(OrderFailure { cause, has_written }: OrderFailure) -> ApiError {
+    if !has_written {
+        return cause.into();
+    }
+    // The codes of most causes say that nothing was done.
+    ApiError::new(ErrorCode::UnknownOutcome, format!("a part of the order is written: {cause}"))
+        .hint("a rerun finishes it")
+}
+
+/// `GET /v1/erasures/orders/{reference}`
+pub(crate) async fn status(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    request: Request,
+) -> Reply {
+    // No character of a reference needs an escape.
+    let reference = request.uri().path().rsplit('/').next().unwrap_or_default().to_owned();
+    let exchange = Exchange::new(app, caller, &request);
+    let work = |it: Exchange| async move {
+        it.if_still_allowed(forget::status(&it.app.node, &reference, &it.of_order).await).await
+    };
+    exchange.reply(work).await
+}
+
+/// `POST /v1/erasures/files`
+pub(crate) async fn file(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    operator: Result<Operator, ApiError>,
+    request: Request,
+) -> Reply {
+    let mut exchange = Exchange::new(app, caller, &request);
+    let asked: OrderFileRequest = exchange.read(operator, request, REQUEST_LENGTH_MAX).await?;
+    exchange.expect_readable(&asked.request)?;
+    let work = |it: Exchange| async move {
+        let node = it.app.node.clone();
+        let draft = forget::draft_page(&node, &asked, &it.of_order).await?;
+        let size = draft.size();
+        let published = match prove::witnessed(&it.app, &it.fields, size)
+            .await?
+            .or_else(|| node.checkpoint_covering(size))
+        {
+            Some(published) => published,
+            None => node
+                .publish(size)
+                .await
+                .map_err(|error| ApiError::not_published(error.to_string(), None))?,
+        };
+        let page = it.app.read_tiles(move || forget::finish_page(&node, draft, &published)).await?;
+        it.if_still_allowed(page).await
+    };
+    exchange.reply(work).await
+}

@@ -1,0 +1,328 @@
+//! `scribe forget`, and the commands that take its reference.
+
+use std::fs;
+
+use scribe_client::client::ForgetOutcome;
+use scribe_client::wire::{ForgetRequest, OrderFileRequest, OrderRequest};
+use scribe_client::{Client, ErrorCode, Keys};
+use serde_json::{Value, json};
+
+use crate::cli_erase::{json, run, says};
+use crate::cli_files::expect;
+use crate::cli_node::Served;
+use crate::cli_query::{append, numbers};
+use crate::processes::metric;
+
+const FORGET: &str = "forget T-17 --key mail/7 --prefix c/1/ --in audit/ --filter user.id=u-1042";
+
+fn event(n: usize, id: &str) -> Value {
+    json!({"n": n, "user": {"id": id}})
+}
+
+/// The person has 4 values in 3 keys, and so many events. Event 0 and the key `c/10/name` are another's.
+fn fill(node: Served, events: usize) -> Served {
+    for key in ["mail/7", "c/1/name", "c/1/name", "c/1/invoices/1", "c/10/name"] {
+        run(&node, 0, &format!("put {key} {key}-{}", size(&node)));
+    }
+    append(
+        &node,
+        "audit/app",
+        (0..=events).map(|n| event(n, if n == 0 { "u-1" } else { "u-1042" })),
+    );
+    fs::write(node.path("vkey"), &node.vkey).unwrap();
+    node
+}
+
+fn size(node: &Served) -> u64 {
+    metric(&node.url, "scribe_tree_size_leaves")
+}
+
+/// Runs the order to its end. Returns its file's name, and the verdict.
+#[track_caller]
+fn finish(node: &Served) -> (String, String) {
+    let file = json(node, &format!("{FORGET} --yes"))["file"].as_str().unwrap().to_owned();
+    assert_eq!(numbers(node, &["audit/"]), [0]);
+    let verdict = run(node, 0, &format!("verify {file} --vkey vkey"));
+    (file, verdict)
+}
+
+fn entries(node: &Served, state: &str) -> Vec<Value> {
+    let all = node.ok(&["erasure", "list", "--json"]);
+    all.lines()
+        .map(|line| serde_json::from_str::<Value>(line).unwrap())
+        .filter(|it| it["state"] == state)
+        .collect()
+}
+
+#[test]
+fn three_places_take_one_command_and_a_rerun_covers_both_runs() {
+    let serve = ["serve", "--http-addr=127.0.0.1:0", "--log=debug"];
+    let node = fill(Served::start_with(tempfile::tempdir().unwrap(), ".", &serve), 3);
+    run(&node, 0, "prove c/1/name --out old.proof");
+    let hold =
+        json(&node, "hold add --prefix c/1/invoices/ --younger-than 10y --reference TAX")["index"]
+            .clone();
+    let stays =
+        format!("1 value under hold {hold} (TAX) on the keys below `c/1/invoices/`, until 20");
+    let before = size(&node);
+    says(&node, 0, FORGET, "goes:  6 values of 3 keys; 2 keys are deleted");
+    says(&node, 0, FORGET, &format!("stays: {stays}"));
+    expect(
+        &node,
+        1,
+        "the answer was not T-17",
+        &format!("echo yes | script -qec 'scribe {FORGET}' /dev/null"),
+    );
+    assert_eq!(size(&node), before);
+    expect(
+        &node,
+        0,
+        "done: wrote T-17-20",
+        &format!("echo T-17 | script -qec 'scribe {FORGET}' /dev/null"),
+    );
+    let (first, verdict) = finish(&node);
+    assert!(
+        verdict.starts_with("proved: order T-17 erased 6 values") && verdict.contains(&stays),
+        "{verdict}"
+    );
+    expect(&node, 0, "audit/app,c/1/invoices/1,c/10/name\n", "scribe list | cut -f2 | paste -sd,");
+    says(
+        &node,
+        0,
+        &format!("verify old.proof --erasure {first} --done {first} --vkey vkey"),
+        "reported it done",
+    );
+
+    run(&node, 0, &format!("hold end {hold}"));
+    says(&node, 0, FORGET, "erased: 6 values in");
+    let (second, later) = finish(&node);
+    assert!(later.contains("erased 7 values") && !later.contains("stated"), "{later}");
+    assert!(first != second && run(&node, 0, &format!("verify {first} --vkey vkey")) == verdict);
+    run(&node, 1, "forget T-18 --in audit/ --filter usr=u-1042");
+    expect(&node, 1, "", "grep -rl u-1042 scribe-* T-17*");
+    let log = node.log();
+    assert!(log.contains("request answered") && !log.contains("u-1042"));
+}
+
+#[test]
+fn changed_file_is_refused() {
+    let node = fill(Served::start(), 2);
+    run(&node, 0, "forget T-16 --prefix c/10/ --yes");
+    fs::rename(node.path(&finish(&node).0), node.path("f")).unwrap();
+    let other = "head -1 T-16*";
+    for (code, text, change) in [
+        (0, "erased 6 values", r"printf '\xef\xbb\xbf'; sed 's/$/\r/' f"),
+        (3, "line 3: ", r"sed '3s/nindex /nindex 1/' f"),
+        (3, "line 1: ", r"sed '1s/nindex /nindex 1/2' f"),
+        (3, "missing or added", "sed 2d f"),
+        (3, "repeated or moved", "sed 2p f"),
+        (3, "cut off", "sed '$d' f"),
+        (3, "follows the file's last line", &format!("cat f; {other}")),
+        (3, "another order than the first line", &format!("{other}; cat f")),
+        (3, "its entry is of another order", &format!("{other} | sed s/T-16/T-17/; sed 1d f")),
+        (3, "no line of an order's file", &format!(r#"{other} | sed 's/"order"/"x"/'; cat f"#)),
+        (3, "does not report each erasure", "sed '$d' f; tail -1 T-16* | sed s/T-16/T-17/"),
+        (2, "newer version", r#"sed 's/"format":1/"format":2/' f"#),
+    ] {
+        expect(&node, code, text, &format!("({change}) > g; scribe verify g --vkey vkey"));
+    }
+}
+
+#[test]
+fn bad_request_erases_nothing() {
+    let node = fill(Served::start(), 1);
+    let before = size(&node);
+    for (flags, expected) in [
+        (" --key mail/7", "a reference has 1 to 64"),
+        ("17 --key mail/7", "no plain number"),
+        ("../T --key mail/7", "a reference has"),
+        ("T --prefix c/1", "would also take a key like `c/10`"),
+        ("T --prefix=", "would erase the whole ledger"),
+        ("T --key c/1/", "names only one key"),
+        ("T --key c/1", "leaves out 3 values"),
+        ("T --key mail/8", "nothing was ever written"),
+        ("T --in audit/", "found 1 --in and 0 --filter"),
+        ("T --prefix audit/ --filter n=1", "found 0 --in and 1 --filter"),
+        ("T --prefix audit/ --until 2020-01-01", "narrow only --in"),
+        ("T --key mail/7 --in= --filter n=1", "would erase the whole ledger"),
+        ("T --key mail/7 --in audit/ --filter=", "an empty filter"),
+        ("T --key mail/7 --in audit --filter n=1", "Nothing was written to audit."),
+        ("T --key mail/7 --in audit/ --filter -usr:x", "found none with «usr»"),
+        (
+            "T --key mail/7 --in audit/ --filter user.id:U-1042",
+            "the other spellings: user.id=u-1042",
+        ),
+        ("T --key mail/7 --in audit/ --filter -user.id:\"b*\"", "* is only a star"),
+    ] {
+        says(&node, 1, &format!("forget {flags} --yes"), expected);
+    }
+    says(&node, 1, "forget T --key mail/7 --out-dir vkey --yes", "cannot create");
+    assert_eq!(size(&node), before);
+}
+
+#[test]
+fn rerun_may_miss_a_field_but_not_inside_a_not_and_an_unreadable_version_stays() {
+    let node = fill(Served::start(), 1);
+    append(&node, "audit/app", [json!({"n": 2, "guest": "ann"})]);
+    for _ in 0..2 {
+        says(&node, 0, "forget T-1 --in audit/ --filter guest=ann --yes", "done: wrote");
+    }
+    says(&node, 1, "forget T-1 --in audit/ --filter -guest=bob --yes", "found none with «guest»");
+    run(&node, 0, "put audit/raw u-1042");
+    says(&node, 1, &format!("{FORGET} --yes"), "not complete: wrote");
+    expect(&node, 0, "NOT COMPLETE: not erased: 1 version", "scribe verify T-17* --vkey vkey");
+    says(&node, 0, &format!("{FORGET} --yes --keep-undecided"), "done: wrote");
+    says(&node, 0, "get audit/raw", "u-1042");
+}
+
+#[test]
+fn period_costs_a_range_and_deletes_no_stream() {
+    for (command, count) in [("forget T-1 --in s", 2), ("erase s", 1)] {
+        let node = Served::start();
+        append(
+            &node,
+            "s",
+            (0..200)
+                .map(|n| json!({"n": n, "at": if n < 198 { "2019-05-01" } else { "2026-05-01" }})),
+        );
+        run(
+            &node,
+            0,
+            &format!("{command} --filter @kind:put --time at --until 2020-01-01 --yes --wait 2m"),
+        );
+        assert_eq!((numbers(&node, &["s"]), entries(&node, "done").len()), (vec![199, 198], count));
+        says(&node, 0, "get s", "199");
+    }
+}
+
+#[test]
+fn one_confirm_or_cancel_takes_all_3000_requests() {
+    let node = fill(Served::start(), 3_000);
+    run(&node, 0, "erasure guard --delay 1ms");
+    let request = format!("{FORGET} --yes");
+    says(&node, 2, &request, "requested by n1: 3,004 values");
+    let before = size(&node);
+    says(&node, 2, &request, "goes:  0 values");
+    assert_eq!(size(&node), before);
+    says(&node, 0, "erasure status", ": order T-17;");
+    says(&node, 0, &format!("erasure cancel {}", before - 1), "the order is not complete");
+    says(&node, 0, "erasure cancel T-17", "cancelled, and still there: 3,004 values");
+    assert!(entries(&node, "requested").is_empty());
+    run(&node, 2, &request);
+    says(&node, 0, "erasure confirm T-17 --wait 2m", "erased: 3,004 values");
+    assert!(entries(&node, "requested").is_empty());
+    assert_eq!(metric(&node.url, "scribe_erasure_request_waiting_seconds"), 0);
+    assert!(finish(&node).1.contains("erased 3,004 values"));
+    expect(&node, 0, "audit/app,c/10/name\n", "scribe list | cut -f2 | paste -sd,");
+}
+
+#[test]
+fn request_of_another_author_is_shown_and_a_partial_view_confirms_nothing() {
+    let node = fill(Served::start(), 1);
+    let operator = "--server unix:scribe-keys";
+    expect(&node, 0, "", "scribe access add app --erase c/10/ > token");
+    run(&node, 0, &format!("erasure guard --delay 1ms {operator}"));
+    run(&node, 2, &format!("{FORGET} --yes {operator}"));
+    let shown = json(&node, &format!("erasure status T-17 {operator}"))["tree_size"].clone();
+    says(&node, 1, "forget T-17 --prefix c/1/ --token-file token", "no right to erase");
+    says(&node, 1, "forget T-17 --in c/10/ --filter a=b --token-file token", "may not read");
+    let slipped = "forget T-17 --prefix c/10/ --yes --token-file token";
+    let said = run(&node, 2, slipped);
+    assert!(said.contains("partial") && !said.contains("c/1/"), "{said}");
+    says(&node, 1, "erasure confirm T-17 --token-file token", "is partial for you");
+    says(&node, 1, &format!("erasure confirm T-17 {operator}"), "several authors");
+    says(&node, 2, &format!("erasure confirm T-17 --below {shown} {operator}"), "erased: 5 values");
+    run(&node, 0, &format!("get c/10/name {operator}"));
+    run(&node, 0, &format!("erasure confirm T-17 {operator}"));
+    says(&node, 0, slipped, "the file is partial");
+    expect(&node, 0, "the file is partial", "scribe verify T-17* --vkey vkey");
+}
+
+#[tokio::test]
+async fn order_takes_only_what_its_plan_has_shown() {
+    let node = fill(Served::start(), 2);
+    let client = Client::new(&node.url).unwrap();
+    let request = ForgetRequest::new("T-17").prefix("c/1/").search("audit/", "user.id=u-1042");
+    let ending = json(&node, "hold add --prefix c/1/invoices/")["index"].clone();
+    let plan = client.plan_forget(&request, &|_| {}).await.unwrap();
+    let order = OrderRequest::erase("T-17", plan.parts);
+
+    // This hold is on the last transaction's keys.
+    let arriving = json(&node, "hold add audit/app")["index"].clone();
+    let before = size(&node);
+    assert_eq!(client.send_order(&order, &|_| {}).await.unwrap_err().code(), Some(ErrorCode::Held));
+    assert_eq!(size(&node), before);
+    for hold in [ending, arriving] {
+        run(&node, 0, &format!("hold end {hold}"));
+    }
+    append(&node, "audit/app", [event(3, "u-1042")]);
+    run(&node, 0, "put c/1/name new");
+    let status = client.send_order(&order, &|_| {}).await.unwrap();
+    assert_eq!((plan.values, status.values), (4, 4));
+    assert_eq!(client.send_order(&order, &|_| {}).await.unwrap().newest, status.newest);
+    says(&node, 0, "get c/1/name", "new");
+    run(&node, 0, "erasure status T-17 --wait 2m");
+    let page = client
+        .order_file(&OrderFileRequest::new(request.clone(), plan.since), &|_| {})
+        .await
+        .unwrap();
+    assert_eq!(page.remains.unwrap().left, 3);
+    assert!(matches!(client.forget(&request).await.unwrap(), ForgetOutcome::Done { .. }));
+    assert_eq!(client.erase(&Keys::prefix(b"c/1/")).dry_run().send().await.unwrap().values, 0);
+}
+
+/// A transaction is in the ledger whole or not at all. So a crash leaves what an export up to that transaction has.
+#[test]
+fn rerun_finishes_an_order_that_ends_after_any_transaction() {
+    let node = fill(Served::start(), 1_030);
+    let before = size(&node);
+    run(&node, 0, "export --out before");
+    finish(&node);
+    run(&node, 0, "export --out after");
+    let [old, new] = ["before", "after"].map(|name| fs::read_to_string(node.path(name)).unwrap());
+    // The marker; two ranges; 1,024 versions; the other six. The tombstones follow.
+    for written in [1, 3, 1_027, 1_033] {
+        let home = tempfile::tempdir().unwrap();
+        let entries_before = old.lines().skip(1).take(before as usize);
+        let lines = new
+            .lines()
+            .take(1)
+            .chain(entries_before)
+            .chain(new.lines().skip(1 + before as usize).take(written));
+        fs::write(home.path().join("cut"), lines.flat_map(|line| [line, "\n"]).collect::<String>())
+            .unwrap();
+        let directories =
+            format!("--data-dir {0}/scribe-data --key-dir {0}/scribe-keys", home.path().display());
+        says(&node, 1, &format!("import {}/cut {directories}", home.path().display()), "cut off");
+        fs::remove_file(home.path().join("scribe-data/IMPORTING")).unwrap();
+        run(&node, 0, &format!("repair --new-keys {directories}"));
+        let copy = Served::start_with(home, ".", &["serve", "--http-addr=127.0.0.1:0"]);
+        fs::write(copy.path("vkey"), &copy.vkey).unwrap();
+        if written < 1_033 {
+            says(&copy, 0, "erasure status T-17", "is not finished");
+            says(&copy, 1, "erasure confirm T-17", "repeat the order's `scribe forget`");
+        }
+        assert!(finish(&copy).1.contains("erased 1,034 values"), "{written}");
+        assert_eq!(
+            (entries(&copy, "done").len(), entries(&copy, "requested").len()),
+            (1_032, 0),
+            "{written}"
+        );
+        expect(&copy, 0, "audit/app,c/10/name\n", "scribe list | cut -f2 | paste -sd,");
+    }
+}
+
+#[test]
+fn age_below_a_day_gets_a_warning() {
+    let node = Served::start();
+    for line in [
+        "retention set p/ --after 18m",
+        "retention set p/ --after 18m --yes",
+        "hold add p --younger-than 18m --dry-run",
+        "hold add p --younger-than 18m",
+    ] {
+        says(&node, 0, line, "warning: the age is 18 minutes");
+        assert!(!run(&node, 0, &line.replace("18m", "18mo")).contains("less than a day"));
+    }
+    says(&node, 0, "retention list", "after 18 months");
+}
