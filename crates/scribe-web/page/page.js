@@ -276,7 +276,7 @@
     receipt: "This is no receipt, or it was changed or damaged on its way.",
     inclusion: "The receipt was changed: this entry, this index and this proof do not belong to this checkpoint.",
     origin: "Is the key or policy you gave the one of the ledger that made this receipt?",
-    signature: "Is the key or policy the one of this ledger, and of that time? After a key rotation, older files need the policy of “scribe policy show --former-keys”. If it is the right one, the checkpoint was not signed by those you trust.",
+    signature: "Is the key or policy the one of this ledger, and of that time? After a key rotation, older files need the policy of their date. If it is the right one, the checkpoint was not signed by those you trust.",
     later: "Everything held, but the entry is of a later format. A newer version of this page may read it.",
     key: "The receipt is valid, but for the entry shown below and not for the key you gave.",
     question: "It may be a true answer, but to another question than the one about the key you gave.",
@@ -286,7 +286,7 @@
     value: "The entry is in the ledger, but with another value, or the receipt’s salt or metadata were changed.",
   };
   const notCosigned = (quorum) => verdict("unreadable", "Not verified: a cosignature is missing", sentence(quorum),
-    "A witness or a node may have been away, or the policy names former nodes. But a witness also refuses to cosign a changed "
+    "If nodes have changed, use the policy of the file’s date. A witness or a node may have been away, too. But a witness also refuses to cosign a changed "
     + "history. Ask for the file again; if the cosignature stays missing, ask that witness why.");
   let runs = 0;
   let last = Promise.resolve();
@@ -499,7 +499,7 @@
       }
       if (found.other_ledger_key) {
         return verdict("unreadable", "Not verified: the policy has another ledger key", sentence(found.error),
-          "This alone shows no change: the ledger may have replaced its key. Ask for the policy of “scribe policy show --former-keys”.");
+          "The file may be from before or after a change of the ledger’s key, or a stranger’s. Only the policy of the file’s date can tell.");
       }
       if (found.step === "values") {
         return verdict("unreadable", "Cannot filter this file", sentence(found.error),

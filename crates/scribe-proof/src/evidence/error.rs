@@ -46,10 +46,9 @@ pub enum Reason {
     /// Too few of the policy's nodes have signed a result. That is no sign of a forgery. It has the names of the others.
     #[error("too few of the policy's nodes have signed this result; missing: {}", .0.join(", "))]
     TooFewSigners(Vec<String>),
-    /// The policy's cosigners vouch for a checkpoint that none of its ledger keys has signed. That is no sign of a forgery.
-    #[error(
-        "the policy's nodes have cosigned this file's checkpoint, but it has no signature of the policy's ledger key"
-    )]
+    /// The checkpoint has the ledger's name, and no signature of a key that the policy knows for it. The file may be of another
+    /// time, or forged.
+    #[error("its checkpoint has no signature of a ledger key that you trust")]
     OtherLedgerKey,
 }
 

@@ -147,7 +147,7 @@ fn one_policy_verifies_the_files_before_and_after_a_rotation() {
         "need --former-keys",
         "scribe query t/b/ user:ann --out new && scribe policy show > now",
     );
-    expect(&node, 3, "this alone shows no change", "scribe verify old --policy now");
+    expect(&node, 3, "only the policy of its date can tell", "scribe verify old --policy now");
     expect(&node, 0, "", "scribe policy show --former-keys > all");
     expect(
         &node,

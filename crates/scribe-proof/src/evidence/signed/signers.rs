@@ -4,12 +4,11 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::checkpoint::SignedCheckpoint;
 use crate::evidence::checkpoints::Under;
 use crate::evidence::error::Reason;
 use crate::index::parse_decimal;
 use crate::note::Note;
-use crate::policy::{Policy, PolicyError};
+use crate::policy::Policy;
 
 /// How many of a policy's nodes have signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,14 +69,4 @@ impl SignerCount {
             nodes => format!("state {} of your policy's {nodes} nodes", self.signed),
         }
     }
-}
-
-/// Whether a checkpoint has all the cosignatures that the policy demands, and lacks only its ledger key.
-pub(super) fn has_other_ledger_key(policy: &Policy, note: &str) -> bool {
-    let Ok(signed) = SignedCheckpoint::parse(note) else { return false };
-    let cosigned =
-        Vec::from_iter(policy.witness_keys().map(|(_, key)| signed.note().verify(key) == Ok(true)));
-    matches!(policy.evaluate(&signed), Err(PolicyError::NotSigned { .. }))
-        && cosigned.contains(&true)
-        && policy.quorum_met(&cosigned)
 }

@@ -7,16 +7,18 @@ use core::ops::Range;
 use super::note::{ErasedCounts, ListHasher, ResultNote};
 use super::question::{FirstLine, SignedQuery};
 use super::row::{ORDINARY, Row, code_of};
-use super::signers::{SignerCount, has_other_ledger_key};
+use super::signers::SignerCount;
 use super::verdict::SignedResult;
+use crate::answer::AnswerError;
 use crate::checkpoint::SignedCheckpoint;
 use crate::evidence::checkpoints::{Checkpoints, Under};
 use crate::evidence::error::{EvidenceError, Reason};
 use crate::evidence::line::{Fields, Line, Unreadable, content_of, expect_blank, without_mark};
 use crate::hash::{Hash, sha256};
 use crate::note::Note;
-use crate::policy::Policy;
+use crate::policy::{Policy, PolicyError};
 use crate::query::{Judge, Outcome, Tally};
+use crate::receipt::ReceiptError;
 
 /// What a whole file says.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -162,12 +164,11 @@ impl Verifier {
                     pages.expect_whole_page()?;
                 }
                 let added = self.checkpoints.add(&self.policy, &note, &proof);
-                added.map_err(|reason| {
-                    if has_other_ledger_key(&self.policy, &note) {
-                        Reason::OtherLedgerKey
-                    } else {
-                        reason
-                    }
+                added.map_err(|reason| match reason {
+                    Reason::Proof(AnswerError::Receipt(ReceiptError::Signature(
+                        PolicyError::NotSigned { .. },
+                    ))) => Reason::OtherLedgerKey,
+                    reason => reason,
                 })?;
             }
             (Some(Line::End), _) => {

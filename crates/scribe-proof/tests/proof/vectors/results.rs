@@ -352,13 +352,13 @@ fn wrong_signers() -> Vec<Value> {
         refused(
             "a foreign key",
             2,
-            "is not signed by any key",
+            "no signature of a ledger key",
             &signed_by(&[STRANGER, 1], &[STRANGER, 1]),
         ),
         refused(
             "a ledger key of another time",
             2,
-            "nodes have cosigned",
+            "no signature of a ledger key",
             &signed_by(&[STRANGER, 1, 2], &[STRANGER, 1, 2]),
         ),
     ]

@@ -14,8 +14,8 @@ use crate::cli::output::{Failure, print_document, say};
 #[command(after_help = "Example:
   $ scribe policy show --server https://ledger.example > ledger.policy")]
 pub struct Arguments {
-    /// Also trust the ledger keys that a rotation has replaced, so that one policy verifies older and newer files. A
-    /// majority of the nodes must still cosign. Delete the line of a key that was stolen
+    /// Also trust the ledger keys that a rotation has replaced, for older files. A majority of today's nodes must still
+    /// have cosigned them. Delete the line of a key that was stolen
     #[arg(long)]
     former_keys: bool,
     #[command(flatten)]

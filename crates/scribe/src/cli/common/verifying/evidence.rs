@@ -142,8 +142,8 @@ fn refused(error: &EvidenceError, line: &[u8]) -> Failure {
         }
         Reason::OtherLedgerKey => {
             return Failure::verification(format!("not verified: {error}"))
-                .hint("this alone shows no change: the ledger may have replaced its key")
-                .hint("ask for the policy of `scribe policy show --former-keys`, which verifies older and newer files");
+                .hint("the file may be from before or after a change of the ledger's key, or a stranger's: only the policy of its date can tell")
+                .hint("use the policy that you kept from that time. If most nodes are still the same, `scribe policy show --former-keys` serves, too");
         }
         Reason::Proof(AnswerError::Receipt(
             ReceiptError::Signature(_) | ReceiptError::Origin(_),
