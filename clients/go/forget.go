@@ -26,6 +26,8 @@ type Places struct {
 	Keys, Prefixes []string
 	// The results of these searches go. Their keys stay.
 	Searches []ForgetSearch
+	// These fields of the filters are spelled right, although no event may have them.
+	MayLack []string
 }
 
 // A ForgetSearch finds a person's events among those of others, as a [Query] does.
@@ -262,7 +264,8 @@ func (p Places) request(reference string) (map[string]any, error) {
 		}
 		searches = append(searches, search)
 	}
-	return map[string]any{"reference": reference, "keys_base64": keys, "prefixes": prefixes, "searches": searches}, err
+	mayLack := append([]string{}, p.MayLack...)
+	return map[string]any{"reference": reference, "keys_base64": keys, "prefixes": prefixes, "searches": searches, "may_lack": mayLack}, err
 }
 
 func orderUnknown(reference string, last error) error {

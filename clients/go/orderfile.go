@@ -103,7 +103,7 @@ func (c *orderFileCheck) add(ctx context.Context, l *Ledger, text string) error 
 	case entry.Action == ActionDone && c.newest != nil:
 		fits, c.isDone = fits && entry.checkDone(c.newest) == nil, true
 	default:
-		fits = fits && entry.Ground == "request" && entry.Reference == c.reference && !entry.Requested &&
+		fits = fits && (entry.Ground == "request" || entry.Ground == "again") && entry.Reference == c.reference && !entry.Requested &&
 			(c.newest == nil || c.newest.Index < entry.Index)
 		if c.newest = entry; entry.Index == c.awaited {
 			c.awaited = 0

@@ -389,6 +389,8 @@ export interface Places {
   prefixes?: readonly string[];
   /** As in a query, but without ages. The results go, and their keys stay. */
   searches?: readonly { prefix: string; filter: string; time?: string; from?: Moment; until?: Moment }[];
+  /** Fields of the filters that are spelled right, although no event may have them. */
+  mayLack?: readonly string[];
 }
 export interface ForgetOptions extends CallOptions {
   /** Limits the wait until the bytes are gone. The default is two hours. */

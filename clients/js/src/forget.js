@@ -134,8 +134,8 @@ async function sendOrder(client, order) {
  * @param {Json} places
  */
 export function planForget(client, reference, places) {
-  only(places, 'planForget', ['keys', 'prefixes', 'searches', 'signal']);
-  const [keys, prefixes, searches] = ['keys', 'prefixes', 'searches'].map((name) => {
+  only(places, 'planForget', ['keys', 'prefixes', 'searches', 'mayLack', 'signal']);
+  const [keys, prefixes, searches, mayLack] = ['keys', 'prefixes', 'searches', 'mayLack'].map((name) => {
     demand(!(name in places) || Array.isArray(places[name]), `${name} is an array`, places[name]);
     return [...places[name] ?? []];
   });
@@ -144,6 +144,7 @@ export function planForget(client, reference, places) {
     keys_base64: keys.map((key) => toBase64(toKey(key))),
     prefixes: prefixes.map((prefix) => toText(prefix, 'a prefix')),
     searches: searches.map(toSearch),
+    may_lack: mayLack.map((name) => toText(name, 'a field')),
   };
   return call(client, 'plans', request, ({ parts, since, ...shown }) => {
     const value = { request, parts: listOf({ parts }, 'parts'), since: exact(since) };
@@ -179,11 +180,13 @@ export function decideOrder(client, action, reference, below, options = {}) {
  */
 export async function forget(client, given, options = {}) {
   demand(typeof given === 'string' || given?.order?.parts, 'forget takes a reference, or the object that planForget has returned', given);
-  const taken = [...given.order ? [] : ['keys', 'prefixes', 'searches'], 'timeoutMs', 'keepUndecided', 'signal'];
+  const taken = [...given.order ? [] : ['keys', 'prefixes', 'searches', 'mayLack'], 'timeoutMs', 'keepUndecided', 'signal'];
   const { timeoutMs = 7_200_000, keepUndecided = false, ...places } = only(options, given.order ? 'forget with a plan' : 'forget', taken);
   demand(typeof timeoutMs === 'number' && timeoutMs >= 0, 'timeoutMs is a number from 0 on', timeoutMs);
   demand(typeof keepUndecided === 'boolean', 'keepUndecided is true or false', keepUndecided);
   const { notes, order: { request, parts, since } } = given.order ? given : await planForget(client, given, places), { reference } = request;
+  // A caller who passes a plan has seen its notes.
+  for (const note of given.order ? [] : notes) if (String(note).startsWith('warning: ')) console.warn(`scribe-ledger: order ${reference}: ${show(note)}`);
   const status = await sendOrder(client, { action: 'erase', reference, parts });
   const stopped = (/** @type {string} */ reason, /** @type {string} */ why, file = '') =>
     Object.defineProperty(new NotForgotten(`order ${reference} ${show(why)}`, { reason, status }), 'file', { value: file });
@@ -234,7 +237,7 @@ async function awaitFile(client, asked, awaited, timeoutMs) {
       } else if (entry.action === 'done' && newest) {
         done = checkDone(entry, newest);
       } else {
-        fits &&= entry.ground === 'request' && entry.reference === reference && !entry.requested && (newest?.index ?? 0) < entry.index;
+        fits &&= ['request', 'again'].includes(entry.ground ?? '') && entry.reference === reference && !entry.requested && (newest?.index ?? 0) < entry.index;
         hasAwaited ||= entry.index === awaited;
         newest = entry;
       }

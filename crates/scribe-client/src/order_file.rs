@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use scribe_proof::erasure::{Action, Erasure, ErasureError, Ground, InArchive, Keys};
+use scribe_proof::erasure::{Action, ErasureError, Ground, InArchive, Keys};
 use scribe_proof::field::show_time;
 use scribe_proof::query::counted;
 use scribe_proof::{
@@ -194,7 +194,8 @@ impl OrderVerifier {
         match erasure.action {
             Action::Erase { ground, below, only_last } if erasure.erases() => {
                 demand(
-                    ground == Ground::Request && erasure.reference == verdict.reference,
+                    matches!(ground, Ground::Request | Ground::Again)
+                        && erasure.reference == verdict.reference,
                     "its entry is of another order",
                 )?;
                 demand(
@@ -204,8 +205,12 @@ impl OrderVerifier {
                 self.versions.extend(only_last.then(|| below.get() - 1));
                 verdict.stated_values = verdict.stated_values.saturating_add(note.values);
                 verdict.erased_ms.get_or_insert((entry.timestamp_ms, 0)).1 = entry.timestamp_ms;
-                verdict.authors.insert(readable::show_key(&entry.author));
-                add_place(&mut verdict.places, erasure);
+                verdict.authors.insert(readable::show_key(if entry.author.is_empty() {
+                    b"a recovery"
+                } else {
+                    &entry.author
+                }));
+                add_place(&mut verdict.places, &erasure.keys);
             }
             Action::Hold { .. } => {
                 let hold = entry.index().get();
@@ -235,12 +240,11 @@ impl OrderVerifier {
     }
 }
 
-/// Adds an entry's keys to a short list in words. A full list ends with "more".
-pub fn add_place(places: &mut Vec<String>, entry: &Erasure) {
+/// Adds some keys to a short list in words. A full list ends with "more".
+pub fn add_place(places: &mut Vec<String>, keys: &Keys) {
     if places.len() > PLACES_MAX {
         return;
     }
-    let keys = &entry.keys;
     // The ends of a range that goes around a hold are no real keys, and would puzzle the reader.
     let folders = (0..keys.start.len()).rev().filter(|at| keys.start[*at] == b'/');
     let folder =
@@ -271,7 +275,7 @@ impl std::fmt::Display for HeldPart {
 impl OrderVerdict {
     /// What is proved, and then what is only stated.
     pub fn sentences(&self) -> Vec<String> {
-        let OrderFileEnd { undecided, left, partial, .. } = self.stated;
+        let OrderFileEnd { undecided, left, partial, other_places, .. } = self.stated;
         let mut stated = Vec::new();
         stated.extend((self.stated_values > 0).then(|| {
             format!(
@@ -289,13 +293,16 @@ impl OrderVerdict {
             )
         }));
         stated.extend((left > 0).then(|| {
-            format!(
-                "NOT COMPLETE: not erased: {} that came after the plan, or left a hold",
-                counted(left, "value")
-            )
+            format!("NOT COMPLETE: not erased: {} that no hold keeps", counted(left, "value"))
         }));
         stated.extend(partial.then(|| {
             "the file is partial: the order has further entries, which its writer may not see"
+                .to_owned()
+        }));
+        let places = readable::line(&self.stated.places.join(", "));
+        stated.push(format!("the last run looked for what stays only in {places}"));
+        stated.extend(other_places.then(|| {
+            "NOT CHECKED: the order has other places; its earlier files say what stays there"
                 .to_owned()
         }));
         let mut all = self.proved();

@@ -63,7 +63,7 @@ pub mod rows {
     };
     pub use crate::node::erasing::owners::{Owner, divide};
     pub use crate::node::erasing::pieces::{Pieces, Version};
-    pub use crate::node::erasing::strictness::{FilterRefusal, expect_clear};
+    pub use crate::node::erasing::strictness::{FilterRefusal, expect_clear, expect_names};
 }
 
 /// Orders that forget a person.

@@ -125,6 +125,19 @@ impl Filter {
         })
     }
 
+    /// The same filter, but the word `ann` finds neither `joanna` nor `ann.lee`. Its text stays the same, so do not send it to a node.
+    #[must_use]
+    pub fn with_whole_words(&self) -> Filter {
+        let mut filter = self.clone();
+        let words = filter.terms.iter_mut().filter(|term| term.field.is_none());
+        for test in words.flat_map(|term| &mut term.tests) {
+            if let Test::Like(pattern) = test {
+                pattern.is_whole_word = true;
+            }
+        }
+        filter
+    }
+
     /// The same filter, but `a:x` and words respect letter case. Its text stays the same, so do not send it to a node.
     #[must_use]
     pub fn respecting_case(&self) -> Filter {

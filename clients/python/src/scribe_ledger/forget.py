@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import warnings
 from base64 import b64encode
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, is_dataclass
@@ -52,6 +53,8 @@ class Places(TypedDict, total=False):
     """The same for all keys below these names. Each ends in `/`."""
     searches: Iterable[tuple[str, str] | tuple[str, str, Period]]
     """The prefix and filter of a query, and perhaps a period. Its results go, and their keys stay."""
+    may_lack: Iterable[str]
+    """Fields of the filters that are spelled right, although no event may have them."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -224,13 +227,14 @@ def _send_order(core: Core, action: str, reference: str, **more: object) -> Step
 
 def plan_forget(core: Core, reference: str, places: Places) -> Steps[ForgetPlan]:
     for name, given in places.items():
-        _demand(name in Places.__optional_keys__, "the places are keys, prefixes and searches", name)
+        _demand(name in Places.__optional_keys__, "the places are keys, prefixes and searches, with may_lack", name)
         _demand(isinstance(given, Iterable) and not isinstance(given, str | bytes | Mapping), f"{name} is a list", given)
     request = {
         "reference": _reference(reference),
         "keys_base64": [_key(key) for key in places.get("keys", ())],
         "prefixes": [_text(prefix, "a prefix") for prefix in places.get("prefixes", ())],
         "searches": [_search(search) for search in places.get("searches", ())],
+        "may_lack": [_text(name, "a field") for name in places.get("may_lack", ())],
     }
     return _call(core, "plans", request, lambda told: _read(ForgetPlan, told | {"request": request}))
 
@@ -250,6 +254,10 @@ def forget(core: Core, order: str | ForgetPlan, places: Places, timeout: float, 
     _demand(not (isinstance(order, ForgetPlan) and places), "a plan takes only timeout and keep_undecided", list(places))
     plan = order if isinstance(order, ForgetPlan) else (yield from plan_forget(core, order, places))
     reference = plan.request["reference"]
+    # A caller who passes a plan has seen its notes. A filter that makes warnings errors stops the order here.
+    for note in plan.notes:
+        if note.startswith("warning: ") and plan is not order:
+            warnings.warn(f"order {reference}: {visible(note.removeprefix('warning: '))}", stacklevel=1)
     status = yield from _send_order(core, "erase", reference, parts=plan.parts)
     if status.waiting:
         raise NotForgotten("waiting", "has requests that wait; hint: repeat the call after their confirmation", status)
@@ -322,7 +330,7 @@ class _FileCheck:
             check_done(entry, self.newest)
             self.is_done = True
         else:
-            fits &= (entry.ground, entry.reference, entry.requested) == ("request", self.reference, False)
+            fits &= entry.ground in ("request", "again") and entry.reference == self.reference and not entry.requested
             fits &= not self.newest or self.newest.index < entry.index
             self.newest, self.awaited = entry, None if entry.index == self.awaited else self.awaited
         _expect(fits, f"has entry {entry.index}, which is of another order or out of place", entry.receipt)

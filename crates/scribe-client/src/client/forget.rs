@@ -39,6 +39,8 @@ pub enum ForgetOutcome {
         file: String,
         /// What holds keep.
         remains: RemainingValues,
+        /// Those of the plan. Log them: they say which name or filter has found nothing.
+        notes: Vec<String>,
     },
     /// The order is done, but other values stay that no hold keeps.
     Incomplete {
@@ -100,7 +102,7 @@ impl Client {
         } else if file.is_empty() {
             ForgetOutcome::NothingFound(notes)
         } else {
-            ForgetOutcome::Done { file, remains }
+            ForgetOutcome::Done { file, remains, notes }
         })
     }
 

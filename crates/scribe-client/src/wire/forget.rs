@@ -1,4 +1,4 @@
-//! An *order* is all erase entries and requests with one reference and the ground `request`. These are its plan, its
+//! An *order* is all erase entries and requests with one reference and the ground `request` or `again`. These are its plan, its
 //! status and its file.
 
 use serde::{Deserialize, Serialize};
@@ -34,6 +34,9 @@ pub struct ForgetRequest {
     /// The results of these searches go. Their keys stay.
     #[serde(default, deserialize_with = "capped::list::<_, _, FORGET_PLACES_MAX>")]
     pub searches: Vec<ForgetSearch>,
+    /// Fields that are spelled right, although no event of a search may have them.
+    #[serde(default, deserialize_with = "capped::list::<_, _, FORGET_PLACES_MAX>")]
+    pub may_lack: Vec<String>,
 }
 
 impl ForgetRequest {
@@ -279,8 +282,10 @@ pub struct RemainingValues {
     pub held: Vec<HeldPart>,
     /// As [`ForgetPlan::undecided`].
     pub undecided: u64,
-    /// Values that no hold keeps: they came after the plan, or their hold has ended since. A rerun erases them.
+    /// Values that no hold keeps: they are only requested, came after the plan, or their hold has ended since.
     pub left: u64,
+    /// Whether the order also has entries outside these places. Nothing is said of what stays there.
+    pub other_places: bool,
 }
 
 /// A line of an order's file. `docs/format-erasure.md` has the format.
@@ -334,6 +339,10 @@ pub struct OrderFileEnd {
     pub undecided: u64,
     /// As [`RemainingValues::left`].
     pub left: u64,
+    /// The first few of the places that these counts and the holds are about, in words.
+    pub places: Vec<String>,
+    /// As [`RemainingValues::other_places`].
+    pub other_places: bool,
     /// As [`OrderStatus::partial`].
     pub partial: bool,
 }

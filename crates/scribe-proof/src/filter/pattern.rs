@@ -13,6 +13,8 @@ pub(crate) struct Pattern {
     ignores_case: bool,
     /// The parts as they were written.
     written: Vec<Vec<u8>>,
+    /// Of a word: whether it must not be a part of a longer one.
+    pub(crate) is_whole_word: bool,
 }
 
 impl Pattern {
@@ -23,7 +25,7 @@ impl Pattern {
         };
         let parts: Vec<_> = written.iter().map(fold).collect();
         let fallbacks = parts.iter().map(|part| fallbacks(part)).collect();
-        Pattern { parts, fallbacks, ignores_case, written }
+        Pattern { parts, fallbacks, ignores_case, written, is_whole_word: false }
     }
 
     pub(crate) fn respecting_case(&self) -> Pattern {
@@ -48,7 +50,7 @@ impl Pattern {
         }
     }
 
-    pub(crate) fn fits(&self, text: &[u8]) -> bool {
+    pub(crate) fn fits<'a>(&self, text: &'a [u8]) -> bool {
         let equal = |part: &[u8], found: &[u8]| match self.ignores_case {
             true => part.eq_ignore_ascii_case(found),
             false => part == found,
@@ -56,6 +58,16 @@ impl Pattern {
         let [first, middle @ .., last] = &self.parts[..] else {
             return self.literal().is_some_and(|only| equal(only, text));
         };
+        if let (true, [word]) = (self.is_whole_word, middle) {
+            let next = |rest: &&'a [u8]| {
+                self.after(word, &self.fallbacks[1], rest).filter(|after| after.len() < rest.len())
+            };
+            return core::iter::successors(next(&text), next).any(|after| {
+                let before = &text[..text.len() - after.len() - word.len()];
+                !continues(word.first(), before.iter().rev())
+                    && !continues(word.last(), after.iter())
+            });
+        }
         let Some(end) = text.len().checked_sub(last.len()).filter(|end| *end >= first.len()) else {
             return false;
         };
@@ -83,6 +95,13 @@ impl Pattern {
         }
         Some(&text[at..])
     }
+}
+
+/// Whether a word continues beyond its byte `edge`: with a letter or digit, also after one `.`, `-` or `_`.
+fn continues<'a>(edge: Option<&u8>, mut beyond: impl Iterator<Item = &'a u8>) -> bool {
+    let next = beyond.next();
+    let next = if matches!(next, Some(b'.' | b'-' | b'_')) { beyond.next() } else { next };
+    edge.is_some_and(u8::is_ascii_alphanumeric) && next.is_some_and(u8::is_ascii_alphanumeric)
 }
 
 /// How much of the part is matched after one more byte.

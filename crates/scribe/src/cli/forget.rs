@@ -31,8 +31,8 @@ use super::output::{Failure, ProgressUnit, progress, say, show_time};
 /// and the archive, and writes REFERENCE-DATE.jsonl for `scribe verify`. Keys, times and authors stay for ever. Without a
 /// terminal, it only shows the plan, unless it has --yes.
 ///
-/// The same command finishes the order: after a crash, after a confirmation, or when a hold has ended. Each file covers all
-/// runs so far, and none is replaced.
+/// The same command finishes the order: after a crash, after a confirmation, or when a hold has ended. Each file has the erasures
+/// of all runs so far, and what stays in the places of its own run. No file is replaced.
 ///
 /// Exit 1: the request is refused, or values stay that no hold keeps. Exit 2: the order is not done yet. Under a guard, it waits
 /// for `scribe erasure confirm REFERENCE`.
@@ -70,6 +70,9 @@ pub struct Arguments {
     /// Only events before this day, time or age
     #[arg(long, value_name = "TIME", value_parser = parse_moment_or_age)]
     until: Option<u64>,
+    /// This field of a filter is spelled right, although no event may have it; can be repeated
+    #[arg(long, value_name = "FIELD", value_parser = parse_field)]
+    may_lack: Vec<Field>,
     /// Exit with 0 although unreadable versions stay. Look at them first; the file still counts them
     #[arg(long)]
     keep_undecided: bool,
@@ -79,6 +82,9 @@ pub struct Arguments {
     /// Only show the plan
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
+    /// Erase nothing more: write the file of what the order has erased so far
+    #[arg(long, conflicts_with = "dry_run")]
+    file_only: bool,
     /// How long to wait until the bytes are gone
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "2h")]
     wait: Duration,
@@ -106,6 +112,7 @@ impl Arguments {
                 .hint("for a period, use --in NAME --filter @kind:put. For both, run two commands with the same reference"));
         }
         let mut request = ForgetRequest::new(&self.reference);
+        request.may_lack = self.may_lack.iter().map(ToString::to_string).collect();
         request.prefixes.clone_from(&self.prefix);
         for key in &self.key {
             request = request.key(key_bytes(key, false)?);
@@ -119,6 +126,15 @@ impl Arguments {
             search.until_ms = self.until;
         }
         Ok(request)
+    }
+
+    /// Finds a directory that cannot be written, before anything is erased.
+    fn prepare_file(&self) -> Result<(), Failure> {
+        if let Some(directory) = &self.out_dir {
+            std::fs::create_dir_all(directory)
+                .map_err(|error| Failure::file("create", directory, &error))?;
+        }
+        Draft::create(&self.file_name(1)).map(drop)
     }
 
     fn file_name(&self, number: u64) -> PathBuf {
@@ -138,8 +154,11 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let (client, output, reference) =
         (arguments.node.connect()?, arguments.node.output(), &arguments.reference);
     let mut plan = client.plan_forget(&request, &progress_bar()).await.map_err(call_failed)?;
-    let acts = arguments.yes || !arguments.dry_run && io::stdin().is_terminal();
-    if acts && output.is_json() {
+    let acts =
+        arguments.yes || arguments.file_only || !arguments.dry_run && io::stdin().is_terminal();
+    if arguments.file_only {
+        say(show_order(&plan.earlier));
+    } else if acts && output.is_json() {
         say(show_plan(&request, &plan));
     } else {
         output.print(show_plan(&request, &plan), &plan)?;
@@ -149,17 +168,13 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         say("nothing was erased: this is only the plan, and --yes carries it out");
         return Ok(());
     }
-    // A directory that cannot be written must show before anything is erased.
-    if let Some(directory) = &arguments.out_dir {
-        std::fs::create_dir_all(directory)
-            .map_err(|error| Failure::file("create", directory, &error))?;
+    arguments.prepare_file()?;
+    if arguments.file_only {
+        return finish(&client, &arguments, &plan.earlier, OrderFileRequest::new(request, 0)).await;
     }
-    Draft::create(&arguments.file_name(1))?;
     if !arguments.yes && !plan.parts.is_empty() {
         ask(reference, plan.guarded)?;
     }
-    let again =
-        |failure: Failure| failure.hint("the same command plans again, and finishes the order");
     let order = OrderRequest::erase(reference, std::mem::take(&mut plan.parts));
     let status =
         client.send_order(&order, &progress_bar()).await.map_err(call_failed).map_err(again)?;
@@ -168,19 +183,37 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         output.print(show_order(&status), &json!({"complete": false, "order": status}))?;
         return Err(waiting(&status));
     }
+    finish(&client, &arguments, &status, OrderFileRequest::new(request, plan.since)).await
+}
+
+fn again(failure: Failure) -> Failure {
+    failure.hint("the same command plans again, and finishes the order")
+}
+
+/// Waits until the order's erasures are done, and writes its file.
+async fn finish(
+    client: &Client,
+    arguments: &Arguments,
+    status: &OrderStatus,
+    asked: OrderFileRequest,
+) -> Result<(), Failure> {
+    let output = arguments.node.output();
     let finishing = async {
         if let Some(newest) = status.newest {
-            wait(&client, client.erasure(newest).await?, arguments.wait).await?;
+            wait(client, client.erasure(newest).await?, arguments.wait).await?;
         }
-        write_file(&client, &arguments, OrderFileRequest::new(request, plan.since)).await
+        write_file(client, arguments, asked).await
     };
     let (file, remains) = finishing.await.map_err(again)?;
-    let outcome = expect_complete(&arguments, file.is_some(), &remains);
+    let outcome = expect_complete(arguments, file.is_some(), &remains);
     let word = match outcome {
         Err(_) => "not complete",
         Ok(()) if status.newest.is_none() => "nothing was erased, because holds keep all",
         Ok(()) if status.partial => {
             "done with your part; the order has other keys, so the file is partial"
+        }
+        Ok(()) if remains.other_places => {
+            "done with these places; name all places of the order for a file that says all that stays"
         }
         Ok(()) => "done",
     };
@@ -237,10 +270,11 @@ fn ask(reference: &str, is_guarded: bool) -> Result<(), Failure> {
     Err(Failure::user(format!("nothing was erased: the answer was not {reference}")))
 }
 
-fn waiting(OrderStatus { reference, state, .. }: &OrderStatus) -> Failure {
+fn waiting(OrderStatus { reference, state, newest, .. }: &OrderStatus) -> Failure {
     if state == "requested" {
         return Failure::unexpected(format!("not done: the ledger has a guard, so order {reference} waits for its confirmation"))
-            .hint(format!("the approver runs `scribe erasure confirm {reference}`. Then repeat this command, which writes the file"));
+            .hint(format!("the approver runs `scribe erasure confirm {reference}`. Then repeat this command, which writes the file"))
+.maybe_hint(newest.map(|_| "--file-only writes the file of what is erased so far".to_owned()));
     }
     Failure::unexpected(format!(
         "not done: another run of order {reference}, with other places, is not finished"
@@ -301,11 +335,11 @@ fn expect_complete(
 ) -> Result<(), Failure> {
     if remains.left > 0 {
         let rule = format!(
-            "not erased: {} that came after the plan, or left a hold since",
+            "not erased: {} that no hold keeps. They came after the plan, have left a hold since, or are only requested",
             counted(remains.left, "value")
         );
         return Err(Failure::user(rule)
-            .hint("stop the program that still writes them, and repeat this command"));
+            .hint("stop any program that still writes them; a rerun erases them"));
     }
     if remains.undecided > 0 && !arguments.keep_undecided {
         let rule = format!(

@@ -96,7 +96,7 @@ fn three_places_take_one_command_and_a_rerun_covers_both_runs() {
     run(&node, 0, &format!("hold end {hold}"));
     says(&node, 0, FORGET, "erased: 6 values in");
     let (second, later) = finish(&node);
-    assert!(later.contains("erased 7 values") && !later.contains("stated"), "{later}");
+    assert!(later.contains("erased 7 values") && !later.contains("not erased"), "{later}");
     assert!(first != second && run(&node, 0, &format!("verify {first} --vkey vkey")) == verdict);
     run(&node, 1, "forget T-18 --in audit/ --filter usr=u-1042");
     expect(&node, 1, "", "grep -rl u-1042 scribe-* T-17*");
@@ -139,7 +139,9 @@ fn bad_request_erases_nothing() {
         ("T --prefix c/1", "would also take a key like `c/10`"),
         ("T --prefix=", "would erase the whole ledger"),
         ("T --key c/1/", "names only one key"),
-        ("T --key c/1", "leaves out 3 values"),
+        ("T --key mail/7 --key c/1", "leaves out the values in"),
+        ("T --in audit/ --filter u-1", "only within a longer one"),
+        ("T --in audit/ --filter 1042", "only within a longer one"),
         ("T --key mail/8", "nothing was ever written"),
         ("T --in audit/", "found 1 --in and 0 --filter"),
         ("T --prefix audit/ --filter n=1", "found 0 --in and 1 --filter"),
@@ -168,6 +170,16 @@ fn rerun_may_miss_a_field_but_not_inside_a_not_and_an_unreadable_version_stays()
         says(&node, 0, "forget T-1 --in audit/ --filter guest=ann --yes", "done: wrote");
     }
     says(&node, 1, "forget T-1 --in audit/ --filter -guest=bob --yes", "found none with «guest»");
+    says(
+        &node,
+        0,
+        "forget T-1 --in audit/ --filter gest=bob --yes",
+        "warning: no event in the keys below `audit/` has «gest»",
+    );
+    let either = "forget T-2 --in audit/ --filter guest=bob\tOR\tn=1";
+    says(&node, 1, either, "--may-lack");
+    says(&node, 0, &format!("{either} --may-lack guest"), "goes:  1 value");
+    says(&node, 0, "forget T-2 --in audit/ --filter u-1042", "goes:  1 value");
     run(&node, 0, "put audit/raw u-1042");
     says(&node, 1, &format!("{FORGET} --yes"), "not complete: wrote");
     expect(&node, 0, "NOT COMPLETE: not erased: 1 version", "scribe verify T-17* --vkey vkey");
@@ -325,4 +337,28 @@ fn age_below_a_day_gets_a_warning() {
         assert!(!run(&node, 0, &line.replace("18m", "18mo")).contains("less than a day"));
     }
     says(&node, 0, "retention list", "after 18 months");
+}
+
+#[test]
+fn file_says_which_places_it_speaks_of_and_needs_no_further_erasure() {
+    let node = fill(Served::start(), 1);
+    run(&node, 0, "export --out export");
+    finish(&node);
+    says(&node, 0, "forget T-17 --prefix c/10/ --yes --out-dir narrow", "done with these places");
+    expect(&node, 0, "NOT CHECKED", "scribe verify narrow/* --vkey vkey");
+    run(&node, 0, "erasure list --out list");
+    run(&node, 0, "erasure guard --delay 1h");
+    append(&node, "audit/app", [event(2, "u-1042")]);
+    says(&node, 2, &format!("{FORGET} --yes"), "--file-only");
+    says(&node, 1, &format!("{FORGET} --file-only --out-dir early"), "not complete: wrote");
+    expect(&node, 0, "NOT COMPLETE: not erased: 1 value", "scribe verify early/* --vkey vkey");
+
+    run(&node, 0, "import export --erasures list --data-dir copy --key-dir keys");
+    let copy = Served::start_with(
+        node.stop(),
+        ".",
+        &["serve", "--http-addr=127.0.0.1:0", "--data-dir=copy", "--key-dir=keys"],
+    );
+    fs::write(copy.path("vkey"), &copy.vkey).unwrap();
+    assert!(finish(&copy).1.contains("erased 6 values"));
 }

@@ -8,7 +8,7 @@ use scribe_proof::filter::{Content, Version};
 use scribe_proof::query::{Judge, Outcome, Query, Report, counted};
 
 use super::pieces::Pieces;
-use super::strictness::{FilterRefusal, Spellings, expect_names};
+use super::strictness::{FilterRefusal, Spellings};
 
 /// The indexes of each key.
 pub type Found = BTreeMap<Vec<u8>, Vec<u64>>;
@@ -26,6 +26,9 @@ pub struct FilterJudge {
     judge: Judge,
     /// Respects case, and judges only results.
     exact: Judge,
+    /// The same with whole words, if the filter has words.
+    of_words: Option<Judge>,
+    within_word: Option<u64>,
     /// Judges the events that were joined from pieces.
     joined: Judge,
     found: Found,
@@ -43,10 +46,10 @@ pub struct Matches {
     pub found: Found,
     /// Those that stay, though they could match.
     pub undecided: Undecided,
-    /// A field that may be mistyped. The caller must then erase nothing, unless it knows why no event has it.
-    pub missing_name: Option<FilterRefusal>,
     /// Results that fit only by ignoring case. The caller must then erase nothing: `Ann` may be another person than `ann`.
     pub other_case: Option<FilterRefusal>,
+    /// A result that has a word of the filter only as a part of a longer one.
+    pub within_word: Option<u64>,
     /// Warnings and notes for the user.
     pub notes: Vec<String>,
 }
@@ -56,7 +59,11 @@ impl FilterJudge {
     pub fn new(query: &Query) -> FilterJudge {
         let mut exact = query.clone();
         exact.filter = query.filter.respecting_case();
+        let mut of_words = query.clone();
+        of_words.filter = exact.filter.with_whole_words();
         FilterJudge {
+            of_words: query.filter.has_words().then(|| Judge::new(&of_words)),
+            within_word: None,
             judge: Judge::new(query),
             exact: Judge::new(&exact),
             joined: Judge::new(query),
@@ -105,6 +112,13 @@ impl FilterJudge {
     fn add(&mut self, version: &Version<'_>, indexes: &[u64]) {
         if self.exact.judge(version).outcome != Outcome::Result {
             self.spellings.add(version);
+        }
+        if self
+            .of_words
+            .as_mut()
+            .is_some_and(|judge| judge.judge(version).outcome != Outcome::Result)
+        {
+            self.within_word = self.within_word.or(indexes.first().copied());
         }
         self.found.entry(version.key.to_vec()).or_default().extend(indexes);
     }
@@ -161,8 +175,8 @@ impl FilterJudge {
         Matches {
             found: self.found,
             undecided: self.undecided,
-            missing_name: expect_names(report).err(),
             other_case: self.spellings.expect_none().err(),
+            within_word: self.within_word,
             notes,
         }
     }

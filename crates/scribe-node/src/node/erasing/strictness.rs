@@ -38,7 +38,10 @@ pub fn expect_clear(filter: &Filter) -> Result<(), FilterRefusal> {
 }
 
 /// `-usr:x` is true for every event, and `usr:x` for none.
-pub(super) fn expect_names(report: &Report) -> Result<(), FilterRefusal> {
+///
+/// # Errors
+/// The prefix has no version, or no event has one of the fields.
+pub fn expect_names(report: &Report) -> Result<(), FilterRefusal> {
     let missing = report.tally.missing_fields().map(|field| readable::line(&field.name));
     let missing: Vec<_> = missing.map(|name| format!("«{name}»")).collect();
     let rule = match (report.is_empty, missing.is_empty()) {
@@ -62,7 +65,6 @@ pub(super) fn expect_names(report: &Report) -> Result<(), FilterRefusal> {
 #[derive(Debug)]
 pub(super) struct Spellings {
     fields: Vec<Field>,
-    has_words: bool,
     /// What the filter's texts have between stars and spaces. Only the message depends on them.
     parts: Vec<String>,
     /// Results that fit only by ignoring case.
@@ -80,8 +82,8 @@ impl Spellings {
         let is_name = |part: &str| fields.iter().any(|field| field.to_string() == part);
         let parts = query.filter.as_str().split(is_sign).map(|part| part.trim_start_matches('-'));
         let parts = parts.filter(|part| !is_keyword(part) && !is_name(part)).map(str::to_owned);
-        let (parts, has_words) = (parts.collect(), query.filter.has_words());
-        Spellings { fields, has_words, parts, inexact: 0, terms: BTreeSet::new() }
+        let parts = parts.collect();
+        Spellings { fields, parts, inexact: 0, terms: BTreeSet::new() }
     }
 
     /// Takes a result that fits only by ignoring case.
@@ -146,8 +148,6 @@ impl Spellings {
                 warnings.push(format!("warning: «{name}» is missing in {lacking} of the results"));
             }
         }
-        let word = "warning: a word finds each text that contains it, in any field of the value: ann also finds joanna";
-        warnings.extend(self.has_words.then(|| word.to_owned()));
         warnings
     }
 }

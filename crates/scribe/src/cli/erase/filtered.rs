@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use scribe_client::wire::{At, ERASURE_INDEXES_MAX, ErasureOutcome, ErasureRequest};
 use scribe_client::{Client, Keys, QueryRequest};
 use scribe_node::internal::rows::{
-    FilterJudge, FilterRefusal, Found, Matches, Undecided, expect_clear, in_requests,
+    FilterJudge, FilterRefusal, Found, Matches, Undecided, expect_clear, expect_names, in_requests,
 };
 use scribe_proof::query::Report;
 
@@ -69,12 +69,16 @@ impl Filtered {
             others.undecided = true;
             read_pages(client, &others, &mut matching).await?;
         }
-        let Matches { found, undecided, missing_name, other_case, notes } =
-            matching.finish(&mut report);
-        if let Some(refusal) = missing_name.or(other_case) {
+        let Matches { found, undecided, other_case, notes, .. } = matching.finish(&mut report);
+        if let Some(refusal) = expect_names(&report).err().or(other_case) {
             return Err(refused(refusal));
         }
         report.sentences("`scribe query` with --undecided").into_iter().chain(notes).for_each(say);
+        if request.query.filter.has_words() {
+            say(
+                "warning: a word finds each text that contains it, in any field of the value: ann also finds joanna",
+            );
+        }
         Ok(Filtered { request, is_bounded, size, found, undecided })
     }
 

@@ -13,7 +13,7 @@ async fn find(client: &Client, reference: &str) -> Result<OrderStatus, Failure> 
     let status = client.order_status(reference).await.map_err(call_failed)?;
     if status.began_ms.is_none() {
         return Err(Failure::user(format!("there is no order {reference} that you may see"))
-            .hint("`scribe erasure status` lists what waits. A rule, or an erasure on another ground, goes by its index"));
+            .hint("`scribe erasure status` lists what waits. A rule, or an erasure on another ground, goes by its index. An order whose values are all held has no entry"));
     }
     Ok(status)
 }

@@ -2,11 +2,12 @@
 
 use std::io;
 
+use scribe_client::order_file::add_place;
 use scribe_client::wire::{
     OrderFileEnd, OrderFilePage, OrderFileRequest, OrderLine, OrderNote, RemainingValues,
 };
 use scribe_proof::Receipt;
-use scribe_proof::erasure::Action;
+use scribe_proof::erasure::{Action, Keys};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_store::internal::read_many;
 
@@ -30,21 +31,29 @@ struct FileCursor {
     lines: u64,
     versions: u64,
     is_partial: bool,
+    has_other_places: bool,
 }
 
 impl FileCursor {
     fn parse(text: &str) -> Option<FileCursor> {
         let number = |part: &str| part.parse().ok().filter(|number| *number < u64::MAX / 2);
-        let [next, lines, versions, partial] =
-            text.splitn(4, '.').map(number).collect::<Option<Vec<u64>>>()?[..]
+        let [next, lines, versions, partial, other] =
+            text.splitn(5, '.').map(number).collect::<Option<Vec<u64>>>()?[..]
         else {
             return None;
         };
-        Some(FileCursor { next, lines, versions, is_partial: partial > 0 })
+        Some(FileCursor {
+            next,
+            lines,
+            versions,
+            is_partial: partial > 0,
+            has_other_places: other > 0,
+        })
     }
 
     fn to_text(&self) -> String {
-        format!("{}.{}.{}.{}", self.next, self.lines, self.versions, u8::from(self.is_partial))
+        let [partial, other] = [self.is_partial, self.has_other_places].map(u8::from);
+        format!("{}.{}.{}.{partial}.{other}", self.next, self.lines, self.versions)
     }
 }
 
@@ -60,6 +69,8 @@ struct LineDraft {
 #[derive(Debug, Default)]
 pub struct PageDraft {
     reference: String,
+    /// Those of the request.
+    places: Vec<Keys>,
     lines: Vec<LineDraft>,
     cursor: FileCursor,
     has_next: bool,
@@ -103,9 +114,11 @@ impl PageDraft {
                 self.cursor.is_partial = true;
                 continue;
             }
+            let is_elsewhere = !self.places.iter().any(|keys| keys.contains(&logged.erasure.keys));
+            self.cursor.has_other_places |= is_elsewhere && state != State::Ended;
             match state {
-                State::Confirmed | State::Ended => continue,
-                State::Requested | State::InForce => {
+                State::Requested | State::Confirmed | State::Ended => continue,
+                State::InForce => {
                     let rule = format!(
                         "order {} has no file yet: entry {} is not done",
                         self.reference, logged.index
@@ -140,7 +153,8 @@ impl PageDraft {
         Ok(Ok(self))
     }
 
-    fn end(&mut self, remains: RemainingValues) {
+    fn end(&mut self, mut remains: RemainingValues) {
+        remains.other_places = self.cursor.has_other_places;
         for held in &remains.held {
             self.push(LeafIndex::new(held.hold), Vec::new(), held.values, held.until_ms);
         }
@@ -152,6 +166,8 @@ impl PageDraft {
         end.partial = self.cursor.is_partial;
         end.undecided = remains.undecided;
         end.left = remains.left;
+        end.other_places = remains.other_places;
+        self.places.iter().for_each(|keys| add_place(&mut end.places, keys));
         if let Some(last) = self.lines.last_mut() {
             last.note.end = Some(end);
         }
@@ -200,12 +216,13 @@ impl Erasing {
         asked: &OrderFileRequest,
         caller: &OrderCaller,
     ) -> Result<PageDraft, OrderError> {
-        self.allowed_selection(&asked.request, caller).await?;
+        let places = self.allowed_selection(&asked.request, caller).await?.places();
         let cursor = asked.cursor.as_deref().map_or(Some(FileCursor::default()), FileCursor::parse);
         let cursor =
             cursor.ok_or_else(|| invalid("the cursor is not the `next` of a page", None))?;
         let draft = PageDraft {
             reference: asked.request.reference.clone(),
+            places,
             cursor,
             ..PageDraft::default()
         };

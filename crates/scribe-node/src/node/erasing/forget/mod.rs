@@ -1,7 +1,8 @@
 //! Orders that forget a person (decision 46). An order is all erase entries and requests with one reference and the ground
-//! *request*, so the ledger itself says how far it is, and a rerun finishes it.
+//! *request*, so the ledger itself says how far it is, and a rerun finishes it. In an older copy, its entries have the ground *again*.
 
 pub(crate) mod caller;
+mod doubts;
 pub(crate) mod file;
 mod planning;
 pub(crate) mod selection;

@@ -1,7 +1,6 @@
 //! Searches the places of a request, and plans its order.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::ops::Range;
 
 use scribe_client::wire::{
@@ -12,12 +11,13 @@ use scribe_proof::erasure::{Action, Keys};
 use scribe_proof::filter::{Content, Version};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
-use scribe_proof::query::{Outcome, Query, Report, counted, grouped};
+use scribe_proof::query::{Outcome, Query, Report, grouped};
 use scribe_proof::readable::show_key;
 use scribe_store::internal::CompactErasures as _;
 
 use super::caller::OrderCaller;
-use super::selection::{Selection, refused, whole_entry};
+use super::doubts::{check_names, check_search};
+use super::selection::{Selection, whole_entry};
 use super::status::{order_entries, view_of};
 use crate::limits;
 use crate::node::ReadError;
@@ -26,11 +26,9 @@ use crate::node::erasing::matching::{FilterJudge, Found, Matches};
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::erasing::pause::is_stop;
 use crate::node::erasing::plan::{HoldsAround, Plan, holds_since, plan_order};
-use crate::node::erasing::survey::{Erased, Survey};
+use crate::node::erasing::view::{RequestedPuts, WithRequests};
 use crate::node::reading::Reading;
-use crate::node::reading::query::{
-    Listing, Page, PageWanted, QueryError, Start, has_no_version, page,
-};
+use crate::node::reading::query::{Listing, Page, PageWanted, QueryError, Start, page};
 use crate::store::Store;
 
 /// Most results of a request's searches. Each takes 8 to 32 bytes of memory.
@@ -81,11 +79,8 @@ impl Erasing {
         shown.tree_size = shown.earlier.tree_size;
         let size = TreeSize::new(shown.tree_size);
         let (own, visibility) = (selection.clone(), caller.visibility.clone());
-        shown.notes = self
-            .read_store(move |store| {
-                notes_on_names(store, &own, size, &|key| visibility.sees_key(key))
-            })
-            .await?;
+        shown.notes =
+            self.read_store(move |store| check_names(store, &own, size, &*visibility)).await??;
         let searched = self
             .search(reading, &request.reference, &selection, (SearchPurpose::Plan, size), caller)
             .await?;
@@ -93,8 +88,9 @@ impl Erasing {
         let requested =
             searched.found.values().filter_map(|indexes| indexes.first().copied()).min();
         let requested = requested.filter(|_| !shown.earlier.waiting.is_empty());
-        let (plan, oldest_held) =
-            self.plan_around_holds(&request.reference, selection, searched.found, size).await?;
+        let (plan, oldest_held) = self
+            .plan_around_holds(Some(request.reference.clone()), selection, searched.found, size)
+            .await?;
         if plan.entry_count() > ORDER_ENTRIES_MAX {
             return Err(too_many("single versions", ORDER_ENTRIES_MAX as u64));
         }
@@ -143,8 +139,7 @@ impl Erasing {
                 caller,
             )
             .await?;
-        let (plan, _) =
-            self.plan_around_holds(&request.reference, selection, searched.found, size).await?;
+        let (plan, _) = self.plan_around_holds(None, selection, searched.found, size).await?;
         let mut remains = RemainingValues::default();
         remains.held = self.held_parts(&plan).await?;
         remains.undecided = searched.undecided.len() as u64;
@@ -166,9 +161,10 @@ impl Erasing {
         Ok(selection)
     }
 
+    /// With a reference, the plan leaves out what that order has requested.
     async fn plan_around_holds(
         &self,
-        reference: &str,
+        reference: Option<String>,
         selection: Selection,
         found: Found,
         size: TreeSize,
@@ -178,9 +174,12 @@ impl Erasing {
             now_ms: self.base.ledger_time_ms(),
             borders: self.right_borders().await?,
         };
-        let reference = reference.to_owned();
         self.read_store(move |store| {
-            plan_order(&view_of(store, &reference)?, &around, &selection.ranges, found, size)
+            let view = match reference {
+                Some(reference) => view_of(store, &reference)?,
+                None => WithRequests(store.clone(), RequestedPuts::default()),
+            };
+            plan_order(&view, &around, &selection.ranges, found, size)
         })
         .await
     }
@@ -224,28 +223,19 @@ impl Erasing {
             let progress = |left| {
                 caller.report(number * length - left, selection.searches.len() as u64 * length)
             };
-            let (matches, report) =
+            let (mut matches, report) =
                 scan(reading, prefix, query, since..size.get(), &all, &progress).await?;
-            let Matches { found, undecided, missing_name, other_case, notes } = matches;
-            if let SearchPurpose::Plan = purpose {
-                let keys = Keys::of_name(prefix);
-                let is_rerun = (missing_name.is_some() || found.is_empty())
-                    && self.has_erased(reference, keys.clone()).await?;
-                // The order itself, or retention, may have erased the last event with a field. But inside a NOT, a
-                // mistyped field would take other people's events.
-                let is_explained = is_rerun || report.tally.events == 0 && report.tally.erased > 0;
-                let may_lack = is_explained && (found.is_empty() || !query.filter.has_negation());
-                if let Some(refusal) = missing_name.filter(|_| !may_lack).or(other_case) {
-                    return Err(refused(refusal));
-                }
-                all.notes.extend(
-                    (found.is_empty() && !is_rerun).then(|| {
-                        format!("warning: no value in {keys} matches; is the filter right?")
-                    }),
-                );
-                all.notes.extend(notes);
-            }
             all.results += report.tally.results;
+            if let SearchPurpose::Plan = purpose {
+                let is_rerun = self.has_erased(reference, Keys::of_name(prefix)).await?;
+                all.notes.extend(check_search(
+                    &mut matches,
+                    report,
+                    &selection.may_lack,
+                    is_rerun,
+                )?);
+            }
+            let Matches { found, undecided, .. } = matches;
             let stays = |key: &[u8]| !selection.ranges.iter().any(|keys| keys.has(key));
             all.undecided.extend(
                 undecided.into_iter().filter(|(_, (key, _))| stays(key)).map(|(index, _)| index),
@@ -362,37 +352,6 @@ fn judge_page(
     }
     judge.join(false);
     Ok((page, judge))
-}
-
-/// Names each key or prefix that may be mistyped. Blocks.
-fn notes_on_names(
-    store: &Store,
-    selection: &Selection,
-    size: TreeSize,
-    sees_key: &dyn Fn(&[u8]) -> bool,
-) -> io::Result<Vec<String>> {
-    let mut notes = Vec::new();
-    for keys in &selection.ranges {
-        if has_no_version(store, keys.clone(), size)? {
-            notes.push(format!("warning: nothing was ever written to {keys}; is the name right?"));
-        }
-    }
-    let places = selection.places();
-    for key in places.iter().filter_map(Keys::as_one) {
-        let below = Keys::prefix(&[key, b"/"].concat());
-        if sees_key(&below.start) && !places.iter().any(|keys| keys.contains(&below)) {
-            let values =
-                Survey::of_range(store, &below, (TreeSize::EMPTY, size), Erased::Skip)?.values;
-            notes.extend((values > 0).then(|| {
-                format!(
-                    "warning: `{}` names one key, and leaves out {} in {below}",
-                    show_key(key),
-                    counted(values, "value")
-                )
-            }));
-        }
-    }
-    Ok(notes)
 }
 
 fn parts_of(plan: Plan) -> Vec<OrderPart> {

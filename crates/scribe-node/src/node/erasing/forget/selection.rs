@@ -19,6 +19,7 @@ pub(super) struct Selection {
     pub(super) ranges: Vec<Keys>,
     /// Each with its prefix.
     pub(super) searches: Vec<(String, Query)>,
+    pub(super) may_lack: Vec<String>,
 }
 
 pub(super) fn refused(FilterRefusal { rule, hints }: FilterRefusal) -> OrderError {
@@ -94,8 +95,11 @@ impl Selection {
             ranges.push(Keys::prefix(prefix.as_bytes()));
         }
         let searches = searches.iter().map(|search| Ok((search.prefix.clone(), query_of(search)?)));
-        let selection =
-            Selection { ranges, searches: searches.collect::<Result<_, OrderError>>()? };
+        let selection = Selection {
+            ranges,
+            may_lack: request.may_lack.clone(),
+            searches: searches.collect::<Result<_, OrderError>>()?,
+        };
         for keys in selection.places() {
             let hint = keys.start.is_empty().then_some(UNSET);
             whole_entry(reference, keys).check().map_err(|rule| invalid(rule, hint))?;

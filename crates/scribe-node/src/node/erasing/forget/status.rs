@@ -34,7 +34,10 @@ pub(super) fn order_entries<'a>(
 ) -> io::Result<impl Iterator<Item = io::Result<OrderEntry>> + use<'a>> {
     let is_own = |head: &Logged| {
         head.erasure.reference == reference
-            && matches!(head.erasure.action, Action::Erase { ground: Ground::Request, .. })
+            && matches!(
+                head.erasure.action,
+                Action::Erase { ground: Ground::Request | Ground::Again, .. }
+            )
     };
     let heads: Vec<LeafIndex> = store.with_erasures(|all| {
         all.orders_from(from).iter().filter(|head| is_own(head)).map(|head| head.index).collect()
@@ -132,7 +135,7 @@ pub(super) fn status_of(
         if logged.erasure.erases() {
             status.values += count_values(store, &logged, &none)?;
             status.newest = Some(logged.index.get());
-            add_place(&mut status.places, &logged.erasure);
+            add_place(&mut status.places, &logged.erasure.keys);
             newest_plan = newest_plan.max(logged.erasure.basis.or(Some(logged.index)));
             is_done = state == State::Done;
         } else if state != State::Confirmed {
@@ -144,7 +147,7 @@ pub(super) fn status_of(
             let of_author = requests_of(&mut status.waiting, &logged);
             of_author.values += count_values(store, &logged, &waiting)?;
             of_author.ready_ms = logged.timestamp_ms.saturating_add(guard.unwrap_or_default().0);
-            add_place(&mut of_author.places, &logged.erasure);
+            add_place(&mut of_author.places, &logged.erasure.keys);
             waiting.add(&logged);
         }
     }

@@ -1,0 +1,116 @@
+//! What an order refuses or says about its names and results. A program reads no warning, so each doubt that could cost another
+//! person's data is a refusal.
+
+use std::io;
+
+use scribe_proof::erasure::Keys;
+use scribe_proof::index::TreeSize;
+use scribe_proof::query::{Report, counted, grouped};
+use scribe_proof::readable::{line, show_key};
+
+use super::caller::Visibility;
+use super::selection::{Selection, refused, whole_entry};
+use crate::node::erasing::matching::Matches;
+use crate::node::erasing::order::{OrderError, invalid};
+use crate::node::erasing::strictness::expect_names;
+use crate::node::erasing::survey::{Erased, Survey};
+use crate::node::reading::query::has_no_version;
+use crate::store::Store;
+
+/// Checks the results of one search, and returns its notes. `is_rerun`: the order has erased versions there. Pure.
+pub(super) fn check_search(
+    matches: &mut Matches,
+    mut report: Report,
+    may_lack: &[String],
+    is_rerun: bool,
+) -> Result<Vec<String>, OrderError> {
+    let keys = Keys::of_name(report.prefix.as_deref().unwrap_or_default());
+    report.tally.fields.retain(|field| field.objects > 0 || !may_lack.contains(&field.name));
+    let tally = &report.tally;
+    // The order itself, or retention, may have erased the last event with a field. But inside a NOT, a mistyped field would
+    // take other people's events.
+    let is_explained = (is_rerun || tally.events == 0 && tally.erased > 0)
+        && (matches.found.is_empty() || !report.query.filter.has_negation());
+    if let Some(mut refusal) = expect_names(&report).err().filter(|_| !is_explained) {
+        refusal.hints.extend((!report.is_empty).then(|| {
+            "if the name is right, pass --may-lack FIELD, or `may_lack` in a client".to_owned()
+        }));
+        return Err(refused(refusal));
+    }
+    if let Some(refusal) = matches.other_case.take() {
+        return Err(refused(refusal));
+    }
+    if let Some(index) = matches.within_word {
+        let rule = format!(
+            "nothing was erased: a word must match a whole word, but entry {index} has it only within a longer one"
+        );
+        return Err(invalid(
+            rule,
+            Some(
+                r#"ann also finds joanna. Name the field, as in user=ann, or the text around it, as in "user ann ". To take both, write ann OR joanna"#,
+            ),
+        ));
+    }
+    let mut notes = std::mem::take(&mut matches.notes);
+    // The ledger keeps no filter, so it cannot tell a rerun from a new filter with a mistake.
+    let cause = if is_rerun {
+        "unless an earlier run had this very filter, it may be mistyped"
+    } else {
+        "is the filter right?"
+    };
+    notes.extend(
+        matches.found.is_empty().then(|| format!("warning: no value in {keys} matches; {cause}")),
+    );
+    notes.extend(tally.fields.iter().filter(|field| field.events < tally.events).map(|field| {
+        match field.events {
+            0 => format!("warning: no event in {keys} has «{}»; {cause}", line(&field.name)),
+            some => format!(
+                "note: «{}» is only in {} of the {} in {keys}",
+                line(&field.name),
+                grouped(some),
+                counted(tally.events, "event")
+            ),
+        }
+    }));
+    if let Some(key) = matches.found.keys().next().filter(|_| keys.as_one().is_none()) {
+        notes.push(format!("note: a filter takes only the versions that match. If `{}` is one person's row, and no stream, name it as a key", show_key(key)));
+    }
+    Ok(notes)
+}
+
+/// Checks for a key or prefix that may be mistyped, and returns the notes. Blocks.
+pub(super) fn check_names(
+    store: &Store,
+    selection: &Selection,
+    size: TreeSize,
+    visibility: &dyn Visibility,
+) -> io::Result<Result<Vec<String>, OrderError>> {
+    let mut notes = Vec::new();
+    let places = selection.places();
+    for (keys, key) in places.iter().filter_map(|keys| Some((keys, keys.as_one()?))) {
+        let below = whole_entry("", Keys::prefix(&[key, b"/"].concat()));
+        if places.iter().any(|other| other.overlaps(&below.keys))
+            || !store.with_erasures(|all| visibility.sees_entry(all, &below))?
+        {
+            continue;
+        }
+        if Survey::of_range(store, &below.keys, (TreeSize::EMPTY, size), Erased::Skip)?.values > 0 {
+            let found = format!(
+                "`{}` names one key, and leaves out the values in {}",
+                show_key(key),
+                below.keys
+            );
+            if selection.ranges.contains(keys) {
+                let hint = "name that prefix, too; a hold keeps what must stay. `scribe erase KEY` takes only the one key";
+                return Ok(Err(invalid(format!("nothing was erased: {found}"), Some(hint))));
+            }
+            notes.push(format!("warning: {found}"));
+        }
+    }
+    for keys in &selection.ranges {
+        if has_no_version(store, keys.clone(), size)? {
+            notes.push(format!("warning: nothing was ever written to {keys}; is the name right?"));
+        }
+    }
+    Ok(Ok(notes))
+}
