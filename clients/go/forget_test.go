@@ -13,7 +13,7 @@ import (
 
 func TestForget(t *testing.T) { // [FORGET-1]
 	ledger, ctx, until := connect(t, startNode(t)), context.Background(), time.Date(2021, 1, 1, 0, 0, 0, 0, time.UTC)
-	places := Places{[]string{"m\xff"}, []string{"c/1/"}, []ForgetSearch{{Prefix: "audit/", Filter: "id=u1", Time: "at", Until: &until}}}
+	places := Places{[]string{"m\xff"}, []string{"c/1/"}, []ForgetSearch{{Prefix: "audit/", Filter: "id=u1", Time: "at", Until: &until}}, nil}
 	stops := func(reason string, hasFile bool) func(*Forgotten, error) {
 		return func(_ *Forgotten, err error) {
 			t.Helper()
