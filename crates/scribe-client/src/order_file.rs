@@ -300,7 +300,7 @@ impl OrderVerdict {
                 .to_owned()
         }));
         let places = readable::line(&self.stated.places.join(", "));
-        stated.push(format!("the last run looked for what stays only in {places}"));
+        stated.push(format!("what stays is counted only for the last run, with its own filters, in {places}. The file of a run with another filter may name more"));
         stated.extend(other_places.then(|| {
             "NOT CHECKED: the order has other places; its earlier files say what stays there"
                 .to_owned()
@@ -336,7 +336,7 @@ impl OrderVerdict {
                 "proved: order {reference} erased {values} {when}; the ledger reported it done {done}{but}"
             ),
             format!(
-                "proved: {authors} ordered that in the ledger {}, for versions of {}",
+                "proved: {authors} ordered or confirmed that in the ledger {}, for versions of {}",
                 readable::line(&self.origin),
                 self.places.join(", ")
             ),

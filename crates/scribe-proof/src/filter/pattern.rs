@@ -97,11 +97,13 @@ impl Pattern {
     }
 }
 
-/// Whether a word continues beyond its byte `edge`: with a letter or digit, also after one `.`, `-` or `_`.
+/// Whether a word continues beyond its byte `edge`: with a letter or digit, also after one sign that joins the parts of a name or
+/// an address. Each character outside ASCII counts as a letter.
 fn continues<'a>(edge: Option<&u8>, mut beyond: impl Iterator<Item = &'a u8>) -> bool {
+    let is_letter = |byte: &u8| byte.is_ascii_alphanumeric() || !byte.is_ascii();
     let next = beyond.next();
-    let next = if matches!(next, Some(b'.' | b'-' | b'_')) { beyond.next() } else { next };
-    edge.is_some_and(u8::is_ascii_alphanumeric) && next.is_some_and(u8::is_ascii_alphanumeric)
+    let next = if next.is_some_and(|sign| b".-_'+@".contains(sign)) { beyond.next() } else { next };
+    edge.is_some_and(is_letter) && next.is_some_and(is_letter)
 }
 
 /// How much of the part is matched after one more byte.

@@ -131,6 +131,7 @@ fn changed_file_is_refused() {
 #[test]
 fn bad_request_erases_nothing() {
     let node = fill(Served::start(), 1);
+    append(&node, "names", [json!({"name": "Renée", "mail": "o'brien@example.com"})]);
     let before = size(&node);
     for (flags, expected) in [
         (" --key mail/7", "a reference has 1 to 64"),
@@ -141,6 +142,9 @@ fn bad_request_erases_nothing() {
         ("T --key c/1/", "names only one key"),
         ("T --key mail/7 --key c/1", "leaves out the values in"),
         ("T --in audit/ --filter u-1", "only within a longer one"),
+        ("T --in names --filter \"René\"", "only within a longer one"),
+        ("T --in names --filter brien@example.com", "only within a longer one"),
+        ("T --in audit/ --filter @kind:put --time n", "without a period"),
         ("T --in audit/ --filter 1042", "only within a longer one"),
         ("T --key mail/8", "nothing was ever written"),
         ("T --in audit/", "found 1 --in and 0 --filter"),

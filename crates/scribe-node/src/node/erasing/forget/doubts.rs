@@ -5,11 +5,13 @@ use std::io;
 
 use scribe_proof::erasure::Keys;
 use scribe_proof::index::TreeSize;
-use scribe_proof::query::{Report, counted, grouped};
+use scribe_proof::query::{Report, Tally, counted, grouped};
 use scribe_proof::readable::{line, show_key};
+use scribe_store::internal::CompactErasures as _;
 
 use super::caller::Visibility;
 use super::selection::{Selection, refused, whole_entry};
+use crate::ledger::erasures::Erasures;
 use crate::node::erasing::matching::Matches;
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::erasing::strictness::expect_names;
@@ -52,6 +54,9 @@ pub(super) fn check_search(
         ));
     }
     let mut notes = std::mem::take(&mut matches.notes);
+    let word = "warning: a word also finds another person's event that mentions it, in any field; name a field where you can";
+    notes.extend(report.query.filter.has_words().then(|| word.to_owned()));
+    notes.extend((tally.in_names > 0).then(|| format!("warning: not erased: {}", Tally::IN_NAMES)));
     // The ledger keeps no filter, so it cannot tell a rerun from a new filter with a mistake.
     let cause = if is_rerun {
         "unless an earlier run had this very filter, it may be mistyped"
@@ -113,4 +118,20 @@ pub(super) fn check_names(
         }
     }
     Ok(Ok(notes))
+}
+
+/// For a run that erases nothing: a later erasure may have taken the person's values, and the run does not wait for that.
+pub(super) fn note_pending(
+    all: &Erasures,
+    places: &[Keys],
+    own_newest: Option<u64>,
+) -> Option<String> {
+    let from = all.done().max(TreeSize::new(own_newest.map_or(0, |index| index + 1)));
+    let pending = all.entries_from(from.next_index()).find(|it| {
+        it.erasure.erases() && places.iter().any(|keys| keys.overlaps(&it.erasure.keys))
+    })?;
+    Some(format!(
+        "warning: erasure {0} in these places is not done, and is no part of this order. If it has taken this person's values, their bytes stay until `scribe erasure status {0}` says done",
+        pending.index
+    ))
 }

@@ -16,7 +16,7 @@ use scribe_proof::readable::show_key;
 use scribe_store::internal::CompactErasures as _;
 
 use super::caller::OrderCaller;
-use super::doubts::{check_names, check_search};
+use super::doubts::{check_names, check_search, note_pending};
 use super::selection::{Selection, whole_entry};
 use super::status::{order_entries, view_of};
 use crate::limits;
@@ -88,6 +88,7 @@ impl Erasing {
         let requested =
             searched.found.values().filter_map(|indexes| indexes.first().copied()).min();
         let requested = requested.filter(|_| !shown.earlier.waiting.is_empty());
+        let places = selection.places();
         let (plan, oldest_held) = self
             .plan_around_holds(Some(request.reference.clone()), selection, searched.found, size)
             .await?;
@@ -98,6 +99,11 @@ impl Erasing {
         shown.since = staying.into_iter().flatten().fold(size.get(), u64::min);
         shown.held = self.held_parts(&plan).await?;
         shown.notes.extend(searched.notes);
+        if plan.found.values == 0 {
+            shown.notes.extend(
+                self.base.with_erasures(|all| note_pending(all, &places, shown.earlier.newest))?,
+            );
+        }
         shown.notes.extend(shown.held.iter().filter(|held| is_stop(&held.reference)).map(|held| {
             format!("warning: hold {} only pauses retention since a recovery; an operator ends it with `scribe hold end`", held.hold)
         }));

@@ -129,6 +129,12 @@ fn query_of(search: &ForgetSearch) -> Result<Query, OrderError> {
     query.time = search.time.as_deref().map(Field::parse).transpose().map_err(wrong)?;
     query.from_ms = search.from_ms;
     query.until_ms = search.until_ms;
+    if search.time.is_some() && !query.has_period() {
+        return Err(invalid(
+            "a field of time narrows nothing without a period",
+            Some("add its beginning or its end, or leave the field out"),
+        ));
+    }
     if search.until_ms.is_some_and(|until_ms| until_ms <= search.from_ms.unwrap_or(0)) {
         return Err(invalid("the period is empty: its end must be after its beginning", None));
     }

@@ -134,11 +134,14 @@ fn in_short(plan: &Plan) -> String {
     )
 }
 
+/// Name, ledger, keys and prefixes, results of a search, and the plan.
+type Case<'a> = (&'a str, Table, &'a [&'a str], &'a [u64], &'a str);
+
 #[test]
 fn plan_has_these_entries() {
     let rows = || Table::new("c/a c/i/1 c/z c/i/2 c0 s s c/a");
     let stream = || Table::new("s s s s s s s s");
-    let cases: [(&str, Table, &[&str], &[u64], &str); 13] = [
+    let cases: [Case<'_>; 13] = [
         (
             "three places",
             rows(),
