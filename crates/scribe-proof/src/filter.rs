@@ -125,14 +125,34 @@ impl Filter {
         })
     }
 
-    /// The same filter, but the word `ann` finds neither `joanna` nor `ann.lee`. Its text stays the same, so do not send it to a node.
+    /// The same filter, but `ann` and `a:*ann*` find neither `joanna` nor `ann.lee`. Its text stays the same, so do not send it to a node.
     #[must_use]
     pub fn with_whole_words(&self) -> Filter {
         let mut filter = self.clone();
-        let words = filter.terms.iter_mut().filter(|term| term.field.is_none());
-        for test in words.flat_map(|term| &mut term.tests) {
+        for test in filter.terms.iter_mut().flat_map(|term| &mut term.tests) {
             if let Test::Like(pattern) = test {
-                pattern.is_whole_word = true;
+                pattern.is_whole_word = matches!(pattern.parts(), [first, _, last] if first.is_empty() && last.is_empty());
+            }
+        }
+        filter
+    }
+
+    /// The same filter, but `a=x` ignores letter case, except inside a NOT. [`Self::respecting_case`] undoes that. Its text stays
+    /// the same, so do not send it to a node.
+    #[must_use]
+    pub fn ignoring_case(&self) -> Filter {
+        let mut filter = self.clone();
+        let terms = filter
+            .terms
+            .iter_mut()
+            .enumerate()
+            .filter(|(number, _)| !self.logic.negates(*number, false));
+        for test in terms.flat_map(|(_, term)| &mut term.tests) {
+            // A pattern would also find an equal number, such as 1e3 for 1000.
+            if let Test::Equal(text) = test
+                && number::Number::parse(text).is_none()
+            {
+                *test = Test::Like(pattern::Pattern::new(alloc::vec![core::mem::take(text)], true));
             }
         }
         filter

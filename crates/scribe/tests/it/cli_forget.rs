@@ -145,6 +145,8 @@ fn bad_request_erases_nothing() {
         ("T --in names --filter \"René\"", "only within a longer one"),
         ("T --in names --filter brien@example.com", "only within a longer one"),
         ("T --in audit/ --filter @kind:put --time n", "without a period"),
+        ("T --in audit/ --filter user.id:*u-1*", "only within a longer one"),
+        ("T --in audit/ --filter user.id=U-1042", "the other spellings: user.id=u-1042"),
         ("T --in audit/ --filter 1042", "only within a longer one"),
         ("T --key mail/8", "nothing was ever written"),
         ("T --in audit/", "found 1 --in and 0 --filter"),
@@ -365,4 +367,13 @@ fn file_says_which_places_it_speaks_of_and_needs_no_further_erasure() {
     );
     fs::write(copy.path("vkey"), &copy.vkey).unwrap();
     assert!(finish(&copy).1.contains("erased 6 values"));
+}
+
+#[test]
+fn other_spelling_is_taken_or_left_as_the_filter_says() {
+    let node = Served::start();
+    append(&node, "s", [event(0, "ann"), event(1, "Ann"), event(2, "ANN")]);
+    run(&node, 1, "forget T --in s --filter user.id=(ann\tOR\tAnn) --yes");
+    run(&node, 0, "forget T --in s --filter user.id=(ann\tOR\tAnn)\t-user.id=ANN --yes");
+    assert_eq!(numbers(&node, &["s"]), [2]);
 }

@@ -62,7 +62,7 @@ impl FilterJudge {
         let mut of_words = query.clone();
         of_words.filter = exact.filter.with_whole_words();
         FilterJudge {
-            of_words: query.filter.has_words().then(|| Judge::new(&of_words)),
+            of_words: (of_words.filter != exact.filter).then(|| Judge::new(&of_words)),
             within_word: None,
             judge: Judge::new(query),
             exact: Judge::new(&exact),

@@ -39,7 +39,10 @@ pub(super) fn check_search(
         }));
         return Err(refused(refusal));
     }
-    if let Some(refusal) = matches.other_case.take() {
+    if let Some(mut refusal) = matches.other_case.take() {
+        refusal
+            .hints
+            .push("if that is another person, leave it out: user=ann -user=Ann".to_owned());
         return Err(refused(refusal));
     }
     if let Some(index) = matches.within_word {

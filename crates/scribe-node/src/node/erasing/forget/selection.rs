@@ -126,6 +126,8 @@ fn query_of(search: &ForgetSearch) -> Result<Query, OrderError> {
     let wrong = |error: FilterError| invalid(format!("wrong filter: {error}"), Some(&error.hint));
     let mut query = Query::new(Filter::parse(&search.filter).map_err(wrong)?);
     expect_clear(&query.filter).map_err(refused)?;
+    // The search then finds `Ann` for `ann`, and the plan makes the user choose.
+    query.filter = query.filter.ignoring_case();
     query.time = search.time.as_deref().map(Field::parse).transpose().map_err(wrong)?;
     query.from_ms = search.from_ms;
     query.until_ms = search.until_ms;
