@@ -39,7 +39,10 @@ async fn call_is_answered_with_and_without_tls() {
         // The forward lane used two connections for two calls.
         assert_eq!(stats.connections_open, 5, "{stats:?}");
         assert_eq!((stats.calls, stats.failures), (8, 0));
-        assert!(stats.bytes_sent > 1_200_000 && stats.bytes_received > 1_200_000);
+        assert!(stats.bytes_received > 1_200_000, "{stats:?}");
+        // The writer counts after its write, so the answer can come first.
+        eventually(|| pool.stats()[0].bytes_sent > 1_200_000, || format!("{:?}", pool.stats()))
+            .await;
         assert!(stats.last_rtt_us > 0);
         assert_eq!(node.server.stats().open, 5);
         node.server.shutdown().await;
