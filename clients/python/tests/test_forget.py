@@ -55,6 +55,15 @@ def test_forget(node: Node, ledger: Any, tmp_path: Path) -> None:
     assert b"erased 1 value" in subprocess.check_output([binary(), "verify", tmp_path / "T-2.jsonl", "--vkey", node.vkey])
 
 
+def test_prefix_given_as_a_key_is_refused(ledger: Any) -> None:
+    for key in ("mail/1", "c/1/name"):
+        ledger.put(key, "secret")
+    for prefix in ("c/1/", b"c/\xff/"):
+        error = raised(scribe.Refused, ledger.forget, "T-1", keys=["mail/1", prefix])
+        assert "ends in /" in error.detail
+    assert ledger.get("mail/1").text == "secret"
+
+
 def test_wrong_arguments_and_answers(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     """[FORGET-2] [FORGET-3] [FORGET-4]"""
     with scribe.connect(node.url, vkey=node.vkey, deadline=0) as ledger:

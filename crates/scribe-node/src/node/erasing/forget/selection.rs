@@ -53,7 +53,7 @@ pub(super) fn expect_reference(reference: &str) -> Result<(), OrderError> {
     Err(invalid(
         rule,
         Some(
-            "name the ticket, such as T-17; a plain number means an entry. It stays for ever: put no name into it",
+            "name the ticket, such as T-17. A plain number means an entry. A reference cannot be erased, so put no person's name into it",
         ),
     ))
 }
@@ -75,20 +75,10 @@ impl Selection {
         }
         let mut ranges = Vec::new();
         for key in keys {
-            if key.ends_with('/') {
-                let rule = format!(
-                    "the key `{}` ends in /, but names only one key",
-                    show_key(key.as_bytes())
-                );
-                return Err(invalid(
-                    rule,
-                    Some("name it as a prefix, which takes all keys below it"),
-                ));
-            }
-            ranges.push(Keys::one(key.as_bytes()));
+            ranges.push(one_key(key.as_bytes())?);
         }
         for key in keys_base64 {
-            ranges.push(Keys::one(&from_base64("key", key).map_err(|error| invalid(error, None))?));
+            ranges.push(one_key(&from_base64("key", key).map_err(|error| invalid(error, None))?)?);
         }
         for prefix in prefixes {
             expect_prefix(prefix)?;
@@ -111,6 +101,15 @@ impl Selection {
         let searched = self.searches.iter().map(|(prefix, _)| Keys::of_name(prefix));
         self.ranges.iter().cloned().chain(searched).collect()
     }
+}
+
+/// Refuses a prefix in place of a key: the order would leave all values below it.
+fn one_key(key: &[u8]) -> Result<Keys, OrderError> {
+    if key.ends_with(b"/") {
+        let rule = format!("the key `{}` ends in /, but names only one key", show_key(key));
+        return Err(invalid(rule, Some("name it as a prefix, which takes all keys below it")));
+    }
+    Ok(Keys::one(key))
 }
 
 fn expect_prefix(prefix: &str) -> Result<(), OrderError> {
