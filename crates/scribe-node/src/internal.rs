@@ -133,7 +133,9 @@ pub mod query {
     use futures::future::BoxFuture;
 
     use crate::node::Node;
-    pub use crate::node::reading::query::{Bars, Listing, Page, PageWanted, QueryError, Start};
+    pub use crate::node::reading::query::{
+        Bars, ListedVersions, Page, PageWanted, QueryError, Start,
+    };
 
     /// Reads one page. `turn` is kept as long as the work lasts, also if the caller has gone. Damage is an error, never a
     /// count.

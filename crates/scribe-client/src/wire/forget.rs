@@ -20,7 +20,8 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ForgetRequest {
-    /// Names the order, for ever: at most 64 of `A-Z a-z 0-9 - _ .`, beginning with a letter or digit, and no plain number.
+    /// The name of the order, which cannot be erased. It has at most 64 of `A-Z a-z 0-9 - _ .`. It begins with a letter or
+    /// digit, and is not a plain number.
     pub reference: String,
     /// All versions of these keys go, and the keys are deleted.
     #[serde(default, deserialize_with = "capped::list::<_, _, FORGET_PLACES_MAX>")]

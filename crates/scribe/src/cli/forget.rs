@@ -274,7 +274,7 @@ fn waiting(OrderStatus { reference, state, newest, .. }: &OrderStatus) -> Failur
     if state == "requested" {
         return Failure::unexpected(format!("not done: the ledger has a guard, so order {reference} waits for its confirmation"))
             .hint(format!("the approver runs `scribe erasure confirm {reference}`. Then repeat this command, which writes the file"))
-.maybe_hint(newest.map(|_| "--file-only writes the file of what is erased so far".to_owned()));
+            .maybe_hint(newest.map(|_| "--file-only writes the file of what is erased so far".to_owned()));
     }
     Failure::unexpected(format!(
         "not done: another run of order {reference}, with other places, is not finished"

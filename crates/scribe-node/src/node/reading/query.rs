@@ -30,7 +30,7 @@ const REST_MAX: Duration = Duration::from_secs(1);
 
 /// Which versions a page lists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Listing {
+pub enum ListedVersions {
     /// The results.
     Results,
     /// The undecided versions.
@@ -49,7 +49,7 @@ pub struct PageWanted {
     /// Most versions to list. With 0, the page only counts.
     pub limit: usize,
     /// Which ones.
-    pub listing: Listing,
+    pub listing: ListedVersions,
     /// Whether it counts the results by time.
     pub has_chart: bool,
     /// The order of the versions.
@@ -64,11 +64,11 @@ impl PageWanted {
     fn lists(&self, outcome: Outcome) -> bool {
         match outcome {
             _ if self.limit == 0 => false,
-            Outcome::Result => self.listing != Listing::Undecided,
+            Outcome::Result => self.listing != ListedVersions::Undecided,
             Outcome::Undecided(Undecided::Lost | Undecided::Erased) => {
-                self.listing == Listing::Undecided
+                self.listing == ListedVersions::Undecided
             }
-            outcome => self.listing != Listing::Results && outcome != Outcome::LeftOut,
+            outcome => self.listing != ListedVersions::Results && outcome != Outcome::LeftOut,
         }
     }
 

@@ -18,7 +18,7 @@ async fn find(client: &Client, reference: &str) -> Result<OrderStatus, Failure> 
     Ok(status)
 }
 
-/// Shows an order, and refuses one that has no request.
+/// Prints the status of an order. Fails if none of its requests waits.
 async fn show_requests(client: &Client, reference: &str) -> Result<OrderStatus, Failure> {
     let status = find(client, reference).await?;
     say(show_order(&status));

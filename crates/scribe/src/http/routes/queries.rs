@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use scribe_client::wire::{QueryChart, QueryEntry, QueryPage};
-use scribe_node::internal::query::{self, Listing, Page, PageWanted, QueryError, Start};
+use scribe_node::internal::query::{self, ListedVersions, Page, PageWanted, QueryError, Start};
 use scribe_proof::filter::{Field, Filter, parse_moment};
 use scribe_proof::hash::sha256;
 use scribe_proof::index::TreeSize;
@@ -120,7 +120,11 @@ pub(super) fn wanted_of(
     };
     let mut query = scribe_proof::query::Query::new(filter);
     (query.time, query.count_by) = (field("time")?, field("count_by")?);
-    let listing = if parameters.flag("undecided")? { Listing::Undecided } else { Listing::Results };
+    let listing = if parameters.flag("undecided")? {
+        ListedVersions::Undecided
+    } else {
+        ListedVersions::Results
+    };
     let has_chart = parameters.flag("chart")?;
     let (prefix, newest_first) = (prefix.to_owned(), !parameters.flag("oldest_first")?);
     Ok(PageWanted { prefix, query, limit, listing, has_chart, newest_first })

@@ -1,7 +1,7 @@
 //! `GET /v1/evidence?proves=query`: one part of a signed result.
 
 use http::HeaderMap;
-use scribe_node::internal::query::Listing;
+use scribe_node::internal::query::ListedVersions;
 use scribe_node::internal::signed::{self, FilePosition};
 use scribe_proof::evidence::signed::SignedQuery;
 use scribe_proof::index::TreeSize;
@@ -73,7 +73,7 @@ pub(super) async fn part(
     asked.prefix = wanted.prefix;
     asked.query = wanted.query;
     asked.oldest_first = !wanted.newest_first;
-    asked.undecided = wanted.listing == Listing::Undecided;
+    asked.undecided = wanted.listing == ListedVersions::Undecided;
     asked.since = parameters.number("since")?;
     asked.limit = parameters.number("limit")?;
     if asked.limit == Some(0) {

@@ -28,7 +28,7 @@ use crate::node::erasing::pause::is_stop;
 use crate::node::erasing::plan::{HoldsAround, Plan, holds_since, plan_order};
 use crate::node::erasing::view::{RequestedPuts, WithRequests};
 use crate::node::reading::Reading;
-use crate::node::reading::query::{Listing, Page, PageWanted, QueryError, Start, page};
+use crate::node::reading::query::{ListedVersions, Page, PageWanted, QueryError, Start, page};
 use crate::store::Store;
 
 /// Most results of a request's searches. Each takes 8 to 32 bytes of memory.
@@ -297,7 +297,7 @@ async fn scan(
             prefix: prefix.to_owned(),
             query: query.clone(),
             limit: limits::PAGE_LIMIT_MAX,
-            listing: Listing::Erasable,
+            listing: ListedVersions::Erasable,
             has_chart: false,
             newest_first: false,
         };

@@ -14,7 +14,7 @@ use crate::cluster::messages::ResultRequest;
 use crate::limits;
 use crate::node::proving::Proofs;
 use crate::node::reading::query::{
-    Listing, PageWanted, QueryError, Start, has_no_version, page, size_before,
+    ListedVersions, PageWanted, QueryError, Start, has_no_version, page, size_before,
 };
 use crate::node::{At, Consistency, Entry, ReadError};
 use crate::store::Store;
@@ -135,7 +135,7 @@ fn scan(
         prefix: asked.prefix.clone(),
         query: asked.query.clone(),
         limit,
-        listing: if asked.undecided { Listing::Undecided } else { Listing::Results },
+        listing: if asked.undecided { ListedVersions::Undecided } else { ListedVersions::Results },
         has_chart: false,
         newest_first: !asked.oldest_first,
     };
