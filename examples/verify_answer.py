@@ -5,7 +5,7 @@ Written from docs/format-proof.md, with verify_receipt.py beside it for signatur
 of the number of entries that is printed. Exit 1: a file or argument is wrong. Exit 3: something does not match.
 """
 import argparse, bisect, os, re, sys
-from verify_receipt import (Checkpoint, Policy, check, check_inclusion, check_metadata, decimal, parse_leaf, sha256, show_key, sized,
+from verify_receipt import (Checkpoint, Policy, check, check_inclusion, check_metadata, decimal, parse_leaf, restore, sha256, show_key, sized,
                             unbase64)
 
 CLAIMS, KINDS, LAST = {1: "latest", 2: "history", 3: "list"}, {1: "put", 2: "delete", 3: "system"}, 2**64
@@ -135,7 +135,7 @@ def main():
     except (OSError, ValueError) as error:
         parser.error(error)
     try:
-        (claim, since, _, key, end), size, versions, opened, note = verify(text.decode(), policy, None, args.at, args.at is None)
+        (claim, since, _, key, end), size, versions, opened, note = verify(restore(text.decode()), policy, None, args.at, args.at is None)
         check(args.entry_key is None or claim != "list" and os.fsencode(args.entry_key) == key, "question: it is about another key")
         if value is not None:
             check(opened and opened[1], "value: the answer shows no version that a value can be compared with")

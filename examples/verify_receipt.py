@@ -185,6 +185,10 @@ def verify(text, policy):
     check(leaf, "the leaf is included but not understood: it is of a later format")
     return index, leaf, opening, note, cosigners
 
+def restore(text):
+    """Undoes what mail, forms and jq do to white space. The signature still decides."""
+    return text.strip(" \t\r\n\ufeff").replace("\r\n", "\n") + "\n"
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     [parser.add_argument(name) for name in ("receipt", "--vkey", "--policy", "--value", "--entry-key")]
@@ -198,7 +202,7 @@ def main():
     except (OSError, ValueError) as error:
         parser.error(error)
     try:
-        index, (kind, key, time, commitment), opening, note, cosigners = verify(receipt.decode(), policy)
+        index, (kind, key, time, commitment), opening, note, cosigners = verify(restore(receipt.decode()), policy)
         date = datetime.datetime.fromtimestamp(min(time, 2**47) // 1000, datetime.timezone.utc)
         print(f"key    {show_key(key)}\nindex  {index}\nkind   {kind}\ntime   {date} ({time} ms since 1970), by the ledger's clock")
         print(f"ledger {visible(note.origin)} (tree size {note.size}; cosigners {cosigners})")

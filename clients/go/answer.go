@@ -199,7 +199,7 @@ type NamedVersion struct {
 // VerifyAnswer verifies an answer offline: that it is the one to this question, as of the first `at` entries, and complete.
 func (t *Trust) VerifyAnswer(text string, asked Question, at uint64) ([]NamedVersion, error) {
 	plain := question{claim: uint64(asked.Claim), since: asked.Since, key: asked.Key, end: asked.End}
-	found, err := verifyAnswer(text, t.check, plain, &at, false)
+	found, err := verifyAnswer(restore(text), t.check, plain, &at, false)
 	if err != nil {
 		return nil, err
 	}

@@ -68,13 +68,15 @@ func (l *Ledger) Erase(ctx context.Context, order Order) (*Ordered, error) {
 }
 
 // OrderErasure sets or ends a hold, a rule of retention, the guard or a right, confirms a request, or runs retention.
-func (l *Ledger) OrderErasure(ctx context.Context, action Action, order Order) (*Ordered, error) {
+func (l *Ledger) OrderErasure(ctx context.Context, action Action, order Order) (_ *Ordered, err error) {
 	call, err := order.call(action)
 	// As a write, for its idempotency key.
 	write := &Write{Key: "erasure", IdempotencyKey: order.IdempotencyKey}
 	if err = cmp.Or(err, write.check()); err != nil {
 		return nil, err
 	}
+	progress := write.progress(nil)
+	defer func() { err = progress.label(err) }()
 	if err := l.meet(ctx); err != nil {
 		return nil, err
 	}
@@ -89,6 +91,7 @@ func (l *Ledger) OrderErasure(ctx context.Context, action Action, order Order) (
 	if order.DryRun {
 		return found, err
 	}
+	progress.isPartial = true
 	return found, unproved(err, write)
 }
 

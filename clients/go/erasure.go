@@ -142,12 +142,12 @@ func (v *Version) asErasure() (*Erasure, error) {
 // VerifyErasure checks without a network that the entry of `receipt` was erased by that of `erasure`. Unless `done` is
 // empty, its entry must report the erasure as carried out.
 func (t *Trust) VerifyErasure(receipt, erasure, done string) (*Erased, error) {
-	put, signed, err := verifyReceipt(receipt, t.check)
+	put, signed, err := verifyReceipt(restore(receipt), t.check)
 	if err != nil {
 		return nil, err
 	}
 	read := func(text string) (*Erasure, error) {
-		version, checkpoint, err := verifyReceipt(text, t.check)
+		version, checkpoint, err := verifyReceipt(restore(text), t.check)
 		if err != nil {
 			return nil, err
 		}

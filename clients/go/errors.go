@@ -28,7 +28,8 @@ func (e *Unreachable) Error() string {
 // Unwrap returns the cause, such as [context.Canceled].
 func (e *Unreachable) Unwrap() error { return e.Err }
 
-// Refused means that the ledger refused the request. Branch on Code, never on the text.
+// Refused means that the ledger refused the request. Branch on Code, never on the text. A write may be in the ledger even
+// so: ask [OutcomeOf].
 type Refused struct {
 	// Code is one of those in docs/api.md, or "status_502" and the like if no node of a ledger answered.
 	Code   string

@@ -3,7 +3,6 @@ package scribe
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -35,7 +34,7 @@ func (l *Ledger) Append(ctx context.Context, key string, events []any, options .
 		case string:
 			write.Value = []byte(event)
 		default:
-			write.Value, err = json.Marshal(event)
+			write.Value, err = marshalWhole(event)
 			write.ContentType = cmp.Or(write.ContentType, "application/json")
 		}
 		if err = cmp.Or(err, write.check()); err != nil {
@@ -57,7 +56,11 @@ func (l *Ledger) Append(ctx context.Context, key string, events []any, options .
 			err = version.failed("sent", fmt.Errorf("event %d is entry %d, not after the event before it", done, version.Index))
 		}
 		if err != nil {
-			return entries, endedAt(err, done, shared.IdempotencyKey)
+			whole := WriteOutcome{Outcome: Unknown, IdempotencyKey: shared.IdempotencyKey}
+			if done == 0 && OutcomeOf(err).Outcome == NotWritten {
+				whole.Outcome = NotWritten
+			}
+			return entries, attach(endedAt(err, done, shared.IdempotencyKey), whole)
 		}
 		if done, last = done+1, version.Index; erased == nil {
 			entries = append(entries, entry)
@@ -66,7 +69,7 @@ func (l *Ledger) Append(ctx context.Context, key string, events []any, options .
 	if done < len(writes) {
 		return entries, &OutcomeUnknown{shared.IdempotencyKey, fmt.Errorf("event %d has no result", done)}
 	}
-	return entries, erased
+	return entries, shared.progress(OutcomeOf(erased).Index).label(erased)
 }
 
 // endedAt is the error of Append after `done` events were verified. It must not say that nothing was written.
@@ -79,7 +82,7 @@ func endedAt(err error, done int, idempotencyKey string) error {
 	case errors.As(err, &refused):
 		named := *refused
 		named.Operation = &done
-		named.Detail = fmt.Sprintf("event %d was refused; those before it are appended, and later ones may be: %s", done, refused.Detail)
+		named.Detail = fmt.Sprintf("event %d was refused; those before it are appended: %s", done, refused.Detail)
 		return &named
 	case done > 0 && !errors.As(err, new(*VerificationFailed)):
 		return &OutcomeUnknown{idempotencyKey, err}

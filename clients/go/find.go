@@ -77,7 +77,10 @@ type finding struct {
 // AllVersions finds each version that ever matched, not only current ones.
 func AllVersions() FindOption { return func(f *finding) { f.all = true } }
 
-// Since is the first event time of a search.
+// FromTime is the first event time of a search.
+func FromTime(moment time.Time) FindOption { return Since(moment) }
+
+// Since is another name of [FromTime].
 func Since(moment time.Time) FindOption { return func(f *finding) { f.since = &moment } }
 
 // Until is the first event time after the period of a search.

@@ -109,6 +109,11 @@ type Forgotten struct {
 	Notes             []string
 	// Partial says that the order has further entries, which the caller may not see.
 	Partial bool
+	// OtherPlaces says that the order also has entries outside these places. Nothing is said of what stays there.
+	OtherPlaces bool
+	// MayKeepVersions says that the archive's store may keep old versions of its objects, with the erased values. Its
+	// operator must delete them.
+	MayKeepVersions bool
 }
 
 // NotForgotten means that [Ledger.Forget] has found nothing, or that values stay which no hold keeps.
@@ -135,13 +140,13 @@ func (l *Ledger) Forget(ctx context.Context, reference string, places Places, op
 	}
 	plan, err := l.PlanForget(ctx, reference, places)
 	if err != nil {
-		return nil, err
+		return nil, orderProgress(reference).label(err)
 	}
 	return l.ForgetPlanned(ctx, plan, options)
 }
 
 // ForgetPlanned is [Ledger.Forget] for a plan that you have shown. It erases no more than that.
-func (l *Ledger) ForgetPlanned(ctx context.Context, plan *ForgetPlan, options ForgetOptions) (*Forgotten, error) {
+func (l *Ledger) ForgetPlanned(ctx context.Context, plan *ForgetPlan, options ForgetOptions) (_ *Forgotten, err error) {
 	if err := options.check(); err != nil || plan == nil || plan.order == nil {
 		return nil, cmp.Or(err, invalid("the plan must come from PlanForget"))
 	}
@@ -150,6 +155,9 @@ func (l *Ledger) ForgetPlanned(ctx context.Context, plan *ForgetPlan, options Fo
 	if err != nil {
 		return nil, err
 	}
+	progress := orderProgress(reference)
+	progress.isPartial = status.State != "none"
+	defer func() { err = progress.label(err) }()
 	stopped := func(reason, file, why string) (*Forgotten, error) {
 		return nil, &NotForgotten{reason, status, file, shown("order " + reference + " " + why)}
 	}
@@ -172,7 +180,7 @@ func (l *Ledger) ForgetPlanned(ctx context.Context, plan *ForgetPlan, options Fo
 	case file == "":
 		return stopped("nothing_found", "", strings.Join(append([]string{"has found nothing"}, plan.Notes...), "; "))
 	}
-	return &Forgotten{file, status.Values, remains.Undecided, remains.Held, plan.Notes, status.Partial}, nil
+	return &Forgotten{file, status.Values, remains.Undecided, remains.Held, plan.Notes, status.Partial, remains.OtherPlaces, remains.mayKeepVersions}, nil
 }
 
 // PlanForget finds what [Ledger.Forget] would erase, and what would stay, by the node's word. It writes nothing.
@@ -264,8 +272,15 @@ func (p Places) request(reference string) (map[string]any, error) {
 		}
 		searches = append(searches, search)
 	}
-	mayLack := append([]string{}, p.MayLack...)
+	mayLack := []string{}
+	for _, name := range p.MayLack {
+		mayLack = append(mayLack, text("a field", name))
+	}
 	return map[string]any{"reference": reference, "keys_base64": keys, "prefixes": prefixes, "searches": searches, "may_lack": mayLack}, err
+}
+
+func orderProgress(reference string) writeProgress {
+	return writeProgress{idempotencyKey: reference, mayBeRepeat: true}
 }
 
 func orderUnknown(reference string, last error) error {
@@ -279,7 +294,7 @@ func (l *Ledger) sendOrder(ctx context.Context, reference string, body map[strin
 	body["reference"] = reference
 	status := &OrderStatus{}
 	if err := l.callLong(ctx, "orders", body, reference, status); err != nil {
-		return nil, err
+		return nil, orderProgress(reference).label(err)
 	}
 	if status.Reference != reference {
 		return nil, orderUnknown(reference, unexpected("the answer is not the status of this order"))

@@ -37,6 +37,9 @@ func TestForget(t *testing.T) { // [FORGET-1]
 	if _, err := ledger.Get(ctx, "audit/b"); asErased(err) == nil || plan.Values != 3 || gone.Values != 4 || gone.Held[0].Reference != "TAX" {
 		t.Errorf("found %v, %+v, %+v", err, plan, gone)
 	}
+	if part := must(ledger.Forget(ctx, "T-1", Places{Keys: places.Keys}, ForgetOptions{}))(t); !part.OtherPlaces || gone.OtherPlaces || gone.MayKeepVersions {
+		t.Errorf("found %+v, %+v", part, gone)
+	}
 
 	places = Places{Keys: []string{"guarded"}}
 	must(ledger.OrderErasure(ctx, ActionGuard, Order{Age: time.Millisecond}))(t)
@@ -89,14 +92,14 @@ func TestForgetWithWrongAnswersAndArguments(t *testing.T) { // [FORGET-2] [FORGE
 	}
 	other, earlier, whole := file("T-0", "a"), file("T-1", "b"), file("T-1", "c")
 	one, two, done := whole[0], whole[1], whole[2]
-	if gone := must(forget("files", page(one, `"next":"x"`), page(two+done, `"remains":{}`)))(t); gone.File != one+two+done {
+	if gone := must(forget("files", page(one, `"next":"x"`), page(two+done, `"remains":{"other_places":true}`)))(t); gone.File != one+two+done {
 		t.Errorf("found %+v", gone)
 	}
 	for at, text := range []string{"", earlier[0] + earlier[1], one + two, two + done, two + two + done,
 		strings.ReplaceAll(other[0], "T-0", "T-1") + two + done,
 		one + two + strings.ReplaceAll(earlier[1], `"lines":2`, `"lines":3`),
 		one + two + strings.ReplaceAll(done, `"left":0`, `"left":1`)} {
-		if _, err := forget("files", page(text, `"remains":{}`)); stepOf(t, err) != "erasure" {
+		if _, err := forget("files", page(text, `"remains":{"other_places":true}`)); stepOf(t, err) != "erasure" {
 			t.Errorf("file %d: found %v", at, err)
 		}
 	}

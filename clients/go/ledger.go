@@ -7,7 +7,7 @@
 //
 // Errors are of six types, by what one does next: [Unreachable], [Refused], [VerificationFailed], [OutcomeUnknown],
 // [InvalidArgument] and [UnexpectedAnswer]. [NeedsNewerVersion] is a format that this package does not know. [Erased] is a value
-// that is proved to be gone. [ErrNotFound] is for [errors.Is].
+// that is proved to be gone. [ErrNotFound] is for [errors.Is]. [OutcomeOf] says what became of a write that failed.
 package scribe
 
 import (
@@ -19,8 +19,10 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 )
@@ -56,6 +58,7 @@ type settings struct {
 	addresses       []string
 	trust, firstUse string
 	trusts          int
+	isVKey          bool
 	pinFile, token  string
 	deadline        time.Duration
 }
@@ -63,9 +66,9 @@ type settings struct {
 // An Option says how to connect.
 type Option func(*settings)
 
-// VKey trusts the ledger that has this verifier key: the text, not the name of its file. `scribe serve` prints it. Get it
+// VKey trusts the ledger that has this verifier key: the text, or the name of its file. `scribe serve` prints it. Get it
 // from the ledger's operator, not from the node that is asked.
-func VKey(key string) Option { return func(s *settings) { s.trust = key; s.trusts++ } }
+func VKey(key string) Option { return func(s *settings) { s.trust = key; s.isVKey = true; s.trusts++ } }
 
 // Policy trusts what this text says: whose signatures are needed, such as those of a majority of nodes.
 func Policy(text string) Option { return func(s *settings) { s.trust = text; s.trusts++ } }
@@ -104,6 +107,11 @@ func Connect(address string, options ...Option) (*Ledger, error) {
 		return nil, err
 	}
 	ledger := &Ledger{client: &client{nodes: nodes, deadline: chosen.deadline}, pinFile: chosen.pinFile, turn: make(chan struct{}, 1)}
+	if chosen.isVKey {
+		if chosen.trust, err = readVKey(chosen.trust); err != nil {
+			return nil, err
+		}
+	}
 	if chosen.firstUse != "" {
 		if chosen.trust, err = ledger.client.firstUse(chosen.firstUse); err != nil {
 			return nil, err
@@ -119,6 +127,22 @@ func Connect(address string, options ...Option) (*Ledger, error) {
 		return nil, err
 	}
 	return ledger, nil
+}
+
+var keyIDForm = regexp.MustCompile(`\+[0-9a-f]{8}\+`)
+
+// readVKey returns a verifier key, or the one in this file. Text in the form of a key is never taken for a file's name.
+func readVKey(given string) (string, error) {
+	if keyIDForm.MatchString(given) {
+		return given, nil
+	}
+	text, err := os.ReadFile(given)
+	if err != nil {
+		// The error does not repeat the text, which may be a token in the wrong place.
+		return "", invalid("VKey takes a verifier key, <name>+<key id>+<base64>, or the name of a file with one, found neither (%v); "+
+			"hint: the ledger's operator has the key", errors.Unwrap(err))
+	}
+	return strings.TrimPrefix(string(text), "\ufeff"), nil
 }
 
 // firstUse returns the key in the file. The first time it asks the node, and stores the key before it is used.
@@ -319,7 +343,7 @@ func (l *Ledger) Checkpoint(ctx context.Context) (*Checkpoint, error) {
 // Verify checks a receipt that was kept with its value, see [Entry.Save]. The node is asked only for the proof that the
 // receipt's checkpoint is part of the history which this client knows. [Trust.Verify] needs no node.
 func (l *Ledger) Verify(ctx context.Context, key string, value []byte, receipt string) (*Entry, error) {
-	version, err := l.verify(ctx, key, receipt, nil)
+	version, err := l.verify(ctx, key, restore(receipt), nil)
 	if err != nil {
 		return nil, err
 	}

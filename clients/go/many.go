@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"math"
 	"net/http"
 	"slices"
@@ -36,7 +37,7 @@ func Progress(tell func(done int)) ManyOption { return func(m *many) { m.progres
 func SendAhead() ManyOption { return func(m *many) { m.ahead = true } }
 
 // PutMany appends any number of writes in their order, and yields their results in the same order, verified. It reads up
-// to 1,000 writes ahead and sends them together; they are not one transaction.
+// to 1,000 writes ahead and sends them together; they are not one transaction. Nothing is sent unless you range over the results.
 //
 // A write that is refused yields an error, and the others go on. A write that could only be appended after a later write
 // of the same key is refused, too: what was written last stays the newest.
@@ -44,11 +45,17 @@ func SendAhead() ManyOption { return func(m *many) { m.ahead = true } }
 // After an error that holds for all, such as a full disk or no node until the deadline, the sequence ends. Writes without
 // a result were not sent.
 func (l *Ledger) PutMany(ctx context.Context, writes iter.Seq[Write], options ...ManyOption) iter.Seq2[*Entry, error] {
-	chosen := many{progress: func(int) {}}
+	chosen := many{}
 	for _, option := range options {
-		option(&chosen)
+		if option != nil {
+			option(&chosen)
+		}
 	}
 	return func(yield func(*Entry, error) bool) {
+		if writes == nil {
+			yield(nil, invalid("PutMany takes a sequence of writes, found nil; hint: use slices.Values"))
+			return
+		}
 		next, stop := iter.Pull(writes)
 		defer stop()
 		var held *line
@@ -102,11 +109,14 @@ func (l *Ledger) PutMany(ctx context.Context, writes iter.Seq[Write], options ..
 					return
 				}
 				done++
-				if !yield(line.entry, line.err) {
+				if !yield(line.entry, line.progress().label(line.err)) {
 					return
 				}
 			}
-			if chosen.progress(done); !goOn {
+			if chosen.progress != nil {
+				chosen.progress(done)
+			}
+			if !goOn {
 				return
 			}
 		}
@@ -157,8 +167,16 @@ type line struct {
 	err   error
 }
 
+func (l *line) progress() writeProgress {
+	if l.appended == nil {
+		return l.write.progress(nil)
+	}
+	return l.write.progress(&l.appended.Index)
+}
+
 func newLine(write Write) *line {
-	// The caller may use the value's memory again before it is verified.
+	// The caller may use the value's memory and the map again before they are verified.
+	write.Metadata = maps.Clone(write.Metadata)
 	write.Value = bytes.Clone(write.Value)
 	made := &line{write: &write}
 	if made.err = write.check(); made.err != nil {

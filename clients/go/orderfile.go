@@ -14,19 +14,26 @@ import (
 type remainingValues struct {
 	Held            []HeldPart
 	Left, Undecided uint64
+	OtherPlaces     bool `json:"other_places"`
+	// The verified done entry says this, not the page.
+	mayKeepVersions bool
 }
 
-type orderFileEnd struct{ Lines, Left, Undecided uint64 }
+type orderFileEnd struct {
+	Lines, Left, Undecided uint64
+	OtherPlaces            bool `json:"other_places"`
+}
 
 // An orderFileCheck checks that lines make up the file of one order. docs/format-erasure.md has the format.
 type orderFileCheck struct {
 	reference string
 	// The erase entry that must still come, or 0.
-	awaited, lines uint64
-	newest         *Erasure
-	holds          []uint64
-	isDone         bool
-	end            *orderFileEnd
+	awaited, lines  uint64
+	newest          *Erasure
+	holds           []uint64
+	isDone          bool
+	mayKeepVersions bool
+	end             *orderFileEnd
 }
 
 // awaitFile waits until the order's newest erase entry is done, and returns the verified file.
@@ -63,6 +70,7 @@ func (l *Ledger) awaitFile(ctx context.Context, order *plannedOrder, newest uint
 		}
 		file.WriteString(page.Text)
 		if page.Remains != nil {
+			page.Remains.mayKeepVersions = check.mayKeepVersions
 			return file.String(), page.Remains, check.finish(page.Remains)
 		}
 		asked["cursor"] = page.Next
@@ -102,6 +110,7 @@ func (c *orderFileCheck) add(ctx context.Context, l *Ledger, text string) error 
 		c.holds = append(c.holds, entry.Index)
 	case entry.Action == ActionDone && c.newest != nil:
 		fits, c.isDone = fits && entry.checkDone(c.newest) == nil, true
+		c.mayKeepVersions = entry.InArchive == "may_keep_versions"
 	default:
 		fits = fits && (entry.Ground == "request" || entry.Ground == "again") && entry.Reference == c.reference && !entry.Requested &&
 			(c.newest == nil || c.newest.Index < entry.Index)
@@ -120,7 +129,7 @@ func (c *orderFileCheck) finish(remains *remainingValues) error {
 	if c.awaited != 0 || c.isDone != (c.newest != nil) || c.lines > 0 && (c.end == nil || c.end.Lines != c.lines) {
 		return wrongFile("lacks a line")
 	}
-	agrees := c.lines == 0 || c.end.Left == remains.Left && c.end.Undecided == remains.Undecided
+	agrees := c.lines == 0 || c.end.Left == remains.Left && c.end.Undecided == remains.Undecided && c.end.OtherPlaces == remains.OtherPlaces
 	if !agrees || !slices.EqualFunc(c.holds, remains.Held, func(index uint64, held HeldPart) bool { return index == held.Hold }) {
 		return wrongFile("and the node disagree on what stays")
 	}

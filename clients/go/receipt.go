@@ -134,8 +134,13 @@ func (v *Version) failed(step string, err error) error {
 // Verify checks a receipt without a network: that its entry is under a checkpoint which this trust accepts. Then call
 // [Version.CheckKey] and [Version.Open]: a receipt for another entry is valid, too.
 func (t *Trust) Verify(receipt string) (*Version, error) {
-	version, _, err := verifyReceipt(receipt, t.check)
+	version, _, err := verifyReceipt(restore(receipt), t.check)
 	return version, err
+}
+
+// restore undoes what mail, forms and jq do to the white space of a receipt or an answer. The signature still decides.
+func restore(proof string) string {
+	return strings.ReplaceAll(strings.Trim(proof, " \t\r\n\ufeff"), "\r\n", "\n") + "\n"
 }
 
 var versionLines = regexp.MustCompile(`^c2sp\.org/tlog-proof@v([1-9][0-9]{0,8})\n(?:extra ([A-Za-z0-9+/]{4}))?`)

@@ -40,6 +40,9 @@ type failure struct {
 	after time.Duration
 }
 
+// A passingFailure is attached to the error of a read whose attempts only the deadline has ended.
+type passingFailure struct{}
+
 // A problem is the body of a refusal.
 type problem struct {
 	Type         string
@@ -55,6 +58,7 @@ type problem struct {
 	ErasedBy     uint64 `json:"erased_by"`
 	Lost         bool
 	FilterAt     *[2]int `json:"filter_at"`
+	FirstOutcome Outcome `json:"first_outcome"`
 }
 
 func (p *problem) refused() *Refused {
@@ -80,6 +84,9 @@ func (p *problem) failure() *failure {
 	}
 	if p.Status < 500 || p.Status == http.StatusServiceUnavailable {
 		found.effect = effectNone
+	}
+	if p.FirstOutcome != "" {
+		found.err = attach(found.err, p.FirstOutcome)
 	}
 	switch p.Code {
 	case "condition_failed", "erased", "idempotency_mismatch":
@@ -118,9 +125,12 @@ func (c *client) retry(ctx context.Context, idempotencyKey string, attempt func(
 		}
 		switch {
 		case failure.doubted && len(pauses.doubters) < pauses.nodes && hasCode(failure.err, "future"):
-			return &Unreachable{fmt.Errorf("one node is behind what this client has verified, and no other answers: %v", failure.err)}
+			behind := fmt.Errorf("one node is behind what this client has verified, and no other answers: %v", failure.err)
+			return attach(&Unreachable{behind}, passingFailure{})
 		case idempotencyKey == "" && failure.retryable && ctx.Err() != nil:
 			return &Unreachable{ctx.Err()}
+		case idempotencyKey == "" && failure.retryable:
+			return attach(failure.err, passingFailure{})
 		case idempotencyKey == "":
 			return failure.err
 		case appended != nil:

@@ -67,7 +67,7 @@ func (t *Transaction) add(kind string, write *Write) *Transaction {
 
 // Commit sends all operations, and returns a verified entry for each put and delete, in their order. It takes
 // [IdempotencyKey] and [Archived]. If a condition fails, nothing is written, and [Refused] names the Operation.
-func (t *Transaction) Commit(ctx context.Context, options ...WriteOption) ([]*Entry, error) {
+func (t *Transaction) Commit(ctx context.Context, options ...WriteOption) (_ []*Entry, err error) {
 	whole := newWrite(&Write{Key: "transaction"}, options)
 	switch {
 	case t.err != nil:
@@ -81,6 +81,8 @@ func (t *Transaction) Commit(ctx context.Context, options ...WriteOption) ([]*En
 	if err := whole.check(); err != nil {
 		return nil, err
 	}
+	progress := whole.progress(nil)
+	defer func() { err = progress.label(err) }()
 	call, err := jsonCall("/v1/transactions", map[string]any{"operations": t.operations})
 	if err != nil {
 		return nil, err
@@ -102,6 +104,7 @@ func (t *Transaction) Commit(ctx context.Context, options ...WriteOption) ([]*En
 	if err := json.Unmarshal(text, &answer); err != nil || len(answer.Entries) != len(t.writes) {
 		return nil, &OutcomeUnknown{whole.IdempotencyKey, unexpected("the answer does not have %d results", len(t.writes))}
 	}
+	progress.index = &answer.Entries[0].Index
 	whole.replayed = header.Get("Scribe-Replayed") == "true"
 	var named []*Listed
 	for at, write := range t.writes {

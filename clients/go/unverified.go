@@ -1,6 +1,7 @@
 package scribe
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -50,7 +51,7 @@ func (u Unverified) Get(ctx context.Context, key string, options ...ReadOption) 
 // Put appends a value and returns when it is durable on a majority of nodes, before a checkpoint covers it.
 // [Appended.Verify] verifies it later. With [Archived] it returns when the archive holds the entry.
 func (u Unverified) Put(ctx context.Context, key string, value []byte, options ...WriteOption) (*Appended, error) {
-	return u.ledger.append(ctx, newWrite(&Write{Key: key, Value: value}, options), "appended")
+	return u.ledger.append(ctx, newWrite(&Write{Key: key, Value: bytes.Clone(value)}, options), "appended")
 }
 
 // Delete appends a tombstone, as [Unverified.Put] appends a value.
@@ -81,18 +82,16 @@ func (u Unverified) Entries(ctx context.Context, from uint64) iter.Seq2[*Listed,
 
 // Watch follows the ledger as [Ledger.Watch] does, without waiting for proofs. Erased versions are left out.
 func (u Unverified) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[*Listed, error] {
+	begin := u.ledger.client.beginWatch(ctx, options)
 	return func(yield func(*Listed, error) bool) {
-		stopped := false
-		watch := newWatch(options)
-		stream, err := u.ledger.client.span(ctx, watch)
-		if err == nil {
-			err = u.ledger.client.follow(ctx, watch.prefix, stream, func(entry *Listed) bool {
-				stopped = entry.ErasedBy == 0 && !yield(entry, nil)
-				return !stopped
-			})
-		}
-		if !stopped && err != nil {
+		watch, stream, err := begin()
+		if err != nil {
 			yield(nil, err)
+			return
+		}
+		err = u.ledger.client.follow(ctx, watch, stream, func(entry *Listed) bool { return entry.ErasedBy != 0 || yield(entry, nil) })
+		if err != nil {
+			yield(nil, attach(err, watchPosition(stream.next)))
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -20,7 +21,8 @@ const (
 	// A node breaks its silence every 15 seconds.
 	watchTimeout = 35 * time.Second
 	// Most entries of a watch that are verified together.
-	watchBatch = 100
+	watchBatch  = 100
+	outagePause = 400 * time.Millisecond
 )
 
 // A WatchOption says what to watch.
@@ -30,10 +32,34 @@ type watching struct {
 	from     *uint64
 	untilNow bool
 	prefix   string
+	key      *string
 	onErased func(*Erased)
+	// Set once a node has answered. Before that, silence may be a wrong address.
+	hasAnswer atomic.Bool
 }
 
-// From begins with the entry at this index. Without it, a watch begins with the next new entry.
+func (w *watching) isFiltered() bool { return w.prefix != "" || w.key != nil }
+
+func (w *watching) covers(key string) bool {
+	return strings.HasPrefix(key, w.prefix) && (w.key == nil || key == *w.key)
+}
+
+type watchPosition uint64
+
+// NextIndex says where the watch stopped that yielded this error: pass the index to [FromIndex] to continue. It reports
+// false if the watch never knew its first index.
+func NextIndex(err error) (uint64, bool) {
+	index, ok := attached[watchPosition](err)
+	return uint64(index), ok
+}
+
+// Key follows one key, in place of a prefix. It needs only the right to read that key.
+func Key(key string) WatchOption { return func(w *watching) { w.key = &key } }
+
+// FromIndex begins with the entry at this index. Without it, a watch begins at its call.
+func FromIndex(index uint64) WatchOption { return From(index) }
+
+// From is another name of [FromIndex].
 func From(index uint64) WatchOption { return func(w *watching) { w.from = &index } }
 
 // UntilNow ends a watch with the newest entry that the ledger has when the watch begins. Without [From], it begins with the
@@ -54,28 +80,64 @@ func newWatch(options []WatchOption) *watching {
 	return watch
 }
 
+// beginWatch asks at once where a watch begins. The first loop over the watch gets that answer, and a later one begins anew.
+func (c *client) beginWatch(ctx context.Context, options []WatchOption) func() (*watching, *eventStream, error) {
+	begin := func() (*watching, *eventStream, error) {
+		watch := newWatch(options)
+		stream, err := c.span(ctx, watch)
+		if err != nil && watch.from != nil {
+			err = attach(err, watchPosition(*watch.from))
+		}
+		return watch, stream, err
+	}
+	watch, stream, err := begin()
+	var isTaken atomic.Bool
+	return func() (*watching, *eventStream, error) {
+		if isTaken.Swap(true) {
+			return begin()
+		}
+		return watch, stream, err
+	}
+}
+
+// outlast repeats a read for as long as an outage lasts. A watch with an end keeps its deadline.
+func (c *client) outlast(ctx context.Context, watch *watching, read func() error) error {
+	for {
+		err := read()
+		if _, mayPass := attached[passingFailure](err); !mayPass || !watch.hasAnswer.Load() || watch.untilNow || c.deadline <= 0 {
+			return err
+		}
+		if !sleep(ctx, outagePause) {
+			return &Unreachable{ctx.Err()}
+		}
+	}
+}
+
 // Watch yields entries in the order of the ledger, each verified, tombstones included: past ones with [From], then new
 // ones as they come. After a lost connection it goes on at the next node, without a gap or a repetition. Without [UntilNow]
-// it ends with an error: when the context ends, when the ledger refuses, or when no node can be reached until the deadline.
+// it outlasts any outage once a node has answered. It ends with an error when the context ends, the ledger refuses, or a
+// proof is wrong; [NextIndex] says where. The call itself asks the node where "now" is.
 //
-// Without [Prefix] it is proved that no entry is missing. With a prefix, that is the node's word.
+// Without [Prefix] and [Key] it is proved that no entry is missing. Otherwise that is the node's word.
 func (l *Ledger) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[*Entry, error] {
+	begin := l.client.beginWatch(ctx, options)
 	return func(yield func(*Entry, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		watch, known := newWatch(options), l.client.known.Load()
-		stream, err := l.client.span(ctx, watch)
+		known := l.client.known.Load()
+		watch, stream, err := begin()
 		if err != nil {
 			yield(nil, err)
 			return
 		}
 		accounted, end := stream.next, stream.end
+		stop := func(err error) { yield(nil, attach(err, watchPosition(accounted))) }
 		// Entries that came while others were verified are verified together.
 		events := make(chan *Listed, watchBatch)
 		var ended error
 		go func() {
 			defer close(events)
-			ended = l.client.follow(ctx, watch.prefix, stream, func(entry *Listed) bool {
+			ended = l.client.follow(ctx, watch, stream, func(entry *Listed) bool {
 				select {
 				case events <- entry:
 					return true
@@ -92,37 +154,47 @@ func (l *Ledger) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[*E
 			for range min(len(events), watchBatch-1) {
 				batch = append(batch, <-events)
 			}
-			versions, failed := l.prove(ctx, batch)
+			var versions []*Version
+			failed := l.client.outlast(ctx, watch, func() (err error) {
+				versions, err = l.prove(ctx, batch)
+				return err
+			})
 			for at, version := range versions {
-				entry, err := l.openListed(ctx, version, batch[at])
+				var entry *Entry
+				err := l.client.outlast(ctx, watch, func() (err error) {
+					entry, err = l.openListed(ctx, version, batch[at])
+					return err
+				})
 				erased := asErased(err)
 				if erased != nil {
 					err = nil
 				}
-				if err == nil && !strings.HasPrefix(version.Key, watch.prefix) {
-					err = version.failed("question", fmt.Errorf("the key of entry %d has another prefix", version.Index))
+				if err == nil && !watch.covers(version.Key) {
+					err = version.failed("question", fmt.Errorf("the key of entry %d is not watched", version.Index))
 				}
-				if err == nil && watch.prefix == "" {
-					err = l.account(ctx, accounted, version.Index)
+				if err == nil && !watch.isFiltered() {
+					err = l.client.outlast(ctx, watch, func() error { return l.account(ctx, accounted, version.Index) })
 				}
-				if accounted = version.Index + 1; err != nil {
-					entry = nil
-				} else if erased != nil {
+				if err != nil {
+					stop(err)
+					return
+				}
+				if accounted = version.Index + 1; erased != nil {
 					if watch.onErased != nil {
 						watch.onErased(erased)
 					}
 					continue
 				}
-				if !yield(entry, err) || err != nil {
+				if !yield(entry, nil) {
 					return
 				}
 			}
 			if failed != nil {
-				yield(nil, failed)
+				stop(failed)
 				return
 			}
 		}
-		if ended == nil && watch.prefix == "" && accounted < end {
+		if ended == nil && !watch.isFiltered() && accounted < end {
 			// Beyond all that is signed or known, even the size was the node's word.
 			var signed *Checkpoint
 			if signed, ended = l.Checkpoint(ctx); ended == nil {
@@ -130,7 +202,7 @@ func (l *Ledger) Watch(ctx context.Context, options ...WatchOption) iter.Seq2[*E
 			}
 		}
 		if ended != nil {
-			yield(nil, ended)
+			stop(ended)
 		}
 	}
 }
@@ -150,12 +222,16 @@ func (l *Ledger) openListed(ctx context.Context, version *Version, listed *Liste
 // span says where a watch begins and ends. That is known from the start, so that nothing is left out if the first
 // connection breaks.
 func (c *client) span(ctx context.Context, watch *watching) (*eventStream, error) {
+	if key := watch.key; key != nil && (watch.prefix != "" || len(*key) == 0 || len(*key) > 1024) {
+		return nil, invalid("a watch takes a Prefix or a Key of 1 to 1024 bytes, found %d bytes of prefix and %d of key; "+
+			"hint: open one watch for each", len(watch.prefix), len(*key))
+	}
 	stream := &eventStream{end: math.MaxUint64}
 	var err error
 	if watch.untilNow {
-		stream.end, err = c.now(ctx, watch.prefix)
+		stream.end, err = c.now(ctx, watch)
 	} else if watch.from == nil {
-		stream.next, err = c.now(ctx, watch.prefix)
+		stream.next, err = c.now(ctx, watch)
 	}
 	if watch.from != nil {
 		stream.next = *watch.from
@@ -164,9 +240,13 @@ func (c *client) span(ctx context.Context, watch *watching) (*eventStream, error
 }
 
 // now returns the ledger's size. A list is linearizable, and needs the same right as a watch. The size in /v1/ledger may lag.
-func (c *client) now(ctx context.Context, prefix string) (uint64, error) {
+func (c *client) now(ctx context.Context, watch *watching) (uint64, error) {
 	call, known := newCall(http.MethodGet, "/v1/keys"), c.known.Load()
-	call.query.Set("prefix", prefix)
+	call.query.Set("prefix", watch.prefix)
+	if watch.key != nil {
+		call.query.Set("start", *watch.key)
+		call.query.Set("end", *watch.key)
+	}
 	call.query.Set("limit", "1")
 	var size uint64
 	read := func(response *http.Response) *failure {
@@ -187,12 +267,13 @@ func (c *client) now(ctx context.Context, prefix string) (uint64, error) {
 		return nil
 	}
 	err := c.retry(ctx, "", func() *failure { return c.attempt(ctx, call, read) })
+	watch.hasAnswer.Store(err == nil)
 	return size, err
 }
 
 // follow calls emit for each entry of a watch but the ledger's own. The error is nil if emit returned false, or the watch
 // is at its end.
-func (c *client) follow(ctx context.Context, prefix string, stream *eventStream, emit func(*Listed) bool) error {
+func (c *client) follow(ctx context.Context, watch *watching, stream *eventStream, emit func(*Listed) bool) error {
 	if stream.next >= stream.end {
 		return nil
 	}
@@ -201,8 +282,10 @@ func (c *client) follow(ctx context.Context, prefix string, stream *eventStream,
 		call.patience = watchTimeout
 		call.header.Set("Accept", "text/event-stream")
 		call.query.Set("from", strconv.FormatUint(stream.next, 10))
-		if prefix != "" {
-			call.query.Set("prefix", prefix)
+		if watch.key != nil {
+			call.query.Set("key", *watch.key)
+		} else if watch.prefix != "" {
+			call.query.Set("prefix", watch.prefix)
 		}
 		if stream.lastID != "" {
 			// The node checks that its ledger still has this entry.
@@ -210,10 +293,13 @@ func (c *client) follow(ctx context.Context, prefix string, stream *eventStream,
 		}
 		var response *http.Response
 		opened := func(found *http.Response) *failure { response = found; return nil }
-		err := c.retry(ctx, "", func() *failure { return c.attempt(ctx, call, opened) })
+		err := c.outlast(ctx, watch, func() error {
+			return c.retry(ctx, "", func() *failure { return c.attempt(ctx, call, opened) })
+		})
 		if err != nil {
 			return err
 		}
+		watch.hasAnswer.Store(true)
 		before, current := stream.next, c.current.Load()
 		err = stream.read(response, emit)
 		response.Body.Close()

@@ -36,6 +36,8 @@ type Write struct {
 	ifAbsent bool
 	ifIndex  *uint64
 	archived bool
+	// What was wrong with an option or a JSON value.
+	invalid error
 
 	// The client made the idempotency key, so no earlier call can have appended the write.
 	isNew bool
@@ -122,6 +124,10 @@ func (l *Ledger) Delete(ctx context.Context, key string, options ...WriteOption)
 
 func newWrite(write *Write, options []WriteOption) *Write {
 	for _, option := range options {
+		if option == nil {
+			write.invalid = invalid("an option of a write is not nil; hint: leave it out")
+			continue
+		}
 		option(write)
 	}
 	return write
@@ -133,7 +139,7 @@ func (l *Ledger) write(ctx context.Context, write *Write) (*Entry, error) {
 		return nil, err
 	}
 	entry, err := appended.Verify(ctx)
-	return entry, unproved(err, write)
+	return entry, write.progress(&appended.Index).label(unproved(err, write))
 }
 
 // meet finds a wrong address or key before the first write: another ledger would keep the write for ever. The node's word
@@ -181,7 +187,8 @@ type Appended struct {
 }
 
 // Verify waits until a signed checkpoint covers the entry, and verifies that the entry is what was sent.
-func (a *Appended) Verify(ctx context.Context) (*Entry, error) {
+func (a *Appended) Verify(ctx context.Context) (_ *Entry, err error) {
+	defer func() { err = a.write.progress(&a.Index).label(err) }()
 	versions, err := a.ledger.proveWith(ctx, []*Listed{{Key: a.write.Key, Index: a.Index}}, a.came)
 	if err != nil {
 		return nil, asSent(err)
@@ -235,6 +242,9 @@ func (l *Ledger) compare(ctx context.Context, w *Write, version *Version) (*Entr
 
 // check finds what a node would refuse, or HTTP would change on the way. It gives the write an idempotency key.
 func (w *Write) check() error {
+	if w.invalid != nil {
+		return w.invalid
+	}
 	if len(w.Key) == 0 || len(w.Key) > 1024 {
 		return invalid("a key has 1 to 1024 bytes, found %d", len(w.Key))
 	}
@@ -271,10 +281,11 @@ func (w *Write) check() error {
 }
 
 // append sends a write, and again under the same idempotency key until its outcome is known.
-func (l *Ledger) append(ctx context.Context, write *Write, wait string) (*Appended, error) {
+func (l *Ledger) append(ctx context.Context, write *Write, wait string) (_ *Appended, err error) {
 	if err := write.check(); err != nil {
 		return nil, err
 	}
+	defer func() { err = write.progress(nil).label(err) }()
 	if wait != "appended" {
 		if err := l.meet(ctx); err != nil {
 			return nil, err

@@ -1,7 +1,11 @@
-import type { Trust, VerifiedReceipt } from './verify.js';
+import type { ErrorFields, Trust, VerifiedReceipt } from './verify.js';
+
+export type { ErrorFields } from './verify.js';
 
 /** A key or value: text travels as UTF-8. */
 export type Data = string | Uint8Array | ArrayBuffer;
+/** What is neither text nor bytes is stored as JSON. */
+export type Value = Data | object | number | boolean;
 
 /** A place that keeps one text, such as the browser's `localStorage`. */
 export interface Store {
@@ -16,7 +20,7 @@ export interface CallOptions {
 
 /** Exactly one of `vkey`, `policy` and `firstUse` is needed. */
 export interface ConnectOptions extends CallOptions {
-  /** The ledger's verifier key. */
+  /** The ledger's verifier key, or the name of a file with it. */
   vkey?: string;
   /** A policy (https://c2sp.org/tlog-policy): it may also ask for cosignatures. */
   policy?: string;
@@ -158,10 +162,14 @@ export interface QueryOptions extends CallOptions {
   /** The field with the event's time. Without it, the ledger's time counts. */
   time?: string;
   /** The first moment of the period. */
+  fromTime?: Moment;
+  /** Another name of `fromTime`. */
   from?: Moment;
   /** The first moment after the period. */
   until?: Moment;
   /** Only entries from this index on. */
+  fromIndex?: number;
+  /** Another name of `fromIndex`. */
   since?: number;
   /** Only entries that the ledger took from this moment on. */
   appendedSince?: Moment;
@@ -240,6 +248,8 @@ export interface FindOptions extends CallOptions {
   /** Each version that ever matched, not only current ones. */
   all?: boolean;
   /** The first event time. Text is a time with its zone, or a day in UTC such as `2026-03-01`. */
+  fromTime?: Date | string;
+  /** Another name of `fromTime`. */
   from?: Date | string;
   /** The first event time after the period. */
   until?: Date | string;
@@ -289,7 +299,7 @@ export interface CompleteMatches extends Matches {
 /** Collects operations, and sends nothing before `commit`. A key with a condition may appear only once. */
 export class Transaction {
   private constructor();
-  put(key: Data, value: Data, options?: Pick<PutOptions, 'contentType' | 'metadata' | 'ifAbsent' | 'ifIndex'>): this;
+  put(key: Data, value: Value, options?: Pick<PutOptions, 'contentType' | 'metadata' | 'ifAbsent' | 'ifIndex'>): this;
   delete(key: Data, options?: { ifIndex?: number }): this;
   /** A condition on a key that is not written. It leaves no entry, so that it held is the node's word. */
   check(key: Data, condition: { ifAbsent: true } | { ifIndex: number }): this;
@@ -297,8 +307,8 @@ export class Transaction {
   commit(options?: CallOptions & { idempotencyKey?: string; wait?: 'published' | 'archived' }): Promise<Included[]>;
 }
 
-export type Write =
-  | { key: Data; value: Data; contentType?: string; metadata?: Record<string, string>; idempotencyKey?: string; delete?: false }
+export type Write<V = Data> =
+  | { key: Data; value: V; contentType?: string; metadata?: Record<string, string>; idempotencyKey?: string; delete?: false }
   | { key: Data; delete: true; idempotencyKey?: string };
 
 export interface RefusedWrite {
@@ -388,7 +398,7 @@ export interface Places {
   /** The same for all keys below these names. Each ends in `/`. */
   prefixes?: readonly string[];
   /** As in a query, but without ages. The results go, and their keys stay. */
-  searches?: readonly { prefix: string; filter: string; time?: string; from?: Moment; until?: Moment }[];
+  searches?: readonly { prefix: string; filter: string; time?: string; fromTime?: Moment; from?: Moment; until?: Moment }[];
   /** Fields of the filters that are spelled right, although no event may have them. */
   mayLack?: readonly string[];
 }
@@ -444,6 +454,10 @@ export interface Forgotten {
   notes: string[];
   /** The order has further entries, which the caller may not see. */
   partial: boolean;
+  /** The order also has entries outside these places. Nothing is said of what stays there. */
+  otherPlaces: boolean;
+  /** The archive's store may keep old versions of its objects, with the erased values. Its operator must delete them. */
+  mayKeepVersions: boolean;
 }
 /** An erasure entry as docs/api.md describes it. */
 export interface ErasureView {
@@ -460,10 +474,19 @@ export function verifyErasure(
 
 export interface WatchOptions extends CallOptions {
   prefix?: Data;
-  /** The first index. Unless set, the watch begins with the next new entry, or with the first one if it is `untilNow`. */
+  /** One key, in place of a prefix. It needs only the right to read that key. */
+  key?: Data;
+  /** The first index. Unless set, the watch begins at the call, or with the first entry if it is `untilNow`. */
+  fromIndex?: number;
+  /** Another name of `fromIndex`. */
   from?: number;
   /** Ends the watch with the newest entry of now. */
   untilNow?: boolean;
+}
+
+export interface WatchStart {
+  /** Is fulfilled when the watch knows its first index. Later calls of the same client wait for that by themselves. */
+  readonly ready: Promise<void>;
 }
 
 /** A client that returns only what it verified. */
@@ -494,17 +517,20 @@ export class Ledger {
   ): Promise<Included[]>;
   /** Writes that take effect together or not at all. */
   transaction(): Transaction;
-  put(key: Data, value: Data, options: PutOptions & { wait: 'appended' }): Promise<Appended>;
-  put(key: Data, value: Data, options?: PutOptions & { wait?: 'published' | 'archived' }): Promise<Included>;
+  put(key: Data, value: Value, options: PutOptions & { wait: 'appended' }): Promise<Appended>;
+  put(key: Data, value: Value, options?: PutOptions & { wait?: 'published' | 'archived' }): Promise<Included>;
   delete(key: Data, options: WriteOptions & { wait: 'appended' }): Promise<Appended>;
   delete(key: Data, options?: WriteOptions & { wait?: 'published' | 'archived' }): Promise<Included>;
   /** Newest first, without values: `get(key, { index })` fetches one. That the list is complete is not proved. */
   history(key: Data, options?: AtOptions): AsyncGenerator<Included, void, void>;
-  /** Has no end unless it is `untilNow`: use `break`, `return()`, `signal` or `close()`. With a prefix, that no entry is missing is the node's word. */
+  /**
+   * Once a node has answered, it outlasts any outage, unless it is `untilNow`. End it with `break`, `return()`, `signal` or `close()`.
+   * An error has `nextIndex`. With a prefix or key, that no entry is missing is the node's word.
+   */
   watch(options?: WatchOptions & {
     /** Is called in place of yielding a version whose value is erased. */
     onErased?: (erased: Erased) => unknown;
-  }): AsyncGenerator<Included, void, void>;
+  }): AsyncGenerator<Included, void, void> & WatchStart;
   /**
    * Erases what no hold keeps of a person's data, for good, and waits until the bytes are gone. If anything else stays, it throws
    * `NotForgotten`. After that, or after `OutcomeUnknown`, the same call finishes the order.
@@ -532,7 +558,7 @@ export class Ledger {
   orderErasure(action: 'hold' | 'retain' | 'guard' | 'allow' | 'end' | 'confirm' | 'run', options?: RuleOptions): Promise<Ordered>;
   /** Yields a result for each write, in order. `done` counts those that were refused, too. */
   putMany(
-    writes: Iterable<Write> | AsyncIterable<Write>,
+    writes: Iterable<Write<Value>> | AsyncIterable<Write<Value>>,
     options?: CallOptions & {
       progress?: (done: number, total: number | null) => void;
       /** Sends the next part while one is verified. If you stop early, or a proof fails, that part may be appended too. */
@@ -541,7 +567,7 @@ export class Ledger {
   ): AsyncGenerator<Included | RefusedWrite, void, void>;
   checkpoint(options?: CallOptions): Promise<Checkpoint>;
   /** Verifies a receipt from anywhere, for this key and value if they are given. */
-  verify(receipt: string | Uint8Array, options?: CallOptions & { key?: Data; value?: Data }): Promise<Included>;
+  verify(receipt: string | Uint8Array, options?: CallOptions & { key?: Data; value?: Value }): Promise<Included>;
   /** Ends all calls and watches, as an aborted `signal` does. Later calls fail, too. */
   close(): void;
 }
@@ -558,10 +584,10 @@ export interface Unverified {
    */
   downloadSignedResult(path: string, prefix: string, filter?: string, options?: DownloadOptions): Promise<void>;
   find(prefix: string, field: string, value: FieldValue, options?: FindOptions): AsyncGenerator<Version & EventTime, void, void>;
-  erasures(options?: CallOptions & { from?: number; action?: Erasure['action'] }): AsyncGenerator<ErasureView, void, void>;
+  erasures(options?: CallOptions & { fromIndex?: number; from?: number; action?: Erasure['action'] }): AsyncGenerator<ErasureView, void, void>;
   erasureStatus(index: number, options?: CallOptions): Promise<ErasureView>;
-  entries(options?: CallOptions & { from?: number }): AsyncGenerator<Version, void, void>;
-  watch(options?: WatchOptions): AsyncGenerator<Version, void, void>;
+  entries(options?: CallOptions & { fromIndex?: number; from?: number }): AsyncGenerator<Version, void, void>;
+  watch(options?: WatchOptions): AsyncGenerator<Version, void, void> & WatchStart;
 }
 
 /** Asks a node only for `firstUse`. `checkpoint()` shows at once whether a node answers and has the trusted key. */
@@ -619,3 +645,11 @@ export class OutcomeUnknown extends Error {
 export class InvalidArgument extends Error {}
 /** The answer is not of this API, or of a newer version. */
 export class UnexpectedAnswer extends Error {}
+
+export interface Unreachable extends ErrorFields {}
+export interface Refused extends ErrorFields {}
+export interface NotForgotten extends ErrorFields {}
+export interface Erased extends ErrorFields {}
+export interface OutcomeUnknown extends ErrorFields {}
+export interface InvalidArgument extends ErrorFields {}
+export interface UnexpectedAnswer extends ErrorFields {}

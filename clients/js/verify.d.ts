@@ -2,6 +2,18 @@ export type Step =
   | 'trust' | 'receipt' | 'inclusion' | 'origin' | 'signature' | 'later' | 'key' | 'value' | 'consistency' | 'sent'
   | 'question' | 'state' | 'complete' | 'version' | 'stale' | 'evidence' | 'erasure';
 
+/** What the client adds to an error of a write or of a watch. */
+export interface ErrorFields {
+  /** Of a write. `written`: it is done. `unknown`: repeat it with `idempotencyKey`. `not_written`: begin again. */
+  readonly outcome?: 'written' | 'unknown' | 'not_written';
+  readonly idempotencyKey?: string;
+  /** Of a write: its entry, if the node has named one. */
+  readonly index?: number;
+  /** Of a watch: pass it as `fromIndex` to continue. Missing if the watch never knew its first index. */
+  readonly nextIndex?: number;
+}
+
+export interface VerificationError extends ErrorFields {}
 export class VerificationError extends Error {
   constructor(step: Step, message: string, evidence?: string);
   readonly step: Step;

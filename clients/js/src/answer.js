@@ -1,7 +1,7 @@
 // Verifies answers: what is the latest version of a key, and which keys there are, as of a number of entries.
 // Written from docs/format-proof.md, on top of verify.js, which imports nothing.
 import {
-  checkVersion, concat, during, fromBase64, hashLeaf, need, NeedsNewerVersion, node, parseReceipt, Reader, toBase64, verifyReceipt,
+  checkVersion, concat, during, fromBase64, hashLeaf, need, NeedsNewerVersion, node, parseReceipt, Reader, restore, toBase64, verifyReceipt,
 } from './verify.js';
 
 export const LATEST = 1, HISTORY = 2, LIST = 3;
@@ -51,7 +51,7 @@ function readQuestion(reader) {
 /** The question that an answer claims to be to, or null if the text is no answer. Nothing is verified. */
 export function questionOf(text) {
   try {
-    const reader = new Reader(fromBase64(text.split('\n', 2)[1].slice(6)));
+    const reader = new Reader(fromBase64(restore(text).split('\n', 2)[1].slice(6)));
     return reader.number(1) === 2 && reader.sized(2) ? readQuestion(reader) : null;
   } catch {
     return null;
@@ -60,9 +60,10 @@ export function questionOf(text) {
 
 /** Reads an answer of this version up to its question. `verifyState` verifies the state entry that it rests on. */
 export function openAnswer(text, version) {
+  text = restore(text);
   checkVersion(text);
   const [header, extra = '', ...rest] = text.split('\n');
-  need(text.length <= 2097152 && extra.startsWith('extra '), 'receipt', 'this is no answer of a ledger');
+  need(text.length <= 2097152 && !text.includes('\r') && extra.startsWith('extra '), 'receipt', 'this is no answer of a ledger');
   const reader = new Reader(during('receipt', () => fromBase64(extra.slice(6)), 'the answer'));
   need(reader.number(1) === version, 'receipt', 'this is no answer of this kind: it may be a receipt');
   const receipt = [header, `extra ${receiptExtra(reader.sized(2))}`, ...rest].join('\n');

@@ -11,7 +11,8 @@ export function toBytes(data, what) {
 }
 
 export function toKey(key) {
-  const bytes = toBytes(key, 'a key');
+  // A copy: the caller may use its buffer again while the call runs.
+  const bytes = toBytes(key, 'a key').slice();
   if (bytes.length >= 1 && bytes.length <= 1024) return bytes;
   throw new InvalidArgument(`a key has 1 to 1,024 bytes, this one has ${bytes.length}`);
 }
@@ -47,7 +48,7 @@ export function fromMember(json, name) {
 
 // HTTP headers carry bytes: each character of their text is one.
 export const toHeader = (text) => String.fromCharCode(...encode(text));
-export const fromHeader = (text) => new TextDecoder().decode(Uint8Array.from(text, (character) => character.charCodeAt(0)));
+export const fromHeader = (text) => new TextDecoder('utf-8', { ignoreBOM: true }).decode(Uint8Array.from(text, (character) => character.charCodeAt(0)));
 
 function percent(bytes) {
   const escape = (byte) => `%${byte.toString(16).toUpperCase().padStart(2, '0')}`;

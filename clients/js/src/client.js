@@ -2,7 +2,6 @@
 import { linkOf } from './along.js';
 import { compareBytes, endOf, HISTORY, LATEST, LIST, verifyAnswer } from './answer.js';
 import { fromMember, keyTarget, readable, target, toBytes, toFields, toHeader, toKey, toMember } from './bytes.js';
-import { stoppable } from './ending.js';
 import { order, toErasure, toIndex, waitDone } from './erasing.js';
 import { provedErasure } from './erasure.js';
 import { Erased, exact, InvalidArgument, listOf, OutcomeUnknown, parse, Refused, show, UnexpectedAnswer, Unreachable, VerificationFailed } from './errors.js';
@@ -13,13 +12,16 @@ import { builtin } from './files.js';
 import { evidenceParts, findPages, sortResults, toQuestion } from './find.js';
 import { decideOrder, forget, orderStatus, planForget } from './forget.js';
 import { BUNDLE_LENGTH_MAX, bundlePath, verifyBundle, WIDTH } from './leaves.js';
-import { checkCondition, checkOptions, checkWait } from './options.js';
+import { checkCondition, checkOptions, checkWait, isRecord, warnOnce, wrong } from './options.js';
+import { label, newProgress, withOutcome } from './outcome.js';
 import { query } from './query.js';
 import { DOUBTED, Failure, notMissing, refusal } from './requests.js';
-import { follow, lines, span, WATCH_OPTIONS } from './stream.js';
+import { follow, lines } from './stream.js';
 import { Transaction } from './transaction.js';
 import { fetchVersion, Unverified, Version, WITHOUT_VALUE } from './unverified.js';
-import { concat, NeedsNewerVersion, parseLeaf, parseReceipt, showKey, toHex, verifyCheckpoint, verifyConsistency, verifyReceipt } from './verify.js';
+import { checkItems, encodeValue, toMetadata } from './values.js';
+import { concat, NeedsNewerVersion, parseLeaf, parseReceipt, restore, showKey, toHex, verifyCheckpoint, verifyConsistency, verifyReceipt } from './verify.js';
+import { openWatch, WATCH_OPTIONS } from './watching.js';
 
 const PART_LENGTH_MAX = 1024 * 1024;
 const BATCH_MAX = 1000;
@@ -42,7 +44,7 @@ function toIncluded(found, receipt, value, replayed = false) {
   return new Included({
     key: readable(found.key), index: exact(found.index), kind: found.kind, time: new Date(found.timeMs), value: value ?? null,
     contentType: found.contentType, metadata: found.metadata && Object.fromEntries(found.metadata), author: found.author,
-    previous: found.prev, treeSize: found.treeSize, origin: found.origin, cosigners: found.cosigners, receipt, replayed,
+    previous: found.prev, treeSize: found.treeSize, origin: found.origin, cosigners: found.cosigners, receipt: restore(receipt), replayed,
   });
 }
 
@@ -130,14 +132,16 @@ function tellSentAhead(error) {
 
 /** A line of an upload. */
 function toLine(write) {
-  checkOptions(write, 'write', 'a write of putMany', ['key', 'value', 'contentType', 'metadata', 'idempotencyKey', 'delete']);
-  const { contentType, metadata = {}, delete: isDelete = false } = write, idempotencyKey = write.idempotencyKey ?? crypto.randomUUID();
-  // A copy: the caller may use its buffer again before the write is verified.
-  const key = toKey(write.key).slice(), value = isDelete ? undefined : toBytes(write.value, 'a value').slice();
+  checkOptions(write ?? null, 'write', 'a write of putMany', ['key', 'value', 'contentType', 'metadata', 'idempotencyKey', 'delete']);
+  const isDelete = Boolean(write.delete), { idempotencyKey, mayBeRepeat } = newProgress(write.idempotencyKey);
+  const key = toKey(write.key), metadata = toMetadata(write.metadata), { value, contentType } = isDelete ? {} : encodeValue(write.value, write.contentType);
+  if (isDelete && (write.value || Object.keys(metadata).length)) {
+    throw wrong('a delete has no value and no metadata', write.value || metadata, 'leave them out, or leave out delete');
+  }
   if (value?.length > VALUE_LENGTH_MAX) {
     throw new InvalidArgument(`the value of ${showKey(key)} has ${value.length} bytes, a ledger takes ${VALUE_LENGTH_MAX} at most`);
   }
-  const sent = { isDelete, contentType, metadata, isNew: write[EVENT] ?? idempotencyKey !== write.idempotencyKey, isEvent: EVENT in write };
+  const sent = { isDelete, contentType, metadata, isNew: write[EVENT] ?? !mayBeRepeat, isEvent: EVENT in write };
   return keyed({ key, value, sent, fields: { ...toFields(key, value, contentType, metadata), ...isDelete && { delete: true } } }, idempotencyKey);
 }
 
@@ -273,7 +277,7 @@ export class Ledger {
    * Each is proved to be in the ledger, and to match. Only `complete` proves that they are current, and that none is missing.
    */
   async find(prefix, field, value, options) {
-    const { complete, signal, ...period } = checkOptions(options, 'find', 'find', ['all', 'from', 'until', 'complete', 'signal']);
+    const { complete, signal, ...period } = checkOptions(options, 'find', 'find', ['all', 'fromTime', 'from', 'until', 'complete', 'signal']);
     const requests = this.#requests.until(signal), question = toQuestion(prefix, field, value, period);
     return complete ? this.#findComplete(requests, question) : this.#findIncluded(requests, question);
   }
@@ -343,21 +347,25 @@ export class Ledger {
   /** Appends a version. Returns when a signed checkpoint covers it, and it is verified. */
   async put(key, value, options) {
     const taken = ['contentType', 'metadata', 'ifAbsent', 'ifIndex', 'idempotencyKey', 'wait', 'signal'];
-    return this.#write('PUT', key, toBytes(value, 'a value'), checkOptions(options, 'write', 'put', taken));
+    const checked = checkOptions(options, 'write', 'put', taken);
+    return this.#write('PUT', key, { ...checked, ...encodeValue(value, checked.contentType) });
   }
 
   /** Appends a tombstone. Earlier versions stay. */
   async delete(key, options) {
-    return this.#write('DELETE', key, undefined, checkOptions(options, 'write', 'delete', ['ifAbsent', 'ifIndex', 'idempotencyKey', 'wait', 'signal']));
+    return this.#write('DELETE', key, checkOptions(options, 'write', 'delete', ['ifAbsent', 'ifIndex', 'idempotencyKey', 'wait', 'signal']));
   }
 
   /** Writes that take effect together or not at all: `await ledger.transaction().put(…).delete(…).check(…).commit()`. */
   transaction() {
-    return new Transaction((operations, writes, options) => this.#commit(operations, writes, options));
+    return new Transaction((operations, writes, options) => {
+      const progress = newProgress(options.idempotencyKey);
+      return withOutcome(progress, this.#commit(operations, writes, options, progress));
+    });
   }
 
-  async #commit(operations, writes, { idempotencyKey: given, wait, signal }) {
-    const requests = this.#requests.until(signal), idempotencyKey = given ?? crypto.randomUUID();
+  async #commit(operations, writes, { wait, signal }, progress) {
+    const requests = this.#requests.until(signal), { idempotencyKey, mayBeRepeat } = progress;
     await this.#meet(requests);
     const known = this.#known(), headers = { 'content-type': 'application/json', 'idempotency-key': idempotencyKey, ...this.#askProof() };
     let proof;
@@ -366,12 +374,13 @@ export class Ledger {
       if (entries.length !== writes.length) throw new UnexpectedAnswer(`a transaction of ${writes.length} writes has ${entries.length} results`);
       proof = json.proof;
       return writes.map(({ sent, ...write }, position) => ({
-        ...write, sent: { ...sent, isNew: given !== idempotencyKey, known }, told: { ...entries[position], replayed },
+        ...write, sent: { ...sent, isNew: !mayBeRepeat, known }, told: { ...entries[position], replayed },
         index: exact(entries[position]?.index), place: { position, length: writes.length, first: entries[0].index },
       }));
     };
     const body = new TextEncoder().encode(JSON.stringify({ operations }));
     const wanted = await requests.call(target('/v1/transactions', { wait: wait ?? 'published' }), { method: 'POST', headers, body, idempotencyKey, read });
+    progress.index = wanted[0].index;
     return withValues(await settle(this.#prove(requests, wanted, proof), idempotencyKey, wanted[0].index));
   }
 
@@ -386,17 +395,25 @@ export class Ledger {
     throw new VerificationFailed('origin', `the node's ledger has the keys ${show(keys)}, and none is trusted; it was sent no write`);
   }
 
-  async #write(method, key, value, options) {
-    const { contentType, metadata = {}, ifAbsent, ifIndex, wait, signal } = options, requests = this.#requests.until(signal);
+  #write(method, key, options) {
+    const progress = newProgress(options.idempotencyKey);
+    return withOutcome(progress, this.#sendWrite(method, key, options, progress));
+  }
+
+  async #sendWrite(method, key, options, progress) {
+    const { value, contentType, ifAbsent, ifIndex, wait, signal } = options, requests = this.#requests.until(signal);
     checkCondition(options);
     checkWait(wait, ['appended', 'published', 'archived']);
-    const idempotencyKey = options.idempotencyKey ?? crypto.randomUUID();
+    const { idempotencyKey, mayBeRepeat } = progress, metadata = toMetadata(options.metadata);
+    if (/^ | $|\p{Cc}/u.test(contentType)) {
+      throw new InvalidArgument(`a content type has no control characters or outer spaces, found "${show(contentType)}"; hint: trim it`);
+    }
     const headers = { 'idempotency-key': idempotencyKey };
     if (contentType) headers['content-type'] = toHeader(contentType);
     if (ifAbsent) headers['if-none-match'] = '*';
     if (ifIndex !== undefined) headers['if-match'] = `"${ifIndex}"`;
     for (const [name, text] of Object.entries(metadata)) {
-      if (!/^[a-z0-9._-]+$/.test(name) || typeof text !== 'string' || text !== text.trim() || /\p{Cc}/u.test(text)) {
+      if (!/^[a-z0-9._-]+$/.test(name) || text !== text.trim() || /\p{Cc}/u.test(text)) {
         throw new InvalidArgument(`metadata "${show(name)}": a name has only a-z 0-9 - _ . and a value is text `
           + 'without control characters or outer spaces');
       }
@@ -407,12 +424,13 @@ export class Ledger {
       await this.#meet(requests);
       Object.assign(headers, this.#askProof());
     }
-    const sent = { isDelete: !value, contentType, metadata, ifAbsent, ifIndex, isNew: idempotencyKey !== options.idempotencyKey, known: this.#known() };
+    const sent = { isDelete: !value, contentType, metadata, ifAbsent, ifIndex, isNew: !mayBeRepeat, known: this.#known() };
     const told = await requests.call(keyTarget(key, '', { wait: wait === 'archived' ? wait : null }), { method, headers, body: value, idempotencyKey });
+    Object.assign(progress, Number.isSafeInteger(told.index) ? { index: told.index } : { isPartial: true });
     const verify = async (signal) => withValues(await this.#prove(this.#requests.until(signal), [{ key, value, told, index: exact(told.index), sent }], told.proof))[0];
     if (wait !== 'appended') return settle(verify(signal), idempotencyKey, told.index);
     this.#acknowledged = Math.max(this.#acknowledged, exact(told.index) + 1);
-    return new Appended({ key: readable(key), index: told.index, time: new Date(told.timestamp_ms) }, verify);
+    return new Appended({ key: readable(key), index: told.index, time: new Date(told.timestamp_ms) }, (signal) => withOutcome(progress, verify(signal)));
   }
 
   /** The versions of a key, newest first, each proved included, without values. That the list is complete is not proved. */
@@ -437,41 +455,41 @@ export class Ledger {
 
   /**
    * Entries in order, verified, from an index on or from now on. It ends with `break`, `return()`, `signal` or `close()`. Or it
-   * ends with the newest entry of now, if `untilNow` says so. After a lost connection it continues at the next node. Without a
-   * prefix it is proved that no entry is missing. With a prefix, that is the node's word. A version whose value is erased is not
+   * ends with the newest entry of now, if `untilNow` says so. Once a node has answered, it outlasts any outage. Without prefix
+   * and key it is proved that no entry is missing. Otherwise that is the node's word. A version whose value is erased is not
    * yielded: `onErased` is called in its place.
    */
   watch(options) {
-    return stoppable((stop) => this.#watch(checkOptions(options, 'read', 'watch', [...WATCH_OPTIONS, 'onErased']), stop));
+    const known = this.#known();
+    return openWatch(this.#requests, options, [...WATCH_OPTIONS, 'onErased'], known, (watch) => this.#watch(watch, known));
   }
 
-  async *#watch(options, stop) {
-    const requests = this.#requests.until(options.signal, stop);
-    const prefix = toBytes(options.prefix ?? '', 'a prefix'), known = this.#known(), { next, end } = await span(requests, options, known);
-    let accounted = next;
-    for await (const batch of follow(requests, options.prefix, { next, end })) {
+  async *#watch(watch, known) {
+    const { requests, end } = watch;
+    for await (const batch of follow(watch)) {
       const wanted = [];
       for (const entry of batch) {
         const key = fromMember(entry, 'key'), { index, kind } = entry;
         if (kind === 'system' || !key?.length) continue;
         const value = fromMember(entry, 'value') ?? undefined, erasedBy = entry.erased_by ?? undefined;
         // Events leave long values out.
-        const told = kind === 'put' && !value && erasedBy === undefined ? await this.#value(requests, key, index) : { value, erasedBy };
+        const told = kind === 'put' && !value && erasedBy === undefined ? await watch.retrying(() => this.#value(requests, key, index)) : { value, erasedBy };
         wanted.push({ key, index, kind, ...told });
       }
-      for (const result of await this.#prove(requests, wanted)) {
-        const found = entryOf(result), hasPrefix = !compareBytes(toKey(found.key).subarray(0, prefix.length), prefix);
-        check(hasPrefix, 'question', `the key of entry ${found.index} has another prefix`, found.receipt);
-        if (!prefix.length) await this.#account(requests, accounted, found.index);
-        accounted = found.index + 1;
+      for (const result of await watch.retrying(() => this.#prove(requests, wanted))) {
+        const found = entryOf(result), isWatched = watch.covers(toKey(found.key));
+        check(isWatched, 'question', `the key of entry ${found.index} is not watched`, found.receipt);
+        if (!watch.filter) await watch.retrying(() => this.#account(requests, watch.nextIndex, found.index));
         if (requests.ended) throw requests.ended;
-        if (result instanceof Erased) await options.onErased?.(result);
+        const after = found.index + 1;
+        if (result instanceof Erased) await watch.onErased?.(result);
         else yield found;
+        watch.nextIndex = after;
       }
     }
-    if (prefix.length || accounted >= end) return;
+    if (watch.filter || watch.nextIndex >= end) return;
     // Beyond all that is signed or known, even the size was the node's word.
-    await this.#account(requests, accounted, Math.min(end, Math.max((await this.#checkpoint(requests)).size, known)));
+    await this.#account(requests, watch.nextIndex, Math.min(end, Math.max((await this.#checkpoint(requests)).size, known)));
   }
 
   /** Proves that a watch without a prefix left out only the ledger's own entries. */
@@ -501,7 +519,14 @@ export class Ledger {
    * done, and of how many, or null if the iterable does not say. With `sendAhead`, the next part of up to 1,000 writes is sent
    * while one is verified. If you stop early, or a proof fails, that part may be appended too.
    */
-  async *putMany(writes, options) {
+  putMany(writes, options) {
+    const unread = setTimeout(warnOnce, 0, 'putMany has sent nothing yet; hint: it sends while you iterate over its results with `for await`');
+    return this.#putMany(writes, options, unread);
+  }
+
+  async *#putMany(writes, options, unread) {
+    clearTimeout(unread);
+    checkItems(writes, 'putMany takes a list of writes');
     const { progress, sendAhead, signal } = checkOptions(options, 'write', 'putMany', ['progress', 'sendAhead', 'signal']);
     const requests = this.#requests.until(signal);
     const total = writes.length ?? writes.size ?? null;
@@ -559,11 +584,11 @@ export class Ledger {
    */
   async append(key, events, options) {
     const taken = ['contentType', 'metadata', 'idempotencyKey', 'signal'];
-    const { contentType, metadata, idempotencyKey: given, signal } = checkOptions(options, 'write', 'append', taken);
-    const name = toKey(key), idempotencyKey = given ?? crypto.randomUUID(), results = [];
+    const { contentType, idempotencyKey: given, signal } = checkOptions(options, 'write', 'append', taken);
+    const name = toKey(key), { idempotencyKey, mayBeRepeat } = newProgress(given), metadata = toMetadata(options?.metadata), results = [];
     if (!/^[!-~]{1,200}$/.test(idempotencyKey)) throw new InvalidArgument('the idempotency key of append has 1 to 200 visible ASCII characters');
     const writes = (await toValues(events, contentType, VALUE_LENGTH_MAX))
-      .map((event, at) => ({ ...event, key: name, metadata, idempotencyKey: `${idempotencyKey}.${at}`, [EVENT]: given !== idempotencyKey }));
+      .map((event, at) => ({ ...event, key: name, metadata, idempotencyKey: `${idempotencyKey}.${at}`, [EVENT]: !mayBeRepeat }));
     try {
       for await (const found of this.putMany(writes, { signal })) {
         if (found.error && !(found.error instanceof Erased)) throw found.error;
@@ -572,9 +597,11 @@ export class Ledger {
         results.push(found.error ?? found);
       }
     } catch (error) {
-      throw endedAt(error, results.length, idempotencyKey);
+      throw label(endedAt(error, results.length, idempotencyKey), { idempotencyKey, isPartial: results.length > 0 || error.outcome !== 'not_written' });
     }
-    return withValues(results);
+    const erased = results.find((result) => result instanceof Erased);
+    if (erased) throw label(erased, { idempotencyKey, index: erased.entry.index });
+    return results;
   }
 
   /**
@@ -623,13 +650,13 @@ export class Ledger {
       await send();
       if (attempts > 1 && (open = reopenOvertaken(part)).length) await send();
     } catch (failure) {
-      error = failure;
-      if (error instanceof OutcomeUnknown) error.idempotencyKey = part.find(({ told }) => !told).idempotencyKey;
+      error = label(failure, { idempotencyKey: part.find(({ told }) => !told)?.idempotencyKey, mayBeRepeat: part.some(({ sent }) => !sent.isNew) });
     }
     // A line that was refused for the moment may stand before lines that were appended: each of them has a result.
     const done = part.slice(0, part.findLastIndex(({ told }) => told) + 1), newest = new Map();
     for (const line of done) {
-      line.told ??= { error: error instanceof OutcomeUnknown ? new OutcomeUnknown(error.message, { ...error, idempotencyKey: line.idempotencyKey }) : error };
+      // A copy, because each line has its own idempotency key.
+      line.told ??= { error: new error.constructor(error.message, { ...error }) };
     }
     const appended = done.filter(({ told }) => !told.error).map((line) => {
       const name = toHex(line.key), after = newest.get(name) ?? known;
@@ -637,10 +664,12 @@ export class Ledger {
       return { ...line, index: line.told.index, sent: { ...line.sent, known: line.sent.isNew ? after : known } };
     });
     const verify = async () => {
-      const proved = await settle(this.#prove(requests, appended), idempotencyKey);
-      return done.map(({ key, told }) => {
+      const proved = await withOutcome({ idempotencyKey, isPartial: true }, settle(this.#prove(requests, appended), idempotencyKey));
+      return done.map(({ key, sent, told, idempotencyKey }) => {
         const result = told.error ?? proved.shift();
-        return result instanceof Included ? result : { key: readable(key), error: result };
+        // An attempt without an answer may have appended a line that a later attempt was refused.
+        const progress = { idempotencyKey, mayBeRepeat: !sent.isNew, index: told.index, isPartial: Boolean(told.error) && attempts > 1 };
+        return result instanceof Included ? result : { key: readable(key), error: label(result, progress) };
       });
     };
     const isWhole = !error && appended.length === part.length;
@@ -686,7 +715,7 @@ export class Ledger {
 
   /** Sets or ends a hold, a rule of retention, the guard or a right; confirms a request; runs retention. */
   async orderErasure(action, options = {}) {
-    if (typeof options !== 'object' || !options) throw new InvalidArgument(`the options are an object such as { key }, found ${show(options)}`);
+    if (!isRecord(options)) throw new InvalidArgument(`the options are an object such as { key }, found ${show(options)}`);
     const requests = this.#requests.until(options.signal);
     return order(requests, action, options, () => this.#meet(requests), (index) => this.#erasure(requests, index));
   }
@@ -754,9 +783,9 @@ export class Ledger {
   /** Verifies a receipt from anywhere, for this key and value if they are given. */
   async verify(receipt, options) {
     const given = checkOptions(options, 'read', 'verify', ['key', 'value', 'signal']);
-    const key = given.key === undefined ? undefined : toKey(given.key), value = given.value === undefined ? undefined : toBytes(given.value, 'a value');
+    const key = given.key === undefined ? undefined : toKey(given.key), value = given.value === undefined ? undefined : encodeValue(given.value).value;
     const found = await verifyReceipt(receipt, this.#trust, { key, value });
-    return this.#include(this.#requests.until(given.signal), found, typeof receipt === 'string' ? receipt : new TextDecoder().decode(receipt), value);
+    return this.#include(this.#requests.until(given.signal), found, receipt, value);
   }
 
   async #include(requests, found, receipt, value, replayed = false, proof = undefined) {

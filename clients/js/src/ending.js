@@ -27,8 +27,7 @@ export function onAbort(signals, end) {
  * @param {(signal: AbortSignal) => AsyncGenerator<T, void, void>} begin
  * @returns {AsyncGenerator<T, void, void>}
  */
-export function stoppable(begin) {
-  const stop = new AbortController();
+export function stoppable(begin, stop = new AbortController()) {
   const generator = (async function* () {
     try {
       yield* begin(stop.signal);

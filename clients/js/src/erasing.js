@@ -3,7 +3,9 @@ import { compareBytes, endOf } from './answer.js';
 import { readable, toBytes, toKey, toMember } from './bytes.js';
 import { GROUNDS, provedErasure } from './erasure.js';
 import { exact, InvalidArgument, listOf, OutcomeUnknown, show, Unreachable, VerificationFailed } from './errors.js';
-import { concat, verifyReceipt } from './verify.js';
+import { checkType } from './options.js';
+import { newProgress, withOutcome } from './outcome.js';
+import { concat, restore, verifyReceipt } from './verify.js';
 
 /**
  * @typedef {import('../index.js').Erasure} Erasure
@@ -51,7 +53,7 @@ export function toErasure(found, receipt) {
   }[action];
   const erasure = {
     index, time: new Date(timeMs), author, action, requested: requested === 1, start: readable(start), end: end.length ? readable(end) : null,
-    reference, ...basis && { basis }, ...own, receipt: typeof receipt === 'string' ? receipt : new TextDecoder().decode(receipt),
+    reference, ...basis && { basis }, ...own, receipt: restore(receipt),
   };
   const value = (/** @type {unknown} */ key, /** @type {number} */ at) => covers({ kind: 'put', key: toKey(key), index: at });
   return /** @type {Erasure} */ (Object.defineProperty(erasure, 'covers', { value }));
@@ -89,6 +91,8 @@ export async function verifyErasure(receipt, erasure, trust, done) {
 function toOrder(action, options) {
   const taken = action === 'erase' ? OF_ERASE : OF_RULES, unknown = Object.keys(options).find((name) => !taken.includes(name));
   if (unknown !== undefined) throw new InvalidArgument(`${show(action)} has no option "${show(unknown)}"; it takes ${taken.join(', ')}`);
+  // JSON writes NaN as null. The node would take null for an option that was left out, and might erase more.
+  for (const name of taken) checkType(name, ['idempotencyKey', 'reference'].includes(name) ? options[name] ?? undefined : options[name]);
   const { key, prefix, reference, dryRun, tombstones, ground, below, ageMs, secondAuthor, principal, basis } = options;
   if ([key, prefix].filter((given) => given !== undefined).length !== Number(['erase', 'hold', 'retain', 'allow'].includes(action))) {
     throw new InvalidArgument('erase, hold, retain and allow take a key or a prefix; the other actions take neither');
@@ -99,7 +103,7 @@ function toOrder(action, options) {
   if (indexes && (lists.length > 1 || !indexes.length || indexes.length > INDEXES_MAX || !indexes.every((index) => Number.isSafeInteger(index) && index >= 0))) {
     throw new InvalidArgument(`pass one index, or 1 to ${INDEXES_MAX} indexes; leave both out to erase all versions`);
   }
-  const start = key === undefined ? toBytes(prefix ?? '', 'a prefix') : toKey(key);
+  const start = key === undefined ? toBytes(prefix === undefined ? '' : prefix, 'a prefix') : toKey(key);
   if (!start.length && ['erase', 'retain'].includes(action)) throw new InvalidArgument('an empty prefix would erase the whole ledger');
   if (key === undefined && ['erase', 'retain'].includes(action) && start.at(-1) !== 0x2f) {
     console.warn(`scribe-ledger: the prefix does not end in /, so it also takes a key like ${show(`${new TextDecoder().decode(start)}0`)}`);
@@ -134,18 +138,31 @@ function isOrdered(found, { body, start, end }, written) {
  * @param {Prove} prove
  */
 export async function order(requests, action, options, meet, prove) {
-  const asked = toOrder(action, options), idempotencyKey = options.dryRun ? undefined : options.idempotencyKey ?? crypto.randomUUID();
+  const asked = toOrder(action, options), progress = options.dryRun ? {} : newProgress(options.idempotencyKey);
+  return withOutcome(progress, sendOrder(requests, asked, progress, meet, prove));
+}
+
+/**
+ * @param {Requests} requests
+ * @param {ReturnType<typeof toOrder>} asked
+ * @param {import('./outcome.js').WriteProgress} progress
+ * @param {() => Promise<void>} meet
+ * @param {Prove} prove
+ */
+async function sendOrder(requests, asked, progress, meet, prove) {
+  const { idempotencyKey } = progress, { action, basis } = asked.body;
   await meet();
   const headers = { 'content-type': 'application/json', ...idempotencyKey && { 'idempotency-key': idempotencyKey } };
   const body = new TextEncoder().encode(JSON.stringify(asked.body));
   const told = await requests.call('/v1/erasures', /** @type {any} */ ({ method: 'POST', headers, body, idempotencyKey }));
+  progress.isPartial = idempotencyKey !== undefined;
   const requested = told.requested === true, written = told.written === true, erasures = [];
   try {
     const [values, keys, current, deleted, below] = ['values', 'keys', 'current', 'deleted', 'below'].map((name) => exact(told[name]));
     for (const index of listOf(told, 'entries')) erasures.push(await prove(index));
     const other = erasures.find((found) => !isOrdered(found, asked, written) || (written && found.requested !== requested));
     // The requests of one transaction end together.
-    const isNamed = erasures.some(({ ends }) => action !== 'end' || ends === options.basis);
+    const isNamed = erasures.some(({ ends }) => action !== 'end' || ends === basis);
     if (other || (written && !isNamed)) throw new VerificationFailed('sent', 'the entries that the node names are not what was ordered', other?.receipt);
     const wouldDelete = exact(told.would_delete ?? 0), firstKeys = told.first_keys ? listOf(told, 'first_keys').map(String) : [];
     return { values, keys, current, deleted, below, requested, written, erasures, wouldDelete, firstKeys };

@@ -29,7 +29,9 @@ export class NotForgotten extends ScribeError {}
 export class OutcomeUnknown extends ScribeError {}
 
 /** An argument cannot be used. Nothing was sent. */
-export class InvalidArgument extends ScribeError {}
+export class InvalidArgument extends ScribeError {
+  outcome = 'not_written';
+}
 
 /** The answer is not of this API, or of a newer version. */
 export class UnexpectedAnswer extends ScribeError {}

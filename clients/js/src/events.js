@@ -1,26 +1,9 @@
 // Events on their way into `putMany`, as versions of one key.
-import { toBytes } from './bytes.js';
-import { InvalidArgument, OutcomeUnknown, Refused, show, VerificationFailed } from './errors.js';
+import { InvalidArgument, OutcomeUnknown, Refused, VerificationFailed } from './errors.js';
+import { checkItems, encodeEvent } from './values.js';
 
 /** Marks a write that is never appended a second time. Its value says whether the client made its idempotency key. */
 export const EVENT = Symbol('event');
-
-const isBytes = (/** @type {unknown} */ data) => ArrayBuffer.isView(data) || data instanceof ArrayBuffer;
-
-/**
- * Refuses what JSON.stringify would turn into null or {} without a word.
- * @this {Record<string, unknown>}
- * @param {string} name
- * @param {unknown} value
- */
-function whole(name, value) {
-  // Built-in types such as Map and Headers keep their content outside their fields.
-  const isOpaque = value instanceof Object && !Object.keys(value).length
-    && !/ (Object|\w*Array|\w*Function|Number|String|Boolean)]/.test(Object.prototype.toString.call(value));
-  const isLost = typeof value === 'number' ? !Number.isFinite(value) : [Map, Set, Blob, Promise, Error].some((type) => value instanceof type);
-  if (isLost || isOpaque || (value === null && this[name] instanceof Date)) throw new TypeError(`JSON has no ${show(this[name])}`);
-  return value;
-}
 
 /**
  * Reads all events, so that a wrong one is found before any is sent.
@@ -29,21 +12,13 @@ function whole(name, value) {
  * @param {number} lengthMax
  */
 export async function toValues(events, contentType, lengthMax) {
-  if (typeof events === 'string' || isBytes(events) || !(events?.[Symbol.iterator] || events?.[Symbol.asyncIterator])) {
-    throw new InvalidArgument('append takes a list of events; hint: put a single one into [ ]');
-  }
+  checkItems(events, 'append takes a list of events');
   /** @type {{ value: Uint8Array, contentType: string | undefined }[]} */
   const values = [];
   for await (const event of events) {
-    const isJson = typeof event !== 'string' && !isBytes(event), name = `event ${values.length}`;
-    let value;
-    try {
-      value = toBytes(isJson ? JSON.stringify(event, whole) : event, name).slice();
-    } catch (error) {
-      throw new InvalidArgument(`${name} is not text, bytes or what JSON can hold: ${show(/** @type {Error} */ (error).message)}`);
-    }
+    const name = `event ${values.length}`, encoded = encodeEvent(event, contentType, name), { value } = encoded;
     if (value.length > lengthMax) throw new InvalidArgument(`${name} has ${value.length} bytes, a ledger takes ${lengthMax} at most`);
-    values.push({ value, contentType: contentType ?? (isJson ? 'application/json' : undefined) });
+    values.push(encoded);
   }
   return values;
 }
@@ -56,7 +31,7 @@ export async function toValues(events, contentType, lengthMax) {
  */
 export function endedAt(error, done, idempotencyKey) {
   if (error instanceof Refused) {
-    const message = `event ${done} was refused; those before it are appended, and later ones may be: ${error.message}`;
+    const message = `event ${done} was refused; those before it are appended: ${error.message}`;
     return new Refused(message, { ...error, operation: done });
   }
   const isUnknown = error instanceof OutcomeUnknown;

@@ -238,6 +238,8 @@ class File {
     need(line.has(name) && this.#current, 'evidence', `here belongs a line with the field ${name}, after a checkpoint`);
     const text = line.expect(name, ...others).text(name);
     need(text.endsWith('\n\n') && text.indexOf('\n\n') === text.length - 2, 'evidence', 'a proof ends with its empty line');
+    // Mail cannot change the white space inside a JSON string, so nothing is restored here.
+    need(!/^\s|\r/.test(text), 'receipt', 'a proof has white space that does not belong to it');
     return text + this.#current.note;
   }
 

@@ -4,6 +4,8 @@ import { checkDone, waitDone } from './erasing.js';
 import {
   exact, InvalidArgument, listOf, NeedsNewerVersion, NotForgotten, OutcomeUnknown, parse, show, UnexpectedAnswer, Unreachable, VerificationFailed,
 } from './errors.js';
+import { isRecord } from './options.js';
+import { newProgress, withOutcome } from './outcome.js';
 import { toMoment } from './query.js';
 import { Failure, refusal } from './requests.js';
 import { toBase64 } from './verify.js';
@@ -36,7 +38,7 @@ function demand(holds, rule, found) {
  * @returns {Json}
  */
 function only(given, what, taken) {
-  demand(given && typeof given === 'object' && !Array.isArray(given), `${what} takes an object with ${taken.join(', ')}`, given);
+  demand(isRecord(given), `${what} takes an object with ${taken.join(', ')}`, given);
   for (const name of Object.keys(given)) demand(taken.includes(name), `${what} takes ${taken.join(', ')}`, name);
   return given;
 }
@@ -58,9 +60,10 @@ function toReference(text) {
 
 /** @param {unknown} given */
 function toSearch(given) {
-  const search = only(given, 'a search', ['prefix', 'filter', 'time', 'from', 'until']);
+  const search = only(given, 'a search', ['prefix', 'filter', 'time', 'fromTime', 'from', 'until']);
+  demand(!('fromTime' in search && 'from' in search), 'fromTime and from are one option', 'both');
   // An end that is undefined by mistake must not widen the search.
-  const [from, until] = ['from', 'until'].map((name) => {
+  const [from, until] = ['from' in search ? 'from' : 'fromTime', 'until'].map((name) => {
     try {
       return name in search ? Number(toMoment(search[name] ?? '', name, false)) : undefined;
     } catch {
@@ -171,7 +174,7 @@ export function orderStatus(client, reference, options = {}) {
 export function decideOrder(client, action, reference, below, options = {}) {
   only(options, `${action}Order`, ['signal']);
   demand(Number.isSafeInteger(below) && below > 0, "below is the treeSize of the order's status", below);
-  return sendOrder(client, { action, reference, below });
+  return withOutcome(newProgress(toReference(reference)), sendOrder(client, { action, reference, below }));
 }
 
 /**
@@ -180,6 +183,17 @@ export function decideOrder(client, action, reference, below, options = {}) {
  */
 export async function forget(client, given, options = {}) {
   demand(typeof given === 'string' || given?.order?.parts, 'forget takes a reference, or the object that planForget has returned', given);
+  const progress = newProgress(given.order?.request.reference ?? given);
+  return withOutcome(progress, carryOut(client, given, options, progress));
+}
+
+/**
+ * @param {Client} client
+ * @param {any} given
+ * @param {Json} options
+ * @param {import('./outcome.js').WriteProgress} progress
+ */
+async function carryOut(client, given, options, progress) {
   const taken = [...given.order ? [] : ['keys', 'prefixes', 'searches', 'mayLack'], 'timeoutMs', 'keepUndecided', 'signal'];
   const { timeoutMs = 7_200_000, keepUndecided = false, ...places } = only(options, given.order ? 'forget with a plan' : 'forget', taken);
   demand(typeof timeoutMs === 'number' && timeoutMs >= 0, 'timeoutMs is a number from 0 on', timeoutMs);
@@ -188,10 +202,11 @@ export async function forget(client, given, options = {}) {
   // A caller who passes a plan has seen its notes.
   for (const note of given.order ? [] : notes) if (String(note).startsWith('warning: ')) console.warn(`scribe-ledger: order ${reference}: ${show(note)}`);
   const status = await sendOrder(client, { action: 'erase', reference, parts });
+  progress.isPartial = status.state !== 'none';
   const stopped = (/** @type {string} */ reason, /** @type {string} */ why, file = '') =>
     Object.defineProperty(new NotForgotten(`order ${reference} ${show(why)}`, { reason, status }), 'file', { value: file });
   if (status.waiting.length) throw stopped('waiting', 'has requests that wait; hint: repeat the call after their confirmation');
-  const { file, left, undecided, held } = await awaitFile(client, { request, since }, status.newest, timeoutMs).catch((error) => {
+  const { file, left, undecided, held, otherPlaces, mayKeepVersions } = await awaitFile(client, { request, since }, status.newest, timeoutMs).catch((error) => {
     throw !error.witnessMayBeAway && error instanceof VerificationFailed ? error : unknown(reference, error);
   });
   if (left) throw stopped('left', `leaves values that came after its plan, or left a hold: ${left}; hint: repeat the call, with a new plan`, file);
@@ -199,7 +214,7 @@ export async function forget(client, given, options = {}) {
     throw stopped('undecided', `leaves versions that could match, but cannot be read: ${undecided}; hint: erase them, or pass keepUndecided`, file);
   }
   if (!file) throw stopped('nothing_found', ['has found nothing', ...notes].join('; '));
-  return { file, values: status.values, held, undecided, notes, partial: status.partial === true };
+  return { file, values: status.values, held, undecided, notes, partial: status.partial === true, otherPlaces, mayKeepVersions };
 }
 
 /**
@@ -249,7 +264,8 @@ async function awaitFile(client, asked, awaited, timeoutMs) {
   } while (page.next);
   const held = listOf(page.remains, 'held').map(camelCase), left = exact(page.remains.left), undecided = exact(page.remains.undecided);
   expect(hasAwaited && !done === !newest && (end?.lines ?? 0) === count, 'lacks a line');
-  const agrees = !count || (end.left === left && end.undecided === undecided);
+  const otherPlaces = page.remains.other_places === true;
+  const agrees = !count || (end.left === left && end.undecided === undecided && Boolean(end.other_places) === otherPlaces);
   expect(agrees && String(holds) === String(held.map((/** @type {Json} */ part) => part.hold)), 'and the node disagree on what stays');
-  return { file, left, undecided, held };
+  return { file, left, undecided, held, otherPlaces, mayKeepVersions: done?.inArchive === 'may_keep_versions' };
 }

@@ -2,7 +2,7 @@
 import { toBytes } from './bytes.js';
 import { Ledger } from './client.js';
 import { exact, InvalidArgument, listOf, VerificationFailed } from './errors.js';
-import { fileStore } from './files.js';
+import { builtin, fileStore } from './files.js';
 import { checkOptions } from './options.js';
 import { keepsSecrets, parseAddress, Requests } from './requests.js';
 import { pinnedFetch } from './tls.js';
@@ -17,6 +17,19 @@ export { Transaction } from './transaction.js';
 export const showKey = (key) => showBytes(toBytes(key, 'a key'));
 
 const toStore = (store) => typeof store === 'string' ? fileStore(store) : store;
+
+/** A verifier key, or the one in this file. Text in the form of a key is never taken for a file's name. */
+async function readVkey(given) {
+  const isFile = typeof given === 'string' && !/\+[0-9a-f]{8}\+/.test(given);
+  if (!isFile) return given;
+  try {
+    return (await builtin('node:fs/promises').readFile(given, 'utf8')).trim();
+  } catch (error) {
+    // The error does not repeat the text, which may be a token in the wrong place.
+    throw new VerificationFailed('trust', 'vkey is a verifier key, <name>+<key id>+<base64>, or the name of a file with one, '
+      + `found neither (${error.code ?? 'there are no files here'}); hint: the ledger's operator has the key`);
+  }
+}
 
 /** Takes the key that the ledger shows at the first use, and the same one from then on. */
 async function keyOfFirstUse(requests, store) {
@@ -63,7 +76,7 @@ export async function connect(addresses, options) {
     if (node.ca) node.fetch = pinnedFetch(node.ca);
   }
   const requests = new Requests(nodes, deadlineMs);
-  const trust = parseTrust(vkey ?? policy ?? await keyOfFirstUse(requests.until(signal), toStore(firstUse)));
+  const trust = parseTrust(await readVkey(vkey) ?? policy ?? await keyOfFirstUse(requests.until(signal), toStore(firstUse)));
   for (const node of nodes) Object.assign(node, { witnessed: trust.hasOutsideWitness });
   const store = toStore(pin);
   return new Ledger(requests, trust, store, await loadPin(store, trust));

@@ -4,14 +4,64 @@ import { InvalidArgument, show } from './errors.js';
 /** For each group of calls, the options that change a result. */
 const DECISIVE = {
   connect: ['vkey', 'policy', 'firstUse', 'pin', 'token', 'ca', 'deadline', 'deadlineMs'],
-  read: ['index', 'at', 'asOf', 'from', 'fromIndex', 'untilNow', 'prefix', 'start', 'end', 'limit', 'key', 'value', 'signal'],
-  find: ['all', 'from', 'since', 'start', 'after', 'until', 'to', 'end', 'before', 'complete', 'proved', 'at', 'asOf', 'limit', 'signal'],
+  read: ['index', 'at', 'asOf', 'from', 'fromIndex', 'fromTime', 'untilNow', 'prefix', 'start', 'end', 'limit', 'key', 'value', 'signal'],
+  find: ['all', 'from', 'fromTime', 'fromIndex', 'since', 'start', 'after', 'until', 'to', 'end', 'before', 'complete', 'proved', 'at', 'asOf', 'limit', 'signal'],
   query: ['filter', 'time', 'timeField', 'from', 'fromTime', 'fromIndex', 'since', 'appendedSince', 'start', 'after', 'until', 'to', 'end', 'before', 'at', 'asOf',
     'limit', 'oldestFirst', 'newestFirst', 'order', 'reverse', 'undecided', 'countBy', 'groupBy', 'all', 'complete', 'proved', 'signal'],
-  write: ['wait', 'contentType', 'metadata', 'idempotencyKey', 'delete', 'signal'],
+  write: ['wait', 'contentType', 'metadata', 'idempotencyKey', 'delete', 'signal', 'meta', 'mimeType', 'headers', 'encoding', 'dryRun', 'ttl', 'overwrite', 'nx'],
 };
+/**
+ * For each group, the names that all clients share, and the older name of each, which the code reads.
+ * @type {Record<string, Record<string, string>>}
+ */
+const OLDER_NAMES = { read: { fromIndex: 'from' }, find: { fromTime: 'from' }, query: { fromTime: 'from', fromIndex: 'since' } };
+
+/**
+ * The options of each type, the rule, and its test.
+ * @type {[string[], string, (value: any) => boolean][]}
+ */
+const TYPES = [
+  [['ifAbsent', 'delete', 'sendAhead', 'dryRun', 'tombstones', 'secondAuthor'], 'true or false', (value) => [true, false, 0, 1].includes(value)],
+  [['below', 'ageMs', 'principal', 'basis'], 'a whole number from 0 to 2^53 - 1', (value) => Number.isSafeInteger(value) && value >= 0],
+  [['contentType', 'wait', 'reference', 'ground'], 'text without lone surrogates', (value) => typeof value === 'string' && !/\p{Cs}/u.test(value)],
+  [['idempotencyKey'], '1 to 255 visible ASCII characters',
+    (value) => (['string', 'bigint'].includes(typeof value) || Number.isSafeInteger(value)) && /^[!-~]{1,255}$/.test(value)],
+  [['progress', 'onErased'], 'a function', (value) => typeof value === 'function'],
+];
+
+const typeOf = (/** @type {unknown} */ value) => Object.prototype.toString.call(value).slice(8, -1);
+
+/** Whether its content is in its fields. That of an array, a Map or a Promise is not. */
+export const isRecord = (/** @type {unknown} */ value) => ['Object', 'Module'].includes(typeOf(value));
+
+/**
+ * Shows only the type of what may be a person's data.
+ * @param {string} rule
+ * @param {unknown} found
+ * @param {string} hint
+ */
+export const wrong = (rule, found, hint) => new InvalidArgument(`${rule}, found ${typeof found === 'number' ? found : show(typeOf(found))}; hint: ${hint}`);
+
+/**
+ * Refuses an option of the wrong type. Undefined stands for one that is left out.
+ * @param {string} name
+ * @param {unknown} value
+ */
+export function checkType(name, value) {
+  for (const [names, rule, fits] of TYPES) {
+    if (value !== undefined && names.includes(name) && !fits(value)) throw wrong(`${name} is ${rule}`, value, 'convert it, or leave it out');
+  }
+}
+
 /** @type {Set<string>} */
 const warned = new Set();
+
+/** @param {string} text */
+export function warnOnce(text) {
+  if (warned.has(text) || warned.size >= 100) return;
+  warned.add(text);
+  console.warn(`scribe-ledger: ${text}`);
+}
 
 /** @param {string} name */
 const plain = (name) => name.toLowerCase().replace(/[-_]/g, '');
@@ -40,19 +90,25 @@ function resembles(given, name) {
  */
 export function checkOptions(options, group, call, taken) {
   if (options === undefined) return {};
-  if (typeof options !== 'object' || options === null || options instanceof Date) {
-    throw new InvalidArgument(`the options of ${call} are an object, found ${show(options)}`);
+  if (!isRecord(options)) throw wrong(`the options of ${call} are an object`, options, `it takes ${taken.join(', ')}`);
+  // A copy: the caller may change its object while the call runs.
+  /** @type {any} */
+  const checked = {};
+  for (const name of taken) {
+    const value = Reflect.get(options, name), own = OLDER_NAMES[group]?.[name] ?? name;
+    if (value === undefined) continue;
+    if (own in checked) throw new InvalidArgument(`${call} got the option ${own} under two names; hint: leave ${own} out`);
+    checkType(name, value ?? undefined);
+    checked[own] = value;
   }
   for (const [name, value] of Object.entries(options)) {
     if (taken.includes(name) || value === undefined) continue;
     const text = `${call} has no option "${show(name)}"; it takes ${taken.join(', ')}`;
-    const isCondition = group === 'write' && /^(if|unless|expect|condition)/.test(plain(name));
+    const isCondition = group === 'write' && /^(if|onlyif|unless|expect|condition)/.test(plain(name));
     if (isCondition || DECISIVE[group].some((known) => resembles(plain(name), plain(known)))) throw new InvalidArgument(text);
-    if (warned.has(text) || warned.size >= 100) continue;
-    warned.add(text);
-    console.warn(`scribe-ledger: ${text}`);
+    warnOnce(text);
   }
-  return options;
+  return checked;
 }
 
 /**

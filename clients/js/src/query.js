@@ -17,7 +17,7 @@ import { Tally } from './tally.js';
  */
 
 const PAGE = 1000;
-export const OPTIONS = ['time', 'from', 'until', 'since', 'appendedSince', 'at', 'limit', 'oldestFirst', 'undecided', 'countBy', 'progress', 'onWarning', 'signal'];
+export const OPTIONS = ['time', 'fromTime', 'from', 'until', 'fromIndex', 'since', 'appendedSince', 'at', 'limit', 'oldestFirst', 'undecided', 'countBy', 'progress', 'onWarning', 'signal'];
 
 /**
  * @param {unknown} text

@@ -42,6 +42,7 @@ export function refusal(problem, status = problem.status, retryAfter = null) {
   if (fromNode && typeof problem.request_id === "string") fields.requestId = problem.request_id;
   if (fromNode && Number.isSafeInteger(problem.operation)) fields.operation = problem.operation;
   if (fromNode && Array.isArray(problem.filter_at)) fields.filterAt = problem.filter_at;
+  if (code === 'idempotency_mismatch') fields.firstOutcome = problem.first_outcome;
   if (code === 'erased') Object.assign(fields, { index: problem.index, erasedBy: problem.erased_by, lost: problem.lost === true });
   const afterMs = problem?.retry_after_ms ?? (Number(retryAfter) * 1000 || 0);
   const error = new Refused(`${code}: ${detail}${hint ? `; hint: ${hint}` : ''}`, fields);
@@ -55,6 +56,9 @@ export const notMissing = (error) => isMissing(error) ? new UnexpectedAnswer(`th
 
 /** Refusals that a node also gives because it is behind. The other nodes are asked, too. */
 export const DOUBTED = ['unauthorized', 'forbidden'];
+
+/** The errors of reads whose attempts only the deadline has ended. */
+export const PASSING = new WeakSet();
 
 const NOTHING_SENT = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT)$/;
 const CERTIFICATE = /CERT|SELF_SIGNED|SIGNATURE/;
@@ -145,7 +149,7 @@ class Answer {
 export class Requests {
   #shared; #signals;
 
-  constructor(nodes, deadlineMs, shared = { current: 0, closing: new AbortController() }, signals = [shared.closing.signal]) {
+  constructor(nodes, deadlineMs, shared = { current: 0, first: new Set(), closing: new AbortController() }, signals = [shared.closing.signal]) {
     Object.assign(this, { nodes, deadlineMs });
     this.#shared = shared;
     this.#signals = signals;
@@ -202,7 +206,19 @@ export class Requests {
    * a function, which is called for each attempt. A write has an idempotency key, so it can be repeated at any node.
    * `missing` says what `not_found` means: a wrong answer, unless it is `possible`, or the node will have it `soon`.
    */
-  async call(path, { idempotencyKey, read = (answer) => answer.json(), missing, doubted = DOUBTED, ...request } = {}) {
+  async call(path, options = {}) {
+    if (this.#shared.first.size) await this.wait(Promise.allSettled(this.#shared.first));
+    return this.#retry(path, options);
+  }
+
+  /** As `call`, and later calls wait for it. One that overtook the beginning of a watch could read or write what the watch then misses. */
+  callFirst(path, options) {
+    const { first } = this.#shared, answer = this.#retry(path, options).finally(() => first.delete(answer));
+    first.add(answer);
+    return answer;
+  }
+
+  async #retry(path, { idempotencyKey, read = (answer) => answer.json(), missing, doubted = DOUBTED, ...request } = {}) {
     const end = Date.now() + this.deadlineMs, doubters = new Set();
     let rounds = 0, asked = 0, late = this.deadlineMs > 0, unknown = false, appended;
     for (;;) {
@@ -228,10 +244,13 @@ export class Requests {
           continue;
         }
         if (failure.error.code === 'future' && areOthers) {
-          throw new Unreachable(`one node is behind what this client has verified, and no other answers: ${failure.message}`);
+          const behind = new Unreachable(`one node is behind what this client has verified, and no other answers: ${failure.message}`);
+          PASSING.add(behind);
+          throw behind;
         }
       }
       if (failure.retryable && !(failure.certificate && this.nodes.length === 1)) {
+        PASSING.add(failure.error);
         if (failure.elsewhere && ++asked < this.nodes.length) {
           if (Date.now() < end) continue;
           // A node that never answered used up the time: one other node is still asked.

@@ -1,6 +1,6 @@
 // Answers that arrive piece by piece: lines, server-sent events, and a watch that outlives its connections.
 import { target } from './bytes.js';
-import { exact, parse, UnexpectedAnswer, Unreachable } from './errors.js';
+import { exact, parse, UnexpectedAnswer } from './errors.js';
 import { backoffMs, Failure, refusal } from './requests.js';
 
 /** Cuts pieces into lines. Yields the whole lines of each piece together; an unfinished last line is left out. */
@@ -23,25 +23,6 @@ export async function* lines(pieces, lengthMax = 48 * 1024 * 1024) {
   }
 }
 
-export const WATCH_OPTIONS = ['prefix', 'from', 'untilNow', 'signal'];
-
-/** Where a watch begins, and the index before which it ends. The ledger has `known` entries or more. */
-export async function span(requests, { prefix, from, untilNow }, known) {
-  // Refuses a wrong index before anything is sent.
-  target('', { from });
-  if (!untilNow && from !== undefined && from !== null) return { next: Number(from), end: Infinity };
-  // A list is linearizable, and needs the same right as the watch. The size in `/v1/ledger` may lag.
-  const size = await requests.call(target('/v1/keys', { prefix, limit: 1 }), {
-    async read(answer) {
-      const size = exact((await answer.json()).tree_size);
-      if (size >= known) return size;
-      const behind = new Unreachable(`the node is behind: it has ${size} entries, and the ledger has ${known} or more`);
-      throw new Failure(behind, { retryable: true, elsewhere: true });
-    },
-  });
-  return untilNow ? { next: Number(from ?? 0), end: size } : { next: size, end: Infinity };
-}
-
 /** Server-sent events, as far as a watch needs them. Yields the events of each piece together. */
 export async function* events(pieces) {
   let event = {};
@@ -61,14 +42,16 @@ export async function* events(pieces) {
 }
 
 /**
- * The entries of a span as the node tells them, in order. Yields those that came together. After a lost connection it
+ * The entries of a watch as the node tells them, in order. Yields those that came together. After a lost connection it
  * continues after the last entry, at the next node.
  */
-export async function* follow(requests, prefix, { next, end }) {
-  let lastId, failures = 0;
+export async function* follow(watch) {
+  const { requests, end } = watch;
+  let next = watch.nextIndex, lastId, failures = 0;
   while (next < end) {
     const headers = { accept: 'text/event-stream', ...lastId && { 'last-event-id': lastId } };
-    const answer = await requests.call(target('/v1/watch', { from: next, prefix }), { headers, read: (answer) => answer });
+    const answer = await watch.retrying(() => requests.call(target('/v1/watch', { from: next, ...watch.filter }), { headers, read: (answer) => answer }));
+    watch.hasAnswer = true;
     const at = requests.current;
     try {
       // A node breaks its silence every 15 s.

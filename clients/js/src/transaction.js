@@ -1,7 +1,8 @@
 // A transaction on its way: writes that take effect together, and conditions on other keys.
-import { toBytes, toFields, toKey } from './bytes.js';
+import { toFields, toKey } from './bytes.js';
 import { InvalidArgument } from './errors.js';
 import { checkCondition, checkOptions, checkWait } from './options.js';
+import { encodeValue, toMetadata } from './values.js';
 
 const OPERATIONS_MAX = 1024;
 
@@ -29,13 +30,13 @@ export class Transaction {
   /**
    * Appends a version.
    * @param {Data} key
-   * @param {Data} value
+   * @param {unknown} given
    * @param {Options} [options]
    */
-  put(key, value, options) {
+  put(key, given, options) {
     const checked = checkOptions(options, 'write', 'put in a transaction', ['contentType', 'metadata', 'ifAbsent', 'ifIndex']);
-    // A copy: the caller may change its buffer before the commit.
-    return this.#add('put', key, toBytes(value, 'a value').slice(), checked);
+    const { value, contentType } = encodeValue(given, checked.contentType);
+    return this.#add('put', key, value, { ...checked, contentType });
   }
 
   /**
@@ -66,7 +67,7 @@ export class Transaction {
    */
   #add(kind, name, value, options) {
     checkCondition(options);
-    const key = toKey(name).slice(), { contentType, ifAbsent, ifIndex } = options, metadata = { ...options.metadata };
+    const key = toKey(name), { contentType, ifAbsent, ifIndex } = options, metadata = toMetadata(options.metadata);
     const condition = ifAbsent ? { if_absent: true } : { if_index: ifIndex };
     this.#operations.push({ [kind]: { ...toFields(key, value, contentType, metadata), ...condition } });
     if (kind !== 'check') this.#writes.push({ key, value, sent: { isDelete: !value, contentType, metadata, ifAbsent, ifIndex } });

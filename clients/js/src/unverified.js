@@ -1,7 +1,6 @@
 // What is only the node's word.
 import { splitValue } from './along.js';
 import { fromHeader, fromMember, keyTarget, readable, target, toKey } from './bytes.js';
-import { stoppable } from './ending.js';
 import { statusOf } from './erasing.js';
 import { download } from './download.js';
 import { exact, InvalidArgument, listOf, UnexpectedAnswer } from './errors.js';
@@ -9,7 +8,8 @@ import { findPages, toQuestion } from './find.js';
 import { checkOptions } from './options.js';
 import { query } from './query.js';
 import { isMissing } from './requests.js';
-import { follow, span, WATCH_OPTIONS } from './stream.js';
+import { follow } from './stream.js';
+import { openWatch, WATCH_OPTIONS } from './watching.js';
 
 export const WITHOUT_VALUE = 'this version came without its value: `get` it by its index';
 
@@ -23,7 +23,7 @@ export class Version {
   text() {
     if (this.erasure || this.erasedBy) throw new InvalidArgument(`the value of entry ${this.index} is ${this.lost || this.erasure?.ground === 'lost' ? 'lost' : 'erased'}`);
     if (this.kind === 'put' && !this.value) throw new InvalidArgument(WITHOUT_VALUE);
-    return new TextDecoder().decode(this.value ?? new Uint8Array());
+    return new TextDecoder('utf-8', { ignoreBOM: true }).decode(this.value ?? new Uint8Array());
   }
 }
 
@@ -118,7 +118,7 @@ export class Unverified {
 
   /** The versions whose field has this value, oldest event first. */
   async *find(prefix, field, value, options) {
-    const { signal, ...period } = checkOptions(options, 'find', 'unverified.find', ['all', 'from', 'until', 'signal']);
+    const { signal, ...period } = checkOptions(options, 'find', 'unverified.find', ['all', 'fromTime', 'from', 'until', 'signal']);
     for await (const { entries } of findPages(this.#requests.until(signal), toQuestion(prefix, field, value, period))) {
       for (const entry of entries) yield Object.assign(fromEntry(entry), { eventTime: new Date(entry.event_ms) });
     }
@@ -126,7 +126,7 @@ export class Unverified {
 
   /** All entries in order, the ledger's own (`kind` is `system`) included, up to now. */
   async *entries(options) {
-    const { from: first = 0, signal } = checkOptions(options, 'read', 'entries', ['from', 'signal']);
+    const { from: first = 0, signal } = checkOptions(options, 'read', 'entries', ['fromIndex', 'from', 'signal']);
     for (let from = first; from !== null;) {
       const page = await this.#requests.until(signal).call(target('/v1/entries', { from, limit: 1000 }));
       for (const entry of listOf(page, 'entries')) yield fromEntry(entry);
@@ -136,7 +136,7 @@ export class Unverified {
 
   /** The erasure entries with their `state`, oldest first, as `GET /v1/erasures` has them. */
   async *erasures(options) {
-    const { from: first = 0, action, signal } = checkOptions(options, 'read', 'erasures', ['from', 'action', 'signal']);
+    const { from: first = 0, action, signal } = checkOptions(options, 'read', 'erasures', ['fromIndex', 'from', 'action', 'signal']);
     for (let from = first; from !== null;) {
       const page = await this.#requests.until(signal).call(target('/v1/erasures', { from, action, limit: 1000 }));
       yield* listOf(page, 'erasures');
@@ -151,13 +151,13 @@ export class Unverified {
 
   /** Entries as they come. Values over 64 KiB and erased versions are left out. */
   watch(options) {
-    return stoppable((stop) => this.#watch(checkOptions(options, 'read', 'watch', WATCH_OPTIONS), stop));
-  }
-
-  async *#watch(options, stop) {
-    const requests = this.#requests.until(options.signal, stop);
-    for await (const batch of follow(requests, options.prefix, await span(requests, options, this.#known()))) {
-      yield* batch.map((entry) => fromEntry(entry)).filter(({ erasedBy }) => erasedBy === undefined);
-    }
+    return openWatch(this.#requests, options, WATCH_OPTIONS, this.#known(), async function* (watch) {
+      for await (const batch of follow(watch)) {
+        for (const version of batch.map((entry) => fromEntry(entry))) {
+          if (version.erasedBy === undefined) yield version;
+          watch.nextIndex = version.index + 1;
+        }
+      }
+    });
   }
 }

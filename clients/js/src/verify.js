@@ -52,6 +52,15 @@ export const encode = (text) => new TextEncoder().encode(text);
 export const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const readText = (text) => decoder.decode(typeof text === 'string' ? encode(text) : text);
 
+/** Undoes what mail, forms and `jq` do to the white space of a receipt or an answer. The signature still decides. */
+export function restore(proof) {
+  const text = readText(proof), isSpace = (at) => ' \t\r\n\ufeff'.includes(text[at]);
+  let start = 0, end = text.length;
+  while (start < end && isSpace(start)) start++;
+  while (start < end && isSpace(end - 1)) end--;
+  return `${text.slice(start, end).replaceAll('\r\n', '\n')}\n`;
+}
+
 export function toBase64(bytes) {
   let binary = '';
   for (let i = 0; i < bytes.length; i += 8192) binary += String.fromCharCode(...bytes.subarray(i, i + 8192));
@@ -452,7 +461,7 @@ export function parseMetadata(bytes) {
  */
 export function parseReceipt(text) {
   return during('receipt', () => {
-    text = readText(text);
+    text = restore(text);
     checkVersion(text);
     const end = text.indexOf('\n\n'), [header, extra, index, ...hashes] = text.slice(0, Math.max(end, 0)).split('\n');
     check(encode(text).length <= 196608 && header === 'c2sp.org/tlog-proof@v1' && extra?.startsWith('extra ')

@@ -227,7 +227,7 @@ test('[READ-7] paths of keys survive URLs', () => {
 
 test('[ERROR-1] arguments are refused before anything is sent', async () => {
   const ledger = await connect(fake.url, { vkey: fake.vkey });
-  for (const call of [() => ledger.put('', 'x'), () => ledger.put('k'.repeat(1025), 'x'), () => ledger.put('\ud800', 'x'), () => ledger.put('a', 7),
+  for (const call of [() => ledger.put('', 'x'), () => ledger.put('k'.repeat(1025), 'x'), () => ledger.put('\ud800', 'x'), () => ledger.put('a', NaN),
     () => ledger.put('a', 'x', { metadata: { A: '1' } }), () => ledger.put('a', 'x', { metadata: { a: ' 1' } }), () => ledger.get('a', { index: 2 ** 53 }),
     () => ledger.get('a', { index: -1 })]) {
     await assert.rejects(async () => call(), InvalidArgument, String(call));

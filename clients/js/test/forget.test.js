@@ -30,6 +30,7 @@ test('[FORGET-1] three places, a hold, a late value and a guard', options, async
   const gone = await ledger.forget('T-1', { ...places, keepUndecided: true });
   assert.deepEqual([gone.values, gone.undecided, gone.held.map(({ reference }) => reference)], [4, 1, ['TAX']]);
   await assert.rejects(ledger.get('audit/a', { index: events[0].index }), Erased);
+  assert.deepEqual([gone.mayKeepVersions, gone.otherPlaces, (await ledger.forget('T-1', { keys })).otherPlaces], [false, false, true]);
 
   await ledger.put('guarded', 'secret');
   await ledger.orderErasure('guard', { ageMs: 1 });
@@ -48,7 +49,7 @@ test('[FORGET-2] [FORGET-3] [FORGET-4] wrong answers and arguments', options, as
     await ledger.put(key, 'secret');
     files.push((await ledger.forget(reference, { keys: [key] })).file.split(/(?<=\n)/));
   }
-  const [other, earlier, [one, two, done]] = files, remains = { held: [], left: 0, undecided: 0 };
+  const [other, earlier, [one, two, done]] = files, remains = { held: [], left: 0, undecided: 0, other_places: true };
   const forget = (path, ...answers) => {
     mock.mockImplementation((url, request) => url.endsWith(path) && request.headers.accept === 'application/x-ndjson'
       ? new Response(`{"progress":{}}\n${JSON.stringify(answers.shift())}\n`) : send(url, request));

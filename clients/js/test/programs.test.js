@@ -23,7 +23,7 @@ const silence = (fake, path) => new Promise((done) => {
 test('[LIFE-3] an option that could change the result is refused, any other gets a warning', async (t) => {
   const [fake, ledger] = await start(t), warn = t.mock.method(console, 'warn', () => {});
   for (const call of [() => ledger.put('a', '1', { if_absent: true }), () => ledger.put('a', '1', { ifVersion: 1 }), () => ledger.put('a', '1', { wait: 'archive' }),
-    () => ledger.put('a', '1', { metdata: {} }), () => ledger.get('a', 5), () => ledger.latest('a', { index: 1 }), () => ledger.watch({ fromIndex: 1 }).next(),
+    () => ledger.put('a', '1', { metdata: {} }), () => ledger.get('a', 5), () => ledger.latest('a', { index: 1 }), () => ledger.watch({ from_index: 1 }).next(),
     () => ledger.watch({ perfix: 'a' }).next(), () => ledger.unverified.entries({ prefix: 'a' }).next(), () => connect(fake.url, { vkey: fake.vkey, Pin: 'x' }),
     () => ledger.transaction().put('a', '1', { wait: 'archived' }), () => ledger.transaction().commit()]) {
     await assert.rejects(async () => call(), InvalidArgument, String(call));

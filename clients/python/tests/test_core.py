@@ -18,6 +18,7 @@ from scribe_ledger.answers import judge
 from scribe_ledger.core import Core
 from scribe_ledger.errors import visible
 from scribe_ledger.steps import END, Answer, Emit, Lost, Next, Pause, Read, Run, Send
+from scribe_ledger.watching import WatchState
 
 KEY = "example.com/ledger+3481d542+AYqI4910CfGV/VLbLTy6XXLKZwm/HZQSG/N0iAG0D29c"
 NODES = ("http://127.0.0.1:1", "http://127.0.0.1:2", "http://127.0.0.1:3")
@@ -78,7 +79,7 @@ def put(core: Core) -> Any:
 
 
 def scribe_sent() -> Any:
-    return core_module.Sent.put("a", "1", idempotency_key="mine")
+    return core_module.Sent.of(scribe.Write("a", "1", idempotency_key="mine"))
 
 
 def test_answers() -> None:
@@ -175,7 +176,7 @@ def test_same_idempotency_key(monkeypatch: pytest.MonkeyPatch) -> None:
 
     network = Network(monkeypatch, answer)
     for _ in range(2):
-        network.run(new().append(core_module.Sent.put("a", "1"), False))
+        network.run(new().append(core_module.Sent.of(scribe.Write("a", "1")), False))
     assert keys[0] == keys[1] == keys[2] != keys[3] == keys[4] and len(keys[0]) == 32
 
 
@@ -253,7 +254,7 @@ def test_watch_cut_at_every_byte(monkeypatch: pytest.MonkeyPatch) -> None:
 
         network = Network(monkeypatch, answer)
         found: list[int] = []
-        steps = new().watch("", (3, math.inf), False)
+        steps = new().watch(WatchState(), (3, math.inf), False)
         with pytest.raises(scribe.Refused):
             network.run(_noting(steps, found))
         assert found == [3, 6, 9], cut
@@ -395,7 +396,7 @@ def test_hostile_answers(monkeypatch: pytest.MonkeyPatch) -> None:
         network = Network(monkeypatch, lambda _, body=body: Answer(200, {}, body))
         for steps in (
             new().checkpoint(),
-            new().span(None, False),
+            new().span(WatchState()),
             new().history("a", True),
             new().keys("", None),
             new().get("a", None, None),
@@ -404,7 +405,7 @@ def test_hostile_answers(monkeypatch: pytest.MonkeyPatch) -> None:
                 network.run(steps)
     events = answers_module.Events()
     exact = Network(monkeypatch, lambda _: Answer(200, {}, b'{"tree_size":9007199254740993}'))
-    assert exact.run(new().span(None, False))[0] == (2**53 + 1, math.inf)
+    assert exact.run(new().span(WatchState()))[0] == (2**53 + 1, math.inf)
     long = Network(monkeypatch, lambda send: Answer(200, {}, b"x" * (send.call.limit + 1)))
     with pytest.raises(scribe.UnexpectedAnswer, match="67108864 bytes"):
         long.run(new().get("a", None, None))

@@ -43,6 +43,8 @@ def test_forget(node: Node, ledger: Any, tmp_path: Path) -> None:
     assert (gone.values, gone.undecided, [(held.reference, held.values) for held in gone.held]) == (4, 1, [("TAX", 1)])
     raised(scribe.Erased, ledger.get, "audit/a", index=events[0].index)
     assert "2022" in ledger.get("audit/a", index=events[1].index).text
+    assert (gone.other_places, gone.may_keep_versions) == (False, False)
+    assert ledger.forget("T-1", keys=places["keys"]).other_places
 
     ledger.put("guarded", "secret")
     ledger.order_erasure("guard", age_ms=1)
@@ -86,7 +88,7 @@ def test_wrong_arguments_and_answers(node: Node, monkeypatch: pytest.MonkeyPatch
             monkeypatch.setattr(ledger, "_send", changed)
             return ledger.forget("T-1", keys=["c"])
 
-        last = {"remains": {"held": [], "left": 0, "undecided": 0}}
+        last = {"remains": {"held": [], "left": 0, "undecided": 0, "other_places": True}}
         assert forget("files", {"text": one, "next": "x"}, {"text": two + done, **last}).file == one + two + done
         for lines in (
             *([], earlier, [one, two], [two, done], [two, two, done]),

@@ -43,11 +43,13 @@ from .results import AsyncQueryResults, QueryResults, QueryWarning
 from .summary import SearchSummary
 from .tally import FieldCount, QuerySummary
 from .transaction import Transaction
+from .watching import AsyncWatch
 
 __all__ = [
     "Appended",
     "AsyncLedger",
     "AsyncQueryResults",
+    "AsyncWatch",
     "Checkpoint",
     "CompleteMatches",
     "Erased",

@@ -5,13 +5,15 @@ from __future__ import annotations
 import asyncio
 import os
 import threading
-from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Iterable, Iterator, Sized
+from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Iterable, Iterator, Sequence, Sized
+from concurrent.futures import Future
 from copy import deepcopy
 from typing import Any, Literal, TypeVar, Unpack, cast, overload
 
 import httpx2
 
-from .blocking import File, Progress
+from .arguments import check_items
+from .blocking import File, Ledger, Progress
 from .core import At, Core, OnErased, is_verified
 from .download import download
 from .draft import Draft
@@ -26,12 +28,13 @@ from .entries import (
     Latest,
     PutOptions,
     Unverified,
+    Value,
     Versions,
     Write,
 )
 from .erasing import EraseOptions, Ordered, Rule, RuleOptions, listed, order, status, wait_done
 from .erasure import Erasure
-from .errors import ScribeError
+from .errors import ScribeError, Unreachable
 from .events import AppendOptions, append
 from .find import (
     CompleteMatches,
@@ -52,14 +55,15 @@ from .sent import Sent
 from .steps import END, Answer, Both, Emit, Lost, Next, Pause, Raised, Read, Run, Send, Steps
 from .transaction import Transaction
 from .transport import CLOSED, CLOSED_UNSENT, FAILURES, be_patient, fields, limit, lost, new_client, request
+from .watching import AsyncWatch, WatchState
 
 T = TypeVar("T")
 Stream = tuple[httpx2.Response, Pool[httpx2.AsyncClient]]
 
 
 def connect_async(
-    *addresses: str,
-    vkey: str | None = None,
+    *addresses: str | Sequence[str],
+    vkey: str | os.PathLike[str] | None = None,
     policy: str | None = None,
     first_use: File | None = None,
     pin: File | None = None,
@@ -76,6 +80,7 @@ class AsyncLedger:
     def __init__(self, core: Core) -> None:
         self._core = core
         self._pools: Pools[httpx2.AsyncClient] = Pools()
+        self._beginning: set[asyncio.Task[Any]] = set()  # watches that ask for their first index
         self.unverified = AsyncNodesWord(self)
 
     def __repr__(self) -> str:
@@ -135,16 +140,65 @@ class AsyncLedger:
         return self._drive(self._core.history(key, True))
 
     def watch(
-        self, prefix: Key = "", *, from_index: int | None = None, until_now: bool = False, on_erased: OnErased | None = None
-    ) -> AsyncIterator[IncludedValue]:
-        """See `Ledger.watch`. "Now" is when the first entry is asked for."""
-        return self._drive(self._core.watch_later(prefix, from_index, until_now, True, on_erased))
+        self,
+        prefix: Key = "",
+        *,
+        key: Key | None = None,
+        from_index: int | None = None,
+        until_now: bool = False,
+        on_erased: OnErased | None = None,
+    ) -> AsyncWatch[IncludedValue]:
+        """See `Ledger.watch`. It asks for its first index at once, and later calls of this client wait for the answer."""
+        return self._watch(WatchState(prefix, key, from_index, until_now, on_erased), True)
+
+    def _watch(self, watch: WatchState, verified: bool) -> AsyncWatch[Any]:
+        span = self._begin(watch)
+
+        def result() -> Steps[tuple[int, float]]:
+            # `_drive` has waited for the task, unless that belongs to another event loop.
+            return span.result() if span.done() else (yield Run(span.result))
+
+        def follow() -> Steps[None]:
+            yield from self._core.watch(watch, (yield from result()), verified)
+
+        return AsyncWatch(self._drive(follow()), lambda: self._run(result()))
+
+    def _begin(self, watch: WatchState) -> Future[tuple[int, float]]:
+        """Asks where a watch begins. An error waits for the watch's reader."""
+        span: Future[tuple[int, float]] = Future()
+
+        def settle(task: asyncio.Task[tuple[int, float]]) -> None:
+            self._beginning.discard(task)
+            if error := Unreachable("the watch was cancelled before it began") if task.cancelled() else task.exception():
+                span.set_exception(error)
+            else:
+                span.set_result(task.result())
+
+        try:
+            loop = asyncio.get_running_loop()
+        except RuntimeError:  # no event loop runs, so a blocking request holds up no task
+            try:
+                with Ledger(self._core) as blocking:
+                    span.set_result(blocking._run(self._core.span(watch)))
+            except ScribeError as error:
+                span.set_exception(error)
+        else:
+            task = loop.create_task(self._run(self._core.span(watch), self._pools.closed))
+            task.add_done_callback(settle)
+            self._beginning.add(task)
+        return span
+
+    async def _wait_for_watches(self) -> None:
+        """A call that overtook the beginning of a watch could read or write what that watch then misses."""
+        tasks = [task for task in self._beginning.copy() if task.get_loop() is asyncio.get_running_loop()]
+        if tasks and asyncio.current_task() not in tasks:
+            await asyncio.wait(tasks)
 
     async def checkpoint(self) -> Checkpoint:
         """See `Ledger.checkpoint`."""
         return await self._run(self._core.checkpoint())
 
-    async def verify(self, receipt: str | bytes, *, key: Key | None = None, value: str | bytes | None = None) -> Included:
+    async def verify(self, receipt: str | bytes, *, key: Key | None = None, value: Value | None = None) -> Included:
         """See `Ledger.verify`."""
         return await self._run(self._core.verify(receipt, key, value))
 
@@ -152,7 +206,7 @@ class AsyncLedger:
     async def put(
         self,
         key: Key,
-        value: str | bytes,
+        value: Value,
         *,
         wait: Literal["published", "archived"] = "published",
         **options: Unpack[PutOptions],
@@ -160,12 +214,12 @@ class AsyncLedger:
 
     @overload
     async def put(
-        self, key: Key, value: str | bytes, *, wait: Literal["appended"], **options: Unpack[PutOptions]
+        self, key: Key, value: Value, *, wait: Literal["appended"], **options: Unpack[PutOptions]
     ) -> Appended[Awaitable[IncludedValue]]: ...
 
-    async def put(self, key: Key, value: str | bytes, *, wait: str = "published", **options: Unpack[PutOptions]) -> Any:
+    async def put(self, key: Key, value: Value, *, wait: str = "published", **options: Unpack[PutOptions]) -> Any:
         """See `Ledger.put`."""
-        return await self._write(Sent.put(key, value, **options), wait)
+        return await self._write(Sent.of_call("put", key, value, options), wait)
 
     @overload
     async def delete(
@@ -179,16 +233,18 @@ class AsyncLedger:
 
     async def delete(self, key: Key, *, wait: str = "published", **options: Unpack[DeleteOptions]) -> Any:
         """See `Ledger.delete`."""
-        return await self._write(Sent.put(key, None, delete=True, **options), wait)
+        return await self._write(Sent.of_call("delete", key, None, options), wait)
 
     def put_many(
         self,
-        writes: Iterable[Write | tuple[Key, str | bytes]] | AsyncIterable[Write | tuple[Key, str | bytes]],
+        writes: Iterable[Write | tuple[Key, Value]] | AsyncIterable[Write | tuple[Key, Value]],
         *,
         progress: Progress | None = None,
         send_ahead: bool = False,
     ) -> AsyncIterator[IncludedValue | ScribeError]:
         """See `Ledger.put_many`. The writes may also come from an asynchronous iterator."""
+        if not isinstance(writes, AsyncIterable):
+            check_items(writes, "put_many takes a list of writes")
         total = len(writes) if isinstance(writes, Sized) else None
         source = aiter(writes) if isinstance(writes, AsyncIterable) else iter(writes)
         return self._drive(self._core.put_many(total, progress, send_ahead), source)
@@ -267,6 +323,8 @@ class AsyncLedger:
         closed = closed or self._pools.closed
         pieces: AsyncIterator[bytes] | None = None
         reply: Any = None
+        if self._beginning:
+            await self._wait_for_watches()
         try:
             while True:
                 match steps.send(reply):
@@ -394,5 +452,7 @@ class AsyncNodesWord:
     def entries(self, from_index: int = 0) -> AsyncIterator[Unverified]:
         return self._ledger._drive(self._ledger._core.entries(from_index))
 
-    def watch(self, prefix: Key = "", *, from_index: int | None = None, until_now: bool = False) -> AsyncIterator[Unverified]:
-        return self._ledger._drive(self._ledger._core.watch_later(prefix, from_index, until_now, False))
+    def watch(
+        self, prefix: Key = "", *, key: Key | None = None, from_index: int | None = None, until_now: bool = False
+    ) -> AsyncWatch[Unverified]:
+        return self._ledger._watch(WatchState(prefix, key, from_index, until_now), False)

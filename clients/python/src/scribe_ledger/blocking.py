@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import os
 import threading
-from collections.abc import Callable, Generator, Iterable, Iterator, Sized
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence, Sized
 from concurrent.futures import CancelledError, Future
 from functools import partial
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, Unpack, overload
 
 import httpx2
 
+from .arguments import check_items
 from .core import At, Core, OnErased, is_verified
 from .direct import Client
 from .download import download
@@ -26,6 +27,7 @@ from .entries import (
     Latest,
     PutOptions,
     Unverified,
+    Value,
     Versions,
     Write,
 )
@@ -53,6 +55,7 @@ from .sent import Sent
 from .steps import END, Answer, Both, Emit, Lost, Next, Pause, Raised, Read, Run, Send, Steps
 from .transaction import Transaction
 from .transport import CLOSED, CLOSED_UNSENT, FAILURES, be_patient, fields, limit, lost, new_client, request
+from .watching import WatchState
 
 if TYPE_CHECKING:
     import pyarrow
@@ -64,8 +67,8 @@ File = str | os.PathLike[str] | Store
 
 
 def connect(
-    *addresses: str,
-    vkey: str | None = None,
+    *addresses: str | Sequence[str],
+    vkey: str | os.PathLike[str] | None = None,
     policy: str | None = None,
     first_use: File | None = None,
     pin: File | None = None,
@@ -75,7 +78,7 @@ def connect(
     """A client of the ledger at these addresses: one node, or several of a cluster.
 
     Say whom you trust, with one of three:
-    `vkey`: the ledger's public key, one line; `policy`: the text of a policy, which can also demand cosignatures;
+    `vkey`: the ledger's public key, or its file; `policy`: the text of a policy, which can also demand cosignatures;
     `first_use`: a file. The client writes the key that the node shows into it, and insists on that key from then on.
 
     `pin`: a file that keeps the largest checkpoint that was verified, so that the ledger cannot show another history
@@ -168,22 +171,31 @@ class Ledger:
         return self._drive(self._core.history(key, True))
 
     def watch(
-        self, prefix: Key = "", *, from_index: int | None = None, until_now: bool = False, on_erased: OnErased | None = None
+        self,
+        prefix: Key = "",
+        *,
+        key: Key | None = None,
+        from_index: int | None = None,
+        until_now: bool = False,
+        on_erased: OnErased | None = None,
     ) -> Iterator[IncludedValue]:
-        """Entries in order, as they are written: from now on, or from an index on. Goes on after lost connections.
+        """The entries of a prefix or of one `key`, in order: from this call on, or from an index on.
 
+        Once a node has answered, it outlasts any outage. An error that ends it has `next_index`, to continue from.
         `until_now` ends it with the newest entry of now. Then it begins with the first entry, unless told otherwise.
-        Without a prefix it is proved that no entry is missing. With a prefix, that is the node's word.
+        Without prefix and key it is proved that no entry is missing. Otherwise that is the node's word.
         A version whose value is erased is not yielded: `on_erased` is called in its place.
         """
-        span = self._run(self._core.span(from_index, until_now, prefix))
-        return self._drive(self._core.watch(prefix, span, True, on_erased))
+        return self._watch(WatchState(prefix, key, from_index, until_now, on_erased), True)
+
+    def _watch(self, watch: WatchState, verified: bool) -> Iterator[Any]:
+        return self._drive(self._core.watch(watch, self._run(self._core.span(watch)), verified))
 
     def checkpoint(self) -> Checkpoint:
         """The newest signed state of the ledger."""
         return self._run(self._core.checkpoint())
 
-    def verify(self, receipt: str | bytes, *, key: Key | None = None, value: str | bytes | None = None) -> Included:
+    def verify(self, receipt: str | bytes, *, key: Key | None = None, value: Value | None = None) -> Included:
         """Verifies a receipt from anywhere, and that this ledger still contains its checkpoint."""
         return self._run(self._core.verify(receipt, key, value))
 
@@ -191,7 +203,7 @@ class Ledger:
     def put(
         self,
         key: Key,
-        value: str | bytes,
+        value: Value,
         *,
         wait: Literal["published", "archived"] = "published",
         **options: Unpack[PutOptions],
@@ -199,15 +211,15 @@ class Ledger:
 
     @overload
     def put(
-        self, key: Key, value: str | bytes, *, wait: Literal["appended"], **options: Unpack[PutOptions]
+        self, key: Key, value: Value, *, wait: Literal["appended"], **options: Unpack[PutOptions]
     ) -> Appended[IncludedValue]: ...
 
-    def put(self, key: Key, value: str | bytes, *, wait: str = "published", **options: Unpack[PutOptions]) -> Any:
-        """Appends a version. Returns when it is signed for and verified.
+    def put(self, key: Key, value: Value, *, wait: str = "published", **options: Unpack[PutOptions]) -> Any:
+        """Appends a version. Returns when it is signed for and verified. What is neither text nor bytes is stored as JSON.
 
         With `wait="appended"` when it is durable, with `wait="archived"` when the ledger's archive holds it, too.
         """
-        return self._write(Sent.put(key, value, **options), wait)
+        return self._write(Sent.of_call("put", key, value, options), wait)
 
     @overload
     def delete(
@@ -219,10 +231,10 @@ class Ledger:
 
     def delete(self, key: Key, *, wait: str = "published", **options: Unpack[DeleteOptions]) -> Any:
         """Appends a tombstone. Earlier versions stay readable by their index."""
-        return self._write(Sent.put(key, None, delete=True, **options), wait)
+        return self._write(Sent.of_call("delete", key, None, options), wait)
 
     def put_many(
-        self, writes: Iterable[Write | tuple[Key, str | bytes]], *, progress: Progress | None = None, send_ahead: bool = False
+        self, writes: Iterable[Write | tuple[Key, Value]], *, progress: Progress | None = None, send_ahead: bool = False
     ) -> Iterator[IncludedValue | ScribeError]:
         """Sends any number of writes, while you iterate over their results.
 
@@ -230,6 +242,7 @@ class Ledger:
         With `send_ahead`, the next part of up to 1,000 writes is sent while one is verified. If you stop early, or a proof
         fails, that part may be appended too.
         """
+        check_items(writes, "put_many takes a list of writes")
         total = len(writes) if isinstance(writes, Sized) else None
         return self._drive(self._core.put_many(total, progress, send_ahead), iter(writes))
 
@@ -486,7 +499,8 @@ class NodesWord:
         """The whole ledger in order, with its entries about itself (kind `system`)."""
         return self._ledger._drive(self._ledger._core.entries(from_index))
 
-    def watch(self, prefix: Key = "", *, from_index: int | None = None, until_now: bool = False) -> Iterator[Unverified]:
+    def watch(
+        self, prefix: Key = "", *, key: Key | None = None, from_index: int | None = None, until_now: bool = False
+    ) -> Iterator[Unverified]:
         """As `Ledger.watch`. Large values and erased versions are left out."""
-        span = self._ledger._run(self._ledger._core.span(from_index, until_now, prefix))
-        return self._ledger._drive(self._ledger._core.watch(prefix, span, False))
+        return self._ledger._watch(WatchState(prefix, key, from_index, until_now), False)

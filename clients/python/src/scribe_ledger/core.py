@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import math
+import os
 import random
 import re
 import time
@@ -48,12 +49,14 @@ from .entries import (
     Keys,
     Latest,
     Unverified,
+    Value,
     Versions,
     check_receipt,
     erased,
     included,
     included_value,
     key_bytes,
+    prefix_bytes,
 )
 from .erasure import Erasure, erasure_of
 from .errors import (
@@ -68,11 +71,12 @@ from .errors import (
     VerificationFailed,
     visible,
 )
-from .files import FileStore, Pin, Store
+from .files import FileStore, Pin, Store, read_vkey
 from .leaves import BUNDLE_MAX, WIDTH, bundle_path, verify_bundle
 from .sent import Sent
 from .steps import Answer, Call, Emit, Pause, Read, Run, Send, Steps
 from .verify import RECEIPT_MAX, Note, Proof, Trust, check, check_consistency, parse_leaf, verify
+from .watching import WatchState
 
 T = TypeVar("T")
 At = int | datetime
@@ -92,8 +96,8 @@ class Core:
 
     def __init__(
         self,
-        addresses: Sequence[str],
-        vkey: str | None,
+        addresses: Sequence[str | Sequence[str]],
+        vkey: str | os.PathLike[str] | None,
         policy: str | None,
         first_use: Any,
         pin: Any,
@@ -107,9 +111,10 @@ class Core:
                 "`scribe checkpoint --print vkey`), policy, or first_use=FILE, which takes the key that the node shows "
                 f"and insists on it from then on; found {len(given)} of the three"
             )
-        if not addresses:
+        texts: list[Any] = [text for each in addresses for text in (each if isinstance(each, list | tuple) else [each])]
+        if not texts:
             raise InvalidArgument("pass the address of at least one node, such as http://127.0.0.1:8001")
-        self.addresses = [Address.parse(text) for text in addresses]
+        self.addresses = [Address.parse(text) for text in texts]
         self.token = next((address.token for address in self.addresses if address.token), None)
         if token is not None:
             self.token = token.strip()  # a line from a file has an end
@@ -122,7 +127,7 @@ class Core:
         self._current = 0
         self._generations = [0] * len(self.addresses)
         self._first_use = _store(first_use)
-        self._trust = None if first_use is not None else Trust(vkey if policy is None else policy)  # type: ignore[arg-type]
+        self._trust = None if first_use is not None else Trust(policy if vkey is None else read_vkey(vkey))  # type: ignore[arg-type]
         if vkey is not None and self._trust and not self._trust.is_key:
             raise InvalidArgument("vkey is one verifier key; pass a policy as policy=")
         self.wants_witnesses = self._trust is not None and self._trust.has_outside_witness()
@@ -174,9 +179,11 @@ class Core:
                     self._leave(server)
                     continue
                 if failure.error.code == "future" and len(doubters) < nodes:
-                    raise Unreachable(
+                    behind = Unreachable(
                         f"one node is behind what this client has verified, and no other answers: {failure.error}"
                     )
+                    behind._may_pass = True
+                    raise behind
             if verdict.retryable and verdict.elsewhere and asked + 1 < nodes:
                 asked += 1
                 if time.monotonic() < end:
@@ -195,6 +202,7 @@ class Core:
                 raise appended
             if key is not None and unknown and not verdict.for_good:
                 raise OutcomeUnknown(key, failure.error)
+            failure.error._may_pass = verdict.retryable
             raise failure.error
 
     def _leave(self, server: int) -> None:
@@ -300,7 +308,7 @@ class Core:
             self._bundle = first, leaves
         return leaves[index - first]
 
-    def verify(self, receipt: str | bytes, key: Key | None, value: str | bytes | None) -> Steps[Included]:
+    def verify(self, receipt: str | bytes, key: Key | None, value: Value | None) -> Steps[Included]:
         proof, found = check_receipt(receipt, (yield from self.trust()), key, value)
         yield from self.accept(proof.note)
         return found
@@ -572,10 +580,10 @@ class Core:
                 yield Emit(unverified(view))
             at = page.get("next")
 
-    def span(self, from_index: int | None, until_now: bool, prefix: Key = "") -> Steps[tuple[int, float]]:
+    def span(self, watch: WatchState) -> Steps[tuple[int, float]]:
         """Where a watch begins, and the index before which it ends."""
-        if from_index is not None and not until_now:
-            return from_index, math.inf
+        if watch.next_index is not None and not watch.until_now:
+            return watch.next_index, math.inf
         known = self.known()
 
         def read(answer: Answer) -> int:
@@ -586,23 +594,24 @@ class Core:
             return size
 
         # A list is linearizable, and needs the same right as the watch. The size in `/v1/ledger` may lag.
-        size = yield from self.send(get("/v1/keys", {"prefix": prefix_bytes(prefix), "limit": 1}), read)
-        return (from_index or 0, size) if until_now else (size, math.inf)
+        with watch:
+            size = yield from self.send(get("/v1/keys", watch.key_range() | {"limit": 1}), read)
+        watch.node_answered(self.deadline)
+        return (watch.next_index or 0, size) if watch.until_now else (size, math.inf)
 
-    def watch_later(
-        self, prefix: Key, from_index: int | None, until_now: bool, verified: bool, on_erased: OnErased | None = None
-    ) -> Steps[None]:
-        """As `watch`. "Now" is when the first entry is asked for."""
-        yield from self.watch(prefix, (yield from self.span(from_index, until_now, prefix)), verified, on_erased)
+    def watch(self, watch: WatchState, span: tuple[int, float], verified: bool) -> Steps[None]:
+        with watch:
+            yield from self._follow(watch, *span, verified)
 
-    def watch(self, prefix: Key, span: tuple[int, float], verified: bool, on_erased: OnErased | None = None) -> Steps[None]:
-        at, end = span
+    def _follow(self, watch: WatchState, at: int, end: float, verified: bool) -> Steps[None]:
         last_id, failures = "", 0
-        accounted, start, known = at, prefix_bytes(prefix) or b"", self.known()
+        watch.next_index = at
+        known = self.known()
         while at < end:
             headers = {"accept": "text/event-stream"} | ({"last-event-id": last_id} if last_id else {})
-            call = get("/v1/watch", {"from": at, "prefix": prefix_bytes(prefix)}, headers=headers, stream=True)
-            yield from self.send(call, lambda answer: answer)
+            call = get("/v1/watch", {"from": at, "prefix": watch.prefix, "key": watch.key}, headers=headers, stream=True)
+            yield from watch.retrying(self.send, call, lambda answer: answer)
+            watch.node_answered(self.deadline)
             server, events = self._current, Events()
             ended = False
             while not ended and (piece := (yield Read())):
@@ -624,12 +633,12 @@ class Core:
                     if index < end and is_wanted and view.get("kind") != "system" and json_bytes(view, "key"):
                         found.append(unverified(view))
                 for first in range(0, len(found), PAGE):
-                    accounted = yield from self._hand_over(found[first : first + PAGE], verified, start, accounted, on_erased)
+                    yield from self._hand_over(found[first : first + PAGE], verified, watch)
                 if at >= end:
-                    if verified and not start and accounted < end:
+                    if verified and not watch.is_filtered and watch.next_index < end:
                         # Beyond all that is signed or known, even the size was the node's word.
                         signed = yield from self.read_checkpoint()
-                        yield from self._account(accounted, int(min(end, max(signed.size, known))))
+                        yield from self._account(watch.next_index, int(min(end, max(signed.size, known))))
                     return
                 # A node that stops, or has lost the majority, says so: another one goes on.
                 if isinstance(error, Refused) and not judge(error.status, error.code, error.from_node).retryable:
@@ -647,29 +656,26 @@ class Core:
             if leaf[:2] != b"\1\3":
                 raise NeedsNewerVersion("later", f"entry {index} is in the ledger, but of a later format", index=index)
 
-    def _hand_over(
-        self, found: list[Unverified], verified: bool, prefix: bytes, accounted: int, on_erased: OnErased | None
-    ) -> Steps[int]:
-        """Returns the index after the last entry."""
+    def _hand_over(self, found: list[Unverified], verified: bool, watch: WatchState) -> Steps[None]:
         if not verified:
             for entry in found:
                 yield Emit(entry)
-            return accounted
-        proofs = yield from self.prove([(entry.key_bytes, entry.index) for entry in found])
+                watch.next_index = entry.index + 1
+            return
+        proofs = yield from watch.retrying(self.prove, [(entry.key_bytes, entry.index) for entry in found])
         for entry, proof in zip(found, proofs, strict=True):
-            _asked(proof.leaf.key.startswith(prefix), f"the key of entry {entry.index} has another prefix", proof)
-            if not prefix:
-                yield from self._account(accounted, entry.index)
-            accounted = entry.index + 1
-            value = (yield from self.erased(proof, entry.erased_by)) or entry.value
+            _asked(watch.covers(proof.leaf.key), f"the key of entry {entry.index} is not watched", proof)
+            if not watch.is_filtered:
+                yield from watch.retrying(self._account, watch.next_index, entry.index)
+            value = (yield from watch.retrying(self.erased, proof, entry.erased_by)) or entry.value
             if value is None:  # the event leaves large values out
-                value = (yield from self._value(proof)) if proof.leaf.kind == 1 else b""
+                value = (yield from watch.retrying(self._value, proof)) if proof.leaf.kind == 1 else b""
             if not isinstance(value, Erased):
                 proof.check_content(value)
                 yield Emit(included_value(proof, value))
-            elif on_erased:
-                on_erased(value)
-        return accounted
+            elif watch.on_erased:
+                watch.on_erased(value)
+            watch.next_index = entry.index + 1
 
     # Writing
 
@@ -679,9 +685,10 @@ class Core:
         if sent.content_type:
             headers["content-type"] = sent.content_type
         for name, text in sent.metadata.items():
-            if text != text.strip(" "):
-                raise InvalidArgument("a metadata value that begins or ends in a space cannot be sent by put; use put_many")
             headers["scribe-meta-" + name] = text
+        for name, text in headers.items():
+            if text != text.strip(" "):
+                raise InvalidArgument(f"put cannot send a space at either end of {name}; hint: strip it, or use a transaction")
         if sent.if_absent:
             headers["if-none-match"] = "*"
         if sent.if_index is not None:
@@ -690,24 +697,28 @@ class Core:
         body = None if sent.delete else sent.value
         call = self._for_key(method, sent.key, query=query, headers=headers, body=body)
         sent.known = self.known()
-        yield from self.send(call, lambda answer: sent.acknowledged(json_object(answer)), sent.idempotency_key)
+        with sent.progress():
+            yield from self.send(call, lambda answer: sent.acknowledged(json_object(answer)), sent.idempotency_key)
         if wait == "appended":
             self._acknowledged = max(self._acknowledged, sent.index + 1)
         return sent
 
     def write(self, sent: Sent, wait: str = "published") -> Steps[IncludedValue]:
         """Sends one write and verifies it."""
-        yield from self.meet()
+        with sent.progress():
+            yield from self.meet()
         yield from self.append(sent, wait)
         return (yield from self.write_proof(sent))
 
     def write_proof(self, sent: Sent) -> Steps[IncludedValue]:
-        [found] = with_values((yield from self.confirm([sent], came=sent.came)))
+        with sent.progress():
+            [found] = with_values((yield from self.confirm([sent], came=sent.came)))
         return found
 
     def transact(self, body: bytes, writes: list[Sent], wait: str) -> Steps[list[IncludedValue]]:
         """Sends a transaction and verifies its entries."""
-        yield from self.meet()
+        with writes[0].progress():
+            yield from self.meet()
         known, key = self.known(), writes[0].idempotency_key
 
         def read(answer: Answer) -> Along | None:
@@ -721,8 +732,10 @@ class Core:
             return along(told.get("proof"))
 
         headers = {"content-type": "application/json", "idempotency-key": key} | self._ask_proof()
-        came = yield from self.send(get("/v1/transactions", {"wait": wait}, "POST", headers=headers, body=body), read, key)
-        return with_values((yield from self.confirm(writes, together=True, came=came)))
+        with writes[0].progress():
+            came = yield from self.send(get("/v1/transactions", {"wait": wait}, "POST", headers=headers, body=body), read, key)
+        with writes[0].progress():
+            return with_values((yield from self.confirm(writes, together=True, came=came)))
 
     def confirm(
         self, sent: Sequence[Sent], together: bool = False, came: Along | None = None
@@ -869,10 +882,6 @@ def get(path: str, query: Json | None = None, method: str = "GET", **more: Any) 
 
 def post(path: str, body: bytes, kind: str) -> Call:
     return Call("POST", path, {"content-type": kind}, body)
-
-
-def prefix_bytes(prefix: Key) -> bytes | None:
-    return key_bytes(prefix) if prefix else None
 
 
 def prefix_end(prefix: bytes) -> bytes:

@@ -6,13 +6,17 @@ import os
 from collections.abc import Callable, Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import UTC, datetime, timedelta
-from typing import Generic, TypedDict, TypeVar
+from typing import Any, Generic, SupportsBytes, TypedDict, TypeVar
+from uuid import UUID
 
+from .arguments import buffer_of, json_value, wrong
 from .erasure import Erasure, check_covers, check_done, erasure_of
 from .errors import Erased, InvalidArgument, VerificationFailed
-from .verify import KINDS, NOT_ASSERTED, Proof, Trust, parse_metadata, verify
+from .verify import KINDS, NOT_ASSERTED, Proof, Trust, parse_metadata, restore, verify
 
 Key = str | bytes
+Value = str | bytes | Mapping[str, Any] | list[Any] | tuple[Any, ...] | int | float
+"""What is neither text nor bytes is stored as JSON."""
 T = TypeVar("T")
 
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -25,20 +29,33 @@ def to_time(ms: int) -> datetime:
 
 def key_bytes(key: Key) -> bytes:
     """A key as bytes. Text from `Entry.key` gives the same bytes again."""
-    try:
-        found = key.encode("utf-8", "surrogateescape") if isinstance(key, str) else bytes(key)
-    except (UnicodeEncodeError, TypeError):
-        raise InvalidArgument("a key is text or bytes") from None
+    if isinstance(key, str):
+        try:
+            found = key.encode("utf-8", "surrogateescape")
+        except UnicodeEncodeError:
+            raise wrong("a key has no lone surrogates", key, "pass bytes") from None
+    elif isinstance(key, bytes | bytearray | SupportsBytes) or ((view := buffer_of(key)) and view.itemsize == 1):
+        found = bytes(key)
+    else:
+        raise wrong("a key is text or bytes", key, 'write an id as text, such as f"orders/{id}"')
     if not 1 <= len(found) <= 1024:
         raise InvalidArgument(f"a key has 1 to 1024 bytes, found {len(found)}")
     return found
 
 
-def value_bytes(value: str | bytes) -> bytes:
-    try:
-        return value.encode() if isinstance(value, str) else bytes(memoryview(value))
-    except (UnicodeEncodeError, TypeError):
-        raise InvalidArgument(f"a value is text or bytes, found {type(value).__name__}") from None
+def prefix_bytes(prefix: Key | None) -> bytes | None:
+    return None if prefix in (None, "", b"") else key_bytes(prefix)
+
+
+def encode_value(value: object) -> tuple[bytes, str]:
+    """The bytes of a value, and its content type unless the caller names one."""
+    if isinstance(value, str):
+        try:
+            return value.encode(), ""
+        except UnicodeEncodeError:
+            raise wrong("a value has no lone surrogates", value, "pass bytes") from None
+    view = buffer_of(value)
+    return (json_value(value), "application/json") if view is None else (bytes(view), "")
 
 
 @dataclass(frozen=True, kw_only=True, slots=True, repr=False)
@@ -170,7 +187,7 @@ def included_value(proof: Proof, value: bytes) -> IncludedValue:
     return IncludedValue(**_fields(proof), value=value, content_type=content_type, metadata=metadata)  # type: ignore[arg-type]
 
 
-def verify_receipt(receipt: str | bytes, trust: str, *, key: Key | None = None, value: str | bytes | None = None) -> Included:
+def verify_receipt(receipt: str | bytes, trust: str, *, key: Key | None = None, value: Value | None = None) -> Included:
     """Verifies a receipt offline. `trust` is a verifier key or a policy. With `value` the result is an `IncludedValue`."""
     return check_receipt(receipt, Trust(trust), key, value)[1]
 
@@ -178,7 +195,7 @@ def verify_receipt(receipt: str | bytes, trust: str, *, key: Key | None = None, 
 def verify_erasure(receipt: str | bytes, erasure: str | bytes, trust: str, *, done: str | bytes | None = None) -> Included:
     """Verifies offline that the entry of `receipt` was erased by that of `erasure`, and that `done` reports it carried out."""
     trusted = Trust(trust)
-    put, order, *reports = (verify(text, trusted) for text in (receipt, erasure, done) if text is not None)
+    put, order, *reports = (verify(restore(text), trusted) for text in (receipt, erasure, done) if text is not None)
     if any(other.note.origin != put.note.origin for other in (order, *reports)):
         raise VerificationFailed("origin", "the receipts are of different ledgers")
     found = erased(put, erasure_of(order))
@@ -187,13 +204,13 @@ def verify_erasure(receipt: str | bytes, erasure: str | bytes, trust: str, *, do
     return found.entry
 
 
-def check_receipt(receipt: str | bytes, trust: Trust, key: Key | None, value: str | bytes | None) -> tuple[Proof, Included]:
-    proof = verify(receipt, trust)
+def check_receipt(receipt: str | bytes, trust: Trust, key: Key | None, value: Value | None) -> tuple[Proof, Included]:
+    proof = verify(restore(receipt), trust)
     if key is not None:
         proof.check_key(key_bytes(key))
     if value is None:
         return proof, included(proof)
-    data = value_bytes(value)
+    data = encode_value(value)[0]
     proof.check_value(data)
     return proof, included_value(proof, data)
 
@@ -258,12 +275,12 @@ class Write:
     """One write of `put_many`: a value, or `delete=True`."""
 
     key: Key
-    value: str | bytes | None = None
+    value: Value | None = None
     _: KW_ONLY
     delete: bool = False
     content_type: str = ""
     metadata: Mapping[str, str] = field(default_factory=dict)
-    idempotency_key: str | None = None
+    idempotency_key: str | UUID | None = None
     """Yours, if the program may be started again with the same writes; else random."""
 
 
@@ -271,8 +288,8 @@ class DeleteOptions(TypedDict, total=False):
     """What `delete` takes besides the key."""
 
     if_index: int | None
-    """Only if the key's newest version has this index."""
-    idempotency_key: str | None
+    """Only if the key's newest version has this index. `None` is no condition."""
+    idempotency_key: str | UUID | None
     """Yours, if the program may be started again with the same write; else random."""
 
 

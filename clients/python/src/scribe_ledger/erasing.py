@@ -9,12 +9,15 @@ import warnings
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Literal, TypedDict
+from uuid import UUID
 
 from .answers import Json, json_object, member, to_json
+from .arguments import to_text, to_whole, wrong
 from .core import PAGE, Core, get, prefix_end
-from .entries import Key, key_bytes
+from .entries import Key, key_bytes, prefix_bytes
 from .erasure import REFERENCE, Erasure, check_done
 from .errors import InvalidArgument, OutcomeUnknown, ScribeError, Unreachable, VerificationFailed, visible
+from .outcome import WriteProgress
 from .sent import check_idempotency_key
 from .steps import Emit, Pause, Steps
 
@@ -33,7 +36,7 @@ class OrderOptions(TypedDict, total=False):
     """Only counts what would be erased."""
     tombstones: bool
     """`False` does not delete the keys whose newest version is erased."""
-    idempotency_key: str | None
+    idempotency_key: str | UUID | None
 
 
 class EraseOptions(OrderOptions, total=False):
@@ -82,13 +85,26 @@ class Ordered:
 def _indexes(index: object, indexes: object) -> list[int]:
     found = [index] if indexes is None else list(indexes) if isinstance(indexes, Iterable) and index is None else []
     numbers = [each for each in found if type(each) is int and each >= 0]
-    if not 1 <= len(numbers) == len(found) <= INDEXES_MAX:
+    if not 1 <= len(numbers) == len(found) <= INDEXES_MAX or isinstance(indexes, bytes | bytearray):
         raise InvalidArgument(f"pass one index, or 1 to {INDEXES_MAX} indexes; leave both out to erase all versions")
     return numbers
 
 
+def _check_types(body: Json) -> None:
+    """`None` is refused, too: the node would take it for an option that was left out, and might erase more."""
+    for name, found in body.items():
+        if name in ("dry_run", "tombstones", "second_author") and type(found) is not bool:
+            raise wrong(f"{name} is True or False", found, "leave out an option that you do not need")
+        if name in ("below", "age_ms", "principal", "basis"):
+            body[name] = to_whole(found, name)
+        if name in ("reference", "ground"):
+            body[name] = to_text(found, name)
+
+
 def order(core: Core, action: str, key: Key | None, options: EraseOptions | RuleOptions) -> Steps[Ordered]:
     body: Json = dict(options)
+    action = to_text(action, "an action")
+    _check_types(body)
     taken = (EraseOptions if action == "erase" else RuleOptions).__optional_keys__
     if unknown := body.keys() - taken:
         raise InvalidArgument(f"{action} has no option {min(unknown)}; it takes {', '.join(sorted(taken))}")
@@ -107,7 +123,7 @@ def order(core: Core, action: str, key: Key | None, options: EraseOptions | Rule
     elif prefix is not None:
         if not prefix and action in ("erase", "retain"):
             raise InvalidArgument("an empty prefix would erase the whole ledger")
-        start = key_bytes(prefix) if prefix else b""
+        start = prefix_bytes(prefix) or b""
         if action in ("erase", "retain") and not start.endswith(b"/"):
             # Before the request, so that a filter which makes warnings errors stops it.
             warnings.warn(
@@ -115,10 +131,16 @@ def order(core: Core, action: str, key: Key | None, options: EraseOptions | Rule
             )
         end, body = prefix_end(start), body | to_json("prefix", start)
     body["action"] = action
-    yield from core.meet()
     headers = {"content-type": "application/json"} | ({} if body.get("dry_run") else {"idempotency-key": idempotency_key})
     call = get("/v1/erasures", method="POST", headers=headers, body=json.dumps(body).encode())
-    told = yield from core.send(call, json_object, headers.get("idempotency-key"))
+    with WriteProgress(headers.get("idempotency-key"), options.get("idempotency_key") is not None) as progress:
+        yield from core.meet()
+        told = yield from core.send(call, json_object, progress.idempotency_key)
+        progress.is_partial = not body.get("dry_run")
+        return (yield from _verify_order(core, told, body, start, end, idempotency_key))
+
+
+def _verify_order(core: Core, told: Json, body: Json, start: bytes, end: bytes, idempotency_key: str) -> Steps[Ordered]:
     erasures = []
     try:
         counts = {name: member(told, name, int) for name in ("values", "keys", "current", "deleted", "below")}
@@ -134,7 +156,7 @@ def order(core: Core, action: str, key: Key | None, options: EraseOptions | Rule
     if written and not erasures:
         raise VerificationFailed("sent", "the node says that it wrote the order, and names no entry")
     # The requests of one transaction end together.
-    if written and action == "end" and body.get("basis") not in [found.ends for found in erasures]:
+    if written and body["action"] == "end" and body.get("basis") not in [found.ends for found in erasures]:
         raise VerificationFailed("sent", "the node has ended another entry", erasures[0].receipt)
     for found in erasures:
         if not _is_ordered(found, body, start, end or None, written) or (written and found.requested != requested):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 if TYPE_CHECKING:
     from .entries import Included
@@ -11,6 +11,8 @@ if TYPE_CHECKING:
     from .forget import OrderStatus
 
 TEXT_MAX = 1_000
+
+Outcome = Literal["written", "unknown", "not_written"]
 
 # Characters that fonts show as nothing, or as a part of the letter before. `isprintable` calls them printable.
 _HIDDEN = re.compile(
@@ -28,6 +30,15 @@ def visible(text: object) -> str:
 class ScribeError(Exception):
     """The base class of all errors of this package."""
 
+    outcome: Outcome | None = None
+    """Of a write. `written`: it is done. `unknown`: repeat it with `idempotency_key`. `not_written`: begin again."""
+    idempotency_key: str | None = None
+    index: int | None = None
+    """Of a write: its entry, if the node has named one."""
+    next_index: int | None = None
+    """Of a watch: pass it as `from_index` to continue. `None` if the watch never knew its first index."""
+    _may_pass = False  # only the deadline has ended the attempts
+
     def __reduce__(self) -> tuple[Any, ...]:
         # `multiprocessing` pickles errors. The default would call the constructor with the message alone.
         return _restore, (type(self), self.args), self.__dict__
@@ -40,11 +51,13 @@ def _restore(kind: type[ScribeError], args: tuple[Any, ...]) -> ScribeError:
 
 
 class Unreachable(ScribeError):
-    """No node answered. Nothing was written: try again later."""
+    """No node answered. This call wrote nothing: try again later."""
 
 
 class Refused(ScribeError):
-    """The node refused, for the reason in `code`. Nothing was written, unless the code is `not_published`."""
+    """The node refused, for the reason in `code`. Of a write, `outcome` says whether it is in the ledger even so."""
+
+    _first_outcome: object = None  # with `idempotency_mismatch`: what the first request did
 
     def __init__(
         self,
@@ -120,6 +133,9 @@ class NeedsNewerVersion(VerificationFailed):
 class OutcomeUnknown(ScribeError):
     """The write may be in the ledger. Send the same write with this `idempotency_key`: it is appended once."""
 
+    idempotency_key: str
+    outcome: Outcome | None = "unknown"
+
     def __init__(self, idempotency_key: str, last: ScribeError, index: int | None = None) -> None:
         self.idempotency_key, self.last, self.index = idempotency_key, last, index
         if index is None:
@@ -133,6 +149,8 @@ class OutcomeUnknown(ScribeError):
 
 class InvalidArgument(ScribeError, ValueError):
     """An argument is wrong. Nothing was sent."""
+
+    outcome: Outcome | None = "not_written"
 
 
 class UnexpectedAnswer(ScribeError):

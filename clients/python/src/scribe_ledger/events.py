@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterable, Mapping
 from typing import Any, TypedDict
+from uuid import UUID
 
+from .arguments import check_items, to_metadata, to_text
 from .core import Core, with_values
-from .entries import IncludedValue, Key, Write, key_bytes
+from .entries import IncludedValue, Key, Write, encode_value, key_bytes
 from .errors import Erased, InvalidArgument, OutcomeUnknown, Refused, ScribeError, VerificationFailed, visible
+from .outcome import WriteProgress
 from .sent import Sent, check_idempotency_key
 from .steps import END, Emit, Next, Steps
 
@@ -19,7 +21,7 @@ class AppendOptions(TypedDict, total=False):
     content_type: str
     """Of each event. Without it, those that the client writes as JSON have `application/json`."""
     metadata: Mapping[str, str]
-    idempotency_key: str | None
+    idempotency_key: str | UUID | None
     """Yours, if the program may be started again with the same events; else random."""
 
 
@@ -30,31 +32,45 @@ def append(
     *,
     content_type: str = "",
     metadata: Mapping[str, str] | None = None,
-    idempotency_key: str | None = None,
+    idempotency_key: str | UUID | None = None,
 ) -> Steps[list[IncludedValue]]:
     """Reads all events at once, so that a wrong one is found before any is sent."""
-    if isinstance(events, str | bytes | bytearray | memoryview | Mapping) or not isinstance(events, Iterable):
-        raise InvalidArgument(f"append takes a list of events, found {type(events).__name__}; hint: put a single one into [ ]")
+    check_items(events, "append takes a list of events")
+    content_type = "" if content_type is None else to_text(content_type, "content_type")
+    metadata = to_metadata(metadata)
     name, shared = key_bytes(key), check_idempotency_key(idempotency_key)
     if len(shared) > 200:
         raise InvalidArgument("the idempotency key of append has 1 to 200 visible ASCII characters")
     writes = []
     for at, event in enumerate(events):
         try:
-            if isinstance(event, str | bytes | bytearray | memoryview):
-                value, kind = event if isinstance(event, str) else bytes(event), content_type
-            else:
-                value = json.dumps(event, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
-                kind = content_type or "application/json"
-            sent = Sent.of(Write(name, value, content_type=kind, metadata=metadata or {}, idempotency_key=f"{shared}.{at}"))
-        except (TypeError, ValueError, RecursionError) as error:
+            value, kind = encode_value(event)
+            sent = Sent.of(
+                Write(name, value, content_type=content_type or kind, metadata=metadata, idempotency_key=f"{shared}.{at}")
+            )
+        except InvalidArgument as error:
             raise InvalidArgument(f"event {at} cannot be sent: {visible(error)}") from None
         sent.is_new, sent.is_event = idempotency_key is None, True
         writes.append(sent)
-    return _append(core, writes, shared)
+    return _with_outcome(_append(core, writes, shared), writes, shared)
+
+
+def _with_outcome(steps: Steps[list[IncludedValue]], writes: list[Sent], idempotency_key: str) -> Steps[list[IncludedValue]]:
+    """The outcome of one event becomes that of the whole call."""
+    try:
+        return (yield from steps)
+    except Erased as error:
+        WriteProgress(idempotency_key, index=error.entry.index).label(error)
+        raise
+    except Exception as error:
+        is_partial = getattr(error, "outcome", None) != "not_written" or any(sent.index >= 0 for sent in writes)
+        WriteProgress(idempotency_key, is_partial=is_partial).label(error)
+        raise
 
 
 def _append(core: Core, writes: list[Sent], idempotency_key: str) -> Steps[list[IncludedValue]]:
+    if not writes:
+        return []
     steps, source = core.put_many(None, None), iter(writes)
     results: list[IncludedValue | Erased] = []
     reply: Any = None
@@ -78,7 +94,7 @@ def _append(core: Core, writes: list[Sent], idempotency_key: str) -> Steps[list[
     # After the first event, no error may say that nothing was written.
     except Refused as error:
         error.operation = len(results)
-        error.args = (f"event {len(results)} was refused; those before it are appended, and later ones may be: {error}",)
+        error.args = (f"event {len(results)} was refused; those before it are appended: {error}",)
         raise
     except OutcomeUnknown as error:
         raise OutcomeUnknown(idempotency_key, error.last, error.index) from error

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import secrets
 import threading
 import weakref
@@ -104,3 +105,17 @@ class Pin:
                 self._store.store(note.text)
             self.note = note
             return True
+
+
+def read_vkey(given: str | os.PathLike[str]) -> str:
+    """A verifier key, or the one in this file. Text in the form of a key is never taken for a file's name."""
+    if isinstance(given, str) and re.search(r"\+[0-9a-f]{8}\+", given):
+        return given
+    try:
+        with open(os.fspath(given), encoding="utf-8-sig") as file:
+            return file.read()
+    except (OSError, TypeError, ValueError) as error:
+        # The error does not repeat the text, which may be a token in the wrong place.
+        why = error.strerror if isinstance(error, OSError) else type(given).__name__
+        rule = "vkey is a verifier key, <name>+<key id>+<base64>, or the name of a file with one"
+        raise InvalidArgument(f"{rule}, found neither ({why}); hint: the ledger's operator has the key") from None

@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any, TypedDict, TypeVar, overload
 
 from .answers import Json, json_object, member, unverified
+from .arguments import either
 from .core import PAGE, Core, get
 from .entries import EPOCH, Entry, IncludedValue, Unverified, included_value, to_time
 from .errors import InvalidArgument, UnexpectedAnswer, VerificationFailed, visible
@@ -31,8 +32,10 @@ class FindOptions(TypedDict, total=False):
 
     all: bool
     """Each version that ever matched, not only current ones."""
-    since: datetime | str | None
+    from_time: datetime | str | None
     """The first event time."""
+    since: datetime | str | None
+    """Another name of `from_time`."""
     until: datetime | str | None
     """The first event time after the period."""
 
@@ -123,6 +126,7 @@ def to_search(
     value: FieldValue,
     *,
     all: bool = False,
+    from_time: datetime | str | None = None,
     since: datetime | str | None = None,
     until: datetime | str | None = None,
 ) -> Search:
@@ -137,9 +141,10 @@ def to_search(
         raise InvalidArgument(f"a field is a path of 1 to 255 bytes, such as a.b or /a/b; found {visible(repr(field))}")
     if not is_text(text, 4096):
         raise InvalidArgument(f"a search is for text of up to 4096 bytes, an int or a bool; found {visible(repr(value))}")
-    from_ms, until_ms = 0 if since is None else _ms(since, "since"), TIME_END if until is None else _ms(until, "until")
+    since = either("from_time", from_time, "since", since)
+    from_ms, until_ms = 0 if since is None else _ms(since, "from_time"), TIME_END if until is None else _ms(until, "until")
     if from_ms >= until_ms:
-        raise InvalidArgument(f"a period ends after it begins, found since {since or 1970} until {until}")
+        raise InvalidArgument(f"a period ends after it begins, found from {since or 1970} until {until}")
     return Search(prefix, field, text, bool(all), from_ms, until_ms)
 
 

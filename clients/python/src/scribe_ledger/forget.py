@@ -29,6 +29,7 @@ from .errors import (
     VerificationFailed,
     visible,
 )
+from .outcome import WriteProgress
 from .query import _moment
 from .steps import Answer, Steps
 from .verify import verify
@@ -130,6 +131,10 @@ class Forgotten:
     notes: tuple[str, ...]
     partial: bool
     """The order has further entries, which the caller may not see."""
+    other_places: bool
+    """The order also has entries outside these places. Nothing is said of what stays there."""
+    may_keep_versions: bool
+    """The archive's store may keep old versions of its objects, with the erased values. Its operator must delete them."""
 
 
 def _read(kind: Any, found: Any) -> Any:
@@ -244,27 +249,37 @@ def order_status(core: Core, reference: str) -> Steps[OrderStatus]:
 
 
 def decide_order(core: Core, action: str, reference: str, below: int) -> Steps[OrderStatus]:
-    _demand(type(below) is int and below > 0, "below is the tree_size of the order's status", below)
-    return _send_order(core, action, reference, below=below)
+    _demand(type(below) is int and 0 < below < 2**64, "below is the tree_size of the order's status", below)
+    with WriteProgress(_reference(reference), may_be_repeat=True):
+        return (yield from _send_order(core, action, reference, below=below))
 
 
 def forget(core: Core, order: str | ForgetPlan, places: Places, timeout: float, keep_undecided: bool) -> Steps[Forgotten]:
     _demand(type(timeout) in (int, float) and timeout >= 0, "timeout is a number of seconds", timeout)
     _demand(type(keep_undecided) is bool, "keep_undecided is True or False", keep_undecided)
     _demand(not (isinstance(order, ForgetPlan) and places), "a plan takes only timeout and keep_undecided", list(places))
-    plan = order if isinstance(order, ForgetPlan) else (yield from plan_forget(core, order, places))
-    reference = plan.request["reference"]
+    reference = order.request["reference"] if isinstance(order, ForgetPlan) else _reference(order)
+    progress = WriteProgress(reference, may_be_repeat=True)
+    with progress:
+        plan = order if isinstance(order, ForgetPlan) else (yield from plan_forget(core, order, places))
     # A caller who passes a plan has seen its notes. A filter that makes warnings errors stops the order here.
     for note in plan.notes:
         if note.startswith("warning: ") and plan is not order:
             warnings.warn(f"order {reference}: {visible(note.removeprefix('warning: '))}", stacklevel=1)
-    status = yield from _send_order(core, "erase", reference, parts=plan.parts)
+    with progress:
+        status = yield from _send_order(core, "erase", reference, parts=plan.parts)
+        progress.is_partial = status.state != "none"
+        return (yield from _finish(core, plan, status, timeout, keep_undecided))
+
+
+def _finish(core: Core, plan: ForgetPlan, status: OrderStatus, timeout: float, keep_undecided: bool) -> Steps[Forgotten]:
+    reference = plan.request["reference"]
     if status.waiting:
         raise NotForgotten("waiting", "has requests that wait; hint: repeat the call after their confirmation", status)
     try:
         if status.newest is not None:
             yield from wait_done(core, status.newest, timeout)
-        file, remains = yield from _fetch_file(core, plan, status.newest)
+        file, remains, may_keep_versions = yield from _fetch_file(core, plan, status.newest)
         left, undecided = member(remains, "left", int), member(remains, "undecided", int)
         held = _read(tuple[HeldPart, ...], remains.get("held"))
     except ScribeError as error:
@@ -279,11 +294,20 @@ def forget(core: Core, order: str | ForgetPlan, places: Places, timeout: float, 
         raise NotForgotten("undecided", why, status, file)
     if not file:
         raise NotForgotten("nothing_found", "; ".join(("has found nothing", *plan.notes)), status)
-    return Forgotten(file=file, values=status.values, held=held, undecided=undecided, notes=plan.notes, partial=status.partial)
+    return Forgotten(
+        file=file,
+        values=status.values,
+        held=held,
+        undecided=undecided,
+        notes=plan.notes,
+        partial=status.partial,
+        other_places=remains.get("other_places") is True,
+        may_keep_versions=may_keep_versions,
+    )
 
 
-def _fetch_file(core: Core, plan: ForgetPlan, newest: int | None) -> Steps[tuple[str, Json]]:
-    """The verified file, and what the node says is still there."""
+def _fetch_file(core: Core, plan: ForgetPlan, newest: int | None) -> Steps[tuple[str, Json, bool]]:
+    """The verified file, what the node says is still there, and whether the archive may keep old versions."""
     trust, check = (yield from core.trust()), _FileCheck(plan.request["reference"], newest)
     asked, texts = {"request": plan.request, "since": plan.since}, []
     while True:
@@ -300,7 +324,7 @@ def _fetch_file(core: Core, plan: ForgetPlan, newest: int | None) -> Steps[tuple
             check.add(erasure_of(proof), note)
         if page.get("next") is None:
             check.finish(member(page, "remains", dict))
-            return "".join(texts), page["remains"]
+            return "".join(texts), page["remains"], check.may_keep_versions
         asked["cursor"] = page["next"]
 
 
@@ -319,6 +343,7 @@ class _FileCheck:
     newest: Erasure | None = None
     holds: list[int] = field(default_factory=list)
     is_done: bool = False
+    may_keep_versions: bool = False
     end: Json | None = None
 
     def add(self, entry: Erasure, note: Json) -> None:
@@ -329,6 +354,7 @@ class _FileCheck:
         elif entry.action == "done" and self.newest:
             check_done(entry, self.newest)
             self.is_done = True
+            self.may_keep_versions = entry.in_archive == "may_keep_versions"
         else:
             fits &= entry.ground in ("request", "again") and entry.reference == self.reference and not entry.requested
             fits &= not self.newest or self.newest.index < entry.index
@@ -341,5 +367,6 @@ class _FileCheck:
         is_whole = self.awaited is None and self.is_done == bool(self.newest) and (number(end, "lines") or 0) == self.lines
         _expect(is_whole, "lacks a line")
         agrees = not self.lines or all(end.get(name) == remains.get(name) for name in ("left", "undecided"))
+        agrees &= not self.lines or bool(end.get("other_places")) == bool(remains.get("other_places"))
         holds = [member(held, "hold", int) for held in member(remains, "held", list)]
         _expect(agrees and holds == self.holds, "and the node disagree on what stays")

@@ -15,7 +15,7 @@ from functools import lru_cache
 from .answer import Question, verify_answer
 from .errors import InvalidArgument, VerificationFailed
 from .evidence import verify_evidence
-from .verify import Trust, verify
+from .verify import Trust, restore, verify
 
 _trust = lru_cache(maxsize=64)(Trust)
 
@@ -33,9 +33,9 @@ def judge(line: str | bytes) -> str:
         if "question" in members:
             asked = members["question"]
             question = Question(asked["claim"], b64decode(asked["key"]), b64decode(asked["end"] or ""), asked["since"])
-            verify_answer((receipt or b"").decode(), _trust((trust or b"").decode()), question, asked["at"])
+            verify_answer(restore(receipt or b"").decode(), _trust((trust or b"").decode()), question, asked["at"])
             return "valid"
-        proof = verify(receipt or b"", _trust((trust or b"").decode()))
+        proof = verify(restore(receipt or b""), _trust((trust or b"").decode()))
         if key is not None:
             proof.check_key(key)
         if value is not None:

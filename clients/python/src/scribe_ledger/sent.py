@@ -4,16 +4,21 @@ from __future__ import annotations
 
 import json
 import math
+import re
 import secrets
+import warnings
 from base64 import b64encode
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
+from uuid import UUID
 
 from .along import Along, along
 from .answers import member, to_json
-from .entries import IncludedValue, Key, Write, included_value, key_bytes, value_bytes
+from .arguments import check_names, to_condition, to_flag, to_metadata, to_text, wrong
+from .entries import IncludedValue, Key, PutOptions, Value, Write, encode_value, included_value, key_bytes
 from .errors import InvalidArgument, ScribeError, VerificationFailed
+from .outcome import WriteProgress
 from .verify import Proof, encode_metadata
 
 # No ledger can be configured to take longer values. A longer line would end an upload.
@@ -22,24 +27,14 @@ VALUE_MAX = 32 * 1024 * 1024
 AS_TEXT_MAX = 1024 * 1024
 
 
-def check_idempotency_key(key: str | None) -> str:
+def check_idempotency_key(key: str | UUID | None) -> str:
     """The caller's key, or a random one."""
     if key is None:
         return secrets.token_hex(16)
-    if not (1 <= len(key) <= 255 and all("!" <= c <= "~" for c in key)):
-        raise InvalidArgument("an idempotency key has 1 to 255 visible ASCII characters")
-    return key
-
-
-def _metadata(given: Mapping[str, object]) -> dict[str, str]:
-    """Names in lower case, as HTTP makes them. A number or a UUID becomes its text; `None` and bytes have no such text."""
-    found: dict[str, str] = {}
-    for name, value in given.items():
-        if value is None or isinstance(value, bytes | bytearray | memoryview):
-            raise InvalidArgument(f"a metadata value is text, found {type(value).__name__} for {name!r}")
-        if found.setdefault(str(name).lower(), str(value)) != str(value):
-            raise InvalidArgument(f"metadata names are stored in lower case, and must differ then; found {name!r} twice")
-    return found
+    text = to_text(str(key) if isinstance(key, UUID) else key, "an idempotency key")
+    if not re.fullmatch("[!-~]{1,255}", text):
+        raise wrong("an idempotency key has 1 to 255 visible ASCII characters", key, "pass the id of your request, or a UUID")
+    return text
 
 
 @dataclass
@@ -71,25 +66,34 @@ class Sent:
     """The proof that came with the acknowledgement."""
 
     @staticmethod
-    def put(key: Key, value: str | bytes | None, if_absent: bool = False, if_index: int | None = None, **more: Any) -> Sent:
-        return Sent.of(Write(key, value, **more), if_absent, if_index)
+    def of_call(call: str, key: Key, value: Value | None, options: Mapping[str, Any]) -> Sent:
+        """The write of a `put` or a `delete`."""
+        check_names(call, options, PutOptions.__optional_keys__)
+        more = dict(options)
+        # Released programs pass None to mean no condition, so it cannot be refused.
+        if more.get("if_index", 0) is None and "if_absent" not in more:
+            hint = "also pass if_absent: True for a new key, or False to replace any version"
+            warnings.warn(f"if_index=None writes without a condition; hint: {hint}", stacklevel=3)
+        condition = more.pop("if_absent", False), more.pop("if_index", None)
+        return Sent.of(Write(key, value, delete=call == "delete", **more), *condition)
 
     @staticmethod
     def of(write: Write, if_absent: bool = False, if_index: int | None = None) -> Sent:
-        if write.delete == (write.value is not None) or (write.delete and (write.content_type or write.metadata)):
+        delete = to_flag(write.delete, "delete")
+        if delete == (write.value is not None) or (delete and (write.content_type or write.metadata)):
             raise InvalidArgument("a write has a value, or delete=True and then nothing else")
-        value = b"" if write.value is None else value_bytes(write.value)
+        value, content_type = (b"", "") if delete else encode_value(write.value)
+        if write.content_type not in (None, ""):
+            content_type = to_text(write.content_type, "content_type")
         if len(value) > VALUE_MAX:
             raise InvalidArgument(f"a value has {VALUE_MAX} bytes at most, found {len(value)}")
-        metadata = _metadata(write.metadata)
+        metadata = to_metadata(write.metadata)
         try:
-            encode_metadata(write.content_type, metadata)
+            encode_metadata(content_type, metadata)
         except ValueError as error:
             raise InvalidArgument(str(error)) from None
         key = check_idempotency_key(write.idempotency_key)
-        if if_absent and if_index is not None:
-            raise InvalidArgument("a write has one condition: if_absent or if_index")
-        sent = Sent(key_bytes(write.key), value, write.delete, write.content_type, metadata, key, if_absent, if_index)
+        sent = Sent(key_bytes(write.key), value, delete, content_type, metadata, key, *to_condition(if_absent, if_index))
         sent.is_new = write.idempotency_key is None
         return sent
 
@@ -107,6 +111,9 @@ class Sent:
             return sent, sent.line()
         except InvalidArgument as error:
             return Sent(b"", b"", False, "", {}, "", error=error), b""
+
+    def progress(self) -> WriteProgress:
+        return WriteProgress(self.idempotency_key or None, not self.is_new, self.index if self.index >= 0 else None)
 
     def acknowledged(self, result: object) -> None:
         self.index, self.timestamp_ms = member(result, "index", int), member(result, "timestamp_ms", int)

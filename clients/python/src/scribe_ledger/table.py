@@ -7,8 +7,8 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from .answers import json_bytes, json_object, member, number
-from .core import PAGE, Core, get, prefix_bytes
-from .entries import Key
+from .core import PAGE, Core, get
+from .entries import Key, prefix_bytes
 from .erasure import Erasure, check_covers
 from .errors import NeedsNewerVersion, UnexpectedAnswer, VerificationFailed, visible
 from .steps import Emit, Steps

@@ -5,9 +5,11 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping
 from typing import Any, Generic, Literal, Self, TypeVar
+from uuid import UUID
 
 from .answers import to_json
-from .entries import Key, Write, key_bytes
+from .arguments import to_condition, to_metadata
+from .entries import Key, Value, Write, key_bytes
 from .errors import InvalidArgument
 from .sent import Sent, check_idempotency_key
 
@@ -27,7 +29,7 @@ class Transaction(Generic[T]):
     def put(
         self,
         key: Key,
-        value: str | bytes,
+        value: Value,
         *,
         content_type: str = "",
         metadata: Mapping[str, str] | None = None,
@@ -35,7 +37,9 @@ class Transaction(Generic[T]):
         if_index: int | None = None,
     ) -> Self:
         """Appends a version. The options are those of `Ledger.put`."""
-        return self._write("put", Write(key, value, content_type=content_type, metadata=metadata or {}), if_absent, if_index)
+        return self._write(
+            "put", Write(key, value, content_type=content_type, metadata=to_metadata(metadata)), if_absent, if_index
+        )
 
     def delete(self, key: Key, *, if_index: int | None = None) -> Self:
         """Appends a tombstone."""
@@ -43,12 +47,13 @@ class Transaction(Generic[T]):
 
     def check(self, key: Key, *, if_absent: bool = False, if_index: int | None = None) -> Self:
         """A condition on a key that is not written. It leaves no entry, so that it held is the node's word."""
+        if_absent, if_index = to_condition(if_absent, if_index)
         if if_absent == (if_index is not None):
             raise InvalidArgument("a check has one condition: if_absent or if_index")
         self._operations.append({"check": to_json("key", key_bytes(key)) | _condition(if_absent, if_index)})
         return self
 
-    def commit(self, *, idempotency_key: str | None = None, wait: Literal["published", "archived"] = "published") -> T:
+    def commit(self, *, idempotency_key: str | UUID | None = None, wait: Literal["published", "archived"] = "published") -> T:
         """Sends all operations. Returns a verified entry for each put and delete, in their order.
 
         If a condition fails, nothing is written, and `Refused.operation` is the operation's number, from 0.
@@ -66,7 +71,7 @@ class Transaction(Generic[T]):
 
     def _write(self, name: str, write: Write, if_absent: bool, if_index: int | None) -> Self:
         sent = Sent.of(write, if_absent, if_index)
-        self._operations.append({name: sent.fields() | _condition(if_absent, if_index)})
+        self._operations.append({name: sent.fields() | _condition(sent.if_absent, sent.if_index)})
         # A copy: the caller may change its buffer or its metadata before the commit.
         value = None if sent.delete else sent.value
         copy = Write(sent.key, value, delete=sent.delete, content_type=sent.content_type, metadata=sent.metadata)

@@ -16,6 +16,7 @@ from typing import NamedTuple
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
+from .arguments import wrong
 from .errors import InvalidArgument, NeedsNewerVersion, VerificationFailed, visible
 
 RECEIPT_MAX = 196_608
@@ -428,6 +429,16 @@ class Proof(NamedTuple):
             raise VerificationFailed("value", "the receipt is redacted: it proves no value", self.text)
         if commitment(self.salt, self.metadata, value) != self.leaf.commitment:
             raise VerificationFailed("value", "value, metadata or salt are not what the entry commits to", self.text)
+
+
+def restore(proof: bytes | str) -> bytes:
+    """Undoes what mail, forms and `jq` do to the white space of a receipt or an answer. The signature still decides."""
+    if not isinstance(proof, str | bytes | bytearray):
+        raise wrong("a receipt is text or bytes", proof, "pass the content of its file")
+    # Text that is not UTF-8 stays so, and `verify` refuses it.
+    data = proof.encode("utf-8", "surrogatepass") if isinstance(proof, str) else proof
+    text = data.decode("utf-8", "surrogateescape").strip(" \t\r\n\ufeff").replace("\r\n", "\n")
+    return text.encode("utf-8", "surrogateescape") + b"\n"
 
 
 def check_version(text: str) -> None:
