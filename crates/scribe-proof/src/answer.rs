@@ -478,11 +478,16 @@ pub struct Found {
 }
 
 impl Answer {
-    /// Reads an answer. The shown records are read by [`Answer::verify`].
+    /// Reads an answer, also [after mail or a form](crate::restore_proof_text). The shown records are read by [`Answer::verify`].
     ///
     /// # Errors
     /// The first malformed part.
     pub fn parse(text: &str) -> Result<Answer, AnswerError> {
+        Answer::parse_exact(&crate::restore_proof_text(text))
+    }
+
+    /// For an answer inside a JSON string, which mail and forms do not change.
+    pub(crate) fn parse_exact(text: &str) -> Result<Answer, AnswerError> {
         let ProofText { extra, index, proof, note } =
             ProofText::parse(text, ANSWER_LENGTH_MAX).map_err(ReceiptError::from)?;
         let mut cursor = Cursor { bytes: &extra };

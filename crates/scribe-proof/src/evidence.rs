@@ -347,10 +347,10 @@ impl Progress {
                 return self.search_page(&search, &text, under).map(|()| Vec::new());
             }
             Asked::List { prefix, values } => {
-                (self.list_page(&prefix, &Answer::parse(&text)?, under)?, values)
+                (self.list_page(&prefix, &Answer::parse_exact(&text)?, under)?, values)
             }
             Asked::History { key, values } => {
-                (self.history_page(&key, &Answer::parse(&text)?, under)?, values)
+                (self.history_page(&key, &Answer::parse_exact(&text)?, under)?, values)
             }
         };
         if values {
@@ -483,7 +483,7 @@ impl Progress {
             .at()
             .filter(|_| self.needs_latest())
             .ok_or(Reason::Line("no latest version belongs here"))?;
-        let answer = Answer::parse(&under.complete(proof)?)?;
+        let answer = Answer::parse_exact(&under.complete(proof)?)?;
         let mut found =
             self.verify(&answer, &Question::latest(answer.question().key()), at, under)?;
         self.latest =

@@ -105,6 +105,7 @@ pub use receipt::{Entry, Included, Opening, Receipt, ReceiptError};
 pub use rotation::{LedgerKeys, ROTATION_OVERLAP_MS, Rotation, RotationError};
 pub use search::{Search, SearchAnswer};
 pub use tile::{Tile, TileError, TilePath};
+pub use tlog_proof::restore_proof_text;
 pub use tree::{
     Frontier, HashReader, MemoryTree, ProveError, TreeBuilder, root_at, subtree_root, tile_root,
 };

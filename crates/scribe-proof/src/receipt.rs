@@ -18,7 +18,7 @@ use crate::leaf::{
     Cursor, LEAF_LENGTH_MAX, Leaf, LeafError, LeafKind, Prev, SystemKind, push_prefixed,
 };
 use crate::policy::{Cosigner, PolicyError, PolicyReport, Trust};
-use crate::tlog_proof::{Malformed, PROOF_MAX, ProofText};
+use crate::tlog_proof::{Malformed, PROOF_MAX, ProofText, restore_proof_text};
 
 /// Longest receipt, in bytes.
 pub const RECEIPT_LENGTH_MAX: usize = 192 * 1024;
@@ -183,19 +183,19 @@ impl ReceiptError {
 }
 
 impl Receipt {
-    /// Reads a receipt. Every part is parsed, nothing is verified.
+    /// Reads a receipt, also [after mail or a form](restore_proof_text). Every part is parsed, nothing is verified.
     ///
     /// # Errors
     /// The first malformed part. A leaf of a later format passes; [`Receipt::verify`] refuses it with
     /// [`ReceiptError::NotUnderstood`].
     pub fn parse(text: &str) -> Result<Receipt, ReceiptError> {
-        let receipt = Receipt::parse_proof(text)?;
+        let receipt = Receipt::parse_proof(&restore_proof_text(text))?;
         receipt.parts()?;
         receipt.signed()?;
         Ok(receipt)
     }
 
-    /// As [`Receipt::parse`], but leaves leaf, metadata and checkpoint unread.
+    /// As [`Receipt::parse`], but takes only the exact text, and leaves leaf, metadata and checkpoint unread.
     pub(crate) fn parse_proof(text: &str) -> Result<Receipt, ReceiptError> {
         let ProofText { extra, index, proof, note } = ProofText::parse(text, RECEIPT_LENGTH_MAX)?;
         if extra.len().div_ceil(3) > EXTRA_LENGTH_MAX.div_ceil(3) {

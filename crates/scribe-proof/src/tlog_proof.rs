@@ -1,6 +1,7 @@
 //! The text of receipts and answers (<https://c2sp.org/tlog-proof>): extra data, a leaf index with its inclusion proof,
 //! and a signed checkpoint.
 
+use alloc::borrow::Cow;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
@@ -14,6 +15,18 @@ use crate::index::{LeafIndex, parse_decimal};
 pub(crate) const PROOF_MAX: usize = 64;
 
 const HEADER: &str = "c2sp.org/tlog-proof@v1";
+
+/// Undoes what mail, forms and `jq` do to a proof: white space or a byte order mark around it, and CRLF at the ends of
+/// its lines. Signatures are verified over the result, so no change of the content passes.
+///
+/// [`Receipt::parse`](crate::Receipt::parse) and [`Answer::parse`](crate::Answer::parse) call this themselves.
+pub fn restore_proof_text(text: &str) -> Cow<'_, str> {
+    let trimmed = text.trim_matches([' ', '\t', '\r', '\n', '\u{feff}']);
+    if text.strip_suffix('\n') == Some(trimmed) && !trimmed.contains('\r') {
+        return Cow::Borrowed(text);
+    }
+    Cow::Owned(trimmed.replace("\r\n", "\n") + "\n")
+}
 
 /// The parts of such a text.
 pub(crate) struct ProofText<'a> {
@@ -40,7 +53,7 @@ impl<'a> ProofText<'a> {
         let mut ends = text.match_indices('\n').map(|(at, _)| text.split_at(at));
         let parts = ends.find_map(|(head, rest)| Some((head, rest.strip_prefix("\n\n")?)));
         let (head, note) = parts.ok_or_else(|| Malformed::Line {
-            line: text.matches('\n').count() + 1,
+            line: text.lines().count().max(1),
             expected: "followed by an empty line and a checkpoint",
         })?;
         let mut lines = head.split('\n').enumerate().map(|(at, line)| (at + 1, line));

@@ -37,10 +37,7 @@
   async function read(name) {
     if (files[name]) return new Uint8Array(await files[name].arrayBuffer());
     const text = at(name).value;
-    if (text === "") return null;
-    if (name !== "receipt") return encode(text);
-    // Copying from a terminal loses or adds white space around a text; within it every byte counts.
-    return encode(text.trim() + "\n");
+    return text === "" ? null : encode(text);
   }
   // No other proof begins with a brace. An evidence file is never read at once.
   async function evidenceFile() {
@@ -80,7 +77,7 @@
   // the user's own choice: a file that came along with a receipt, or later, does not make it.
   async function guess(file) {
     const head = await unpackedStart(file, 65536);
-    if (head.startsWith("c2sp.org/tlog-proof")) return "receipt";
+    if (head.trimStart().startsWith("c2sp.org/tlog-proof")) return "receipt";
     if (/^\s*\{[^]*("scribe_evidence"|"c2sp\.org\/tlog-proof@v1\\n)/.test(head)) return "receipt";
     if (/"scribe_evidence"|c2sp\.org\/tlog-proof@/.test(head) || await packing(file)) return "value";
     const key = /^\s*[^\s+]+\+[0-9a-f]{8}\+[A-Za-z0-9+/]{44}=*\s*$/;

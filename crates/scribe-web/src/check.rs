@@ -207,7 +207,7 @@ impl Session {
                 return self.fail("receipt", error);
             }
         };
-        let cosigned = cosigned(trusted, text);
+        let cosigned = cosigned(trusted, &scribe_proof::restore_proof_text(text));
         if let Ok(answer) = Answer::parse(text) {
             let found = self.verify_answer(trusted, &answer, has_key);
             return self.tell_answer(answer.question(), found, cosigned);

@@ -282,6 +282,7 @@ pub fn receipt(data: &[u8]) {
     let Some((text, receipt)) = read(data, Receipt::parse) else {
         return;
     };
+    let text = scribe_proof::restore_proof_text(text);
     assert!(text.len() <= RECEIPT_LENGTH_MAX);
     assert!(receipt.proof.len() <= RECEIPT_PROOF_MAX && receipt.leaf.len() <= LEAF_LENGTH_MAX);
     assert_eq!(receipt.to_text(), text, "a second form");
@@ -306,6 +307,7 @@ pub fn proved_answer(data: &[u8]) {
     let Some((text, answer)) = read(data, scribe_proof::Answer::parse) else {
         return;
     };
+    let text: &str = &scribe_proof::restore_proof_text(text);
     assert!(text.len() <= ANSWER_LENGTH_MAX);
     let question = answer.question();
     let Ok(found) = answer.verify(&key(LEDGER), question, Some(answer.at())) else {

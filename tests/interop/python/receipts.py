@@ -75,6 +75,11 @@ def tampered(text, nodes_needed):
     yield "another time of a cosignature", signature(signatures[1], 11)
     few = [line for at, line in enumerate(lines) if at not in signatures[nodes_needed:]]
     yield "too few cosignatures", "\n".join(few)
+    yield "spaces at the ends of lines", text.replace("\n", " \n")
+
+
+def mailed(text):
+    """Changes that a verifier undoes."""
     yield "Windows line ends", text.replace("\n", "\r\n")
     yield "no last line end", text.rstrip("\n")
     yield "an added empty line", text + "\n"
@@ -128,6 +133,8 @@ def build(work):
         assert changed != text, what
         # Without a value, so that the receipt alone must give it away.
         add(what, changed, "unreadable" if what == "too few cosignatures" else "mismatch", key)
+    for what, changed in mailed(text):
+        add(f"mailed: {what}", changed, "exists", key)
     for what, changed in opening_tampered(text):
         assert changed != text, what
         add(what, changed, "mismatch", key, value)
@@ -189,14 +196,14 @@ def main():
             for case, (code, said) in zip(cases, pool.map(lambda case: ask(command, case, work), cases)):
                 # Another key is given on the command line; one that no command line holds was not given.
                 unasked = "another key" in case["name"] and b"\0" in base64.b64decode(case["key_base64"])
-                # The command reads a text however it was saved, and verifies what it read.
-                saved_again = name == "scribe verify" and case["name"] == "Windows line ends"
-                wanted = 0 if unasked or saved_again else WANTED[case["verdict"]]
+                # The example reads only the exact text, as other people's verifiers do.
+                is_inexact = name != "scribe verify" and case["name"].startswith("mailed")
+                wanted = 0 if unasked else WANTED["mismatch" if is_inexact else case["verdict"]]
                 if code != wanted:
                     sys.exit(f"receipts: {name}, `{case['name']}` ({case['receipt']}): exit {code}, must be {wanted}: {said}")
                 if wanted == 0 and "index " not in said:
                     sys.exit(f"receipts: {name}, `{case['name']}`: no index in {said}")
-                counts["exists" if saved_again else case["verdict"]] += 1
+                counts["mismatch" if is_inexact else case["verdict"]] += 1
         print(f"receipts: {name} takes {counts['valid']} fresh receipts with and {counts['exists']} without a value, "
               f"refuses {counts['mismatch']} changed or foreign ones, and {counts['unreadable']} that lack a cosignature")
 

@@ -130,6 +130,21 @@ fn system_leaves_have_receipts_without_opening() {
     assert_eq!(entry.body, b"genesis");
 }
 
+// [PROOF-11]
+#[test]
+fn receipt_survives_mail_forms_and_jq() {
+    let good = receipt().to_text();
+    let windows = good.replace('\n', "\r\n");
+    for text in
+        [good.trim_end(), windows.trim_end(), &windows, &format!("\u{feff}\n\t {good}\n \r")]
+    {
+        assert_eq!(Receipt::parse(text), Ok(receipt()), "{text:?}");
+    }
+    for text in [good.replace('\n', "\r"), good.replace('\n', " \n"), format!("{good}\u{a0}")] {
+        assert!(Receipt::parse(&text).is_err(), "{text:?}");
+    }
+}
+
 #[test]
 fn malformed_text() {
     let good = receipt().to_text();
@@ -143,7 +158,7 @@ fn malformed_text() {
     check(&good.replacen("extra ", "Extra ", 1), "line 2 must be extra");
     check(&good.replacen("index 137", "index 0137", 1), "line 3 must be index");
     check(&good.replacen("index 137\n", "", 1), "line 3 must be index");
-    check(&good.replacen("\n", "\r\n", 1), "line 1 must be");
+    check(&good.replacen("\n", "\r\r\n", 1), "line 1 must be");
     let proof = receipt().proof;
     let first = proof[0].to_base64();
     check(&good.replacen(&first, first.trim_end_matches('='), 1), "line 4 must be canonical");
@@ -151,7 +166,7 @@ fn malformed_text() {
     let many = format!("{head}{}\n\n{note}", format!("\n{first}").repeat(64));
     check(&many, "empty after 64 proof hashes");
     check(head, "followed by an empty line");
-    check(&format!("{head}\n\n"), "checkpoint does not match the format");
+    check(&format!("{head}\n\nx\n"), "checkpoint does not match the format");
     check(&"x".repeat(196_609), "at most 196608");
     // The extra line: empty, with another version, cut, without padding.
     let line = good.lines().nth(1).unwrap();
@@ -181,7 +196,7 @@ proptest! {
             bytes[at] = to;
         }
         let changed = String::from_utf8(bytes).unwrap();
-        if changed != text {
+        if scribe_proof::restore_proof_text(&changed) != text {
             let policy = Policy::parse(&policy_text()).unwrap();
             let result = Receipt::parse(&changed)
                 .and_then(|receipt| receipt.verify(&policy))

@@ -240,16 +240,16 @@ fn receipt_with_any_changed_byte_is_refused() {
 }
 
 #[test]
-fn changes_by_editors_are_named() {
+fn changes_by_editors_are_undone_or_named() {
     let cases = cases();
     let (receipt, policy) = (&cases[0]["receipt"], &cases[0]["policy"]);
     let (receipt, policy) = (receipt.as_str().unwrap(), policy.as_str().unwrap());
-    for (text, found) in
-        [(receipt.replace('\n', "\r\n"), "Windows"), (format!("{receipt}\n"), "empty lines")]
-    {
-        let (step, error) = judge(text.as_bytes(), policy, None, None).unwrap_err();
-        assert!(step == "receipt" && error.contains(found), "{error}");
+    for text in [&receipt.replace('\n', "\r\n"), &format!("{receipt}\n"), receipt.trim_end()] {
+        assert!(judge(text.as_bytes(), policy, None, None).is_ok(), "{text:?}");
     }
+    let quoted = format!("> {}", receipt.replace('\n', "\n> "));
+    let (step, error) = judge(quoted.as_bytes(), policy, None, None).unwrap_err();
+    assert!(step == "receipt" && error.contains("quoted lines"), "{error}");
 }
 
 #[test]

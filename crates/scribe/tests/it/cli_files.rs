@@ -201,9 +201,11 @@ fn proofs_and_settings_are_read_however_they_were_saved() {
             fs::write(node.path("saved"), saved).unwrap();
             expect(&node, 0, "was saved as", "scribe verify saved --vkey vkey --entry-key a");
         }
-        fs::write(node.path("saved"), format!("{proof}\n")).unwrap();
-        expect(&node, 3, "empty lines", "scribe verify saved --vkey vkey");
-        fs::write(node.path("saved"), format!("{proof}  \n")).unwrap();
+        for mailed in [&format!("{proof}\n"), &format!("\n {proof}  \n"), proof.trim_end()] {
+            fs::write(node.path("saved"), mailed).unwrap();
+            expect(&node, 0, "", "scribe verify saved --vkey vkey --entry-key a");
+        }
+        fs::write(node.path("saved"), proof.replace('\n', " \n")).unwrap();
         expect(&node, 3, "changed by an editor", "scribe verify saved --vkey vkey");
         let (rest, signature) = proof.split_at(proof.len() - 20);
         fs::write(

@@ -174,9 +174,7 @@ fn verify_names_changes_made_by_an_editor() {
     let place = Place::new();
     let receipt = receipt(&place);
     for (name, text, what) in [
-        ("mixed", receipt.replacen('\n', "\r\n", 1), "Windows line ends"),
-        ("longer", format!("{receipt}\n"), "empty lines"),
-        ("shorter", receipt.trim_end().to_owned(), "no newline"),
+        ("spaces", receipt.replace('\n', " \n"), "spaces at the end of lines"),
         ("mail", format!("> {}", receipt.trim_end().replace('\n', "\n> ")), "quoted lines"),
     ] {
         place.write(name, text);

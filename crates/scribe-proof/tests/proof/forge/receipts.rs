@@ -333,10 +333,12 @@ fn metadata_is_good(mut bytes: &[u8], loose: bool) -> bool {
 
 impl Receipts {
     fn plain_receipt(&self, plain: &Plain<'_>, case: &ReceiptCase) -> Option<ReceiptClaim> {
-        if case.receipt.len() > 196_608 {
+        let text = case.receipt.trim_matches(|letter| " \t\r\n\u{feff}".contains(letter));
+        let text = text.replace("\r\n", "\n") + "\n";
+        if text.len() > 196_608 {
             return None;
         }
-        let (head, note) = case.receipt.split_once("\n\n")?;
+        let (head, note) = text.split_once("\n\n")?;
         let trim = |line: &'_ str| match plain.weak(TextFlaw::TrimmedLines) {
             true => line.trim_end_matches([' ', '\r', '\t']).to_string(),
             false => line.to_string(),

@@ -1,10 +1,11 @@
 //! Reads the small files that a user names: keys, policies, tokens, checkpoints and receipts.
 
+use std::borrow::Cow;
 use std::fmt::Display;
 use std::path::Path;
 
 use scribe_convert::input::Document;
-use scribe_proof::{SignedCheckpoint, readable};
+use scribe_proof::{Answer, SignedCheckpoint, readable, restore_proof_text};
 
 use crate::cli::output::{Failure, say};
 use crate::world::files;
@@ -53,7 +54,12 @@ pub(crate) fn proof_text(
             path.display()
         ));
     }
-    document.into_string().map_err(failed)
+    let text = document.into_string().map_err(failed)?;
+    // The command looks at how an answer's text ends. Other texts stay, so that an error can name what changed them.
+    Ok(match restore_proof_text(&text) {
+        Cow::Owned(restored) if Answer::parse(&restored).is_ok() => restored,
+        _ => text,
+    })
 }
 
 /// A signed checkpoint from a file. No signature is checked.
@@ -78,7 +84,7 @@ pub(crate) fn parse_own<T, E>(
     })
 }
 
-/// Parses a file that is verified. Refuses any addition, and names it.
+/// Parses a file that is verified. Names an addition that `parse` refuses.
 pub(crate) fn parse_signed<T, E: Display>(
     text: &str,
     parse: impl Fn(&str) -> Result<T, E>,
