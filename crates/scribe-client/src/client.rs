@@ -21,6 +21,7 @@ mod search;
 mod sse;
 mod stream;
 mod upload;
+mod watched_keys;
 mod write;
 
 use std::borrow::Cow;
@@ -50,7 +51,9 @@ pub use read::{HistoryRequest, List, ReadEntries, ReadEntry};
 pub use receipts::ReceiptBatch;
 use renewal::TokenRenewal;
 pub use search::{EvidenceParts, Find};
+pub(crate) use stream::OutagePolicy;
 pub use stream::Watch;
+pub(crate) use watched_keys::WatchedKeys;
 pub(crate) use write::Condition;
 pub use write::{Delete, Put, Transact, Wait};
 

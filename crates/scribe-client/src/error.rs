@@ -6,14 +6,14 @@ use crate::wire::Problem;
 use scribe_proof::evidence::EvidenceError;
 use scribe_proof::{AnswerError, LeafKind, PolicyError, ProofError, ReceiptError};
 
-/// Why a call failed.
+/// Why a call failed. After a write, [`Error::outcome`] says what became of it.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
     /// The node could not be reached, did not answer, or the connection broke. Nothing was written.
     #[error("{0}")]
     Transport(#[from] TransportError),
-    /// The node refused; see [`Error::code`].
+    /// The node refused; see [`Error::code`]. With `not_published`, the write is in the ledger all the same.
     #[error("{}: {}{}", .0.code, .0.detail, hint(.0))]
     Server(Box<Problem>),
     /// The answer failed verification. Do not use it, and keep the error: it may be evidence.

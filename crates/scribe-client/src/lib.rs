@@ -39,6 +39,7 @@ pub mod code;
 mod erased;
 pub mod error;
 pub mod order_file;
+mod outcome;
 pub mod retry;
 pub mod token;
 pub mod verify;
@@ -55,6 +56,7 @@ pub use code::ErrorCode;
 pub use erased::{ErasedVersion, IncludedErasure};
 pub use error::VerificationError;
 pub use error::{Error, TransportError};
+pub use outcome::Outcome;
 pub use retry::RetryPolicy;
 #[doc(no_inline)]
 pub use scribe_proof::erasure::{Ground, Keys};

@@ -14,6 +14,10 @@ use crate::code::ErrorCode;
 use crate::error::{Error, TransportError};
 use crate::wire::Problem;
 
+/// The hint of `not_published`. It carries the idempotency key, because the released [`Problem`] has no field for that.
+pub(crate) const HINT_BEFORE_KEY: &str =
+    "the entry is safe; read it later, or retry with the idempotency key ";
+
 /// How long calls are repeated, and how long one attempt may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RetryPolicy {
@@ -192,7 +196,13 @@ where
         if repeat {
             continue;
         }
-        if let Some(appended) = appended {
+        if let Some(mut appended) = appended {
+            // An upload has the empty key here: each of its lines has its own.
+            if let Error::Server(problem) = &mut appended
+                && let Some(key) = idempotency_key.filter(|key| !key.is_empty())
+            {
+                problem.hint = Some(format!("{HINT_BEFORE_KEY}{key}"));
+            }
             return Err(appended);
         }
         let Some(error) = error else { continue };

@@ -34,6 +34,7 @@ mod watch;
 mod writes;
 
 use std::ops::Deref;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -162,6 +163,27 @@ impl VerifyingClient {
     ) -> Result<VerifyingClient, Error> {
         let policy = Policy::from_key(key).map_err(VerificationError::Checkpoint)?;
         VerifyingClient::new(client, policy, store)
+    }
+
+    /// As [`VerifyingClient::with_key`], with the ledger's public key in a file.
+    ///
+    /// # Errors
+    /// As [`VerifyingClient::with_key`], and [`Error::InvalidArgument`] if the file cannot be read or has no such key.
+    pub fn with_key_file(
+        client: Client,
+        path: impl AsRef<Path>,
+        store: impl PinStore,
+    ) -> Result<VerifyingClient, Error> {
+        let path = path.as_ref();
+        let refused = |why: &dyn std::fmt::Display| {
+            Error::InvalidArgument(format!(
+                "`{}` must hold the ledger's public key: {why}; hint: `scribe checkpoint --print vkey` prints it",
+                path.display()
+            ))
+        };
+        let text = std::fs::read_to_string(path).map_err(|error| refused(&error))?;
+        let key = VerifierKey::parse(text.trim_start_matches('\u{feff}').trim());
+        VerifyingClient::with_key(client, key.map_err(|error| refused(&error))?, store)
     }
 
     /// The client underneath, for calls whose answers cannot be verified.

@@ -691,6 +691,7 @@ pub struct Problem {
     )]
     pub hint: Option<String>,
     /// Index of the key's newest version, also a tombstone (`condition_failed`, `deleted`); left out without one.
+    /// With `not_published` and `idempotency_mismatch`, the last entry that is written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_index: Option<u64>,
     /// Position of the operation in its transaction, from 0.
@@ -702,7 +703,7 @@ pub struct Problem {
     /// The key otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_base64: Option<String>,
-    /// The ledger's tree size (`future`).
+    /// The ledger's tree size (`future`), or its size after the first request (`idempotency_mismatch`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tree_size: Option<u64>,
     /// When to try again, as in Retry-After but finer.

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use scribe_proof::TilePath;
 
-use super::{Call, Client, not_understood};
+use super::{Call, Client, WatchedKeys, not_understood};
 use crate::code::ErrorCode;
 use crate::error::{Error, TransportError};
 use crate::retry::{self, Effect, Failure, Safety};
@@ -75,12 +75,18 @@ impl Client {
     }
 
     /// The ledger's size, from a node that has at least `known` entries.
-    pub(crate) async fn size_now(&self, prefix: &[u8], known: u64) -> Result<u64, Error> {
+    pub(crate) async fn size_now(&self, keys: &WatchedKeys, known: u64) -> Result<u64, Error> {
         // A list is linearizable, and needs the same right as a watch. The size in `/v1/ledger` may lag.
         let mut call = Call::get("/v1/keys");
         call.query("limit", "1");
-        if !prefix.is_empty() {
-            call.query("prefix", prefix);
+        match keys {
+            WatchedKeys::All => {}
+            WatchedKeys::Prefix(prefix) => call.query("prefix", prefix),
+            // The right to one key covers this empty range, and no prefix.
+            WatchedKeys::One(key) => {
+                call.query("start", key);
+                call.query("end", key);
+            }
         }
         let attempt = || async {
             let server = self.inner.current.load(Relaxed);

@@ -57,6 +57,20 @@ impl QueryRequest {
         self
     }
 
+    /// Only entries from this leaf index on.
+    #[must_use]
+    pub fn from_index(mut self, index: u64) -> QueryRequest {
+        self.since = Some(index);
+        self
+    }
+
+    /// Only events from this time on, in milliseconds since 1970.
+    #[must_use]
+    pub fn from_time(mut self, time_ms: u64) -> QueryRequest {
+        self.query.from_ms = Some(time_ms);
+        self
+    }
+
     /// The field with the event's time. Without it, the ledger's time counts.
     ///
     /// # Errors

@@ -7,7 +7,7 @@ use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 
 use super::sse::{Event, Events};
-use super::{Call, Client};
+use super::{Call, Client, WatchedKeys};
 use crate::error::Error;
 use crate::retry::{self, Failure, Safety};
 use crate::wire::{
@@ -21,7 +21,13 @@ const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 impl Client {
     /// Follows the ledger: past entries from an index on, then new ones.
     pub fn watch(&self) -> Watch<'_> {
-        Watch { client: self, from: None, prefix: None, is_patient: false }
+        Watch {
+            client: self,
+            from: None,
+            keys: WatchedKeys::All,
+            outage: OutagePolicy::Wait,
+            has_begun: false,
+        }
     }
 }
 
@@ -31,12 +37,27 @@ impl Client {
 pub struct Watch<'a> {
     client: &'a Client,
     from: Option<u64>,
-    prefix: Option<Vec<u8>>,
-    is_patient: bool,
+    pub(crate) keys: WatchedKeys,
+    pub(crate) outage: OutagePolicy,
+    /// Whether a node has responded for this watch. Before that, silence may mean a wrong address.
+    pub(crate) has_begun: bool,
+}
+
+/// What a watch that has begun does when no node responds for as long as calls are repeated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OutagePolicy {
+    Wait,
+    ReportAndWait,
+    End,
 }
 
 impl Watch<'_> {
-    /// Begins with the entry at this index; unless set, with the next new entry.
+    /// Begins with the entry at this index; unless set, with the first entry that is appended after `open`.
+    pub fn from_index(self, index: u64) -> Self {
+        self.from(index)
+    }
+
+    /// The same as [`from_index`](Self::from_index).
     pub fn from(mut self, index: u64) -> Self {
         self.from = Some(index);
         self
@@ -44,20 +65,32 @@ impl Watch<'_> {
 
     /// Only entries whose key begins with this, and progress events in between.
     pub fn prefix(mut self, prefix: impl AsRef<[u8]>) -> Self {
-        self.prefix = Some(prefix.as_ref().to_vec());
+        self.keys = WatchedKeys::prefix(prefix.as_ref());
         self
     }
 
-    /// Outlasts a time without any node. `open` connects. From then on the stream yields each error that
+    /// Only the entries of this one key, such as a stream, in place of a prefix. The right to read the key is enough.
+    pub fn key(mut self, key: impl AsRef<[u8]>) -> Self {
+        self.keys = WatchedKeys::One(key.as_ref().to_vec());
+        self
+    }
+
+    /// Reports an outage while it waits for a node. `open` connects. From then on the stream yields each error that
     /// [is retryable](Error::is_retryable), and continues.
     pub fn patient(mut self) -> Self {
-        self.is_patient = true;
+        self.outage = OutagePolicy::ReportAndWait;
+        self
+    }
+
+    /// Ends with an error if no node responds for as long as calls are repeated.
+    pub fn end_at_outage(mut self) -> Self {
+        self.outage = OutagePolicy::End;
         self
     }
 
     /// Opens the watch. Events come in order and without gaps: after a broken connection the client resumes after the
-    /// last index seen. The stream ends only with an error: a final refusal, or no connection for as long as calls are
-    /// repeated. `condition_failed` means that the ledger is an older copy, without the last entry seen.
+    /// last index seen. Once a node has responded, the watch outlasts any outage, and ends only with a final
+    /// refusal. `condition_failed` means that the ledger is an older copy, without the last entry seen.
     ///
     /// An erased put comes as progress: [`open_with_erasures`](Watch::open_with_erasures) shows it.
     ///
@@ -80,12 +113,14 @@ impl Watch<'_> {
     ) -> Result<BoxStream<'static, Result<WatchEventWithErasures, Error>>, Error> {
         let next = match self.from {
             Some(from) => from,
-            None => self.client.size_now(self.prefix.as_deref().unwrap_or_default(), 0).await?,
+            None => self.client.size_now(&self.keys, 0).await?,
         };
-        let is_patient = self.is_patient;
+        let is_patient = self.outage == OutagePolicy::ReportAndWait;
+        let waits = self.outage == OutagePolicy::Wait;
         let mut watching = Watching {
             client: self.client.clone(),
-            prefix: self.prefix,
+            keys: self.keys,
+            has_begun: self.has_begun || self.from.is_none(),
             next,
             last_id: None,
             response: None,
@@ -95,14 +130,17 @@ impl Watch<'_> {
             ended: false,
         };
         if is_patient {
-            let prefix = watching.prefix.as_deref();
-            watching.response = Some(connect(self.client, next, prefix, None).await?);
+            watching.response = Some(connect(self.client, next, &watching.keys, None).await?);
         }
         Ok(stream::unfold(watching, move |mut watching| async move {
             if watching.ended {
                 return None;
             }
-            let event = watching.next().await;
+            let mut event = watching.next().await;
+            while waits && watching.has_begun && event.as_ref().is_err_and(Error::is_retryable) {
+                watching.reconnect().await;
+                event = watching.next().await;
+            }
             match &event {
                 Err(error) if is_patient && error.is_retryable() => watching.reconnect().await,
                 event => watching.ended = event.is_err(),
@@ -115,7 +153,8 @@ impl Watch<'_> {
 
 struct Watching {
     client: Client,
-    prefix: Option<Vec<u8>>,
+    keys: WatchedKeys,
+    has_begun: bool,
     /// The index to begin with after a reconnect.
     next: u64,
     /// The last event's id: the node checks that its ledger still has this entry.
@@ -137,10 +176,11 @@ impl Watching {
             let response = match &mut self.response {
                 Some(response) => response,
                 none => {
-                    let (prefix, last_id) = (self.prefix.as_deref(), self.last_id.as_deref());
-                    none.insert(connect(&self.client, self.next, prefix, last_id).await?)
+                    let last_id = self.last_id.as_deref();
+                    none.insert(connect(&self.client, self.next, &self.keys, last_id).await?)
                 }
             };
+            self.has_begun = true;
             let piece = tokio::time::timeout(WATCH_IDLE_TIMEOUT, response.chunk()).await;
             let Ok(Ok(Some(piece))) = piece else {
                 // The connection ended, broke or is silent: resume after the last event.
@@ -183,13 +223,15 @@ impl Watching {
 async fn connect(
     client: &Client,
     from: u64,
-    prefix: Option<&[u8]>,
+    keys: &WatchedKeys,
     last_id: Option<&str>,
 ) -> Result<reqwest::Response, Error> {
     let mut call = Call::get("/v1/watch");
     call.query("from", from.to_string());
-    if let Some(prefix) = prefix {
-        call.query("prefix", prefix);
+    match keys {
+        WatchedKeys::All => {}
+        WatchedKeys::Prefix(prefix) => call.query("prefix", prefix),
+        WatchedKeys::One(key) => call.query("key", key),
     }
     call.header("accept", "text/event-stream")?;
     if let Some(id) = last_id {

@@ -13,8 +13,8 @@ use crate::error::Error;
 use crate::retry::Safety;
 use crate::wire::{
     Appended, CheckOperation, DeleteOperation, HEADER_IDEMPOTENCY_KEY, HEADER_META_PREFIX,
-    HEADER_PROVE, Operation, ProofWanted, PutOperation, TransactionRequest, TransactionResponse,
-    bytes::to_members,
+    HEADER_PROVE, MEDIA_JSON, Operation, ProofWanted, PutOperation, TransactionRequest,
+    TransactionResponse, bytes::to_members,
 };
 
 /// What a write waits for.
@@ -131,6 +131,11 @@ impl Client {
         }
     }
 
+    /// As [`Client::put`], with a JSON value and its content type.
+    pub fn put_json(&self, key: impl AsRef<[u8]>, value: &serde_json::Value) -> Put<'_> {
+        self.put(key, value.to_string()).content_type(MEDIA_JSON)
+    }
+
     /// Appends a tombstone for `key`. Its history stays.
     pub fn delete(&self, key: impl AsRef<[u8]>) -> Delete<'_> {
         Delete {
@@ -208,7 +213,13 @@ impl Put<'_> {
                     "a put cannot keep spaces around the metadata {name:?}, found {value:?}; a transaction or a bulk upload can"
                 )));
             }
-            call.header(&format!("{HEADER_META_PREFIX}{name}"), value)?;
+            let header = format!("{HEADER_META_PREFIX}{name}");
+            if call.headers.contains_key(&header) {
+                return Err(Error::InvalidArgument(format!(
+                    "metadata names must differ in more than case, found {name:?} twice; hint: write them in lowercase"
+                )));
+            }
+            call.header(&header, value)?;
         }
         self.condition.add_to(&mut call)?;
         call.body = Some(self.value);
@@ -309,6 +320,19 @@ impl Operation {
             key_base64,
             value,
             value_base64,
+            ..PutOperation::default()
+        })
+    }
+
+    /// As [`Operation::put`], with a JSON value and its content type.
+    #[must_use]
+    pub fn put_json(key: impl AsRef<[u8]>, value: &serde_json::Value) -> Operation {
+        let (key, key_base64) = to_members(key.as_ref());
+        Operation::Put(PutOperation {
+            key,
+            key_base64,
+            value: Some(value.to_string()),
+            content_type: Some(MEDIA_JSON.to_owned()),
             ..PutOperation::default()
         })
     }

@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, ReadyChunks, StreamExt as _, TryStreamExt as _};
-use scribe_proof::erasure::Keys;
 use scribe_proof::{LeafKind, SystemKind};
 
 use super::leaves::Leaves;
 use super::reads::{Proved, not_asked, open};
 use super::{IncludedValue, VerifyingClient, not_missing};
+use crate::client::{OutagePolicy, WatchedKeys};
 use crate::erased::{ErasedVersion, IncludedErasure};
 use crate::error::{Error, VerificationError};
 use crate::retry::backoff;
@@ -37,7 +37,7 @@ pub enum Watched {
 pub struct VerifiedWatch<'a> {
     verifying: &'a VerifyingClient,
     from: Option<u64>,
-    prefix: Vec<u8>,
+    keys: WatchedKeys,
     until_now: bool,
     is_patient: bool,
 }
@@ -45,13 +45,18 @@ pub struct VerifiedWatch<'a> {
 impl VerifyingClient {
     /// Follows the ledger's puts and deletes, in order. A delete has the empty value.
     pub fn watch_verified(&self) -> VerifiedWatch<'_> {
-        let prefix = Vec::new();
-        VerifiedWatch { verifying: self, from: None, prefix, until_now: false, is_patient: false }
+        let keys = WatchedKeys::All;
+        VerifiedWatch { verifying: self, from: None, keys, until_now: false, is_patient: false }
     }
 }
 
 impl VerifiedWatch<'_> {
-    /// Begins with the entry at this index; unless set, with the next new entry.
+    /// Begins with the entry at this index; unless set, with the first entry that is appended after `open`.
+    pub fn from_index(self, index: u64) -> Self {
+        self.from(index)
+    }
+
+    /// The same as [`from_index`](Self::from_index).
     pub fn from(mut self, index: u64) -> Self {
         self.from = Some(index);
         self
@@ -59,7 +64,13 @@ impl VerifiedWatch<'_> {
 
     /// Only entries whose key begins with this. That none of them is missing is then the node's word.
     pub fn prefix(mut self, prefix: impl AsRef<[u8]>) -> Self {
-        self.prefix = prefix.as_ref().to_vec();
+        self.keys = WatchedKeys::prefix(prefix.as_ref());
+        self
+    }
+
+    /// Only the entries of this one key, such as a stream, in place of a prefix. The right to read the key is enough.
+    pub fn key(mut self, key: impl AsRef<[u8]>) -> Self {
+        self.keys = WatchedKeys::One(key.as_ref().to_vec());
         self
     }
 
@@ -76,7 +87,8 @@ impl VerifiedWatch<'_> {
         self
     }
 
-    /// Opens the watch. After a broken connection the client resumes without a gap. The stream ends after an error.
+    /// Opens the watch. After a broken connection the client resumes without a gap. Once a node has responded, the
+    /// watch outlasts any outage, unless it is [`until_now`](Self::until_now). The stream ends after an error.
     ///
     /// It passes over a put once it has proved its erasure: [`open_with_erasures`](Self::open_with_erasures) shows those.
     ///
@@ -107,11 +119,11 @@ impl VerifiedWatch<'_> {
         self,
         with_erasures: bool,
     ) -> Result<BoxStream<'static, Result<Watched, Error>>, Error> {
-        let VerifiedWatch { verifying, from, prefix, until_now, is_patient } = self;
+        let VerifiedWatch { verifying, from, keys, until_now, is_patient } = self;
         let (client, known) = (&verifying.client, verifying.known().await);
         let (first, end) = match from {
             Some(from) if !until_now => (from, u64::MAX),
-            _ => match client.size_now(&prefix, known).await.map_err(not_missing)? {
+            _ => match client.size_now(&keys, known).await.map_err(not_missing)? {
                 now if until_now => (from.unwrap_or(0), now),
                 now => (now, u64::MAX),
             },
@@ -120,17 +132,19 @@ impl VerifiedWatch<'_> {
             return Ok(stream::empty().boxed());
         }
         let mut watch = client.watch().from(first);
-        if !prefix.is_empty() {
-            watch = watch.prefix(&prefix);
-        }
+        watch.keys = keys.clone();
+        watch.has_begun = from.is_none();
         if is_patient {
             watch = watch.patient();
+        } else if until_now {
+            watch = watch.end_at_outage();
         }
+        let waits = watch.outage == OutagePolicy::Wait;
         let events = watch.open_with_erasures().await.map_err(not_missing)?;
         let following = Following {
             verifying: verifying.clone(),
             events: events.ready_chunks(RECEIPTS_MAX),
-            prefix,
+            keys,
             with_erasures,
             erasures: VecDeque::new(),
             end,
@@ -144,7 +158,13 @@ impl VerifiedWatch<'_> {
         };
         let entries = stream::unfold(Some(following), move |following| async move {
             let mut following = following?;
-            match following.next().await.map_err(not_missing).transpose()? {
+            let mut next = following.next().await;
+            // The outage may come between an event and its receipt.
+            while waits && following.seen > first && next.as_ref().is_err_and(Error::is_retryable) {
+                tokio::time::sleep(backoff(1)).await;
+                next = following.next().await;
+            }
+            match next.map_err(not_missing).transpose()? {
                 Err(error) if is_patient && error.is_retryable() => {
                     tokio::time::sleep(backoff(1)).await;
                     Some((Err(error), Some(following)))
@@ -176,7 +196,7 @@ impl Told {
 struct Following {
     verifying: VerifyingClient,
     events: ReadyChunks<BoxStream<'static, Result<WatchEventWithErasures, Error>>>,
-    prefix: Vec<u8>,
+    keys: WatchedKeys,
     with_erasures: bool,
     /// Indexes of erasure entries that were not yielded yet.
     erasures: VecDeque<u64>,
@@ -206,14 +226,14 @@ impl Following {
                 let erasure = self.verifying.erasure_verified(index).await?;
                 self.erasures.pop_front();
                 let says = &erasure.erasure;
-                if says.erases() && says.keys.overlaps(&Keys::prefix(&self.prefix)) {
+                if says.erases() && says.keys.overlaps(&self.keys.range()) {
                     return Ok(Some(Watched::Erasure(Box::new(erasure))));
                 }
                 // Without a prefix, holds and the like come by, too.
-                if self.prefix.is_empty() {
+                if self.keys == WatchedKeys::All {
                     continue;
                 }
-                return Err(not_asked(index, "it erases no key with the prefix"));
+                return Err(not_asked(index, "it erases no watched key"));
             }
             if self.proved.is_empty() {
                 let wanted = self.told.iter().map(|told| (&told.key[..], told.index)).collect();
@@ -223,7 +243,7 @@ impl Following {
                 return self.hand_over(proved).await.map(Some);
             }
             if self.seen >= self.end {
-                if self.prefix.is_empty() && self.accounted < self.end {
+                if self.keys == WatchedKeys::All && self.accounted < self.end {
                     // Beyond all that is signed or known, even the size was the node's word.
                     let signed = self.verifying.checkpoint_verified().await?.size.get();
                     self.account(self.end.min(signed.max(self.known))).await?;
@@ -266,10 +286,10 @@ impl Following {
 
     async fn hand_over(&mut self, proved: Proved) -> Result<Watched, Error> {
         let (entry, index) = (&proved.0, proved.0.index().get());
-        if !entry.key.starts_with(&self.prefix) {
-            return Err(not_asked(index, "its key has another prefix"));
+        if !self.keys.contains(&entry.key) {
+            return Err(not_asked(index, "its key is not watched"));
         }
-        if self.prefix.is_empty() {
+        if self.keys == WatchedKeys::All {
             self.account(index).await?;
         }
         let told = self.told.front().map(|told| (told.value.clone(), told.erased_by));

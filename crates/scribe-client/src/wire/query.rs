@@ -53,6 +53,8 @@ pub struct QueryEntry {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undecided: Option<String>,
     /// Leaf index of the first entry that erases it, or that records its loss.
+    // `EntryView` declares this field, too. Generators of clients need both to have one type.
+    #[schema(nullable = false)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub erased_by: Option<u64>,
 }

@@ -226,3 +226,30 @@ async fn patient_watch_outlasts_its_only_node() {
     assert_eq!(events.collect::<Vec<_>>().await, [Ok(0), Err(true), Err(true), Ok(3), Err(false)]);
     assert_eq!(server.targets()[3], "GET /v1/watch?from=1");
 }
+
+#[tokio::test]
+async fn watch_outlasts_an_outage_only_once_it_has_begun() {
+    let asked = std::sync::atomic::AtomicU64::new(0);
+    let server =
+        Server::start(move |_| match asked.fetch_add(1, std::sync::atomic::Ordering::Relaxed) {
+            index @ (1 | 3 | 5) => {
+                Response::Open(format!("event: progress\ndata: {{\"index\":{index}}}\n\n").into())
+            }
+            4 => Response::problem(ErrorCode::ConditionFailed),
+            _ => Response::HangUp,
+        });
+    let server = server.await;
+    let once = RetryPolicy { deadline: Duration::ZERO, ..RetryPolicy::default() };
+    let client = Client::builder(&server.url).retry(once).build().unwrap();
+    let watch = client.watch().from_index(0);
+    for (watch, expected) in [
+        (watch.clone(), vec![Err(true)]),
+        (watch.clone(), vec![Ok(1), Ok(3), Err(false)]),
+        (watch.end_at_outage(), vec![Ok(5), Err(true)]),
+    ] {
+        let events = watch.open().await.unwrap();
+        let events = events
+            .map(|event| event.map(|event| event.index()).map_err(|error| error.is_retryable()));
+        assert_eq!(events.collect::<Vec<_>>().await, expected);
+    }
+}

@@ -1,0 +1,124 @@
+//! What became of a write that returned an error.
+
+use serde::Serialize;
+
+use crate::code::ErrorCode;
+use crate::error::{Error, VerificationError};
+use crate::retry::HINT_BEFORE_KEY;
+use crate::wire::Problem;
+
+/// What became of a write; see [`Error::outcome`]. All clients use these names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Outcome {
+    /// The write is in the ledger. Under another idempotency key it would be appended again.
+    Written,
+    /// The write may be in the ledger, by this call or an earlier one. Repeat it only with the same idempotency key.
+    Unknown,
+    /// The write was refused. Only `condition_failed` and `idempotency_mismatch` also speak for earlier calls with its key.
+    NotWritten,
+}
+
+impl Outcome {
+    /// `written`, `unknown` or `not_written`.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Outcome::Written => "written",
+            Outcome::Unknown => "unknown",
+            Outcome::NotWritten => "not_written",
+        }
+    }
+}
+
+impl Problem {
+    /// With `idempotency_mismatch`: what the first request with this idempotency key did, if the node could tell.
+    #[must_use]
+    pub fn first_outcome(&self) -> Option<Outcome> {
+        // This released type gains no member, so the JSON field of this name follows from two others.
+        let is_told =
+            self.error_code() == Some(ErrorCode::IdempotencyMismatch) && self.tree_size.is_some();
+        is_told.then(|| self.current_index.map_or(Outcome::NotWritten, |_| Outcome::Written))
+    }
+
+    /// What became of the write, or of the line of an upload, that got this refusal; see [`Error::outcome`].
+    #[must_use]
+    pub fn outcome(&self) -> Outcome {
+        match (self.error_code(), self.current_index) {
+            (Some(ErrorCode::IdempotencyMismatch), _) => {
+                self.first_outcome().unwrap_or(Outcome::Unknown)
+            }
+            (Some(ErrorCode::NotPublished), Some(_)) | (Some(ErrorCode::Erased), None) => {
+                Outcome::Written
+            }
+            // With an index, `erased` has interrupted the events of a stream.
+            (Some(ErrorCode::Erased), Some(_)) => Outcome::Unknown,
+            // A node that is busy or broken has not looked up whether an earlier call used the idempotency key.
+            _ if matches!(self.status, 408 | 429 | 500 | 502..) => Outcome::Unknown,
+            _ => Outcome::NotWritten,
+        }
+    }
+}
+
+impl Error {
+    /// What became of the put, delete, transaction or append that returned this error. It is the node's word.
+    ///
+    /// After `idempotency_mismatch` it is the outcome of the *first* request with that key, whose content differs.
+    /// Each line of an upload has [its own](Problem::outcome).
+    ///
+    /// ```no_run
+    /// use scribe_client::{Client, Outcome};
+    ///
+    /// # async fn run(client: Client) {
+    /// let put = client.put("orders/7", "paid");
+    /// while let Err(error) = put.clone().send().await {
+    ///     match error.outcome() {
+    ///         Outcome::Written => return println!("done, at {:?}", error.index()),
+    ///         Outcome::NotWritten => return println!("begin again: {error}"),
+    ///         // Each clone has the same idempotency key.
+    ///         _ => tokio::time::sleep(std::time::Duration::from_secs(1)).await,
+    ///     }
+    /// }
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn outcome(&self) -> Outcome {
+        match self {
+            Error::OutcomeUnknown { .. } => Outcome::Unknown,
+            Error::Erased(_) => Outcome::Written,
+            Error::Verification(error) => match **error {
+                VerificationError::UnknownLedger { .. } => Outcome::NotWritten,
+                _ => Outcome::Unknown,
+            },
+            // This call wrote nothing. But it may be the retry of one that did, and no node has looked up its key.
+            Error::Transport(_) | Error::UnexpectedAnswer(_) | Error::Pin(_) => Outcome::Unknown,
+            Error::Server(problem) => problem.outcome(),
+            Error::InvalidArgument(_) => Outcome::NotWritten,
+        }
+    }
+
+    /// With [`Outcome::Written`]: the index of the write's last entry, if the node told it. For [`Error::Erased`], the
+    /// index of the erased entry.
+    #[must_use]
+    pub fn index(&self) -> Option<u64> {
+        match self {
+            Error::Server(problem) if self.outcome() == Outcome::Written => problem.current_index,
+            Error::Erased(erased) => Some(erased.entry.index().get()),
+            _ => None,
+        }
+    }
+
+    /// The key with which to repeat the write, after [`Error::OutcomeUnknown`] and after `not_published`.
+    /// A clone of the request has the same key, after any error.
+    #[must_use]
+    pub fn idempotency_key(&self) -> Option<&str> {
+        match self {
+            Error::OutcomeUnknown { idempotency_key, .. } => idempotency_key.as_deref(),
+            Error::Server(problem) if self.code() == Some(ErrorCode::NotPublished) => {
+                problem.hint.as_ref()?.strip_prefix(HINT_BEFORE_KEY)
+            }
+            _ => None,
+        }
+    }
+}
