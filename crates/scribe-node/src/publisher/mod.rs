@@ -21,6 +21,7 @@ pub mod error;
 mod late;
 mod pace;
 mod record;
+pub(crate) mod record_file;
 pub(crate) mod shown;
 mod signers;
 pub(crate) mod sorting;
@@ -135,7 +136,7 @@ struct Shared {
     /// Held while a head is recorded as signed: one at a time, in order.
     signing: tokio::sync::Mutex<Recorded>,
     /// Held while the record is written: a cancelled caller has released `signing` by then.
-    recording: Arc<parking_lot::Mutex<()>>,
+    recording: Arc<Mutex<record_file::RecordWriter>>,
     /// The ledger's keys when they were last read from its entries.
     known_keys: Mutex<Option<LedgerKeys>>,
     /// The nodes' cosigning keys, likewise.
@@ -738,22 +739,20 @@ impl Task {
             tracing::debug!(%size, "{NOT_ANNOUNCED}");
             return Ok(());
         }
-        let may_sign = {
+        let root = {
             let _signing = shared.signing.lock().await;
-            shared.may_sign(size).await
+            shared.root_to_sign(size).await
         };
-        let can_record = match may_sign {
-            Ok(true) => true,
-            Ok(false) => return Ok(()),
+        let (root, can_record) = match root {
+            Ok(Some(root)) => (root, true),
+            Ok(None) => return Ok(()),
             // The voters are still asked, so that their status says who can sign instead.
             Err(error @ SignError::Record(_)) => {
                 self.could_not_record(&error);
-                false
+                (shared.root_at(size).await?, false)
             }
             Err(error) => return Err(error),
         };
-        // From the stored tree, not from a running sum: a bit that flipped in memory must not be signed.
-        let root = shared.root_at(size).await?;
         let late = &shared.late_voters;
         late.set_needed(shared.needed_by_older_policies(&known));
         let mut answers =
@@ -844,8 +843,9 @@ impl Task {
         let (size, root) = (checkpoint.size, checkpoint.root);
         let keys_error = |error: &dyn std::fmt::Display| SignError::Keys(error.to_string());
         let mut recorded = shared.signing.lock().await;
-        // Leadership may have moved since the voters agreed.
-        if !shared.may_sign(size).await? {
+        // Leadership may have moved since the voters agreed. But if this round's record is still the last, its check is valid.
+        let is_checked = *recorded == Some((size, root)) && shared.failed.borrow().is_none();
+        if !is_checked && !shared.may_sign(size).await? {
             return Ok(None);
         }
         let Some(signers) = shared.signers()? else {

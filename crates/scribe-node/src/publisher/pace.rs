@@ -16,7 +16,7 @@ const LONG_WAIT: Duration = Duration::from_millis(600);
 const MISSES_ALLOWED: u32 = 2;
 /// A busy leader may never see that a late voter is near again, so it waits for it once in so many rounds.
 const ROUNDS_SKIPPED: u32 = 64;
-/// A record of a tree head takes about three syncs.
+/// A record of a tree head takes up to three syncs.
 const SLOW_RECORD: Duration = Duration::from_secs(1);
 /// A successor must be clearly faster, or leadership would move between disks of about one speed.
 const FAST_RECORD: Duration = Duration::from_millis(250);

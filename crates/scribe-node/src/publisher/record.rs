@@ -3,7 +3,7 @@
 use scribe_proof::hash::Hash;
 use scribe_proof::index::TreeSize;
 
-use super::{Shared, SignError};
+use super::{Shared, SignError, record_file};
 use crate::keys::LastSigned;
 use crate::world::blocking;
 
@@ -12,47 +12,52 @@ pub(super) type Recorded = Option<(TreeSize, Hash)>;
 impl Shared {
     pub(super) async fn last_signed(&self) -> Result<Option<LastSigned>, SignError> {
         let key_dir = self.key_dir.clone();
-        let loaded = blocking::run(move || LastSigned::load(&key_dir)).await;
+        let loaded = blocking::run(move || record_file::load(&key_dir)).await;
         Ok(loaded.map_err(std::io::Error::other)??)
     }
 
     /// Whether the leader may sign a tree head of this size. `false` if a larger one was recorded for another leader
     /// meanwhile. An error if that is larger than all that is applied: entries are missing.
     pub(super) async fn may_sign(&self, size: TreeSize) -> Result<bool, SignError> {
+        Ok(self.root_to_sign(size).await?.is_some())
+    }
+
+    /// The root at this size, if [`Self::may_sign`].
+    pub(super) async fn root_to_sign(&self, size: TreeSize) -> Result<Option<Hash>, SignError> {
         match self.check_last_signed(size).await {
-            Ok(()) => Ok(true),
+            Ok(root) => Ok(Some(root)),
             Err(SignError::Behind { signed, .. }) if self.store.applied().tree_size >= signed => {
-                Ok(false)
+                Ok(None)
             }
             Err(error) => Err(error),
         }
     }
 
-    /// Recomputes the root at the last signed size: a signed tree head is never contradicted.
-    pub(super) async fn check_last_signed(&self, size: TreeSize) -> Result<(), SignError> {
+    /// Recomputes the root at the last signed size: a signed tree head is never contradicted. Returns the root at `size`.
+    pub(super) async fn check_last_signed(&self, size: TreeSize) -> Result<Hash, SignError> {
         if let Some(reason) = self.failed.borrow().clone() {
             return Err(SignError::Keys(reason));
         }
         let (key_dir, store) = (self.key_dir.clone(), self.store.clone());
-        // One way to another thread for both: each write with a receipt waits for this twice.
-        let read = blocking::run(move || -> Result<_, SignError> {
-            let Some(last) = LastSigned::load(&key_dir)? else { return Ok(None) };
+        // One way to another thread for all of it: each write with a receipt waits for this twice.
+        let checked = blocking::run(move || {
+            let Some(last) = record_file::load(&key_dir)? else {
+                // It was there when this node started.
+                let reason = "the record of what was signed last is gone from the key directory";
+                return Err(SignError::Keys(reason.to_owned()));
+            };
+            if last.size > size {
+                return Err(SignError::Behind { found: size, signed: last.size });
+            }
             // Rebuilds damaged tree files first.
-            let found = (last.size <= size).then(|| store.known_root(last.size, &last.root));
-            Ok(Some((last, found.transpose()?)))
+            let found = store.known_root(last.size, &last.root)?;
+            if found != last.root {
+                return Err(SignError::Contradiction { size: last.size, found, signed: last.root });
+            }
+            // From the stored tree, not from a running sum: a bit that flipped in memory must not be signed.
+            Ok(store.root_at(size)?)
         });
-        let Some((last, found)) = read.await.map_err(std::io::Error::other)?? else {
-            // It was there when this node started.
-            let reason = "the record of what was signed last is gone from the key directory";
-            return Err(SignError::Keys(reason.to_owned()));
-        };
-        let Some(found) = found else {
-            return Err(SignError::Behind { found: size, signed: last.size });
-        };
-        if found != last.root {
-            return Err(SignError::Contradiction { size: last.size, found, signed: last.root });
-        }
-        Ok(())
+        checked.await.map_err(std::io::Error::other)?
     }
 
     /// Makes a tree head durable as signed, before any signature leaves the node. The log comes first: applied
@@ -72,13 +77,14 @@ impl Shared {
         let origin = self.keys.origin.clone();
         let (log, key_dir) = (self.store.log().clone(), self.key_dir.clone());
         let recording = self.recording.clone();
+        // If the caller is cancelled, the file may have either tree head.
+        *recorded = None;
         let began = tokio::time::Instant::now();
         blocking::run(move || -> Result<(), SignError> {
             if let Some(applied) = applied {
                 log.wait_flushed(applied)?;
             }
-            let _recording = recording.lock();
-            Ok(LastSigned { origin, size, root }.store(&key_dir)?)
+            Ok(recording.lock().store(LastSigned { origin, size, root }, &key_dir)?)
         })
         .await
         .map_err(std::io::Error::other)??;
@@ -90,12 +96,9 @@ impl Shared {
 
     /// Records a tree head that a majority has cosigned, while the leader waits for its commit.
     pub(super) async fn record_ahead(&self, size: TreeSize, root: Hash) -> Result<(), SignError> {
-        // Alone, the commit is the only second computation of the root.
-        if self.consensus.voters().len() < 2 {
-            return Ok(());
-        }
         let mut recorded = self.signing.lock().await;
-        if self.may_sign(size).await? {
+        // A wrong record would end all signing, and a lone node has no voter that checks it. So the root is computed again.
+        if self.root_to_sign(size).await? == Some(root) {
             self.record_signed(&mut recorded, size, root).await?;
         }
         Ok(())
@@ -110,7 +113,7 @@ impl Shared {
         }
         let mut recorded = self.signing.lock().await;
         match self.check_last_signed(size).await {
-            Ok(()) => self.record_signed(&mut recorded, size, root).await,
+            Ok(_) => self.record_signed(&mut recorded, size, root).await,
             // A larger tree head is recorded, perhaps cosigned for a leader that never signed it. Written again: a
             // failed attempt or another process may have left it, and then it may not be on the disk.
             Err(SignError::Behind { .. }) => match self.last_signed().await? {

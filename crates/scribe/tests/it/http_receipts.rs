@@ -223,8 +223,14 @@ impl NoRecord {
     }
 }
 
-fn next_record() -> String {
-    format!("last-signed.{}.tmp", std::process::id())
+/// The node can read `last-signed`, but not write it, until the returned directory is removed.
+fn block_next_record(cluster: &TestCluster, id: u64) -> PathBuf {
+    let keys = cluster.key_dir(id);
+    let in_the_way = keys.join(format!("last-signed.{}.tmp", std::process::id()));
+    std::fs::create_dir(&in_the_way).unwrap();
+    // The node does not overwrite a file with two names.
+    std::fs::hard_link(keys.join("last-signed"), keys.join("second-name")).unwrap();
+    in_the_way
 }
 
 /// Long election timeouts, so that a slow machine causes no election.
@@ -289,9 +295,7 @@ async fn next_leader_signs_the_tree_head_its_predecessor_could_not() {
     };
     let size = append("before").await;
     eventually("all nodes show the checkpoint", async || shown_by(&cluster.ids(), size)).await;
-    // The node can read `last-signed`, but not replace it. So it signs nothing.
-    let in_the_way = cluster.key_dir(first).join(next_record());
-    std::fs::create_dir(&in_the_way).unwrap();
+    let in_the_way = block_next_record(&cluster, first);
     let size = append("after").await;
     let others = cluster.all_but(first);
     eventually("the others show the new checkpoint", async || shown_by(&others, size)).await;
@@ -306,9 +310,7 @@ async fn lone_node_agrees_on_an_unsigned_tree_head_once() {
     let reply = server.put("/v1/keys/before?wait=published", b"v").await;
     assert_eq!(reply.status, 201);
     let before = shown(&server).await;
-    // The node can read `last-signed`, but not replace it.
-    let in_the_way = cluster.key_dir(1).join(next_record());
-    std::fs::create_dir(&in_the_way).unwrap();
+    let in_the_way = block_next_record(&cluster, 1);
     let frames = || cluster.node(1).log_stats().frames_written;
     let frames_before = frames();
     let reply = server.put("/v1/keys/kept?wait=published", b"v").await;

@@ -11,8 +11,8 @@ use crate::cluster::files::{CERTIFICATE_VALIDITY, ClusterFiles, FilesError};
 use crate::cluster::messages::{AdminRequest, JoinAnswer, JoinRequest, admin};
 use crate::cluster::peer::{JoinToken, Redeem, TokenBook};
 use crate::consensus::PeerAddress;
-use crate::keys::LastSigned;
 use crate::publisher::announced;
+use crate::publisher::record_file;
 
 impl Members {
     /// This member's files, if it may admit nodes. A member without a record of what was signed must not hand out the
@@ -102,7 +102,7 @@ impl Members {
             .map_err(FilesError::from)?;
         let (ca_certificate, ca_key) = files.ca_texts()?;
         let mut ledger_keys = self.signing_texts().into_iter();
-        let recorded = LastSigned::load(files.dir()).map_err(FilesError::from)?;
+        let recorded = record_file::load(files.dir()).map_err(FilesError::from)?;
         Ok(JoinAnswer {
             cluster_id: Bytes::copy_from_slice(&files.cluster_id),
             node_id: admitted.node_id,
