@@ -330,3 +330,12 @@ pub fn archive_bytes(node: &Node) -> Option<(u64, u64)> {
 pub async fn learn_erasures(node: &Node) -> bool {
     Box::pin(node.inner.archiving.learn_erasures()).await
 }
+
+/// The indexes that this writer's first request with this idempotency key has appended; none if its condition failed.
+pub fn first_write<'a>(
+    node: &'a Node,
+    key: &'a str,
+    writer: &'a crate::node::Writer,
+) -> futures::future::BoxFuture<'a, Option<std::ops::Range<u64>>> {
+    Box::pin(node.inner.writing.first_write(key, writer))
+}

@@ -1,10 +1,12 @@
-//! Recognizes the retry of a stream's part that the leader cannot: a longer one, or one after an erasure.
+//! Looks up what an idempotency key has written. So a node also recognizes the retry of a stream's part that the leader
+//! cannot: a longer one, or one after an erasure.
 //!
 //! The leader refuses a retry after an erasure, because the fingerprint is gone. But after a refusal a shipper drops its batch, with
 //! the parts that are still missing. So the node that took the request compares the events that are left. That may read
 //! the archive, which the sequencer must not wait for.
 
 use std::io;
+use std::ops::Range;
 
 use scribe_proof::hash::leaf_hash;
 
@@ -16,6 +18,17 @@ use crate::store::{Entry, Store};
 use crate::world::blocking;
 
 impl Writing {
+    /// The indexes that this writer's first request with this idempotency key has appended, if this node can tell. The
+    /// range is empty if its condition failed.
+    pub(crate) async fn first_write(&self, key: &str, writer: &Writer) -> Option<Range<u64>> {
+        // The leader has applied the first request before it refuses another. This node may lag.
+        self.base.barrier().await.ok()?;
+        let hash = key_hash(key, writer).ok()?;
+        let store = self.base.store.clone();
+        let found = blocking::io(move || store.idempotent(&hash)).await.ok()??;
+        Some(found.first.get()..found.first.get() + u64::from(found.count))
+    }
+
     /// How many versions the part with this idempotency key has appended, if this node can tell.
     pub(super) async fn appended_length(&self, key: &str, writer: &Writer) -> Option<usize> {
         self.base.barrier().await.ok()?;

@@ -4,6 +4,7 @@
 //! defines the status of each code, and whether a retry can help.
 
 use std::fmt::Display;
+use std::ops::Range;
 
 use axum::response::IntoResponse;
 use bytes::Bytes;
@@ -11,6 +12,7 @@ use http::header::{
     ALLOW, CACHE_CONTROL, CONNECTION, CONTENT_RANGE, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE,
 };
 use http::{HeaderValue, Response, StatusCode};
+use scribe_client::Outcome;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::bytes::to_members;
 use scribe_client::wire::{ErasedProblem, MEDIA_PROBLEM, NotReady, Problem};
@@ -66,15 +68,20 @@ struct WithCause<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     not_ready: Option<NotReady>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    first_outcome: Option<Outcome>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     filter_at: Option<FilterAt>,
 }
 
 /// A problem has only text, numbers and options: writing it as JSON cannot fail.
 fn to_json(problem: &Problem, erased: Option<Erased>, filter_at: Option<FilterAt>) -> Vec<u8> {
     let json = match erased {
-        None => {
-            serde_json::to_vec(&WithCause { problem, not_ready: problem.not_ready(), filter_at })
-        }
+        None => serde_json::to_vec(&WithCause {
+            problem,
+            not_ready: problem.not_ready(),
+            first_outcome: problem.first_outcome(),
+            filter_at,
+        }),
         Some(Erased { index, by, is_lost }) => {
             let mut problem = ErasedProblem::new(problem.clone(), index.get(), by.get());
             problem.lost = is_lost;
@@ -143,7 +150,7 @@ impl ApiError {
 
     /// Names the bytes of the filter that have the mistake.
     #[must_use]
-    pub(crate) fn about_filter(mut self, bytes: std::ops::Range<usize>) -> ApiError {
+    pub(crate) fn about_filter(mut self, bytes: Range<usize>) -> ApiError {
         self.0.filter_at = Some(FilterAt(bytes.start, bytes.end));
         self
     }
@@ -168,6 +175,21 @@ impl ApiError {
         self.0.problem.detail = format!("{done}: {}", self.0.problem.detail);
         self.0.problem.current_index = Some(index);
         self
+    }
+
+    /// Adds what the first request with this idempotency key has appended: these indexes, or none if its condition failed.
+    #[must_use]
+    pub(crate) fn about_first_request(mut self, indexes: Range<u64>) -> ApiError {
+        let problem = &mut self.0.problem;
+        problem.tree_size = Some(indexes.end);
+        if indexes.is_empty() {
+            problem.detail += "; its condition failed, so it wrote nothing";
+            return self.hint("send this request with a new idempotency key");
+        }
+        let last = indexes.end - 1;
+        problem.current_index = Some(last);
+        problem.detail += &format!("; that one is in the ledger at index {last}");
+        self.hint("if both are the same operation, it is done, and a new key would write it twice; only another write takes a new key")
     }
 
     /// Makes a refusal that may pass one that shippers repeat: 429 or 503, with a short `Retry-After`.
@@ -401,7 +423,7 @@ impl ApiError {
                 ErrorCode::IdempotencyMismatch,
                 "the idempotency key was used before, with another request",
             )
-            .hint("use a new idempotency key for each new request, and the same one to retry it"),
+            .hint("the first request may be in the ledger: repeat it unchanged to find out; only another write takes a new key"),
             AppendError::Overloaded { retry_after_ms } => ApiError::overloaded(
                 "the node has as many writes waiting as it admits; nothing was appended",
                 retry_after_ms,

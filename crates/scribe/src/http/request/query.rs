@@ -116,8 +116,9 @@ impl<'a> Query<'a> {
         match allowed.into_iter().find(|(name, _)| *name == text) {
             Some((_, meaning)) => Ok(meaning),
             None => Err(ApiError::invalid_argument(format!(
-                "{name} is {text:?}, allowed are {}",
-                names.join(" and ")
+                "{name} is {text:?}, allowed are {} and {}",
+                names[..N - 1].join(", "),
+                names[N - 1]
             ))),
         }
     }

@@ -2,6 +2,8 @@
 //!
 //! Put and get are the most frequent requests: they avoid the router and allocate little.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use http::header::{
     ACCEPT_RANGES, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_RANGE, CONTENT_TYPE, ETAG, IF_MATCH,
@@ -9,8 +11,10 @@ use http::header::{
 };
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
+use scribe_client::code::ErrorCode;
 use scribe_client::wire::{self, HEADER_META_PREFIX, ProofWanted};
 use scribe_node::internal::budget::Portion;
+use scribe_node::internal::first_write;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
@@ -33,6 +37,8 @@ use crate::world::blocking;
 
 /// A value up to this length is copied out of the buffer that it was read into, which has 8 KiB.
 const COPIED_LENGTH_MAX: usize = 2_048;
+/// How long a refusal waits to learn what the first request did. The write may have used most of the client's timeout.
+const FIRST_WRITE_WAIT: Duration = Duration::from_secs(2);
 
 /// Answers a request whose path begins with [`key_path::KEYS_PREFIX`], unless it is for [`put`].
 pub(crate) async fn answer(
@@ -85,31 +91,60 @@ pub(crate) async fn put(
 ) -> Reply {
     // The request is freed before the wait, and the write is moved on: with many connections, each byte that a waiting
     // future holds is a miss of the processor's cache.
-    let (has_key, appending, wait, proof, memory) = {
+    let (idempotency_key, appending, wait, proof, memory) = {
         let Put { write, wait, proof, memory } =
             read_put(app, caller, watch, request, parameters).await?;
         let late = watch.sleep(limits::REQUEST_TIMEOUT_MS);
-        (write.idempotency_key.is_some(), app.node.append_until(write, late), wait, proof, memory)
+        (write.idempotency_key.clone(), app.node.append_until(write, late), wait, proof, memory)
     };
     let wish = prove::announce(app, wait, proof);
     let appended = appending.await;
     drop((memory, wish));
-    let appended = appended.map_err(|error| refusal(error, has_key))?;
+    let appended = match appended {
+        Ok(appended) => appended,
+        // Boxed, so that the future of a plain write stays small.
+        Err(error) => return Err(Box::pin(refusal(app, caller, error, idempotency_key)).await),
+    };
     if wait != Wait::Appended {
         wait_for(app, wait, appended.tree_size, appended.index).await?;
     }
     Ok(appended_reply(app, caller, &appended, proof).await)
 }
 
-/// Without an idempotency key, the node cannot tell a proxy's second attempt from another client's write.
-fn refusal(error: AppendError, has_key: bool) -> ApiError {
-    match error {
-        AppendError::ConditionFailed { current_index: Some(_), .. } if !has_key => {
-            ApiError::from_append(error, false).hint(
-                "if a proxy or library has repeated this request, that version may be yours; an Idempotency-Key tells",
-            )
-        }
-        _ => ApiError::from_append(error, false),
+/// The refusal of a put or delete.
+async fn refusal(
+    app: &App,
+    caller: &Caller,
+    error: AppendError,
+    idempotency_key: Option<String>,
+) -> ApiError {
+    let has_version = matches!(error, AppendError::ConditionFailed { current_index: Some(_), .. });
+    let refused = ApiError::from_append(error, false);
+    // Without an idempotency key, the node cannot tell a proxy's second attempt from another client's write.
+    if has_version && idempotency_key.is_none() {
+        return refused.hint(
+            "if a proxy or library has repeated this request, that version may be yours; an Idempotency-Key tells",
+        );
+    }
+    explain_mismatch(app, caller, refused, idempotency_key).await
+}
+
+/// Adds to `idempotency_mismatch` what the first request did. Each principal has its own idempotency keys, so it learns
+/// only of its own requests. This node looks it up, so the leader may be of an earlier release.
+pub(super) async fn explain_mismatch(
+    app: &App,
+    caller: &Caller,
+    refused: ApiError,
+    idempotency_key: Option<String>,
+) -> ApiError {
+    let Some(key) = idempotency_key.filter(|_| refused.code() == ErrorCode::IdempotencyMismatch)
+    else {
+        return refused;
+    };
+    let writer = caller.writer(app);
+    match tokio::time::timeout(FIRST_WRITE_WAIT, first_write(&app.node, &key, &writer)).await {
+        Ok(Some(indexes)) => refused.about_first_request(indexes),
+        _ => refused,
     }
 }
 
@@ -177,7 +212,7 @@ async fn delete(
         ApiError::invalid_argument(format!("a delete takes no body, found {found}"))
     })
     .await?;
-    let has_key = write.idempotency_key.is_some();
+    let idempotency_key = write.idempotency_key.clone();
     let wish = prove::announce(app, wait, prove::wanted(fields));
     let appended = app
         .node
@@ -188,9 +223,12 @@ async fn delete(
             idempotency_key: write.idempotency_key,
             writer: caller.writer(app),
         })
-        .await
-        .map_err(|error| refusal(error, has_key))?;
+        .await;
     drop(wish);
+    let appended = match appended {
+        Ok(appended) => appended,
+        Err(error) => return Err(refusal(app, caller, error, idempotency_key).await),
+    };
     wait_for(app, wait, appended.tree_size, appended.index).await?;
     Ok(appended_reply(app, caller, &appended, prove::wanted(fields)).await)
 }

@@ -1,15 +1,22 @@
 //! Describes the routes as an OpenAPI document.
 
+mod parameters;
+mod responses;
+
 use http::StatusCode;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire;
 use utoipa::OpenApi as _;
-use utoipa::openapi::path::{OperationBuilder, ParameterBuilder, ParameterIn, PathItemBuilder};
-use utoipa::openapi::request_body::RequestBodyBuilder;
-use utoipa::openapi::schema::{ObjectBuilder, Type};
-use utoipa::openapi::{
-    ContentBuilder, HttpMethod, OpenApi, Ref, RefOr, Required, ResponseBuilder, Schema,
+use utoipa::openapi::path::{OperationBuilder, ParameterIn, PathItemBuilder};
+use utoipa::openapi::request_body::{RequestBody, RequestBodyBuilder};
+use utoipa::openapi::schema::{
+    AdditionalProperties, KnownFormat, ObjectBuilder, SchemaFormat, Type,
 };
+use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
+use utoipa::openapi::{Array, ContentBuilder, HttpMethod, OpenApi, Ref, RefOr, Required, Schema};
+
+use self::parameters::{ValueType, parameter};
+use self::responses::response;
 
 /// The schemas; [`document`] adds the paths.
 #[derive(utoipa::OpenApi)]
@@ -124,8 +131,11 @@ use utoipa::openapi::{
 )]
 struct Schemas;
 
-const PROVE: &str = "The tree size of the checkpoint that the client remembers, or 0. Asks for a `Proof`: a write's \
-    response has it as `proof`; a read's body begins with it, and `Scribe-Proof-Length` counts its bytes.";
+const BYTES: &str = "application/octet-stream";
+const TOKEN_SCHEME: &str = "token";
+const STREAM_BODY: &str = "One event as JSON, or the bytes of many: lines, or a JSON array. \
+    A request that equals one of the last 24 hours counts as its retry, and appends \
+    nothing. To keep equal requests, give each its own `Idempotency-Key`, or set `keep_repeats`.";
 
 /// What the document says of a route.
 pub(super) struct Described {
@@ -149,7 +159,7 @@ pub(super) fn document(routes: impl Iterator<Item = Described>) -> OpenApi {
         let plain = |kind: Type| RefOr::<Schema>::from(ObjectBuilder::new().schema_type(kind));
         let fields = match &**name {
             "Cluster" => {
-                let links = utoipa::openapi::Array::new(named("MemberLink"));
+                let links = Array::new(named("MemberLink"));
                 vec![("format", named("Format")), ("links", RefOr::T(Schema::Array(links)))]
             }
             "LedgerInfo" => vec![("format", named("Format"))],
@@ -175,6 +185,8 @@ pub(super) fn document(routes: impl Iterator<Item = Described>) -> OpenApi {
                 ("erased_by", plain(Type::Integer)),
                 ("lost", plain(Type::Boolean)),
                 ("not_ready", named("NotReady")),
+                ("first_outcome", ValueType::Choice(&["written", "not_written"]).schema()),
+                ("filter_at", RefOr::T(Schema::Array(Array::new(plain(Type::Integer))))),
             ],
             _ => continue,
         };
@@ -182,6 +194,11 @@ pub(super) fn document(routes: impl Iterator<Item = Described>) -> OpenApi {
             object.properties.extend(fields.into_iter().map(|(name, of)| (name.to_owned(), of)));
         }
     }
+    let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
+    document.components.get_or_insert_default().add_security_scheme(TOKEN_SCHEME, bearer);
+    // The empty requirement is for an open ledger, which needs no token.
+    document.security =
+        Some(vec![SecurityRequirement::new(TOKEN_SCHEME, [""; 0]), SecurityRequirement::default()]);
     for route in routes {
         let item =
             PathItemBuilder::new().operation(route.method.clone(), route.operation()).build();
@@ -197,66 +214,60 @@ pub(super) fn document(routes: impl Iterator<Item = Described>) -> OpenApi {
 
 impl Described {
     fn operation(&self) -> OperationBuilder {
+        let refusal = responses::refusal()
+            .content(wire::MEDIA_PROBLEM, content(wire::MEDIA_PROBLEM, "Problem"));
         let mut operation = OperationBuilder::new()
             .operation_id(Some(self.id))
             .summary(Some(self.summary))
             .description(self.needs)
-            .response(
-                self.status.as_str(),
-                ResponseBuilder::new()
-                    .description(self.status.canonical_reason().unwrap_or_default())
-                    .content(self.answer.0, content(self.answer.1)),
-            )
-            .response(
-                "default",
-                ResponseBuilder::new()
-                    .description("A refusal, with one stable code")
-                    .content(wire::MEDIA_PROBLEM, content("Problem")),
-            );
-        for segment in self.path.split('/') {
-            if let Some(name) = segment.strip_prefix('{').and_then(|name| name.strip_suffix('}')) {
-                operation = operation.parameter(
-                    ParameterBuilder::new()
-                        .name(name)
-                        .parameter_in(ParameterIn::Path)
-                        .required(Required::True)
-                        .schema(Some(text())),
-                );
+            .request_body(self.request_body())
+            .response("default", refusal);
+        let usual = (self.status, self.status.canonical_reason().unwrap_or_default());
+        for (status, meaning) in responses::other_statuses(self.id).iter().chain([&usual]) {
+            let mut described = response(self.id, meaning);
+            if *status != StatusCode::NOT_MODIFIED {
+                let (media, schema) = self.answer;
+                described = described.content(media, content(media, schema));
             }
+            operation = operation.response(status.as_str(), described);
         }
-        for (names, place) in
-            [(self.query, ParameterIn::Query), (self.headers, ParameterIn::Header)]
-        {
+        let in_path =
+            self.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+        for (names, place) in [
+            (&in_path.collect::<Vec<_>>()[..], ParameterIn::Path),
+            (self.query, ParameterIn::Query),
+            (self.headers, ParameterIn::Header),
+        ] {
             for name in names {
-                operation = operation.parameter(
-                    ParameterBuilder::new()
-                        .name(*name)
-                        .parameter_in(place.clone())
-                        .required(Required::False)
-                        .description((*name == "Scribe-Prove").then_some(PROVE))
-                        .schema(Some(text())),
-                );
+                operation = operation.parameter(parameter(self.id, name, place.clone()));
             }
-        }
-        if let Some((media, schema)) = self.body {
-            operation = operation.request_body(Some(
-                RequestBodyBuilder::new()
-                    .content(media, content(schema))
-                    .required(Some(Required::True))
-                    .build(),
-            ));
         }
         operation
     }
+
+    fn request_body(&self) -> Option<RequestBody> {
+        let (media, schema) = self.body?;
+        let mut body = RequestBodyBuilder::new().content(media, content(media, schema));
+        // Generators leave out a route whose media types they do not know. These routes take any.
+        if matches!(self.id, "append" | "upload") {
+            body = body.content(BYTES, content(BYTES, ""));
+        }
+        if self.id == "append" {
+            // The node also takes an array. But openapi-python-client makes broken code for a list beside other bodies.
+            let event = ObjectBuilder::new()
+                .additional_properties(Some(AdditionalProperties::FreeForm(true)));
+            body = body
+                .description(Some(STREAM_BODY))
+                .content(wire::MEDIA_JSON, ContentBuilder::new().schema(Some(event)).build());
+        }
+        Some(body.required(Some(Required::True)).build())
+    }
 }
 
-fn text() -> RefOr<Schema> {
-    ObjectBuilder::new().schema_type(Type::String).build().into()
-}
-
-fn content(schema: &str) -> utoipa::openapi::Content {
+fn content(media: &str, schema: &str) -> utoipa::openapi::Content {
+    let format = (media == BYTES).then_some(SchemaFormat::KnownFormat(KnownFormat::Binary));
     let schema: RefOr<Schema> = match schema {
-        "" => text(),
+        "" => ObjectBuilder::new().schema_type(Type::String).format(format).into(),
         name => Ref::from_schema_name(name).into(),
     };
     ContentBuilder::new().schema(Some(schema)).build()

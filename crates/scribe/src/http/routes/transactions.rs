@@ -18,7 +18,7 @@ use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
 use super::convert::{self, View};
-use super::keys::{check_wait, wait_for};
+use super::keys::{check_wait, explain_mismatch, wait_for};
 use super::prove;
 use crate::http::app::{App, caught_up, read_size};
 use crate::http::patience::Watch;
@@ -98,12 +98,16 @@ pub(crate) async fn transaction(
         .node
         .append_transaction(Transaction {
             operations,
-            idempotency_key,
+            idempotency_key: idempotency_key.clone(),
             writer: caller.writer(&app),
         })
         .await
-        .map_err(|error| ApiError::from_append(error, true))?;
+        .map_err(|error| ApiError::from_append(error, true));
     drop((body, room, wish));
+    let appended = match appended {
+        Ok(appended) => appended,
+        Err(refused) => return Err(explain_mismatch(&app, &caller, refused, idempotency_key).await),
+    };
     if let Some(last) = appended.tree_size.last_index() {
         wait_for(&app, wait, appended.tree_size, last).await?;
     }
