@@ -50,7 +50,7 @@ impl Pattern {
         }
     }
 
-    pub(crate) fn fits<'a>(&self, text: &'a [u8]) -> bool {
+    pub(crate) fn fits(&self, text: &[u8]) -> bool {
         let equal = |part: &[u8], found: &[u8]| match self.ignores_case {
             true => part.eq_ignore_ascii_case(found),
             false => part == found,
@@ -59,14 +59,8 @@ impl Pattern {
             return self.literal().is_some_and(|only| equal(only, text));
         };
         if let (true, [word]) = (self.is_whole_word, middle) {
-            let next = |rest: &&'a [u8]| {
-                self.after(word, &self.fallbacks[1], rest).filter(|after| after.len() < rest.len())
-            };
-            return core::iter::successors(next(&text), next).any(|after| {
-                let before = &text[..text.len() - after.len() - word.len()];
-                !continues(word.first(), before.iter().rev())
-                    && !continues(word.last(), after.iter())
-            });
+            let decoded = without_escapes(text).filter(|_| !word.contains(&b'\\'));
+            return self.has_whole(word, decoded.as_deref().unwrap_or(text));
         }
         let Some(end) = text.len().checked_sub(last.len()).filter(|end| *end >= first.len()) else {
             return false;
@@ -77,6 +71,16 @@ impl Pattern {
             && middle.iter().zip(&self.fallbacks[1..]).all(|(part, fallbacks)| {
                 self.after(part, fallbacks, rest).inspect(|after| rest = after).is_some()
             })
+    }
+
+    fn has_whole<'a>(&self, word: &[u8], text: &'a [u8]) -> bool {
+        let next = |rest: &&'a [u8]| {
+            self.after(word, &self.fallbacks[1], rest).filter(|after| after.len() < rest.len())
+        };
+        core::iter::successors(next(&text), next).any(|after| {
+            let before = &text[..text.len() - after.len() - word.len()];
+            !continues(word.first(), before.iter().rev()) && !continues(word.last(), after.iter())
+        })
     }
 
     /// What follows the first occurrence of a part.
@@ -94,6 +98,28 @@ impl Pattern {
             at += 1;
         }
         Some(&text[at..])
+    }
+}
+
+/// A text with JSON inside it, as after the head of a syslog line, with one byte for each escape of that JSON. So `\nann` has
+/// the word `ann`. `None` for any other text: `CORP\rjones` does not have the word `jones`.
+fn without_escapes(text: &[u8]) -> Option<Vec<u8>> {
+    let (head, mut rest) = text.split_at(text.windows(2).position(|pair| pair == b"{\"")?);
+    let mut decoded = head.to_vec();
+    let code_of = |digits: &[u8]| u16::from_str_radix(core::str::from_utf8(digits).ok()?, 16).ok();
+    loop {
+        let (byte, length) = match rest {
+            [] => return Some(decoded),
+            [b'\\', b'b' | b'f' | b'n' | b'r' | b't', ..] => (b'\n', 2),
+            [b'\\', sign @ (b'\\' | b'"' | b'/'), ..] => (*sign, 2),
+            [b'\\', b'u', digits @ ..] => match digits.get(..4).and_then(code_of) {
+                Some(code) => (u8::try_from(code).unwrap_or(u8::MAX), 6),
+                None => (b'\\', 1),
+            },
+            [byte, ..] => (*byte, 1),
+        };
+        decoded.push(byte);
+        rest = &rest[length..];
     }
 }
 

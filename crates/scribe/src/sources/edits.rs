@@ -262,17 +262,21 @@ impl Walker<'_> {
     fn as_window(&self, file: &SurveyedFile, overlap: &Overlap) -> Result<Option<Kinship>, Error> {
         let (is_table, is_level) = (is_document(self.format), overlap.start == FileStart::Level);
         let late_rows = overlap.changed - overlap.spans.first().map_or(0, |(before, _)| *before);
+        // A short table has few rows in common even with its own next export. Taken for a new one, it would bring erased rows back.
+        let may_have_erased_rows = (overlap.uncompared > 0 || overlap.may_renew_erased)
+            && overlap.equal >= overlap.changed.max(1);
+        let unclear_if = |is_related: bool| (is_table && is_related).then_some(Kinship::Unclear);
         // Two files that begin alike and then differ are two records, each of which is kept whole.
         let differences = if is_table { overlap.replaced } else { overlap.changed };
         if is_level && differences > 0
             || overlap.has_more && overlap.removed_after > 0
             || overlap.equal <= late_rows
         {
-            return Ok((is_table && is_telling(overlap)).then_some(Kinship::Unclear));
+            return Ok(unclear_if(may_have_erased_rows || is_telling(overlap)));
         }
         // A header and a footer alone make no overlap.
         if is_level && overlap.equal <= 2 {
-            return Ok(None);
+            return Ok(unclear_if(may_have_erased_rows));
         }
         // Equal bytes are the same event only where events differ, as rows with an id or a time do.
         let (mut all, mut common, mut has_equal_events) = (HashSet::new(), HashSet::new(), false);

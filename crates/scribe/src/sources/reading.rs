@@ -134,8 +134,8 @@ impl<'a> Events<'a> {
                 line.map(|line| line.map(|line| (line, lines.offset())))
             }
             Splitter::Document(document) => {
-                let whole =
-                    |bytes| (Line { bytes, ending: EventEnd::Whole, is_remainder: false }, 0);
+                let is_remainder = document.last_length == EVENT_LENGTH_MAX;
+                let whole = |bytes| (Line { bytes, ending: EventEnd::Whole, is_remainder }, 0);
                 document.read().map(|event| event.map(whole))
             }
         };
@@ -180,6 +180,8 @@ enum Parcel {
 struct Document {
     parcels: Receiver<Parcel>,
     events: std::vec::IntoIter<Vec<u8>>,
+    /// The length of the event that was read last.
+    last_length: usize,
     has_ended: bool,
     warnings: Vec<InputWarning>,
     ends_with_line_end: bool,
@@ -197,6 +199,7 @@ impl Document {
         Ok(Document {
             parcels,
             events,
+            last_length: 0,
             has_ended: false,
             warnings: Vec::new(),
             ends_with_line_end: false,
@@ -221,7 +224,7 @@ impl Document {
                 }
             }
         }
-        Ok(self.events.next())
+        Ok(self.events.next().inspect(|event| self.last_length = event.len()))
     }
 }
 

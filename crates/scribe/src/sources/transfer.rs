@@ -4,7 +4,7 @@ use super::batches::{Committer, QueuedEvent, Update};
 use super::error::Error;
 use super::listing::{FileId, FileListing, shown};
 use super::position::{Batch, GapKind, Number, Position, Span, State};
-use super::reading::{Events, Progress};
+use super::reading::{Events, Progress, is_document};
 use super::source::Source;
 use super::survey::SurveyedFile;
 use super::walk::Overlap;
@@ -48,8 +48,6 @@ pub(super) struct Transfer<'t, 'a> {
 struct Queue {
     events: Vec<QueuedEvent>,
     bytes: usize,
-    /// A batch of this transfer is in the ledger.
-    has_begun: bool,
 }
 
 impl Transfer<'_, '_> {
@@ -148,13 +146,14 @@ impl Transfer<'_, '_> {
         let batch = &queue.events[..count];
         let after = batch[count - 1].event.after;
         let mut update = self.update(after, is_at_end && count == queue.events.len());
-        if !queue.has_begun && batch[0].event.is_remainder && self.sent.cursor().inside_line {
+        // By this gap, `scribe forget` finds the other parts of a line. A remainder always begins a batch.
+        let has_beginning = self.sent.cursor().inside_line || is_document(&self.source.format);
+        if batch[0].event.is_remainder && has_beginning {
             update.gap = Some(self.source.gap(GapKind::SplitLine, self.number));
         }
         if self.commit(update, batch)? {
             queue.bytes -=
                 queue.events.drain(..count).map(|queued| queued.event.bytes.len()).sum::<usize>();
-            queue.has_begun = true;
             self.advance(after);
         }
         Ok(())

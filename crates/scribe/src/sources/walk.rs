@@ -242,8 +242,9 @@ impl<'a> Walk<'a> {
         } else if lines > 0 {
             found.has_more = true;
             // A file that has lost the other erased lines is taken to have lost the last ones, too.
-            let is_cleaned =
-                found.uncompared == 0 && (found.start == FileStart::Level || self.has_lost_erased);
+            let is_unchanged =
+                found.start == FileStart::Level && found.changed + found.removed_after == 0;
+            let is_cleaned = found.uncompared == 0 && (is_unchanged || self.has_lost_erased);
             found.may_renew_erased |= self.erased_events > 0 && !is_cleaned;
         }
         Ok(found)

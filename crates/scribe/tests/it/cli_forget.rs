@@ -377,3 +377,51 @@ fn other_spelling_is_taken_or_left_as_the_filter_says() {
     run(&node, 0, "forget T --in s --filter user.id=(ann\tOR\tAnn)\t-user.id=ANN --yes");
     assert_eq!(numbers(&node, &["s"]), [2]);
 }
+
+/// Sends a text as a source does whose file has been quiet, even if the text ends inside a line.
+fn send_quiet(node: &Served, text: &str) {
+    let send = "touch -d '-6 minutes' log; scribe append s log --source web";
+    expect(node, 0, "appended", &format!("printf '{text}' >>log; {send}"));
+}
+
+#[test]
+fn split_line_goes_whole_or_stays_whole() {
+    let node = Served::start();
+    // The name is in the first part, in the last part, and in none. Then a part seems to have it.
+    for text in [r"1 bob\n2 ann ca", r"rd-2\n3 card-3 by", r" ann\n4 a", "n", r"n card-4\n5 ann"] {
+        send_quiet(&node, text);
+        run(&node, 0, &format!("put other {}", size(&node)));
+    }
+    send_quiet(&node, r"a\n6 ann ca");
+    says(&node, 1, "forget T --in s --filter ann --yes", "only within a longer one");
+    let forget = "scribe forget T --in s --filter 'ann -anna' --yes";
+    expect(&node, 0, "goes:  8 values", forget);
+    // The rest of a line comes after its beginning is erased.
+    send_quiet(&node, r"rd-6\n");
+    expect(&node, 0, "goes:  1 value", forget);
+    let kept = node.ok(&["query", "s", "@kind:put", "--output", "json"]);
+    assert!(!kept.contains("rd-") && kept.contains("1 bob") && kept.contains("5 ann"), "{kept}");
+}
+
+#[test]
+fn split_line_of_json_is_read_whole() {
+    let node = Served::start();
+    for text in [r#"{"user":"ann","#, r#""n":1}\n{"user":"b"#, r#"ob","n":2}\n"#] {
+        send_quiet(&node, text);
+    }
+    says(&node, 0, "forget T --in s --filter user=ann --yes", "goes:  2 values");
+}
+
+#[test]
+fn escape_ends_a_word_only_inside_json() {
+    let node = Served::start();
+    let lines = [r#"app: {"to":"hi\nann \u003cbob\u003e Ren\u00e9 CORP\\tina"}"#, r"CORP\rjones"];
+    fs::write(node.path("log"), lines.join("\n")).unwrap();
+    run(&node, 0, "append s log");
+    for word in ["ann", "bob"] {
+        says(&node, 0, &format!("forget T --in s --filter {word}"), "goes:  1 value");
+    }
+    for word in ["Ren", "ina", "jones"] {
+        says(&node, 1, &format!("forget T --in s --filter {word}"), "within a longer one");
+    }
+}

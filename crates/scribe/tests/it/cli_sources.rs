@@ -617,9 +617,11 @@ fn long_lines_become_pieces_or_several_events() {
         &node,
         0,
         "is stored as several events",
-        "(head -c 16000000 /dev/zero | tr '\\0' y; echo) >log; SEND",
+        "(head -c 16000000 /dev/zero | tr '\\0' y; echo ' ann') >log; SEND",
     );
     step(&node, 0, "5 are there once, 0 missing", "SEND --check");
+    // 240 pieces of the first event, and 5 of its rest.
+    step(&node, 0, "goes:  245 values", "scribe forget T --in s --filter ann");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -691,4 +693,18 @@ async fn follower_sends_again_what_a_restore_has_taken_back() {
     ready(&url).await;
     eventually("the idle follower notices", async || stored(&url, "s") == numbered(1..=9)).await;
     assert!(gaps(&url).is_empty());
+}
+
+#[test]
+fn short_table_with_a_changed_row_brings_no_erased_row_back() {
+    let node = Served::start();
+    for (erased, changed) in [(1, 2), (2, 3), (2, 4), (3, 1), (4, 2), (4, 3)] {
+        let name = format!("t{erased}{changed}");
+        let send = format!("scribe append {name} {name} --csv --source {name}");
+        let export = format!("mkdir {name}; (echo id,state; seq -f %g,open 4) >{name}/a.csv");
+        let erase = format!("scribe erase --prefix {name} --filter id={erased} --yes");
+        step(&node, 0, "1 value erased", &format!("{export}; {send} && {erase}"));
+        let export = format!("sed s/{changed},open/{changed},closed/ {name}/a.csv >{name}/b.csv");
+        step(&node, 1, "may have lines that are erased", &format!("{export}; {send}"));
+    }
 }

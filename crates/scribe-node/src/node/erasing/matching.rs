@@ -1,6 +1,6 @@
 //! Which versions an erasure by a filter takes. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use scribe_client::wire::{ERASURE_INDEXES_MAX, ErasureRequest};
 use scribe_proof::Metadata;
@@ -28,10 +28,13 @@ pub struct FilterJudge {
     exact: Judge,
     /// The same with whole words, if the filter has words.
     of_words: Option<Judge>,
-    within_word: Option<u64>,
+    /// The results that have a word only within a longer one.
+    within_word: BTreeSet<u64>,
     /// Judges the events that were joined from pieces.
     joined: Judge,
     found: Found,
+    /// Parts that may be among `found`, though their whole event does not match.
+    ruled_out: BTreeSet<u64>,
     undecided: Undecided,
     pieces: Pieces,
     spellings: Spellings,
@@ -63,11 +66,12 @@ impl FilterJudge {
         of_words.filter = exact.filter.with_whole_words();
         FilterJudge {
             of_words: (of_words.filter != exact.filter).then(|| Judge::new(&of_words)),
-            within_word: None,
+            within_word: BTreeSet::new(),
             judge: Judge::new(query),
             exact: Judge::new(&exact),
             joined: Judge::new(query),
             found: Found::new(),
+            ruled_out: BTreeSet::new(),
             undecided: Undecided::new(),
             pieces: Pieces::default(),
             spellings: Spellings::new(query),
@@ -118,9 +122,49 @@ impl FilterJudge {
             .as_mut()
             .is_some_and(|judge| judge.judge(version).outcome != Outcome::Result)
         {
-            self.within_word = self.within_word.or(indexes.first().copied());
+            self.within_word.extend(indexes.first());
         }
-        self.found.entry(version.key.to_vec()).or_default().extend(indexes);
+        self.add_indexes(version.key, indexes);
+    }
+
+    /// Takes these versions, whatever the filter has made of each.
+    pub(super) fn add_indexes(&mut self, key: &[u8], indexes: &[u64]) {
+        self.found.entry(key.to_vec()).or_default().extend(indexes);
+        for index in indexes {
+            self.undecided.remove(index);
+            self.ruled_out.remove(index);
+        }
+    }
+
+    pub(super) fn takes_any(&self, key: &[u8], indexes: &[u64]) -> bool {
+        let found = self.found.get(key).map_or(&[][..], Vec::as_slice);
+        indexes.iter().any(|index| !self.ruled_out.contains(index) && found.contains(index))
+    }
+
+    /// Counts those of these versions as undecided that it does not take.
+    pub(super) fn leave_undecided(&mut self, key: &[u8], indexes: &[u64]) {
+        for index in indexes {
+            if !self.takes_any(key, &[*index]) {
+                self.undecided.insert(*index, (key.to_vec(), "unreadable"));
+            }
+        }
+    }
+
+    /// Judges an event that is stored in these versions. A clear outcome replaces what each of them had alone.
+    pub(super) fn take_joined(&mut self, version: &Version<'_>, indexes: &[u64]) {
+        let outcome = self.joined.judge(version).outcome;
+        if let Outcome::Undecided(_) = outcome {
+            return self.leave_undecided(version.key, indexes);
+        }
+        for index in indexes {
+            self.within_word.remove(index);
+            self.undecided.remove(index);
+        }
+        if outcome == Outcome::Result {
+            self.add(version, indexes);
+        } else {
+            self.ruled_out.extend(indexes);
+        }
     }
 
     /// Judges each event whose pieces are all there. If that decides it, its pieces are no longer undecided.
@@ -134,17 +178,7 @@ impl FilterJudge {
                 continue;
             };
             let version = Version::new(key, author, *time_ms, Content::Value(&value, metadata));
-            match self.joined.judge(&version).outcome {
-                Outcome::Result => self.add(&version, &indexes),
-                // The node has found a word in the bytes of a piece, but it is in no value.
-                Outcome::LeftOut => {
-                    let found = self.found.entry(key.clone()).or_default();
-                    found.retain(|index| !indexes.contains(index));
-                    self.found.retain(|_, indexes| !indexes.is_empty());
-                }
-                _ => continue,
-            }
-            indexes.iter().for_each(|index| drop(self.undecided.remove(index)));
+            self.take_joined(&version, &indexes);
         }
     }
 
@@ -159,7 +193,9 @@ impl FilterJudge {
         for indexes in self.found.values_mut() {
             indexes.sort_unstable();
             indexes.dedup();
+            indexes.retain(|index| !self.ruled_out.contains(index));
         }
+        self.found.retain(|_, indexes| !indexes.is_empty());
         let joined = self.joined.tally();
         for (field, more) in report.tally.fields.iter_mut().zip(&joined.fields) {
             field.events += more.events;
@@ -176,7 +212,7 @@ impl FilterJudge {
             found: self.found,
             undecided: self.undecided,
             other_case: self.spellings.expect_none().err(),
-            within_word: self.within_word,
+            within_word: self.within_word.first().copied(),
             notes,
         }
     }

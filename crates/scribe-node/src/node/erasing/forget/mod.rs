@@ -6,5 +6,6 @@ mod doubts;
 pub(crate) mod file;
 mod planning;
 pub(crate) mod selection;
+mod split_lines;
 mod status;
 pub(crate) mod writing;

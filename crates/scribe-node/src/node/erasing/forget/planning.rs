@@ -18,6 +18,7 @@ use scribe_store::internal::CompactErasures as _;
 use super::caller::OrderCaller;
 use super::doubts::{check_names, check_search, note_pending};
 use super::selection::{Selection, whole_entry};
+use super::split_lines::{SOURCES, split_lines};
 use super::status::{order_entries, view_of};
 use crate::limits;
 use crate::node::ReadError;
@@ -107,7 +108,7 @@ impl Erasing {
         shown.notes.extend(shown.held.iter().filter(|held| is_stop(&held.reference)).map(|held| {
             format!("warning: hold {} only pauses retention since a recovery; an operator ends it with `scribe hold end`", held.hold)
         }));
-        let positions = Keys::prefix(b"sources/");
+        let positions = Keys::prefix(SOURCES);
         if plan.ranges.iter().any(|part| part.keys.overlaps(&positions))
             || plan.versions.keys().any(|key| positions.has(key))
         {
@@ -230,7 +231,7 @@ impl Erasing {
                 caller.report(number * length - left, selection.searches.len() as u64 * length)
             };
             let (mut matches, report) =
-                scan(reading, prefix, query, since..size.get(), &all, &progress).await?;
+                scan(reading, reference, prefix, query, since..size.get(), &all, &progress).await?;
             all.results += report.tally.results;
             if let SearchPurpose::Plan = purpose {
                 let is_rerun = self.has_erased(reference, Keys::of_name(prefix)).await?;
@@ -283,6 +284,7 @@ impl SearchResults {
 /// Reads all pages of one search. `progress` gets the number of leaves that are left.
 async fn scan(
     reading: &Reading,
+    reference: &str,
     prefix: &str,
     query: &Query,
     leaves: Range<u64>,
@@ -291,7 +293,7 @@ async fn scan(
 ) -> Result<(Matches, Report), OrderError> {
     let mut report = Report::new(Some(prefix.to_owned()), query.clone());
     let mut judge = FilterJudge::new(query);
-    let mut start = Start::First { leaves, appended_since_ms: None };
+    let mut start = Start::First { leaves: leaves.clone(), appended_since_ms: None };
     loop {
         let wanted = PageWanted {
             prefix: prefix.to_owned(),
@@ -317,13 +319,21 @@ async fn scan(
             return Err(too_many("results", RESULTS_MAX));
         }
         if page.left.is_empty() {
-            return Ok(reading
-                .giving_way(Box::new(()), 0, move |_| (judge.finish(&mut report), report))
-                .await?);
+            break;
         }
         progress(page.left.end - page.left.start);
         start = Start::Later(page.left);
     }
+    let keys = Keys::of_name(prefix);
+    let reference = reference.to_owned();
+    let finish = move |store: &Store| {
+        judge.join(true);
+        for line in split_lines(store, &keys, leaves.start, TreeSize::new(leaves.end))? {
+            line.judge(store, &reference, &mut judge)?;
+        }
+        Ok::<_, ReadError>((judge.finish(&mut report), report))
+    };
+    Ok(reading.giving_way(Box::new(()), 0, finish).await??)
 }
 
 /// Blocks.

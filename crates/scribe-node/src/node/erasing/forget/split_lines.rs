@@ -1,0 +1,197 @@
+//! Lines that `scribe append --source` has stored as several events. An order takes all parts of such a line, or none.
+//!
+//! A source sends an unfinished line once its file is quiet, and the rest later. The parts `user=an` and `n card=4111` do not
+//! match `ann`, though their line does. Each rest directly follows a version of `sources/NAME/gaps`, which names the file's
+//! position. That position's version before it has the part before the rest (docs/format-sources.md).
+
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::RangeInclusive;
+
+use scribe_proof::erasure::Keys;
+use scribe_proof::filter::{Content, Version};
+use scribe_proof::index::{LeafIndex, TreeSize};
+use scribe_store::internal::CompactErasures as _;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::limits::{MIB, PAGE_LIMIT_MAX};
+use crate::node::Entry;
+use crate::node::erasing::matching::FilterJudge;
+use crate::store::{ScanRange, Store};
+
+/// Where sources keep their positions and gaps.
+pub(super) const SOURCES: &[u8] = b"sources/";
+/// A longer line is not joined.
+const JOINED_LENGTH_MAX: usize = 32 * MIB;
+
+#[derive(Deserialize)]
+struct Gap {
+    kind: String,
+    position: u64,
+}
+
+#[derive(Deserialize)]
+struct Position {
+    last_index: Option<u64>,
+}
+
+/// The entries of one line, in its order.
+pub(super) struct SplitLine {
+    key: Vec<u8>,
+    indexes: Vec<u64>,
+}
+
+/// The split lines of these keys that end among the leaves from `since` to `size`. Blocks.
+pub(super) fn split_lines(
+    store: &Store,
+    keys: &Keys,
+    since: u64,
+    size: TreeSize,
+) -> io::Result<Vec<SplitLine>> {
+    // By their first entry. Gaps are read newest first, so a line grows at its beginning.
+    let mut lines = BTreeMap::<u64, SplitLine>::new();
+    for folder in source_folders(store, size)? {
+        let gaps_key = [&folder[..], b"gaps"].concat();
+        let mut below = size;
+        loop {
+            let gaps = store.history(&gaps_key, below, PAGE_LIMIT_MAX)?;
+            let Some(oldest) = gaps.last() else { break };
+            below = TreeSize::new(oldest.index.get());
+            for gap in gaps.iter().map(|gap| gap.index.get()) {
+                if gap + 1 < since && !lines.contains_key(&(gap + 1)) {
+                    continue;
+                }
+                let Some(mut line) = parts_around(store, &folder, gap, keys)? else { continue };
+                if let Some(later) = lines.remove(&(gap + 1)) {
+                    line.indexes.retain(|index| *index < gap);
+                    line.indexes.extend(later.indexes);
+                }
+                lines.insert(line.indexes[0], line);
+            }
+        }
+    }
+    Ok(lines.into_values().collect())
+}
+
+/// Each `sources/NAME/`.
+fn source_folders(store: &Store, size: TreeSize) -> io::Result<Vec<Vec<u8>>> {
+    let Keys { start, end, .. } = Keys::prefix(SOURCES);
+    let mut range = ScanRange { start, end };
+    let mut folders = Vec::new();
+    while let Some((key, _)) = store.scan(&range, size, 1)?.pop() {
+        let Some(length) = key[SOURCES.len()..].iter().position(|byte| *byte == b'/') else {
+            range.start = [&key[..], b"\0"].concat();
+            continue;
+        };
+        let name = &key[..SOURCES.len() + length];
+        folders.push([name, b"/"].concat());
+        // `0` is the byte after `/`.
+        range.start = [name, b"0"].concat();
+    }
+    Ok(folders)
+}
+
+/// The two events that the gap at this index separates. `None` if it separates no line of these keys.
+fn parts_around(
+    store: &Store,
+    folder: &[u8],
+    gap_index: u64,
+    keys: &Keys,
+) -> io::Result<Option<SplitLine>> {
+    let gap = read_json::<Gap>(store, gap_index)?.filter(|gap| gap.kind == "split_line");
+    let (Some(gap), Some(rest)) = (gap, read(store, gap_index + 1)?) else { return Ok(None) };
+    let leaf = rest.parsed()?;
+    if leaf.transaction_position == 0 || !keys.has(leaf.key) {
+        return Ok(None);
+    }
+    let position_key = [folder, gap.position.to_string().as_bytes()].concat();
+    let Some(version) = store.history(&position_key, TreeSize::new(gap_index), 1)?.pop() else {
+        return Ok(None);
+    };
+    let index = version.index.get();
+    let has_events = store.entry_of(&version)?.parsed()?.transaction_position > 0;
+    let named = read_json::<Position>(store, index)?.and_then(|position| position.last_index);
+    let last = named.or(has_events.then(|| index - 1)).filter(|last| *last < gap_index);
+    let Some(before) = last.map(|last| read(store, last)).transpose()?.flatten() else {
+        return Ok(None);
+    };
+    let indexes = entries_of_event(&before)?.chain(entries_of_event(&rest)?).collect();
+    Ok(Some(SplitLine { key: leaf.key.to_vec(), indexes }))
+}
+
+/// All pieces of the event that this entry belongs to. A source writes them in one transaction.
+fn entries_of_event(entry: &Entry) -> io::Result<RangeInclusive<u64>> {
+    let (leaf, index) = (entry.parsed()?, entry.index.get());
+    let of_label = |label: &str| {
+        let (number, all) = label.split_once('/')?;
+        let before = number.parse::<u64>().ok()?.checked_sub(1)?;
+        let after = all.parse::<u64>().ok()?.checked_sub(before + 1)?;
+        let position = u64::from(leaf.transaction_position);
+        (before <= position && after < u64::from(leaf.transaction_length) - position)
+            .then(|| index - before..=index + after)
+    };
+    Ok(entry.metadata()?.get("piece").and_then(of_label).unwrap_or(index..=index))
+}
+
+fn read(store: &Store, index: u64) -> io::Result<Option<Entry>> {
+    store.entry(LeafIndex::new(index))?.map(Entry::with_value).transpose()
+}
+
+/// `None` for a value that is erased, or that another program has written below `sources/`.
+fn read_json<T: DeserializeOwned>(store: &Store, index: u64) -> io::Result<Option<T>> {
+    let private = read(store, index)?.and_then(|entry| entry.private);
+    Ok(private.and_then(|private| serde_json::from_slice(&private.value).ok()))
+}
+
+impl SplitLine {
+    /// Lets the judge decide on the whole line, after it has seen the parts. Blocks.
+    pub(super) fn judge(
+        &self,
+        store: &Store,
+        reference: &str,
+        judge: &mut FilterJudge,
+    ) -> io::Result<()> {
+        let Some(first) = read(store, self.indexes[0])? else { return Ok(()) };
+        let first_leaf = first.parsed()?;
+        let mut joined = Some(Vec::new());
+        let mut with_value = Vec::new();
+        let mut is_begun = false;
+        let mut has_one_author = true;
+        for index in &self.indexes {
+            let Some(entry) = read(store, *index)? else { return Ok(()) };
+            let leaf = entry.parsed()?;
+            if leaf.key != self.key {
+                return Ok(());
+            }
+            has_one_author &= leaf.author == first_leaf.author;
+            if let Some(by) = entry.erased_by {
+                is_begun |= store.with_erasures(|all| {
+                    all.entry(by).is_some_and(|entry| entry.erasure.reference == reference)
+                })?;
+            }
+            let part = entry.private.as_ref().filter(|_| entry.erased_by.is_none());
+            with_value.extend(part.map(|_| *index));
+            match (&mut joined, part) {
+                (Some(line), Some(part)) if line.len() + part.value.len() <= JOINED_LENGTH_MAX => {
+                    line.extend_from_slice(&part.value);
+                }
+                _ => joined = None,
+            }
+        }
+        let is_taken = |judge: &FilterJudge| is_begun || judge.takes_any(&self.key, &with_value);
+        match joined {
+            // A position is only its writer's claim. It must not cost another writer's event.
+            Some(line) if has_one_author => {
+                let mut metadata = first.metadata()?;
+                metadata.pairs.retain(|(name, _)| name != "piece");
+                let version = Version::of(&first_leaf, Content::Value(&line, &metadata));
+                judge.take_joined(&version, &with_value);
+            }
+            _ if !is_taken(judge) => {}
+            _ if has_one_author => judge.add_indexes(&self.key, &with_value),
+            _ => judge.leave_undecided(&self.key, &with_value),
+        }
+        Ok(())
+    }
+}
