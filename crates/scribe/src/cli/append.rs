@@ -27,7 +27,7 @@ use crate::sources::status::count_of;
 /// A dry run names the files that have nothing new only if they are few.
 const KNOWN_FILES_SHOWN_MAX: usize = 20;
 
-/// Append events to a stream: each becomes a new version of one key
+/// Append events, such as the lines of a log: each becomes a version of one key
 ///
 /// With --source, each line of the files arrives once. The ledger keeps how far each file was read, so the same command
 /// goes on after a crash, a rotation or a year, also on another machine. A FILE may then be a folder, or a pattern in
@@ -63,7 +63,9 @@ pub struct Arguments {
     /// Files to read; none or `-` is stdin. With --source also folders and patterns, oldest file first
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Name of this sender, such as web1: the ledger keeps its positions below sources/NAME/
+    /// Send each line only once: the ledger remembers under this name, such as web1, how far each file is sent
+    ///
+    /// It keeps these positions below sources/NAME/.
     #[arg(long, value_name = "NAME", conflicts_with = "idempotency_key")]
     source: Option<String>,
     /// Keep running, and send new lines and new files each second

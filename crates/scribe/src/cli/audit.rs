@@ -37,10 +37,10 @@ use crate::world::blocking;
 /// values it only counts the records, and says so.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: check a node with the key you know and a checkpoint you kept
-  $ scribe audit http://127.0.0.1:8001 --vkey \"$VKEY\" --checkpoint checkpoint-2030-01-31.txt
+  $ scribe audit http://127.0.0.1:8001 --vkey ledger.vkey --checkpoint checkpoint-2030-01-31.txt
 
 Example: check the data directory of a stopped node, and what it signed last
-  $ scribe audit ./scribe-data --key-dir ./scribe-keys --checkpoint checkpoint.txt --vkey \"$VKEY\"
+  $ scribe audit ./scribe-data --key-dir ./scribe-keys --checkpoint checkpoint.txt --vkey ledger.vkey
 
 Example: check that an evidence file leaves nothing out, without trust in the nodes
   $ scribe audit http://127.0.0.1:8001 --policy policy.txt --evidence march.evidence
@@ -279,7 +279,7 @@ fn write_report(path: &Path, shown: &impl Serialize) -> Result<(), Failure> {
 }
 
 fn text(report: &AuditReport) -> String {
-    let mut lines = vec!["everything that was read holds".to_owned()];
+    let mut lines = vec!["valid: the audit found no fault".to_owned()];
     let mut line = |name: &str, value: String| lines.push(format!("{name:<11} {value}"));
     if let Some(origin) = &report.origin {
         line("ledger", origin.clone());
@@ -342,7 +342,7 @@ fn text(report: &AuditReport) -> String {
         if !keys.is_empty() {
             let what = match name {
                 "signed by" => "",
-                "also by" => " (keys that only the ledger itself names)",
+                "also by" => " (named by the ledger, and not by your --vkey or --policy)",
                 _ => " (not checked: these keys are not known here)",
             };
             line(name, format!("{}{what}", keys.join(", ")));

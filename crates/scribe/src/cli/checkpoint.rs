@@ -1,7 +1,9 @@
 //! `scribe checkpoint`: prints the newest signed checkpoint, or a public fact of the ledger.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
+use scribe_client::Client;
 use scribe_proof::PolicyError;
 use serde::Serialize;
 
@@ -9,17 +11,41 @@ use super::args::ClientArgs;
 use super::common::verifying::trust::{trust, with_all_voters};
 use super::output::{Failure, print_document, say};
 
+/// How long the command waits for a checkpoint of all entries. By default, a node signs each second.
+const SIGNING_WAIT: Duration = Duration::from_secs(3);
+const SIGNING_POLL: Duration = Duration::from_millis(50);
+
+/// Print the ledger's public key, with which anyone verifies its proofs
+///
+/// The vkey (verifier key) is one line of text, and no secret. Save it once, and give it to each verifier by another way than
+/// the proofs: a key that comes from a node cannot protect you from that node.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: say once whom you trust
+  $ scribe vkey > ledger.vkey
+  $ export SCRIBE_VKEY=$PWD/ledger.vkey
+  $ scribe verify 7.proof")]
+pub struct VkeyArguments {
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+impl From<VkeyArguments> for Arguments {
+    fn from(VkeyArguments { client }: VkeyArguments) -> Arguments {
+        Arguments { vkey: None, policy: None, print: What::Vkey, client }
+    }
+}
+
 /// Print the newest signed checkpoint
 ///
 /// A checkpoint is signed by the ledger: it says how many entries there are, and has the hash of them all. Keep one
 /// in a safe place. `scribe verify --old` later proves that a newer checkpoint extends it, so that no entry was
-/// rewritten.
+/// rewritten. The command waits up to 3 seconds for a checkpoint of all entries that the node has.
 ///
 /// With --print, the command prints another fact about the ledger. A key that comes from the node cannot protect you
 /// from that node: when it matters, get the key another way.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: verify today's checkpoint with the key you know, and keep it
-  $ scribe checkpoint --vkey \"$VKEY\" > checkpoint-$(date +%F).txt")]
+  $ scribe checkpoint --vkey ledger.vkey > checkpoint-$(date +%F).txt")]
 pub struct Arguments {
     /// Public key of the ledger, or a file that holds it: verify the checkpoint before printing it
     #[arg(long, value_name = "VKEY", conflicts_with = "policy")]
@@ -73,6 +99,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         return output.print(text, &ledger);
     }
     let trust = trust(arguments.vkey.as_deref(), arguments.policy.as_deref())?;
+    let entries = wait_for_signing(&client).await;
     // People keep it, and verify it later under a policy that is not known here.
     client.want_witnesses();
     let signed = client.checkpoint().await?;
@@ -84,6 +111,12 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         say("the signatures are valid");
     }
     let checkpoint = signed.checkpoint();
+    if checkpoint.size.get() < entries {
+        say(format_args!(
+            "note: only {} of the node's {entries} entries are signed yet",
+            checkpoint.size
+        ));
+    }
     let shown = Shown {
         origin: checkpoint.origin.clone(),
         tree_size: checkpoint.size.get(),
@@ -95,4 +128,19 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         true => output.print("", &shown),
         false => print_document(&shown.note),
     }
+}
+
+/// Returns how many entries the node had at the call, or 0 for a server that has only checkpoints and tiles.
+async fn wait_for_signing(client: &Client) -> u64 {
+    let mut entries = None;
+    let signed = async {
+        while let Ok(ledger) = client.ledger().await
+            && ledger.published_size < *entries.get_or_insert(ledger.tree_size)
+        {
+            tokio::time::sleep(SIGNING_POLL).await;
+        }
+    };
+    // A ledger that cannot sign still has its last checkpoint.
+    let _ = tokio::time::timeout(SIGNING_WAIT, signed).await;
+    entries.unwrap_or(0)
 }

@@ -35,7 +35,7 @@ const NAMED_MAX: usize = 20;
 /// receipts stay valid. There is no way back, so without --yes the command only counts.
 ///
 /// A key whose newest version is erased is deleted, too. The erasure is in force at once: no node that has the entry
-/// serves the values. It is done when the bytes are gone: --wait waits for that.
+/// serves the values. It is done when the bytes are gone: --wait waits for that. Read replicas erase later, by themselves.
 ///
 /// With --filter, it erases only the results of `scribe query`, and deletes no key. It refuses a field that no event has,
 /// and a result that matches only in another letter case. If a version could match but is unreadable or untimed, it stays:
@@ -348,7 +348,7 @@ async fn dry_run(
     }
     if shown.would_delete > 0 {
         say(format_args!(
-            "would delete {}; --no-delete leaves that out, for a stream",
+            "would delete {}, too. With --no-delete, only the values go",
             counted(shown.would_delete, "key")
         ));
     }

@@ -21,7 +21,7 @@ use super::common::verifying::proved::{ProofArgs, ProvedEntry};
 use super::output::{Failure, Output, say, show_key, show_time};
 use crate::limits::PAGE_LIMIT_MAX;
 
-/// Find the JSON values whose field has a text
+/// Look up one exact value of a field, by an index; `query` needs none
 ///
 /// The field needs an index: see `scribe index add`. Each line has the event's time, the entry's index, its key and its
 /// value, with tabs between them, oldest first. Equal times are in the ledger's order. With --output json, each line is a
@@ -39,7 +39,7 @@ use crate::limits::PAGE_LIMIT_MAX;
   $ scribe find audit/k8s user.username=u-1042 --all --from 2026-03-01 --until 2026-04-01
 
 Example: the cars that a person has now, proved complete
-  $ scribe find registrations/ owners.primary=17 --proved --vkey \"$VKEY\"")]
+  $ scribe find registrations/ owners.primary=17 --vkey ledger.vkey")]
 pub struct Arguments {
     /// The prefix of the index
     #[arg(value_name = "PREFIX")]
@@ -57,14 +57,14 @@ pub struct Arguments {
     #[arg(long, value_name = "TIME", value_parser = parse_moment)]
     until: Option<u64>,
     /// Print at most this many results [default: all]
-    #[arg(long, value_name = "N", conflicts_with = "proved", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "N", conflicts_with = "verified", value_parser = clap::value_parser!(u64).range(1..))]
     limit: Option<u64>,
     /// List the versions that were not searched, in place of the results. A fifth column says why: unreadable, erased,
     /// lost, or untimed for a match outside the period without a readable time
-    #[arg(long, conflicts_with = "proved")]
+    #[arg(long, conflicts_with = "verified")]
     unsearched: bool,
     /// With --proved: verify each result, but not that none is missing
-    #[arg(long, requires = "proved")]
+    #[arg(long, requires = "verified")]
     included: bool,
     #[command(flatten)]
     proof: ProofArgs,
@@ -280,7 +280,7 @@ async fn proved(
             open_period(proved).into_iter().for_each(say);
         }
         None => say(format_args!(
-            "{}, each in the ledger; that none is missing is the node's word{}",
+            "{}, each in the ledger; that none is missing is unverified{}",
             counted(found.results.len() as u64, "result"),
             details(found.summary())
         )),

@@ -29,7 +29,7 @@ use super::output::{Failure, ProgressUnit, progress, say, show_time};
 ///
 /// Shows what goes and what stays, and asks. Then it erases what no hold keeps, waits until the bytes are gone from every node
 /// and the archive, and writes REFERENCE-DATE.jsonl for `scribe verify`. Keys, times and authors stay for ever. Without a
-/// terminal, it only shows the plan, unless it has --yes.
+/// terminal, it only shows the plan, unless it has --yes. It does not wait for read replicas, which erase by themselves.
 ///
 /// The same command finishes the order: after a crash, after a confirmation, or when a hold has ended. Each file has the erasures
 /// of all runs so far, and what stays in the places of its own run. No file is replaced.

@@ -25,20 +25,20 @@ use super::output::{Failure, print_raw, say, shell_word, show_key, show_time};
   $ scribe get config/limits --at 2025-06-01T00:00:00Z --out limits.json
 
 Example: the latest value, proved
-  $ scribe get config/limits --proved --vkey \"$VKEY\" --pin ledger.pin")]
+  $ scribe get config/limits --vkey ledger.vkey --pin ledger.pin")]
 pub struct Arguments {
     #[command(flatten)]
     key: KeyArgs,
     /// Read the version with this index; `scribe history` lists them
     #[arg(long, value_name = "INDEX", conflicts_with = "at")]
     index: Option<u64>,
-    /// Read the version that was current at this tree size or time, such as 1000 or 2030-01-31T12:00:00Z
+    /// Read the version that was current at this number of entries or time, such as 1000 or 2030-01-31T12:00:00Z
     #[arg(long, value_name = "SIZE|TIME", value_parser = parse_at)]
     at: Option<At>,
     #[command(flatten)]
     proof: ProofArgs,
     /// With --proved: verify only that the version is in the ledger. That needs only the right to read this key
-    #[arg(long, requires = "proved")]
+    #[arg(long, requires = "verified")]
     included: bool,
     /// Write the value to this file
     #[arg(long, value_name = "FILE")]
@@ -181,7 +181,7 @@ async fn included(
     };
     let Some(found) = found else {
         let failure = missing(verifying.client(), key, arguments).await;
-        return Err(failure.hint("that is the node's word, not proved"));
+        return Err(failure.hint("unverified: the node says so, without a proof"));
     };
     say(format_args!("entry {} is in the ledger ({})", found.index(), show_checkpoint(&found)));
     Ok((found.value.clone(), Got::proved(&found, &found.value)?))

@@ -4,15 +4,18 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 
 use futures::TryStreamExt as _;
-use scribe_client::wire::At;
-use scribe_client::wire::bytes::from_members;
+use scribe_client::wire::bytes::{from_members, to_members};
+use scribe_client::wire::{At, Kind};
 use scribe_client::{Client, VerifyingClient};
-use scribe_proof::{Entry, Included};
+use scribe_proof::readable::value_on_one_line;
+use scribe_proof::{Entry, Included, LeafKind};
 use serde::Serialize;
 
 use super::args::{ClientArgs, KeyArgs, parse_at};
 use super::common::searching::summary::show_gone;
-use super::common::verifying::proved::{ProofArgs, ProvedEntry, show_as_of, show_author};
+use super::common::verifying::proved::{
+    ProofArgs, ProvedEntry, show_as_of, show_author, show_hash,
+};
 use super::output::{Failure, Output, say, show_key, show_kind, show_time};
 use crate::limits::PAGE_LIMIT_MAX;
 
@@ -32,10 +35,13 @@ const MORE: &str = "there are older versions: --all lists them";
   $ scribe get config/limits --index 41
 
 Example: all versions, proved complete
-  $ scribe history config/limits --all --proved --vkey \"$VKEY\" --pin ledger.pin")]
+  $ scribe history config/limits --all --vkey ledger.vkey --pin ledger.pin")]
 pub struct Arguments {
     #[command(flatten)]
     key: KeyArgs,
+    /// Add a last column with each value
+    #[arg(long)]
+    values: bool,
     /// List at most this many versions
     #[arg(long, value_name = "N", default_value_t = 100, conflicts_with = "all")]
     limit: u64,
@@ -46,51 +52,72 @@ pub struct Arguments {
     #[arg(long)]
     author: bool,
     /// Add a column with this pair of each version's metadata, such as source-author; can be repeated. It reads each value
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, alias = "meta", value_name = "NAME")]
     metadata: Vec<String>,
     #[command(flatten)]
     proof: ProofArgs,
     /// With --proved: verify only that each version is in the ledger. That needs only the right to read this key
-    #[arg(long, requires = "proved")]
+    #[arg(long, requires = "verified")]
     included: bool,
-    /// With --proved: the versions as of this tree size or time, such as 1000 or 2030-01-31T12:00:00Z
-    #[arg(long, value_name = "SIZE|TIME", value_parser = parse_at, requires = "proved", conflicts_with = "included")]
+    /// List the versions as of this number of entries or time, such as 1000 or 2030-01-31T12:00:00Z
+    #[arg(long, value_name = "SIZE|TIME", value_parser = parse_at, conflicts_with = "included")]
     at: Option<At>,
     #[command(flatten)]
     client: ClientArgs,
 }
 
 #[derive(Serialize)]
-struct WithMetadata<'a, T> {
+struct VersionWithContent<'a, T> {
     #[serde(flatten)]
     version: &'a T,
-    metadata: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    metadata: Option<BTreeMap<String, String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_base64: Option<String>,
 }
 
-/// Prints versions, with the metadata that was asked for.
+#[derive(Default)]
+struct VersionContent {
+    metadata: BTreeMap<String, String>,
+    /// `None` for a delete, and for a value that is erased or that the token may not read.
+    value: Option<Vec<u8>>,
+}
+
+/// Prints versions, with the metadata and the values that were asked for.
 #[derive(Clone, Copy)]
 struct Printer<'a> {
     output: Output,
     names: &'a [String],
+    has_values: bool,
 }
 
 impl Printer<'_> {
-    /// The metadata of a version. With `proved`, it is verified.
-    async fn metadata(
+    /// The content of a version. With `proved`, it is verified.
+    async fn content(
         self,
         client: &Client,
         index: u64,
         proved: Option<&Entry>,
-    ) -> Result<BTreeMap<String, String>, Failure> {
-        if self.names.is_empty() || proved.is_some_and(Entry::is_redacted) {
-            return Ok(BTreeMap::new());
+    ) -> Result<VersionContent, Failure> {
+        if self.names.is_empty() && !self.has_values || proved.is_some_and(Entry::is_redacted) {
+            return Ok(VersionContent::default());
         }
         let told = client.entry(index).send().await?;
-        let Some(entry) = proved else { return Ok(told.metadata) };
-        match entry.check_value(&told.value_bytes().unwrap_or_default()) {
-            Ok(metadata) => Ok(metadata.pairs.iter().cloned().collect()),
-            Err(error) => Err(Failure::verification(format!("verification failed: {error}"))),
-        }
+        let value = told.value_bytes().ok();
+        let Some(entry) = proved else {
+            let value = value.filter(|_| told.kind == Kind::Put);
+            return Ok(VersionContent { metadata: told.metadata, value });
+        };
+        let value = value.unwrap_or_default();
+        let metadata = entry
+            .check_value(&value)
+            .map_err(|error| Failure::verification(format!("verification failed: {error}")))?;
+        Ok(VersionContent {
+            metadata: metadata.pairs.iter().cloned().collect(),
+            value: (entry.kind == LeafKind::Put).then_some(value),
+        })
     }
 
     /// `author` is `None` if the lines have no such column.
@@ -99,16 +126,22 @@ impl Printer<'_> {
         mut text: String,
         author: Option<&[u8]>,
         version: &impl Serialize,
-        mut metadata: BTreeMap<String, String>,
+        VersionContent { mut metadata, value }: VersionContent,
     ) -> Result<(), Failure> {
-        if self.names.is_empty() {
+        if self.names.is_empty() && !self.has_values {
             return self.output.print(text + &show_author(author.unwrap_or_default()), version);
         }
         metadata.retain(|name, _| self.names.contains(name));
         let pairs =
             self.names.iter().map(|name| metadata.get(name).map_or(&[][..], String::as_bytes));
         text.extend(author.into_iter().chain(pairs).map(|cell| format!("\t{}", show_key(cell))));
-        self.output.print(text, &WithMetadata { version, metadata })
+        if self.has_values {
+            text += &format!("\t{}", value.as_deref().map(value_on_one_line).unwrap_or_default());
+        }
+        let (value, value_base64) =
+            value.as_deref().filter(|_| self.has_values).map(to_members).unwrap_or_default();
+        let metadata = (!self.names.is_empty()).then_some(metadata);
+        self.output.print(text, &VersionWithContent { version, metadata, value, value_base64 })
     }
 }
 
@@ -116,7 +149,11 @@ impl Printer<'_> {
 /// A key that never had a version, a node that cannot be reached.
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.client.connect()?;
-    let output = Printer { output: arguments.client.output(), names: &arguments.metadata };
+    let output = Printer {
+        output: arguments.client.output(),
+        names: &arguments.metadata,
+        has_values: arguments.values,
+    };
     let mut left = if arguments.all { u64::MAX } else { arguments.limit };
     let key = arguments.key.bytes()?;
     match arguments.proof.verifying(&client)? {
@@ -128,6 +165,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     let with_author = arguments.author || std::io::stdout().is_terminal();
     let mut request = client.history_with_authors(key);
+    if let Some(at) = arguments.at {
+        request = request.at(at);
+    }
     while left > 0 {
         request = request.limit(left.min(PAGE_LIMIT_MAX as u64));
         let page = request.clone().send().await?;
@@ -147,10 +187,10 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
                 version.index,
                 show_time(version.timestamp_ms),
                 show_kind(version.kind),
-                version.leaf_hash,
+                show_hash(version.leaf_hash),
             );
-            let metadata = output.metadata(&client, version.index, None).await?;
-            output.print(text, author.as_deref(), authored, metadata)?;
+            let content = output.content(&client, version.index, None).await?;
+            output.print(text, author.as_deref(), authored, content)?;
         }
         request = match page.next {
             Some(next) if !page.versions.is_empty() => request.cursor(next),
@@ -209,9 +249,9 @@ async fn included(
     }
     if count == 0 {
         let failure = Failure::user(format!("no such key: `{}`", show_key(key)));
-        return Err(failure.hint("that is the node's word, not proved"));
+        return Err(failure.hint("unverified: the node says so, without a proof"));
     }
-    say("these versions are in the ledger; that none is missing is the node's word");
+    say("these versions are in the ledger; that none is missing is unverified");
     Ok(())
 }
 
@@ -231,9 +271,9 @@ async fn print_proved(
         entry.index(),
         show_time(entry.timestamp_ms),
         show_kind(entry.kind.into()),
-        entry.leaf_hash.to_hex(),
+        show_hash(entry.leaf_hash.into()),
     );
-    let metadata =
-        output.metadata(verifying.client(), entry.index().get(), Some(entry.get())).await?;
-    output.print(text, Some(&entry.author), &json, metadata)
+    let content =
+        output.content(verifying.client(), entry.index().get(), Some(entry.get())).await?;
+    output.print(text, Some(&entry.author), &json, content)
 }

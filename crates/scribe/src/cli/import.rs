@@ -73,7 +73,7 @@ Example: come back from an export, with the erasures and holds that came after i
 
 Example: import the keys of Consul
   $ consul kv export | scribe convert consul - | scribe import -")]
-#[command(mut_arg("proved", |proved| proved.conflicts_with_all(["data_dir", "dry_run"])))]
+#[command(mut_group("verified", |flags| flags.conflicts_with_all(["data_dir", "dry_run"])))]
 pub struct Arguments {
     /// File to read; `-` is stdin
     file: PathBuf,

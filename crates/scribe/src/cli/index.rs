@@ -9,7 +9,7 @@ use scribe_proof::field_index::Rule;
 use super::args::{ClientArgs, socket_client};
 use super::common::searching::advice::warn_of_a_slash;
 use super::common::searching::search::{grouped, wait_for_build};
-use super::output::{Failure, say, show_key};
+use super::output::{Failure, say, shell_word, show_key};
 use crate::http::server::operators::SOCKET_FILE;
 
 /// Add, list or drop field indexes, for searches by a field of JSON values
@@ -156,7 +156,18 @@ async fn add(
                 .hint("the index is declared; the same command tries to build it again"));
         }
     }
-    node.print(&index)?;
+    let (shown_prefix, shown_field) = (show_key(prefix.as_bytes()), show_key(field.as_bytes()));
+    say(format_args!(
+        "The index on {shown_field} for {shown_prefix} is {}. Try: scribe find {} {}{}",
+        if no_wait { "being built" } else { "ready" },
+        shell_word(&shown_prefix),
+        shell_word(format!("{shown_field}=VALUE")),
+        if prefix.ends_with('/') { "" } else { " --all" }
+    ));
+    // Scripts read the columns.
+    if node.client.output().is_json() || !std::io::IsTerminal::is_terminal(&std::io::stdout()) {
+        node.print(&index)?;
+    }
     warn_of_a_slash(&client, prefix).await;
     warn_of_a_sample(&client, &index).await;
     Ok(())

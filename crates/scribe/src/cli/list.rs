@@ -24,12 +24,15 @@ const MORE: &str = "there are more keys: --all lists them";
 /// prints as of how many entries that is true. `scribe prove --prefix` writes such a proof to a file.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: the keys below config/ when the ledger had 1000 entries
-  $ scribe list --prefix config/ --at 1000 --all
+  $ scribe list config/ --at 1000 --all
 
 Example: proved complete
-  $ scribe list --prefix config/ --all --proved --vkey \"$VKEY\" --pin ledger.pin")]
+  $ scribe list config/ --all --vkey ledger.vkey --pin ledger.pin")]
 pub struct Arguments {
-    /// List only keys that begin with this text
+    /// List only keys that begin with this text [default: all keys]
+    #[arg(value_name = "PREFIX", conflicts_with = "prefix")]
+    beginning: Option<OsString>,
+    /// The same as PREFIX
     #[arg(long, value_name = "TEXT")]
     prefix: Option<OsString>,
     /// List only this key and the keys after it
@@ -38,7 +41,7 @@ pub struct Arguments {
     /// List only keys before this key
     #[arg(long, value_name = "KEY")]
     end: Option<OsString>,
-    /// List the keys of this tree size or time, such as 1000 or 2030-01-31T12:00:00Z
+    /// List the keys as of this number of entries or time, such as 1000 or 2030-01-31T12:00:00Z
     #[arg(long, value_name = "SIZE|TIME", value_parser = parse_at)]
     at: Option<At>,
     /// List at most this many keys
@@ -55,7 +58,8 @@ pub struct Arguments {
 
 /// # Errors
 /// A node that cannot be reached or that refuses the range.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
+    arguments.prefix = arguments.prefix.or(arguments.beginning.take());
     let client = arguments.client.connect()?;
     let output = arguments.client.output();
     let mut left = if arguments.all { u64::MAX } else { arguments.limit };

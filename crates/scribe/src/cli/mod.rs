@@ -26,6 +26,7 @@ mod forget;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
 mod get;
+mod help;
 mod history;
 mod hold;
 mod import;
@@ -64,7 +65,7 @@ use self::output::{Exit, Failure};
 
 /// An immutable, verifiable key-value ledger
 ///
-/// Each put appends a new version of its key, and earlier values stay until you erase them. A receipt proves offline that a version is
+/// Each put appends a new version of its key, and earlier values stay until you erase them. A proof shows offline that a version is
 /// in the ledger. `scribe` alone starts a node with its ledger in ./scribe-data and its keys in ./scribe-keys.
 /// `scribe demo` starts a temporary one with audit events to search.
 #[derive(Debug, Parser)]
@@ -73,13 +74,12 @@ use self::output::{Exit, Failure};
     version,
     max_term_width = 100,
     disable_help_subcommand = true,
-    after_help = "Example: start a ledger, store a value, and verify its receipt offline
-  $ scribe &
+    after_help = "Example: start a ledger, store a value, and verify its proof offline
+  $ scribe serve &
   $ scribe put greeting hello
-  $ scribe prove greeting --out greeting.tlog-proof
-  $ scribe get greeting --out greeting.txt
-  $ VKEY=$(scribe checkpoint --print vkey)
-  $ scribe verify greeting.tlog-proof --value greeting.txt --vkey \"$VKEY\"
+  $ scribe vkey > ledger.vkey
+  $ scribe prove greeting --values --out greeting.proof
+  $ scribe verify greeting.proof --vkey ledger.vkey
 
 Exit codes: 0 done, 1 your mistake, 2 another failure, 3 a check or a proof failed."
 )]
@@ -88,30 +88,27 @@ struct CommandLine {
     verb: Option<Verb>,
 }
 
-/// The headings in the help, each with its first command. A group ends where the next one begins in [`Verb`].
-const GROUPS: [(&str, &str); 6] = [
-    ("Write and read", "put"),
-    ("Prove and check", "prove"),
-    ("Erase", "forget"),
-    ("Run a ledger", "serve"),
-    ("Move data", "convert"),
-    ("Tools", "top"),
-];
-
 #[derive(Debug, Subcommand)]
 enum Verb {
+    #[command(alias = "set")]
     Put(put::Arguments),
     Get(get::Arguments),
+    #[command(alias = "del")]
     Delete(delete::Arguments),
+    #[command(alias = "txn")]
     Transaction(transaction::Arguments),
     Append(append::Arguments),
     History(history::Arguments),
+    #[command(alias = "ls")]
     List(list::Arguments),
+    #[command(alias = "search")]
     Query(Box<query::Arguments>),
     Find(find::Arguments),
     Watch(watch::Arguments),
+    #[command(alias = "receipt")]
     Prove(prove::Arguments),
     Verify(Box<verify::Arguments>),
+    Vkey(checkpoint::VkeyArguments),
     Checkpoint(checkpoint::Arguments),
     Policy(policy::Arguments),
     Audit(audit::Arguments),
@@ -145,7 +142,12 @@ enum Verb {
 
 /// Runs the program with these arguments (the first is its name) and returns the exit code.
 pub fn main(arguments: Vec<OsString>) -> ExitCode {
-    let matches = command().try_get_matches_from(&arguments);
+    let arguments = spelled_out(arguments);
+    let mut program = command();
+    if arguments.get(1).is_some_and(|first| first == "-h") {
+        program = help::with_main_commands(program);
+    }
+    let matches = program.try_get_matches_from(&arguments);
     let verb = match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
         Ok(line) => line.verb.unwrap_or_else(|| Verb::Serve(Box::default())),
         Err(error) => {
@@ -175,6 +177,20 @@ pub fn main(arguments: Vec<OsString>) -> ExitCode {
     };
     log_lines::finish();
     code
+}
+
+/// Replaces a first word that people know from other programs. An alias of clap could name only another command.
+fn spelled_out(mut arguments: Vec<OsString>) -> Vec<OsString> {
+    match arguments.get(1).and_then(|first| first.to_str()) {
+        Some("help") => {
+            arguments.remove(1);
+            arguments.push(if arguments.len() == 1 { "-h" } else { "--help" }.into());
+        }
+        Some("status") => arguments.insert(1, "cluster".into()),
+        Some("version") => arguments[1] = "--version".into(),
+        _ => {}
+    }
+    arguments
 }
 
 /// Whether the arguments are valid behind `scribe serve`.
@@ -210,6 +226,7 @@ async fn run(verb: Verb) -> Result<(), Failure> {
         Verb::Verify(arguments) => verify::run(*arguments),
         Verb::Audit(arguments) => audit::run(arguments).await,
         Verb::Monitor(arguments) => monitor::run(arguments).await,
+        Verb::Vkey(arguments) => checkpoint::run(arguments.into()).await,
         Verb::Checkpoint(arguments) => checkpoint::run(arguments).await,
         Verb::Policy(arguments) => policy::run(arguments).await,
         Verb::Convert(arguments) => convert::run(*arguments),
@@ -235,24 +252,7 @@ async fn run(verb: Verb) -> Result<(), Failure> {
 /// The clap command, for completions, manual pages and tests of the help texts.
 #[doc(hidden)]
 pub fn command() -> Command {
-    let command = <CommandLine as clap::CommandFactory>::command();
-    let template = format!(
-        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\nCommands:\n{}\nOptions:\n{{options}}{{after-help}}",
-        grouped(&command)
-    );
-    command.help_template(template)
-}
-
-/// The commands under their headings. Scripts read this list up to its first empty line, so it has none.
-fn grouped(command: &Command) -> String {
-    let width = command.get_subcommands().map(|verb| verb.get_name().len()).max().unwrap_or(0);
-    let lines = command.get_subcommands().map(|verb| {
-        let name = verb.get_name();
-        let group = GROUPS.iter().find(|(_, first)| *first == name);
-        let heading = group.map(|(heading, _)| format!(" {heading}\n")).unwrap_or_default();
-        format!("{heading}  {name:width$}  {}\n", verb.get_about().unwrap_or_default())
-    });
-    lines.collect()
+    help::with_help(<CommandLine as clap::CommandFactory>::command())
 }
 
 #[cfg(test)]

@@ -34,7 +34,7 @@ const EXEC_TIMEOUT: Duration = Duration::from_secs(30);
       --state ledger.checkpoint --exec 'mail -s \"ledger: $SCRIBE_ALERT\" ops@example.com'
 
 Example: a single round, for a timer
-  $ scribe monitor http://127.0.0.1:8001 --vkey \"$VKEY\" --state ledger.checkpoint --once")]
+  $ scribe monitor http://127.0.0.1:8001 --vkey ledger.vkey --state ledger.checkpoint --once")]
 pub struct Arguments {
     /// URLs of the ledger's nodes, or of static copies
     #[arg(value_name = "URL", required = true)]

@@ -139,7 +139,7 @@ struct Follow {
 /// a comparison is recorded. The token needs --read NAME/ and --audit; with --write NAME/compared, the result is recorded.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: compare, and trust only the ledger's public key
-  $ scribe postgres compare postgresql://scribe@db/shop --name shop --vkey \"$VKEY\"
+  $ scribe postgres compare postgresql://scribe@db/shop --name shop --vkey ledger.vkey
   shop/public.payments/4   differs in amount
   5,199 rows as of 0/210F7A0: 1 differs; 0 new findings")]
 struct Compare {

@@ -20,6 +20,7 @@ use scribe_proof::{Answer, Claim, Leaf, LeafIndex, Question, Receipt, Tile, Tile
 use serde::Serialize;
 
 use super::args::{ClientArgs, key_bytes, parse_at};
+use super::common::draft::Draft;
 use super::common::searching::search::{Condition, parse_condition, parse_moment, search_of};
 use super::common::verifying::evidence::{metadata_of, note_metadata, note_neighbours};
 use super::common::verifying::signers::{Signers, wrong};
@@ -30,30 +31,26 @@ use crate::world::files::read_document;
 
 /// Longest `--keys-from` file in bytes: a million of the longest keys in base64.
 const KEYS_FILE_LENGTH_MAX: u64 = 1 << 31;
+/// Characters of a key that the default name of its file has.
+const NAME_LENGTH_MAX: usize = 50;
 
-/// Fetch the proof of a value, or of the latest versions
+/// Write a file which proves that a value is in the ledger
 ///
-/// `scribe prove KEY --values` writes one file with a value and its proof. For events, use `scribe query --out`.
+/// `scribe prove KEY --values` writes one file with a value and its proof. Anyone who has the ledger's public key can check it
+/// offline, at any time: `scribe verify FILE`. For the proof of a search, use `scribe query --out`.
 ///
-/// A receipt is a small text file. With the ledger's public key, anyone can verify it offline at any time: `scribe
-/// verify`. If no checkpoint covers the version yet, the node signs one first.
+/// Without --values, the file is a receipt: the proof of one write, without its value. Receipts for several keys go to
+/// --out-dir, one file each, named by index. Up to 1,000 of them share one checkpoint.
 ///
-/// Receipts for several keys go to --out-dir, one file each, named by leaf index. Up to 1,000 receipts share one
-/// checkpoint.
+/// The proof of a write does not say whether a newer version exists. --latest proves which version is the latest, or that there
+/// is none. --history proves all versions, --prefix all keys that begin so, and --where all results of `scribe find`.
+/// Each of these is true as of the number of entries that it names, and shows the names of a few neighbouring keys.
 ///
-/// A receipt does not say whether a newer version exists. An answer does, as of the entries that it names: --latest
-/// proves which version is the latest or that there is none, --history proves all versions, and --prefix all keys that
-/// begin so. An answer shows the names of a few neighbouring keys.
-///
-/// An evidence file has all results of a question, of any number, and proves that there are no others. --where writes
-/// one for a search by a field, with the values. --prefix and --history write one with --values, or for more results
-/// than one answer holds.
-///
-/// For answers and evidence, the node waits for its outside witnesses. The command warns if one has not cosigned.
+/// The node waits for its outside witnesses, if it has any. The command warns if one has not cosigned a file with values or a list.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
-  $ scribe prove greeting --values --out greeting.evidence
-  $ scribe verify greeting.evidence --vkey \"$VKEY\"
+  $ scribe prove greeting --values --out greeting.proof
+  $ scribe verify greeting.proof --vkey ledger.vkey
 
 Example: one exact value of a field index
   $ scribe prove --prefix audit/k8s --where user.username=u-1042 --all \\
@@ -61,11 +58,11 @@ Example: one exact value of a field index
 
 Example: prove that a key has no newer version, or none at all
   $ scribe prove greeting --latest --out latest.tlog-proof
-  $ scribe verify latest.tlog-proof --entry-key greeting --vkey \"$VKEY\"
+  $ scribe verify latest.tlog-proof --entry-key greeting --vkey ledger.vkey
 
 Example: receipts for every key under a prefix
-  $ scribe list --prefix invoices/ --all | cut -f2 | scribe prove --keys-from - --out-dir receipts")]
-#[command(group(clap::ArgGroup::new("where").required(true).args(["out", "out_dir"])))]
+  $ scribe list invoices/ --all | cut -f2 | scribe prove --keys-from - --out-dir receipts")]
+#[command(group(clap::ArgGroup::new("where").args(["out", "out_dir"])))]
 #[command(group(clap::ArgGroup::new("which").required(true).args(["keys", "keys_from", "prefix"])))]
 pub struct Arguments {
     /// The key, as text or as `scribe list` prints it; several with --out-dir
@@ -77,7 +74,7 @@ pub struct Arguments {
     /// KEY is base64: for keys with bytes that a command line cannot hold
     #[arg(long)]
     base64: bool,
-    /// File for the receipt, answer or evidence; `-` is stdout
+    /// File for the proof; `-` is stdout [default: a new file, KEY@INDEX.proof]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// Directory for the receipts; each file is named INDEX.tlog-proof
@@ -107,8 +104,10 @@ pub struct Arguments {
     /// With --where: only events before this day or time
     #[arg(long, value_name = "TIME", value_parser = parse_moment, requires = "condition")]
     until: Option<u64>,
-    /// Put the value into the same file; with --prefix or --history, each entry with its value
-    #[arg(long, conflicts_with_all = ["latest", "out_dir"])]
+    /// Put the value into the file, too, so that `scribe verify FILE` is the whole check
+    ///
+    /// With --prefix or --history: each entry with its value.
+    #[arg(long, alias = "value", conflicts_with_all = ["latest", "out_dir"])]
     values: bool,
     /// With --latest, --history or --prefix: as of this tree size or time, such as 1000 or 2030-01-31T12:00:00Z
     #[arg(long, value_name = "SIZE|TIME", value_parser = parse_at, conflicts_with_all = ["out_dir", "index"])]
@@ -137,6 +136,13 @@ struct Proved {
     file: PathBuf,
 }
 
+impl Proved {
+    fn new(index: LeafIndex, key: &[u8], timestamp_ms: u64, file: PathBuf) -> Proved {
+        let (key, key_base64) = to_members(key);
+        Proved { key, key_base64, index: index.get(), timestamp_ms, file }
+    }
+}
+
 /// # Errors
 /// No such key or version, no checkpoint in time, or a receipt for another entry (exit 3).
 pub async fn run(arguments: Arguments) -> Result<(), Failure> {
@@ -163,16 +169,14 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
     let output = arguments.client.output();
     match (&arguments.out_dir, &arguments.out) {
         (Some(directory), _) => prove_all(&client, &keys, directory, output).await,
-        (None, Some(file)) => match keys.as_slice() {
-            [key] => prove_one(&client, key, &arguments, file, output).await,
+        (None, file) => match keys.as_slice() {
+            [key] => prove_one(&client, key, &arguments, file.as_deref(), output).await,
             keys => Err(Failure::user(format!(
                 "--out takes the receipt of one key, found {} keys",
                 keys.len()
             ))
             .hint("--out-dir takes several")),
         },
-        // clap requires one of them.
-        (None, None) => Err(Failure::user("--out or --out-dir is needed")),
     }
 }
 
@@ -249,7 +253,7 @@ async fn prove_answer(arguments: &Arguments, question: Question) -> Result<(), F
         return output.print("", &AnswerWritten { at: answer.at().get(), file: path.to_owned() });
     }
     say(format_args!(
-        "answer as of the first {} entries written to {}",
+        "proof as of the first {} entries written to {}",
         answer.at(),
         path.display()
     ));
@@ -340,7 +344,7 @@ async fn prove_one(
     client: &Client,
     key: &[u8],
     arguments: &Arguments,
-    path: &Path,
+    path: Option<&Path>,
     output: Output,
 ) -> Result<(), Failure> {
     let index = arguments.index;
@@ -357,14 +361,16 @@ async fn prove_one(
         )));
     }
     let (what, text) = match arguments.values {
-        true => ("receipt and value", with_value(client, key, &receipt, arguments).await?),
+        true => ("proof and value", with_value(client, key, &receipt, arguments).await?),
         false => ("receipt", receipt.to_text()),
     };
     note_metadata("the receipt", metadata_of(&receipt).into_keys());
-    if path.as_os_str() == "-" {
-        return print_document(&text);
-    }
-    let proved = write(&text, receipt.index, key, timestamp_ms, path)?;
+    let file = match path {
+        Some(path) if path.as_os_str() == "-" => return print_document(&text),
+        Some(path) => write(&text, path)?,
+        None => write_new(&text, key, receipt.index)?,
+    };
+    let proved = Proved::new(receipt.index, key, timestamp_ms, file);
     if output.is_json() {
         return output.print("", &proved);
     }
@@ -372,7 +378,7 @@ async fn prove_one(
         "{what} for index {}, appended {}, written to {}",
         proved.index,
         show_time(timestamp_ms),
-        path.display()
+        proved.file.display()
     ));
     Ok(())
 }
@@ -419,7 +425,8 @@ async fn prove_all(
             let timestamp_ms = expect_entry(&receipt, key)?;
             names.extend(metadata_of(&receipt).into_keys());
             let path = directory.join(format!("{}.tlog-proof", receipt.index));
-            let proved = write(&receipt.to_text(), receipt.index, key, timestamp_ms, &path)?;
+            let proved =
+                Proved::new(receipt.index, key, timestamp_ms, write(&receipt.to_text(), &path)?);
             output.print(format_args!("{}\t{}", path.display(), show_key(key)), &proved)?;
         }
     }
@@ -456,14 +463,22 @@ fn expect_entry(receipt: &Receipt, key: &[u8]) -> Result<u64, Failure> {
     Ok(leaf.timestamp_ms)
 }
 
-fn write(
-    text: &str,
-    index: LeafIndex,
-    key: &[u8],
-    timestamp_ms: u64,
-    path: &Path,
-) -> Result<Proved, Failure> {
+fn write(text: &str, path: &Path) -> Result<PathBuf, Failure> {
     fs::write(path, text).map_err(|error| Failure::file("write", path, &error))?;
-    let (key, key_base64) = to_members(key);
-    Ok(Proved { key, key_base64, index: index.get(), timestamp_ms, file: path.to_owned() })
+    Ok(path.to_owned())
+}
+
+/// Writes a file in the current directory, and replaces none: after an erasure, an earlier proof cannot be made again.
+fn write_new(text: &str, key: &[u8], index: LeafIndex) -> Result<PathBuf, Failure> {
+    // A key may look like a path or a flag, so only its letters and digits count.
+    let key = String::from_utf8_lossy(key);
+    let words = key.split(|sign: char| !sign.is_alphanumeric()).filter(|word| !word.is_empty());
+    let stem = format!("{:.NAME_LENGTH_MAX$}@{index}", Vec::from_iter(words).join("-"));
+    let name = |number| match number {
+        1 => PathBuf::from(format!("{stem}.proof")),
+        _ => PathBuf::from(format!("{stem}.{number}.proof")),
+    };
+    let mut draft = Draft::create(&name(1))?;
+    draft.write(text.as_bytes())?;
+    draft.finish_as_new(name)
 }

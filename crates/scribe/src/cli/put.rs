@@ -25,12 +25,13 @@ use crate::limits;
   $ scribe put config/limits --file limits.json --content-type application/json --if-index 41
 
 Example: a write that is verified
-  $ scribe put door locked --proved --vkey \"$VKEY\" --pin ledger.pin")]
+  $ scribe put door locked --vkey ledger.vkey --pin ledger.pin")]
 #[command(group(clap::ArgGroup::new("input").args(["value", "file"])))]
 pub struct Arguments {
     #[command(flatten)]
     key: KeyArgs,
     /// The value, stored byte for byte; `-` reads it from stdin
+    #[arg(allow_negative_numbers = true)]
     value: Option<OsString>,
     /// Read the value from this file
     #[arg(long, value_name = "FILE")]
@@ -39,12 +40,12 @@ pub struct Arguments {
     #[arg(long, value_name = "TYPE")]
     content_type: Option<String>,
     /// Metadata to store with the value, such as author=ann; can be repeated
-    #[arg(long, value_name = "NAME=VALUE")]
+    #[arg(long, alias = "metadata", value_name = "NAME=VALUE")]
     meta: Vec<String>,
     /// Write only if the key has no value
     #[arg(long, conflicts_with = "if_index")]
     if_absent: bool,
-    /// Write only if the key's newest version has this index
+    /// Write only if the key's newest version has this index, its position in the ledger
     #[arg(long, value_name = "INDEX")]
     if_index: Option<u64>,
     /// Name of this write, such as import-17: if you repeat the command with the same name within 24 hours, it

@@ -29,7 +29,7 @@ use super::output::{Exit, Failure, say, shell_word};
 const STOP_WAIT: Duration = Duration::from_secs(1);
 const STOPPED: &str = "the query was stopped, so its output is not complete";
 
-/// Search events with a filter; it needs no index
+/// Search events and values with a filter
 ///
 /// Looks at every version of one key, or of all keys below a name that ends in /. Each line has the event's time, the
 /// entry's index, its key and its value, with tabs between them, newest entry first. A fifth column says why a version has
@@ -39,7 +39,7 @@ const STOPPED: &str = "the query was stopped, so its output is not complete";
 /// --time cannot read. It names a field that no event has.
 ///
 /// With --out, the result becomes a file to hand over. It has a receipt for each event, and a majority of the voters signs
-/// that none is missing. `scribe verify FILE` checks it offline. Without --out, that is one node's word.
+/// that none is missing. `scribe verify FILE` checks it offline. Without --out, that is unverified.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "The filter, in single quotes for the shell:
   user.name:ann        the field has this text, with A to Z in any case; any element of a list counts
@@ -69,9 +69,7 @@ Example: the errors of the last day, counted
   $ scribe query audit/app 'error:*' --from 24h --count-by error
 
 Example: large exports as a table, each verified
-  $ scribe query audit/ 'rows>10000' --csv exports.csv --column actor.id --proved --vkey \"$VKEY\"")]
-#[command(group(clap::ArgGroup::new("verifying").multiple(true).args(["proved", "out"])))]
-#[command(mut_args(also_with_out))]
+  $ scribe query audit/ 'rows>10000' --csv exports.csv --column actor.id --vkey ledger.vkey")]
 pub struct Arguments {
     /// One key such as a stream, a name that ends in / for all keys below it, or '' for all keys
     #[arg(value_name = "PREFIX")]
@@ -79,6 +77,10 @@ pub struct Arguments {
     /// What an event must match, as one argument [default: all events]
     #[arg(value_name = "FILTER", allow_hyphen_values = true)]
     filter: Option<String>,
+    /// The same as FILTER
+    #[arg(long = "filter", alias = "where", value_name = "FILTER", allow_hyphen_values = true)]
+    #[arg(conflicts_with = "filter")]
+    filter_flag: Option<String>,
     /// The further words of a filter without quotes, for a better error than that of clap.
     #[arg(value_name = "WORDS", hide = true, allow_hyphen_values = true)]
     more: Vec<String>,
@@ -95,10 +97,11 @@ pub struct Arguments {
     undecided: bool,
     /// Print how many results have each value of this field, the largest count first; at most 10,000 values
     #[arg(long, value_name = "FIELD", value_parser = parse_field)]
-    #[arg(conflicts_with_all = ["undecided", "oldest_first", "column", "proved"])]
+    #[arg(conflicts_with_all = ["undecided", "oldest_first", "column", "verified"])]
     count_by: Option<Field>,
-    /// Write the result as a signed file, or with - to stdout. It appears only when it is verified: by --policy or
-    /// --vkey, or else by the policy that the node names
+    /// Write the result as a signed file for `scribe verify`, or with - to stdout
+    ///
+    /// The file appears only when it is verified: by --policy or --vkey, or else by the policy that the node names.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["count_by", "pin"])]
     out: Option<PathBuf>,
     /// Write a table to this file, or with - to stdout. It appears only when it is whole
@@ -111,13 +114,6 @@ pub struct Arguments {
     proof: ProofArgs,
     #[command(flatten)]
     client: ClientArgs,
-}
-
-fn also_with_out(flag: clap::Arg) -> clap::Arg {
-    match flag.get_id().as_str() {
-        "vkey" | "policy" => flag.requires(clap::builder::Resettable::Reset).requires("verifying"),
-        _ => flag,
-    }
 }
 
 impl Arguments {
@@ -202,7 +198,8 @@ impl Source {
 /// # Errors
 /// A wrong filter or no right (exit 1), a query that is stopped or a node that cannot be reached (exit 2), or a proof
 /// that fails (exit 3).
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
+    arguments.filter = arguments.filter.or(arguments.filter_flag.take());
     let request = arguments.request()?;
     if let Some(path) = &arguments.out {
         return tokio::select! {
@@ -245,7 +242,7 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             false => (counted(written, "result"), "matches"),
         };
         notes.push(format!(
-            "Verified: {count}; each is in the ledger, and {each}. That none is missing is the node's word, and so are the other counts."
+            "Verified: {count}; each is in the ledger, and {each}. Not verified: that none is missing, and the other counts; --out has them signed."
         ));
     }
     summarize(&arguments, pages.report(), notes);

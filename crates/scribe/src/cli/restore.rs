@@ -262,10 +262,10 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
             given.map(|given| given.checkpoint().size).filter(|size| *size < restored.size)
         {
             say(format_args!(
-                "warning: your checkpoint has {size} entries, and the archive {}, so it may not be the last one that was signed. \
-                 If a client or an auditor has one with more than {} entries, the old key would sign a second history\n\
-                 hint: ask them before the first start. If you cannot know, run `scribe repair --new-keys` with a new key directory",
-                restored.size, restored.size
+                "warning: your checkpoint ({size} entries) is older than the archive ({0}), so it cannot show that the archive is complete\n\
+                 hint: before the first start, ask your clients and auditors for their newest checkpoint. If one has over {0} entries, \
+                 or you cannot know, run `scribe repair --new-keys` with a new key directory: they would see the restored ledger as tampering",
+                restored.size
             ));
         }
         // The first line is about the checkpoint. Others name files that were moved.

@@ -25,7 +25,7 @@ use crate::node::{Node, restore};
 use crate::world::World;
 use crate::world::descriptors::Descriptors;
 
-/// Start a node (what `scribe` alone does)
+/// Start a node, a server of the ledger (what `scribe` alone does)
 ///
 /// Creates missing data and key directories, then serves the HTTP API until SIGINT or SIGTERM. Each setting comes
 /// from its flag, else from its SCRIBE_* variable, else from scribe.toml. You can stop a node at any time, even with
@@ -48,7 +48,7 @@ Example: join a cluster, with the token that `scribe cluster token` printed
 pub struct Arguments {
     #[command(flatten)]
     settings: SettingArgs,
-    /// Follow this archive, such as s3://BUCKET/FOLDER: a copy for reading, without a vote and without the ledger's keys.
+    /// Follow this archive, such as s3://BUCKET/FOLDER: a read replica, without a vote and without the ledger's keys.
     /// It is behind by the ledger's archive_interval at most, and its data directory must be empty or its own
     #[arg(long, value_name = "URL", conflicts_with_all = ["member", "join", "archive"])]
     follow: Option<String>,

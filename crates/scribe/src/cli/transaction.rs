@@ -34,7 +34,7 @@ use crate::world::files::read_document;
 Example: from a file, and verified
   $ echo '{\"operations\": [{\"put\": {\"key\": \"a\", \"value\": \"1\"}}, {\"delete\": {\"key\": \"b\"}}]}' \\
       > change.json
-  $ scribe transaction --file change.json --proved --vkey \"$VKEY\""
+  $ scribe transaction --file change.json --vkey ledger.vkey"
 )]
 pub struct Arguments {
     #[command(flatten)]

@@ -43,7 +43,7 @@ use crate::limits;
 /// Bytes that tell which kind of proof a file has, also if it is packed.
 const HEAD_LENGTH: u64 = 64 * 1_024;
 
-/// Verify a signed result, a receipt or another proof, offline
+/// Check a file of `prove`, `query --out` or `forget`, offline
 ///
 /// Say what you trust: --policy names the ledger's key and its nodes, --vkey only the key. Get it from another source than
 /// the file.
@@ -55,17 +55,17 @@ const HEAD_LENGTH: u64 = 64 * 1_024;
 /// A receipt (`scribe prove`) proves that one version of one key is in the ledger. The entry's key, index, kind and time
 /// are printed. Compare them, or pass --entry-key: a receipt for another key is valid, too.
 ///
-/// A receipt proves neither that the version is the newest, nor that another entry does not exist. An answer (`scribe
-/// prove --latest`, --history or --prefix) proves this, as of the number of entries that is printed. Compare that number,
-/// or pass --at: an old answer is true, too.
+/// A receipt proves neither that the version is the newest, nor that another entry does not exist. The file of `scribe
+/// prove --latest`, --history or --prefix proves this, as of the number of entries that is printed. Compare that number,
+/// or pass --at: an old file is true, too.
 ///
-/// An evidence file (`scribe prove --where`) has all results of a question, and proves that there are no others. The
+/// The file of `scribe prove --where` has all results of a search by a field index, and proves that there are no others. The
 /// question is printed, and what the search leaves open. Compare it, or pass --prefix, --where, --all or --current, --from,
 /// --until, and --time or --ledger-time. --csv writes the results.
 ///
 /// --filter, --filter-from and --filter-until narrow such a file, a list or a history. Each result is a line with time, index,
 /// key and value, or with --output json an object; the verdict then goes to stderr. With --csv or --out-dir, the results go
-/// there. The verdict says "No others" only if nothing is open, and only of the versions that the file's question covers.
+/// there. "No others" then means that no other version in the file matches. It is left out if one cannot be read.
 ///
 /// The file of `scribe forget` needs no further flag. The verdict says what is proved, and what is only stated.
 ///
@@ -82,7 +82,7 @@ const HEAD_LENGTH: u64 = 64 * 1_024;
 /// Exit 3 means that the verification failed.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
-  $ scribe verify greeting.tlog-proof --value greeting.txt --entry-key greeting --vkey \"$VKEY\"
+  $ scribe verify greeting.proof --entry-key greeting --vkey ledger.vkey
 
 Example: an auditor's file, with a table of its results
   $ scribe verify march.evidence --policy policy.txt --csv march.csv --column verb
@@ -92,23 +92,24 @@ Example: in a script, accept only a conclusive answer to this question
       --query user:ann --time at --from 2026-03-01 --until 2026-04-01
 
 Example: the value of an old receipt was erased, and is not lost
-  $ scribe verify old.proof --erasure T-17/erasure.proof --done T-17/done.proof --vkey \"$VKEY\"
+  $ scribe verify old.proof --erasure T-17/erasure.proof --done T-17/done.proof --vkey ledger.vkey
 
 Example: no entry was rewritten between yesterday (1000 entries) and today (2000 entries)
   $ curl -s 'http://127.0.0.1:8001/v1/proofs/consistency?old=1000&new=2000' > proof.json
-  $ scribe verify --old yesterday.txt --new today.txt --proof proof.json --vkey \"$VKEY\"")]
+  $ scribe verify --old yesterday.txt --new today.txt --proof proof.json --vkey ledger.vkey")]
+#[command(override_usage = "scribe verify [OPTIONS] [FILE]")]
 #[command(group(clap::ArgGroup::new("what").required(true).args(["receipt", "old"])))]
 pub struct Arguments {
-    /// File with the receipt, answer or evidence to verify
-    #[arg(value_name = "RECEIPT", conflicts_with_all = ["old", "new", "proof"])]
+    /// The proof to verify
+    #[arg(value_name = "FILE", conflicts_with_all = ["old", "new", "proof"])]
     receipt: Option<PathBuf>,
-    /// File with the value to compare; without it, only the entry's existence is verified
+    /// File with the value to compare, for a proof that does not contain its value
     #[arg(long, value_name = "FILE", conflicts_with = "old")]
     value: Option<PathBuf>,
-    /// Public key of the ledger, or a file that holds it [env: SCRIBE_VKEY]
+    /// Public key of the ledger, as text or as a file; see `scribe vkey` [env: SCRIBE_VKEY]
     #[arg(long, value_name = "VKEY", conflicts_with = "policy")]
     vkey: Option<String>,
-    /// Policy file that says whose signatures are required (c2sp.org/tlog-policy) [env: SCRIBE_POLICY]
+    /// In place of --vkey: a file that says whose signatures are required; see `scribe policy show` [env: SCRIBE_POLICY]
     #[arg(long, value_name = "FILE")]
     policy: Option<PathBuf>,
     /// Fail unless the file is the signed result of this filter, with exactly the given --prefix, --time, --from and --until
@@ -153,10 +154,10 @@ pub struct Arguments {
     /// Fail unless the evidence was made with the values of its results
     #[arg(long, conflicts_with = "old")]
     values: bool,
-    /// Fail if the file leaves anything open, such as erased versions that could match, or a period that has not ended
+    /// Fail if a search could have more results, as in erased values or a period that has not ended
     #[arg(long, conflicts_with = "old")]
     conclusive: bool,
-    /// Write the results of a valid evidence file as a table; `-` is stdout. A cell that a spreadsheet would take for a
+    /// Write the results of a search as a table; `-` is stdout. A cell that a spreadsheet would take for a
     /// formula gets a ' before it
     #[arg(long, value_name = "FILE", conflicts_with = "old")]
     csv: Option<PathBuf>,
@@ -233,7 +234,7 @@ fn verify_receipt(
     policy: Option<Policy>,
     output: Output,
 ) -> Result<(), Failure> {
-    let policy = policy.ok_or_else(|| nothing_trusted("a receipt"))?;
+    let policy = policy.ok_or_else(|| nothing_trusted("a proof"))?;
     // The errors of a key speak of no policy.
     let trust: Trusted = match policy.log_keys().next().filter(|_| arguments.policy.is_none()) {
         Some(key) => Box::new(key.clone()),
@@ -460,7 +461,7 @@ fn mismatch(path: &Path, error: &ReceiptError) -> Failure {
             "the receipt is valid, but for the entry shown above and not for the key you named",
         ),
         ReceiptError::Value { .. } => failure.hint(
-            "the value file, or the salt or metadata in the receipt, is not what was appended",
+            "this is not the value that was written, or the proof was changed",
         ),
         ReceiptError::Redacted => failure.hint("leave --value out to check existence only"),
         ReceiptError::Signature(_) | ReceiptError::Origin(_) => {

@@ -4,12 +4,13 @@ use std::ffi::OsString;
 
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
-use scribe_client::Error;
 use scribe_client::verify::Watched;
-use scribe_client::wire::{EntryView, ErasureView, Kind, WatchEvent, WatchEventWithErasures};
+use scribe_client::wire::{At, EntryView, ErasureView, Kind, WatchEvent, WatchEventWithErasures};
+use scribe_client::{Client, Error, ErrorCode};
 
 use super::args::{ClientArgs, read_key};
 use super::common::erasure::erasures::in_words;
+use super::common::searching::filter::parse_moment_or_age;
 use super::common::searching::summary::show_gone;
 use super::common::verifying::proved::{ProofArgs, ProvedEntry};
 use super::output::{Failure, say, show_key, show_kind, show_time};
@@ -21,20 +22,26 @@ use super::output::{Failure, say, show_key, show_kind, show_time};
 /// JSON object with the value, if that has at most 64 KiB.
 ///
 /// An erased put has `erased by INDEX` in the place of its length, and `erased_by` in JSON. A lost one has
-/// `lost, recorded by INDEX`, and also `lost`. With --prefix or --proved, a note on stderr tells of each erasure of the watched keys.
+/// `lost, recorded by INDEX`, and also `lost`. With a prefix or --proved, a note on stderr tells of each erasure of the watched keys.
 ///
 /// With --proved, the command verifies each put and delete before it prints it, with its whole value. It leaves out the
-/// ledger's own entries. Without --prefix it also verifies that no entry is missing.
+/// ledger's own entries. Without a prefix it also verifies that no entry is missing.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: all entries below config/, old and new
-  $ scribe watch --from 0 --prefix config/ --output json
+  $ scribe watch config/ --from 0 --output json
 
 Example: all that was ever written, proved complete
-  $ scribe watch --until-now --proved --vkey \"$VKEY\" --pin ledger.pin")]
+  $ scribe watch --until-now --vkey ledger.vkey --pin ledger.pin")]
 pub struct Arguments {
+    /// One key, or a name that ends in / for all keys below it [default: all keys]
+    #[arg(value_name = "PREFIX", conflicts_with = "prefix")]
+    name: Option<OsString>,
     /// Start with the entry at this index; 0 is the first entry
     #[arg(long, value_name = "INDEX")]
     from: Option<u64>,
+    /// Start with the entries of this day, time or age, such as 2026-03-01 or 1h
+    #[arg(long, value_name = "TIME", value_parser = parse_moment_or_age, conflicts_with = "from")]
+    since: Option<u64>,
     /// Print only entries whose key begins with this text
     #[arg(long, value_name = "TEXT")]
     prefix: Option<OsString>,
@@ -50,15 +57,71 @@ pub struct Arguments {
     client: ClientArgs,
 }
 
+enum WatchedKeys {
+    One(Vec<u8>),
+    /// Empty for all entries.
+    Prefix(Vec<u8>),
+}
+
+impl WatchedKeys {
+    fn of(arguments: &Arguments) -> Result<WatchedKeys, Failure> {
+        let given = arguments.name.as_deref().or(arguments.prefix.as_deref());
+        let bytes = given.map(read_key).transpose()?.unwrap_or_default();
+        let is_one = arguments.name.is_some() && bytes.last().is_some_and(|last| *last != b'/');
+        Ok(if is_one { WatchedKeys::One(bytes) } else { WatchedKeys::Prefix(bytes) })
+    }
+
+    /// An index after their versions up to that point, and not after a later one. It needs only the right to read them.
+    async fn end(&self, client: &Client, at: Option<At>) -> Result<u64, Error> {
+        match self {
+            WatchedKeys::One(key) => {
+                let mut history = client.history_with_authors(key).limit(1);
+                if let Some(at) = at {
+                    history = history.at(at);
+                }
+                match history.send().await {
+                    Err(error) if error.code() == Some(ErrorCode::NotFound) => Ok(0),
+                    page => Ok(page?.versions.first().map_or(0, |newest| newest.version.index + 1)),
+                }
+            }
+            WatchedKeys::Prefix(prefix) => {
+                let mut list = client.list().limit(1);
+                if !prefix.is_empty() {
+                    list = list.prefix(prefix);
+                }
+                if let Some(at) = at {
+                    list = list.at(at);
+                }
+                Ok(list.send().await?.tree_size)
+            }
+        }
+    }
+}
+
 /// # Errors
 /// A node that cannot be reached at the start, or that ends the watch.
-pub async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.client.connect()?;
     let output = arguments.client.output();
-    let prefix = arguments.prefix.as_deref().map(read_key).transpose()?.unwrap_or_default();
+    let keys = WatchedKeys::of(&arguments)?;
+    if let Some(ms) = arguments.since {
+        let before = At::Time(show_time(ms.saturating_sub(1)));
+        arguments.from = Some(keys.end(&client, Some(before)).await?);
+    }
+    if let WatchedKeys::One(key) = &keys
+        && keys.end(&client, None).await? == 0
+    {
+        let key = show_key(key);
+        say(format_args!(
+            "note: the key `{key}` has no version yet; `{key}/` names the keys below it"
+        ));
+    }
     let mut left = arguments.limit.unwrap_or(u64::MAX);
     if let Some(verifying) = arguments.proof.verifying(&client)? {
-        let mut watch = verifying.watch_verified().prefix(prefix);
+        let mut watch = match &keys {
+            WatchedKeys::One(key) => verifying.watch_verified().key(key),
+            WatchedKeys::Prefix(prefix) => verifying.watch_verified().prefix(prefix),
+        };
         if let Some(from) = arguments.from {
             watch = watch.from(from);
         }
@@ -95,15 +158,16 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         return Ok(());
     }
-    let (mut watch, mut size) = (client.watch(), client.list().limit(1));
-    if !prefix.is_empty() {
-        (watch, size) = (watch.prefix(&prefix), size.prefix(&prefix));
-    }
+    let mut watch = match &keys {
+        WatchedKeys::One(key) => client.watch().key(key),
+        WatchedKeys::Prefix(prefix) if prefix.is_empty() => client.watch(),
+        WatchedKeys::Prefix(prefix) => client.watch().prefix(prefix),
+    };
     if let Some(from) = arguments.from.or(arguments.until_now.then_some(0)) {
         watch = watch.from(from);
     }
     let (watch, end) = match arguments.until_now {
-        true => (watch, size.send().await?.tree_size),
+        true => (watch, keys.end(&client, None).await?),
         false => (watch.patient(), u64::MAX),
     };
     let (mut events, mut seen) = (watch.open_with_erasures().await?, arguments.from.unwrap_or(0));

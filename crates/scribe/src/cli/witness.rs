@@ -30,7 +30,7 @@ use crate::world::blocking;
 /// state.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: a witness of one ledger, and a node that submits to it
-  $ scribe checkpoint --print vkey > logs.txt
+  $ scribe vkey > logs.txt
   $ scribe witness --name witness.example/w1 --http-addr 0.0.0.0:8101 --logs logs.txt
   witness.example/w1+…+BD…
   $ scribe serve --witness 'witness.example/w1+…+BD… http://witness.example:8101'
@@ -153,9 +153,8 @@ fn options(arguments: &Arguments) -> Result<WitnessOptions, Failure> {
     };
     let listed = listed.trim_start_matches('\u{feff}');
     let lines = arguments.logs.iter().map(String::as_str);
-    let logs = parse_logs(lines.chain(listed.lines())).map_err(|error| {
-        Failure::user(error).hint("`scribe checkpoint --print vkey` prints a ledger's key")
-    })?;
+    let logs = parse_logs(lines.chain(listed.lines()))
+        .map_err(|error| Failure::user(error).hint("`scribe vkey` prints a ledger's key"))?;
     Ok(WitnessOptions {
         key_dir: arguments.key_dir.clone(),
         state_dir: arguments.state_dir.clone(),

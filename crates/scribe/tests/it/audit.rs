@@ -279,7 +279,7 @@ async fn audit_command_reports_what_it_checked() {
     for what in ["data", "tiles"] {
         let (code, stdout, stderr) = run(&[what, "--policy", "policy", "--checkpoint", "early"]);
         assert_eq!(code, 0, "{stderr}");
-        assert!(stdout.contains("everything that was read holds"), "{stdout}");
+        assert!(stdout.contains("valid: the audit found no fault"), "{stdout}");
         assert!(!stderr.contains("nothing you trust"), "{stderr}");
         let (code, _, stderr) = run(&[what]);
         assert_eq!(code, 0, "{stderr}");

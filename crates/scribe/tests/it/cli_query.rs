@@ -205,7 +205,7 @@ fn flags_narrow_a_query_and_the_summary_says_what_is_open() {
         assert_eq!((found.len(), &found[0]["event_ms"]), (1, &json!(MARCH_MS)));
         let open = "3 more could match: 1 erased, 1 that the filter cannot read, 1 without a readable time";
         assert!(summary.contains(open), "{summary}");
-        assert_eq!(summary.contains("That none is missing is the node's word"), !flags.is_empty());
+        assert_eq!(summary.contains("Not verified: that none is missing"), !flags.is_empty());
         assert_eq!(found[0]["checkpoint_size"].is_u64(), !flags.is_empty());
 
         let listed = node.ok(&[&["query", "--undecided"], &march[..], flags].concat());

@@ -28,6 +28,7 @@ mod cli_evidence;
 mod cli_export_pipe;
 mod cli_export_tiles;
 mod cli_files;
+mod cli_first_use;
 mod cli_forget;
 mod cli_help;
 mod cli_import_again;
@@ -43,6 +44,7 @@ mod cli_signed;
 mod cli_sources;
 mod cli_verify_filter;
 mod cli_ways_back;
+mod client_writes;
 mod cluster_distant;
 mod cluster_late;
 #[cfg(target_os = "linux")]

@@ -405,7 +405,7 @@ fn print_report(output: Output, report: &CheckReport, is_proved: bool) -> Result
     }
     if is_proved {
         let erased = if erased > 0 {
-            "; that the others are erased is the node's word, and `scribe audit` verifies it"
+            "; that the others are erased is unverified; `scribe audit` verifies it"
         } else {
             ""
         };

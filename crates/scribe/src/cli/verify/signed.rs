@@ -2,6 +2,7 @@
 
 use scribe_proof::evidence::signed::{Row, SignedResult, Statement};
 use scribe_proof::filter::Field;
+use scribe_proof::readable::value_on_one_line;
 use scribe_proof::{LeafKind, Policy};
 
 use super::narrowing::Counts;
@@ -13,6 +14,9 @@ use crate::cli::common::searching::rows::Rows;
 use crate::cli::common::verifying::evidence::{EvidenceFile, metadata_of};
 use crate::cli::common::verifying::signed::{say_hints, to_json};
 use crate::cli::output::{Failure, Output, say, show_key};
+
+/// The verdict has a value of at most so many bytes.
+const VALUE_SHOWN_MAX: usize = 1_000;
 
 /// # Errors
 /// Exit 3: the file is not valid, or answers another question than the arguments insist on.
@@ -56,7 +60,13 @@ pub(super) fn verify(
                 || arguments.prefix.is_some()
                 || arguments.at.is_some();
             (
-                report.to_text(),
+                report.to_text()
+                    + &row
+                        .value
+                        .as_deref()
+                        .filter(|_| report.value_checked)
+                        .map(show_value)
+                        .unwrap_or_default(),
                 serde_json::json!(report),
                 insists.then_some("the flags of a search"),
                 None,
@@ -100,6 +110,13 @@ fn refuse_older_flags(arguments: &Arguments) -> Result<(), Failure> {
         "{flags} are for the files of a list, a history or a field index, and this is none"
     ))
     .hint(hint))
+}
+
+fn show_value(value: &[u8]) -> String {
+    if value.len() > VALUE_SHOWN_MAX {
+        return format!("length {} bytes; --out-dir DIR saves the value\n", value.len());
+    }
+    format!("value  {}\n", value_on_one_line(value))
 }
 
 fn report_of(row: &Row) -> Report {

@@ -141,8 +141,8 @@ impl Declared {
                 (count - superseded, superseded);
             if superseded > 0 {
                 report.notes.push(format!(
-                    "values were erased after {superseded} of {count} index states. In their runs with such a value, only \
-                     the number of records was checked. `--evidence` still compares a search with all values that are left"
+                    "{superseded} of {count} index states, on which proofs of `scribe find` rest, were checked only in part, \
+                     because values were erased later. To compare such a proof with the remaining values, pass --evidence FILE"
                 ));
             }
         } else if count > 0 {

@@ -416,10 +416,5 @@ pub(crate) async fn show_progress(client: &Client, view: &ErasureView) -> Result
         Some("replaced") => " and the archive",
         _ => " and the archive, whose store may keep older versions of its objects",
     };
-    if !archive.is_empty() {
-        say(
-            "note: done does not cover read replicas. One that is ready, and follows this archive, erases by itself",
-        );
-    }
     Ok(format!("done at {done}: gone from {}{archive}", nodes(view)))
 }

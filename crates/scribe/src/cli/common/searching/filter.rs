@@ -68,9 +68,9 @@ pub(crate) struct ScopeArgs {
     /// Only events before this day, time or age
     #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
     until: Option<Moment>,
-    /// Only entries from this index on; for a time, use --from
-    #[arg(long, value_name = "INDEX", value_parser = parse_since)]
-    since: Option<u64>,
+    /// Only entries from this index on; with a time or an age, the same as --from
+    #[arg(long, value_name = "INDEX|TIME", value_parser = parse_since)]
+    since: Option<IndexOrMoment>,
     /// Only entries that the ledger took from this day, time or age on, whatever --time says
     #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
     appended_since: Option<Moment>,
@@ -92,18 +92,26 @@ impl Moment {
     }
 }
 
-/// Other programs take an age there.
-#[derive(Debug, thiserror::Error)]
-#[error("--since takes the index of an entry; for a time or an age, use --from")]
-struct NoIndex;
+/// What `--since` names. Other programs take a time or an age there.
+#[derive(Clone, Copy, Debug)]
+enum IndexOrMoment {
+    Index(u64),
+    Moment(Moment),
+}
 
-fn parse_since(text: &str) -> Result<u64, NoIndex> {
-    text.parse().map_err(|_| NoIndex)
+fn parse_since(text: &str) -> Result<IndexOrMoment, MomentError> {
+    text.parse()
+        .map(IndexOrMoment::Index)
+        .or_else(|_| Moment::parse(text).map(IndexOrMoment::Moment))
 }
 
 impl ScopeArgs {
+    fn since_moment(&self) -> Option<Moment> {
+        if let Some(IndexOrMoment::Moment(moment)) = self.since { Some(moment) } else { None }
+    }
+
     fn moments(&self) -> impl Iterator<Item = Moment> {
-        [self.from, self.until, self.appended_since].into_iter().flatten()
+        [self.from, self.since_moment(), self.until, self.appended_since].into_iter().flatten()
     }
 
     /// Whether the command line has one of these flags.
@@ -122,10 +130,18 @@ impl ScopeArgs {
     /// The question. Refuses an empty period.
     pub(crate) fn request(&self, prefix: &str, filter: Filter) -> Result<QueryRequest, Failure> {
         let ms = |moment: Option<Moment>| moment.map(|moment| moment.ms);
+        if self.from.and(self.since_moment()).is_some() {
+            return Err(Failure::user("a period has one beginning, found --from and --since")
+                .hint("leave one of them out"));
+        }
+        let from = self.from.or(self.since_moment());
         let mut request =
-            QueryRequest::of(prefix, Query::new(filter)).between(ms(self.from), ms(self.until));
+            QueryRequest::of(prefix, Query::new(filter)).between(ms(from), ms(self.until));
         request.query.time.clone_from(&self.time);
-        (request.since, request.appended_since_ms) = (self.since, ms(self.appended_since));
+        if let Some(IndexOrMoment::Index(index)) = self.since {
+            request.since = Some(index);
+        }
+        request.appended_since_ms = ms(self.appended_since);
         request.at.clone_from(&self.at);
         expect_period(&request.query, ["--from", "--until"])?;
         Ok(request)

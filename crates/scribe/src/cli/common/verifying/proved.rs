@@ -1,6 +1,7 @@
 //! `--proved`: the flags with which a command verifies its result, and how it prints a verified entry.
 
 use std::collections::BTreeMap;
+use std::io::IsTerminal as _;
 use std::path::PathBuf;
 
 use scribe_client::wire::bytes::to_members;
@@ -12,20 +13,24 @@ use serde::Serialize;
 use super::trust::{nothing_trusted, or_variables, trusted_policy};
 use crate::cli::output::{Failure, show_key, show_time};
 
+/// A terminal gets so many digits of a leaf hash.
+const HASH_DIGITS_SHOWN: usize = 12;
+
 #[derive(Debug, clap::Args)]
+#[group(id = "verified")]
 pub(crate) struct ProofArgs {
-    /// Verify the result, with --vkey or --policy; exit 3 means that the verification failed
+    /// Verify the result by SCRIBE_POLICY or SCRIBE_VKEY; exit 3 means that the verification failed. --vkey, --policy and
+    /// --pin imply this flag
     #[arg(long)]
     proved: bool,
-    /// Public key of the ledger, or a file that holds it [env: SCRIBE_VKEY]
-    #[arg(long, value_name = "VKEY", requires = "proved", conflicts_with = "policy")]
+    /// Verify the result with the ledger's public key, given as text or as a file; see `scribe vkey` [env: SCRIBE_VKEY]
+    #[arg(long, value_name = "VKEY", conflicts_with = "policy")]
     vkey: Option<String>,
-    /// Policy file that says whose signatures are required (c2sp.org/tlog-policy) [env: SCRIBE_POLICY]
-    #[arg(long, value_name = "FILE", requires = "proved")]
+    /// Verify the result with a file that says whose signatures are required; see `scribe policy show` [env: SCRIBE_POLICY]
+    #[arg(long, value_name = "FILE")]
     policy: Option<PathBuf>,
-    /// Keep the newest verified checkpoint in this file, and refuse what is older or of another history. Without it, a
-    /// node can repeat its reply to an earlier command. Commands that run at the same time need a file each
-    #[arg(long, value_name = "FILE", requires = "proved")]
+    /// Remember the ledger's last verified state in this file, to detect a rollback. Use one file for each process
+    #[arg(long, value_name = "FILE")]
     pin: Option<PathBuf>,
 }
 
@@ -36,9 +41,9 @@ impl ProofArgs {
         trusted_policy(vkey.as_deref(), policy.as_deref())
     }
 
-    /// `None` without `--proved`. Sends nothing yet.
+    /// `None` without any of the flags. Sends nothing yet.
     pub(crate) fn verifying(&self, client: &Client) -> Result<Option<VerifyingClient>, Failure> {
-        if !self.proved {
+        if !self.proved && self.vkey.is_none() && self.policy.is_none() && self.pin.is_none() {
             return Ok(None);
         }
         let policy = self.policy()?.ok_or_else(|| nothing_trusted("a proof"))?;
@@ -204,6 +209,12 @@ impl ProvedEntry {
     }
 }
 
+/// A leaf hash: whole for a script, and its beginning for a person.
+pub(crate) fn show_hash(leaf_hash: HexHash) -> String {
+    let hex = leaf_hash.to_string();
+    if std::io::stdout().is_terminal() { format!("{hex:.HASH_DIGITS_SHOWN$}…") } else { hex }
+}
+
 /// The line of a write.
 pub(crate) fn show_write(
     index: u64,
@@ -212,5 +223,5 @@ pub(crate) fn show_write(
     replayed: bool,
 ) -> String {
     let replayed = if replayed { "  (appended earlier, not again)" } else { "" };
-    format!("index {index}  {}  leaf {leaf_hash}{replayed}", show_time(timestamp_ms))
+    format!("index {index}  {}  leaf {}{replayed}", show_time(timestamp_ms), show_hash(leaf_hash))
 }

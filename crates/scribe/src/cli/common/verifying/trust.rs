@@ -62,7 +62,7 @@ pub(crate) fn trusted_policy(
 /// The failure if neither `--vkey` nor `--policy` is given for `what`.
 pub(crate) fn nothing_trusted(what: &str) -> Failure {
     Failure::user(format!("{what} is checked against what you trust: pass --vkey or --policy"))
-        .hint("the node prints its public key (vkey) when it starts")
+        .hint("`scribe vkey > ledger.vkey` saves the ledger's public key. SCRIBE_VKEY or SCRIBE_POLICY can replace the flag")
 }
 
 fn read_policy(path: &Path) -> Result<Policy, Failure> {
@@ -83,7 +83,7 @@ fn read_vkey(vkey: &str) -> Result<VerifierKey, Failure> {
         let no_file =
             if is_key_text(vkey) || path.is_file() { "" } else { "; no file has this name either" };
         Failure::user(format!("cannot read --vkey: {error}{no_file}"))
-            .hint("the node prints it when it starts; `scribe checkpoint --print vkey` asks for it")
+            .hint("the node prints it when it starts; `scribe vkey` asks for it")
     })
 }
 
