@@ -41,7 +41,7 @@ def steps(page: str) -> Iterator[Step]:
         elif language == "console" and body.startswith("$ "):
             for typed in re.finditer(r"^\$ ((?:.*\\\n)*.*)\n((?:(?!\$ ).*\n)*)", body, re.M):
                 yield Step(first + body.count("\n", 0, typed.start()), typed[1], typed[2].splitlines())
-        else:
+        elif not (language == "python" and body.startswith("import scribe_ledger")):
             raise Fault(f"line {first}: each block is typed, but this one is `{language}`; allowed: sh, or console with `$ `")
 
 

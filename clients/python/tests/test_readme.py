@@ -29,3 +29,10 @@ def test_readme(node: Node, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, cap
     assert "refused" not in shown and '2026-03-02 09:30:00+00:00 {"user"' in shown and len(blocks) == 14
     assert "3 values are gone; held: ()" in shown
     assert "erased on request T-17" in shown and "1 ('unproved',)\n{'refund': 1}\n" in shown
+
+
+def test_first_lines_of_the_project(node, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    [block] = re.findall(r"```python\n(.*?)```", (README.parents[2] / "README.md").read_text("utf-8"), re.S)
+    exec(block.replace("http://127.0.0.1:8001", node.url), {})
+    assert capsys.readouterr().out == '{"eur":40}\n'
