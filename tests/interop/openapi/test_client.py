@@ -18,7 +18,9 @@ def body(content: bytes) -> File:
 
 
 assert put.sync(KEY, client=Client(url), body=body(b"paid")).code == models.ErrorCode.UNAUTHORIZED
-written = put.sync(KEY, client=client, body=body(b"paid"), wait=models.PutWait.PUBLISHED, idempotency_key="7", if_none_match="*")
+written = put.sync(
+    KEY, client=client, body=body(b"paid"), wait=models.PutWait.PUBLISHED, idempotency_key="7", if_none_match="*"
+)
 other = put.sync(KEY, client=client, body=body(b"open"), idempotency_key="7")
 assert (other.first_outcome, other.current_index) == ("written", written.index), other
 
