@@ -106,7 +106,7 @@ RULES: dict[str, dict[str, tuple[str, str, str]]] = {
         "PROOF-8 time": (RUST + "verify/answers.rs", "if is_wrong {", "if is_wrong && false {"),
         "PROOF-8 at": (RUST + "verify/reads.rs", "if !is_before {", "if !is_before && false {"),
         "PROOF-8 order": (RUST + "verify/reads.rs", "|before| version.index >= before", "|_| false"),
-        "PROOF-8 prefix": (RUST + "verify/watch.rs", "if !entry.key.starts_with(&self.prefix) {", "if false {"),
+        "PROOF-8 prefix": (RUST + "verify/watch.rs", "if !self.keys.contains(&entry.key) {", "if false {"),
         "PROOF-9": (RUST + "verify.rs", "match error.is_not_found() ||", "match false ||"),
         "FRESH-1": (RUST + "verify/answers.rs", "if !is_fresh {", "if !is_fresh && false {"),
         "FRESH-2 index": (RUST + "verify/writes.rs", ".or_insert(known);", ".or_insert(0);"),

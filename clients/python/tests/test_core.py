@@ -136,7 +136,7 @@ def test_patience(monkeypatch: pytest.MonkeyPatch) -> None:
 
     network = Network(monkeypatch, silent)
     with pytest.raises(scribe.OutcomeUnknown) as unknown:
-        network.run(new(3).append(core_module.Sent.put("a", b"x" * 3 * 2**20, idempotency_key="k"), False))
+        network.run(new(3).append(core_module.Sent.of(scribe.Write("a", b"x" * 3 * 2**20, idempotency_key="k")), False))
     assert (network.asked, unknown.value.idempotency_key) == ([0, 1], "k")
 
 

@@ -1,7 +1,8 @@
-"""The blocking client's own HTTP, against a server that sends given bytes."""
+"""The client's own HTTP, against a server that sends given bytes."""
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import socket
 import ssl
@@ -13,6 +14,7 @@ import httpx2
 import pytest
 
 from scribe_ledger.direct import Client, Direct, is_plain
+from scribe_ledger.direct_async import AsyncClient
 from scribe_ledger.steps import Call
 from scribe_ledger.transport import lost
 
@@ -114,3 +116,32 @@ def test_cookies_are_sent_back(directly: bool) -> None:
             assert client.send_directly(Call("GET", "/b"), 10) is None
             assert client.get(url + "/b").text == "node=2; zone=b"
         server.shutdown()
+
+
+def test_puts_with_asyncio(monkeypatch: pytest.MonkeyPatch) -> None:
+    """[RETRY-3] [LIFE-1] an answer in pieces, a closed connection, a cut answer, silence, a cookie, and `aclose`"""
+    monkeypatch.setattr("scribe_ledger.direct_async.FALLBACK_SECONDS", 60)
+    put, two = Call("PUT", "/"), OK + b"content-length: 2\r\n\r\nab"
+    long, cookie = OK + b"content-length: 600000\r\n\r\n" + bytes(600_000), OK + b"set-cookie: a=b\r\n\r\nab"
+
+    async def failure(client: AsyncClient, timeout: float) -> str:
+        with pytest.raises(httpx2.HTTPError) as failed:
+            await client.send_directly(put, timeout)
+        return lost("node", failed.value).kind
+
+    async def main(url: str) -> None:
+        async with AsyncClient(url, verify=TLS, headers={}, trust_env=False) as client:
+            assert [len((await client.send_directly(put, 10)).body) for _ in range(2)] == [600_000, 2]
+            assert closed.acquire(timeout=10)
+            assert (await client.send_directly(put, 10)).body == b"ab"
+            assert [await failure(client, 10), await failure(client, 0.01)] == ["broken", "timeout"]
+            assert await client.send_directly(put, 10) and await client.send_directly(put, 10) is None
+            client.cookies.clear()
+            waiting = asyncio.create_task(failure(client, 10))
+            while not client._busy and not waiting.done():
+                await asyncio.sleep(0)
+            await client.aclose()
+            assert await waiting == "broken"
+
+    with serving([long, two], [two, two[:-1]], [b"", b""], [cookie], [b"", b""]) as (direct, closed):
+        asyncio.run(main(f"http://127.0.0.1:{direct.port}"))

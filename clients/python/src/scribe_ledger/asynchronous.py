@@ -8,6 +8,7 @@ import threading
 from collections.abc import AsyncGenerator, AsyncIterable, AsyncIterator, Awaitable, Iterable, Iterator, Sequence, Sized
 from concurrent.futures import Future
 from copy import deepcopy
+from functools import partial
 from typing import Any, Literal, TypeVar, Unpack, cast, overload
 
 import httpx2
@@ -15,6 +16,7 @@ import httpx2
 from .arguments import check_items
 from .blocking import File, Ledger, Progress
 from .core import At, Core, OnErased, is_verified
+from .direct_async import AsyncClient
 from .download import download
 from .draft import Draft
 from .entries import (
@@ -58,7 +60,7 @@ from .transport import CLOSED, CLOSED_UNSENT, FAILURES, be_patient, fields, limi
 from .watching import AsyncWatch, WatchState
 
 T = TypeVar("T")
-Stream = tuple[httpx2.Response, Pool[httpx2.AsyncClient]]
+Stream = tuple[httpx2.Response, Pool[AsyncClient]]
 
 
 def connect_async(
@@ -79,7 +81,7 @@ class AsyncLedger:
 
     def __init__(self, core: Core) -> None:
         self._core = core
-        self._pools: Pools[httpx2.AsyncClient] = Pools()
+        self._pools: Pools[AsyncClient] = Pools()
         self._beginning: set[asyncio.Task[Any]] = set()  # watches that ask for their first index
         self.unverified = AsyncNodesWord(self)
 
@@ -372,7 +374,7 @@ class AsyncLedger:
         await self._release(stream[1])
         return None
 
-    async def _release(self, pool: Pool[httpx2.AsyncClient]) -> None:
+    async def _release(self, pool: Pool[AsyncClient]) -> None:
         if self._pools.release(pool):
             await pool.client.aclose()
 
@@ -385,9 +387,12 @@ class AsyncLedger:
                 verify = await asyncio.to_thread(self._core.addresses[send.server].ssl_context)
                 pool = self._pools.take(send, loop)  # another task may have made one meanwhile
                 if pool is None:
-                    pool, unused = self._pools.add(send, new_client(httpx2.AsyncClient, self._core, send.server, verify), loop)
+                    kind = partial(AsyncClient, self._core.addresses[send.server].url)
+                    pool, unused = self._pools.add(send, new_client(kind, self._core, send.server, verify), loop)
                     if unused:
                         await unused.client.aclose()
+            if answer := await pool.client.send_directly(send.call, send.timeout):
+                return answer, None
             response = await pool.client.send(pool.client.build_request(**request(self._core, send)), stream=True)
             if send.call.stream and response.is_success:
                 be_patient(response)

@@ -17,7 +17,7 @@ from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any, TypeVar
-from urllib.parse import quote, urlencode
+from urllib.parse import quote
 
 from . import many
 from .address import Address
@@ -876,8 +876,13 @@ def is_verified(wait: str) -> bool:
 
 
 def get(path: str, query: Json | None = None, method: str = "GET", **more: Any) -> Call:
-    given = {name: value for name, value in (query or {}).items() if value is not None}
-    return Call(method, path + ("?" + urlencode(given, quote_via=quote, safe="") if given else ""), **more)
+    given = "&".join([f"{name}={_escaped(value)}" for name, value in (query or {}).items() if value is not None])
+    return Call(method, f"{path}?{given}" if given else path, **more)
+
+
+def _escaped(value: object) -> str:
+    text = value if isinstance(value, str | bytes) else str(value)
+    return text if type(text) is str and text.isascii() and text.isalnum() else quote(text, safe="")
 
 
 def post(path: str, body: bytes, kind: str) -> Call:

@@ -1,7 +1,7 @@
 """HTTP/1.1 on plain sockets, for the short requests of the blocking client.
 
 httpx spends more processor time on a request than the client spends on its proof. So it keeps what needs it: proxies,
-cookies, streams and asyncio. Failures are those of httpx, so that both ways mean the same to the core.
+cookies and streams. Failures are those of httpx, so that both ways mean the same to the core.
 """
 
 from __future__ import annotations
@@ -40,8 +40,7 @@ class Client(httpx2.Client):
 
     def __init__(self, url: str, *, verify: ssl.SSLContext, headers: dict[str, str], trust_env: bool, **more: Any) -> None:
         super().__init__(verify=verify, headers=headers, trust_env=trust_env, **more)
-        has_proxy = trust_env and any(getproxies().get(scheme) for scheme in ("http", "https", "all"))
-        self.direct = Direct(url, verify, headers) if _PLAIN_URL.fullmatch(url) and not has_proxy else None
+        self.direct = Direct(url, verify, headers) if is_direct(url, trust_env) else None
         self._url, self._met_cookie = url, False
 
     def send_directly(self, call: Call, timeout: float) -> Answer | None:
@@ -49,10 +48,7 @@ class Client(httpx2.Client):
         if not self.direct or self._met_cookie or not is_plain(call):
             return None
         answer = self.direct.send(call, timeout)
-        if "set-cookie" in answer.headers:
-            headers = [(b"set-cookie", cookie.encode()) for cookie in answer.headers["set-cookie"].split("\n")]
-            request = httpx2.Request(call.method, self._url + call.target)
-            self.cookies.extract_cookies(httpx2.Response(answer.status, headers=headers, request=request))
+        if keep_cookies(self.cookies, self._url, call, answer):
             self._met_cookie = True
         return answer
 
@@ -68,19 +64,50 @@ class Client(httpx2.Client):
         super().close()
 
 
+def is_direct(url: str, trust_env: bool) -> bool:
+    has_proxy = trust_env and any(getproxies().get(scheme) for scheme in ("http", "https", "all"))
+    return bool(_PLAIN_URL.fullmatch(url)) and not has_proxy
+
+
+def keep_cookies(cookies: httpx2.Cookies, url: str, call: Call, answer: Answer) -> bool:
+    """False if the answer sets none."""
+    if "set-cookie" not in answer.headers:
+        return False
+    headers = [(b"set-cookie", cookie.encode()) for cookie in answer.headers["set-cookie"].split("\n")]
+    request = httpx2.Request(call.method, url + call.target)
+    cookies.extract_cookies(httpx2.Response(answer.status, headers=headers, request=request))
+    return True
+
+
 def is_plain(call: Call) -> bool:
     """Whether the call can go the fast way: it is no stream, and no header needs to be judged."""
     return not call.stream and all(map(_PLAIN_VALUE.fullmatch, call.headers.values()))
 
 
-class Direct:
-    """Connections to one node. Threads may share them: each request has one for itself."""
+class Endpoint:
+    """Where a node is, and what each request to it begins with."""
 
     def __init__(self, url: str, tls: ssl.SSLContext, headers: dict[str, str]) -> None:
         parts = urlsplit(url)
-        self._tls = tls if parts.scheme == "https" else None
-        self._host, self._port, self._base = parts.hostname or "", parts.port or (443 if self._tls else 80), parts.path
+        self.tls = tls if parts.scheme == "https" else None
+        self.host, self.port, self._base = parts.hostname or "", parts.port or (443 if self.tls else 80), parts.path
         self._fixed = "".join(f"{name}: {value}\r\n" for name, value in {"host": parts.netloc, **headers}.items())
+
+    def head(self, call: Call) -> bytes:
+        body = call.body or b""
+        head = f"{call.method} {self._base}{call.target} HTTP/1.1\r\n{self._fixed}"
+        for name, value in call.headers.items():
+            head += f"{name}: {value}\r\n"
+        if body or call.method in ("PUT", "POST"):
+            head += f"content-length: {len(body)}\r\n"
+        return head.encode() + b"\r\n"
+
+
+class Direct(Endpoint):
+    """Connections to one node. Threads may share them: each request has one for itself."""
+
+    def __init__(self, url: str, tls: ssl.SSLContext, headers: dict[str, str]) -> None:
+        super().__init__(url, tls, headers)
         self._idle: deque[Connection] = deque()
         self._busy: set[Connection] = set()
         self._is_closed = False
@@ -97,12 +124,7 @@ class Direct:
     def send(self, call: Call, timeout: float) -> Answer:
         """Sends a call once. `timeout` is for each wait."""
         body = call.body or b""
-        head = f"{call.method} {self._base}{call.target} HTTP/1.1\r\n{self._fixed}"
-        for name, value in call.headers.items():
-            head += f"{name}: {value}\r\n"
-        if body or call.method in ("PUT", "POST"):
-            head += f"content-length: {len(body)}\r\n"
-        request = head.encode() + b"\r\n"
+        request = self.head(call)
         connection, is_reusable = self._take(), False
         self._busy.add(connection)
         try:
@@ -138,9 +160,9 @@ class Direct:
                 return idle
             idle.socket.close()
         try:
-            with socket.create_connection((self._host, self._port), CONNECT_TIMEOUT) as plain:
+            with socket.create_connection((self.host, self.port), CONNECT_TIMEOUT) as plain:
                 plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                return Connection(self._tls.wrap_socket(plain, server_hostname=self._host) if self._tls else plain.dup())
+                return Connection(self.tls.wrap_socket(plain, server_hostname=self.host) if self.tls else plain.dup())
         except (OSError, UnicodeError) as error:  # the second: a name that no host can have
             raise httpx2.ConnectError(str(error)) from error
 

@@ -54,6 +54,8 @@ def encode_value(value: object) -> tuple[bytes, str]:
             return value.encode(), ""
         except UnicodeEncodeError:
             raise wrong("a value has no lone surrogates", value, "pass bytes") from None
+    if type(value) is bytes:
+        return value, ""
     view = buffer_of(value)
     return (json_value(value), "application/json") if view is None else (bytes(view), "")
 

@@ -7,8 +7,7 @@ from __future__ import annotations
 
 import re
 import struct
-from base64 import b64encode
-from binascii import a2b_base64
+from binascii import a2b_base64, b2a_base64
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from hashlib import sha256
 from typing import NamedTuple
@@ -26,6 +25,9 @@ NOT_ASSERTED = 2**64 - 1
 NOTES_KEPT = 16  # the nodes of a cluster, and concurrent calls, show several checkpoints in turn
 KINDS = {1: "put", 2: "delete", 3: "system"}
 
+_DECIMAL = re.compile("0|[1-9][0-9]{0,19}")
+_NOT_IN_NOTES = re.compile("[\0-\x09\x0b-\x1f]")
+_VERSION = re.compile(r"c2sp\.org/tlog-proof@v([1-9][0-9]{0,8})\n(?:extra ([A-Za-z0-9+/]{4}))?")
 _CONTROL = re.compile("[\0-\x1f\x7f-\x9f]")
 # Unicode's White_Space and control characters, and `+`.
 _NOT_IN_NAMES = re.compile("[\0-\x20\x7f-\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000+]")
@@ -43,7 +45,7 @@ def hashed(*parts: bytes) -> bytes:
 
 def unbase64(text: str) -> bytes:
     data = a2b_base64(text)
-    check(b64encode(data).decode() == text, "base64 is not canonical")
+    check(b2a_base64(data, newline=False).decode() == text, "base64 is not canonical")
     return data
 
 
@@ -54,7 +56,7 @@ def unbase64_hash(text: str) -> bytes:
 
 
 def decimal(text: str) -> int:
-    check(re.fullmatch("0|[1-9][0-9]{0,19}", text), "a number has no sign and no leading zeros")
+    check(_DECIMAL.fullmatch(text), "a number has no sign and no leading zeros")
     number = int(text)
     check(number < 2**64, "a number is below 2^64")
     return number
@@ -137,7 +139,7 @@ class Note:
     __slots__ = ("origin", "root", "signatures", "signed_text", "size", "text")
 
     def __init__(self, text: str) -> None:
-        check(len(text.encode()) <= NOTE_MAX and not re.search("[\0-\x09\x0b-\x1f]", text), "too long, or control characters")
+        check(len(text.encode()) <= NOTE_MAX and not _NOT_IN_NOTES.search(text), "too long, or control characters")
         body, separator, block = text.rpartition("\n\n")
         check(separator and block.endswith("\n"), "a checkpoint ends in signature lines")
         lines = block[:-1].split("\n")
@@ -244,7 +246,10 @@ class Trust:
             failure.lacks_cosignature = True
             raise failure
         # A new dictionary, because other threads may read the old one.
-        self._accepted = dict([*self._accepted.items(), (note.text, note)][-NOTES_KEPT:])
+        accepted = {**self._accepted, note.text: note}
+        if len(accepted) > NOTES_KEPT:
+            del accepted[next(iter(accepted))]
+        self._accepted = accepted
 
 
 # Leaves
@@ -291,6 +296,8 @@ def parse_leaf(leaf: bytes) -> Leaf | None:
 
 def parse_metadata(data: bytes) -> tuple[str, dict[str, str]]:
     """Content type and pairs."""
+    if data == b"\0\0":
+        return "", {}
     at = 0
 
     def take(width: int) -> str:
@@ -335,6 +342,10 @@ def commitment(salt: bytes, metadata: bytes, value: bytes) -> bytes:
 # Trees (RFC 6962)
 
 
+def _parent(left: bytes, right: bytes) -> bytes:
+    return sha256(b"\1" + left + right).digest()
+
+
 def inclusion_root(leaf_hash: bytes, index: int, size: int, proof: Sequence[bytes]) -> bytes:
     """The root hash of a tree of `size` leaves that has this leaf at `index`."""
     check(index < size, f"index {index} is outside a tree of {size}")
@@ -344,7 +355,7 @@ def inclusion_root(leaf_hash: bytes, index: int, size: int, proof: Sequence[byte
     found = leaf_hash
     for height, sibling in enumerate(proof):
         left = height >= inner or index >> height & 1
-        found = hashed(b"\1", sibling, found) if left else hashed(b"\1", found, sibling)
+        found = _parent(sibling, found) if left else _parent(found, sibling)
     return found
 
 
@@ -366,9 +377,9 @@ def check_consistency(old: int, old_root: bytes, new: int, new_root: bytes, proo
     old_hash = new_hash = seed
     for step, sibling in enumerate(path):
         if step >= inner or last >> height >> step & 1:  # left siblings belong to both trees
-            old_hash, new_hash = hashed(b"\1", sibling, old_hash), hashed(b"\1", sibling, new_hash)
+            old_hash, new_hash = _parent(sibling, old_hash), _parent(sibling, new_hash)
         else:
-            new_hash = hashed(b"\1", new_hash, sibling)
+            new_hash = _parent(new_hash, sibling)
     check(old_hash == old_root, "the proof leads to another root hash of the older tree")
     check(new_hash == new_root, "the proof leads to another root hash of the newer tree")
 
@@ -395,7 +406,7 @@ class Tree:
             return hashed()
         found = self._roots[-1]
         for left in self._roots[-2::-1]:
-            found = hashed(b"\1", left, found)
+            found = _parent(left, found)
         return found
 
 
@@ -443,7 +454,7 @@ def restore(proof: bytes | str) -> bytes:
 
 def check_version(text: str) -> None:
     """Refuses a receipt or an answer that names a later format: in its first line, or in the first byte of its extra data."""
-    found = re.match(r"c2sp\.org/tlog-proof@v([1-9][0-9]{0,8})\n(?:extra ([A-Za-z0-9+/]{4}))?", text)
+    found = _VERSION.match(text)
     if found and (found[1] != "1" or (found[2] and a2b_base64(found[2])[0] > 3)):
         raise NeedsNewerVersion("receipt", "the proof says that it is of a later format, and is not verified", text)
 
