@@ -485,7 +485,7 @@ impl Read<'_, History> {
 }
 
 impl Read<'_, AuthoredHistory> {
-    parameters!(limit cursor);
+    parameters!(limit cursor at);
 }
 
 impl<'a> Read<'a, EntryView> {

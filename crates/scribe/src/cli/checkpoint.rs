@@ -15,26 +15,6 @@ use super::output::{Failure, print_document, say};
 const SIGNING_WAIT: Duration = Duration::from_secs(3);
 const SIGNING_POLL: Duration = Duration::from_millis(50);
 
-/// Print the ledger's public key, with which anyone verifies its proofs
-///
-/// The vkey (verifier key) is one line of text, and no secret. Save it once, and give it to each verifier by another way than
-/// the proofs: a key that comes from a node cannot protect you from that node.
-#[derive(Debug, clap::Args)]
-#[command(after_help = "Example: say once whom you trust
-  $ scribe vkey > ledger.vkey
-  $ export SCRIBE_VKEY=$PWD/ledger.vkey
-  $ scribe verify 7.proof")]
-pub struct VkeyArguments {
-    #[command(flatten)]
-    client: ClientArgs,
-}
-
-impl From<VkeyArguments> for Arguments {
-    fn from(VkeyArguments { client }: VkeyArguments) -> Arguments {
-        Arguments { vkey: None, policy: None, print: What::Vkey, client }
-    }
-}
-
 /// Print the newest signed checkpoint
 ///
 /// A checkpoint is signed by the ledger: it says how many entries there are, and has the hash of them all. Keep one

@@ -52,6 +52,7 @@ mod terminal;
 mod top;
 mod transaction;
 mod verify;
+mod vkey;
 mod watch;
 mod witness;
 
@@ -108,7 +109,7 @@ enum Verb {
     #[command(alias = "receipt")]
     Prove(prove::Arguments),
     Verify(Box<verify::Arguments>),
-    Vkey(checkpoint::VkeyArguments),
+    Vkey(vkey::Arguments),
     Checkpoint(checkpoint::Arguments),
     Policy(policy::Arguments),
     Audit(audit::Arguments),
@@ -226,7 +227,7 @@ async fn run(verb: Verb) -> Result<(), Failure> {
         Verb::Verify(arguments) => verify::run(*arguments),
         Verb::Audit(arguments) => audit::run(arguments).await,
         Verb::Monitor(arguments) => monitor::run(arguments).await,
-        Verb::Vkey(arguments) => checkpoint::run(arguments.into()).await,
+        Verb::Vkey(arguments) => vkey::run(arguments).await,
         Verb::Checkpoint(arguments) => checkpoint::run(arguments).await,
         Verb::Policy(arguments) => policy::run(arguments).await,
         Verb::Convert(arguments) => convert::run(*arguments),

@@ -167,7 +167,7 @@ pub async fn run(mut arguments: Arguments) -> Result<(), Failure> {
         watch = watch.from(from);
     }
     let (watch, end) = match arguments.until_now {
-        true => (watch, keys.end(&client, None).await?),
+        true => (watch.end_at_outage(), keys.end(&client, None).await?),
         false => (watch.patient(), u64::MAX),
     };
     let (mut events, mut seen) = (watch.open_with_erasures().await?, arguments.from.unwrap_or(0));

@@ -1,0 +1,29 @@
+//! `scribe vkey`: prints the ledger's public key.
+
+use super::args::ClientArgs;
+use super::output::Failure;
+
+/// Print the ledger's public key, with which anyone verifies its proofs
+///
+/// The vkey (verifier key) is one line of text, and no secret. Save it once, and give it to each verifier by another way than
+/// the proofs: a key that comes from a node cannot protect you from that node.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example: say once whom you trust
+  $ scribe vkey > ledger.vkey
+  $ export SCRIBE_VKEY=$PWD/ledger.vkey
+  $ scribe verify 7.proof")]
+pub struct Arguments {
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+/// # Errors
+/// The node cannot be reached, or does not know the key yet.
+pub async fn run(Arguments { client }: Arguments) -> Result<(), Failure> {
+    let ledger = client.connect()?.ledger().await?;
+    let vkey = ledger.verifier_keys.first().ok_or_else(|| {
+        Failure::unexpected("the node does not know the ledger's key yet")
+            .hint("`scribe cluster status --wait 1m` waits until it is ready")
+    })?;
+    client.output().print(vkey, &serde_json::json!({ "vkey": vkey }))
+}
