@@ -320,7 +320,8 @@ async fn watch(shared: Arc<Shared>) {
         }
         let urls = shared.urls();
         let url = urls[attempt % urls.len()].clone();
-        if let Ok(mut events) = shared.client(&url).watch().from(next).open().await {
+        let client = shared.client(&url);
+        if let Ok(mut events) = client.watch().from(next).end_at_outage().open().await {
             while let Ok(Some(Ok(event))) = tokio::time::timeout(ATTEMPT, events.next()).await {
                 let (index, due) = (event.index(), next);
                 match event {
