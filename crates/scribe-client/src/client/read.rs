@@ -500,6 +500,13 @@ impl<'a> Read<'a, EntryView> {
 impl<'a> Read<'a, EntryPage> {
     parameters!(limit raw);
 
+    /// Only the entries of this key, or below this name that ends in `/`, have their value, salt and metadata. Then the token
+    /// needs only the rights to read those, and to audit.
+    pub fn values_below(mut self, name: &str) -> Self {
+        self.call.query("values_below", name);
+        self
+    }
+
     /// Also tells which entries are erased. Call it last.
     pub fn with_erasures(self) -> Read<'a, EntryPageWithErasures> {
         self.client.read(self.call)

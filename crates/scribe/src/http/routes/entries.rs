@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::HeaderValue;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::EntryPageWithErasures;
-use scribe_proof::erasure::Erasure;
+use scribe_proof::erasure::{Erasure, Keys};
 use scribe_proof::index::LeafIndex;
 use scribe_proof::leaf::{Leaf, LeafKind, SystemKind};
 
@@ -18,7 +18,7 @@ use crate::http::reply::headers;
 use crate::http::request::caller::{Caller, Needs};
 use crate::http::request::query::{self, Query};
 use crate::limits;
-use crate::node::Entry;
+use crate::node::{Entry, Node};
 
 /// Checks that the caller may read an entry found by its index. The refusal does not name the key.
 fn check_reader(app: &App, caller: &Caller, entry: &Entry) -> Result<(), ApiError> {
@@ -82,6 +82,41 @@ pub(crate) async fn entry(
     Ok(reply)
 }
 
+fn is_of(keys: &Keys, entry: &Entry) -> bool {
+    Leaf::parse(&entry.leaf).is_ok_and(|leaf| keys.has(leaf.key))
+}
+
+/// A page in which other keys have only their leaves. Its length must not tell of their values either. Blocks.
+fn with_values_of(
+    node: &Node,
+    keys: &Keys,
+    from: LeafIndex,
+    limit: usize,
+) -> Result<Vec<Entry>, ApiError> {
+    let mut page = Vec::<Entry>::new();
+    let mut bytes = 0;
+    while page.len() < limit {
+        let next = page.last().map_or(from, |last| last.index.next());
+        let entries = node.entries(next, limit - page.len(), limits::PAGE_BYTES_MAX)?;
+        if entries.is_empty() {
+            break;
+        }
+        for mut entry in entries {
+            if !is_of(keys, &entry) {
+                // The copy frees the buffer that the leaf shares with its value.
+                entry.leaf = Bytes::copy_from_slice(&entry.leaf);
+                entry.private = None;
+            }
+            bytes += entry.private.as_ref().map_or(0, |private| private.value.len());
+            if bytes > limits::PAGE_BYTES_MAX && !page.is_empty() {
+                return Ok(page);
+            }
+            page.push(entry);
+        }
+    }
+    Ok(page)
+}
+
 /// `GET /v1/entries`
 pub(crate) async fn page(
     State(app): State<App>,
@@ -89,9 +124,13 @@ pub(crate) async fn page(
     request: Request,
 ) -> Reply {
     let query = Query::of(&request)?;
-    caller
-        .reads_range(&Bytes::new(), None)
-        .map_err(|error| error.hint("/tile/entries has the leaves, for tokens that may audit"))?;
+    let values_below = query.text("values_below")?;
+    match values_below {
+        Some(name) => caller.check(Needs::Names).and_then(|()| caller.reads_name(name))?,
+        None => caller.reads_range(&Bytes::new(), None).map_err(|error| {
+            error.hint("/tile/entries has the leaves, for tokens that may audit")
+        })?,
+    }
     let from_time_ms = query.time("from_time")?;
     let from = query.number("from")?;
     if from.is_some() && from_time_ms.is_some() {
@@ -119,14 +158,21 @@ pub(crate) async fn page(
     let limit = limit.min(usize::try_from(size.get() - from.get()).unwrap_or(limit));
     let read = |is_checked: bool| {
         let node = app.node.clone();
+        let keys = values_below.map(Keys::of_name);
         app.read_page(move || -> Reply {
-            let mut entries = match limit {
-                0 => Vec::new(),
-                _ => node.entries(from, limit, limits::PAGE_BYTES_MAX)?,
+            let mut entries = match &keys {
+                _ if limit == 0 => Vec::new(),
+                Some(keys) => with_values_of(&node, keys, from, limit)?,
+                None => node.entries(from, limit, limits::PAGE_BYTES_MAX)?,
             };
             // Entries appended after `size` was read do not belong to this page.
             entries.retain(|entry| size.contains(entry.index));
-            entries.iter().filter(|_| is_checked).try_for_each(convert::check_value)?;
+            let needs_value = |entry: &&Entry| keys.as_ref().is_none_or(|keys| is_of(keys, entry));
+            entries
+                .iter()
+                .filter(|_| is_checked)
+                .filter(needs_value)
+                .try_for_each(convert::check_value)?;
             let next = entries.last().map_or(from, |last| last.index.next());
             let view = View { raw, ..View::WHOLE };
             let mut page = EntryPageWithErasures::default();

@@ -139,7 +139,7 @@ pub(crate) const ROUTES: &[RouteSpec] = &[
         status: StatusCode::OK, answer: (JSON, "EntryView") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/entries", id: "entries", summary: "The ledger in order",
         needs: Needs::Read, purpose: Purpose::Read, label: Route::Entries, serve: Some(|| get(entries::page)),
-        query: &["from", "from_time", "limit", "raw", "consistency"], headers: READ_HEADERS, body: None,
+        query: &["from", "from_time", "limit", "raw", "values_below", "consistency"], headers: READ_HEADERS, body: None,
         status: StatusCode::OK, answer: (JSON, "EntryPage") },
     RouteSpec { method: HttpMethod::Get, path: "/v1/watch", id: "watch", summary: "Entries as server-sent events",
         needs: Needs::Read, purpose: Purpose::Read, label: Route::Watch, serve: Some(|| get(watch::watch)),

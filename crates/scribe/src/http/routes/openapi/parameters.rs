@@ -93,6 +93,7 @@ fn describe(operation: &str, name: &str) -> Option<(ValueType, &'static str)> {
         ("until", _) => (Text, "Only before this RFC 3339 time."),
         ("value", _) => (Text, "The text that the field must have."),
         ("values", _) => (Flag, "Includes the values."),
+        ("values_below", _) => (Text, "Only the entries of this key, or below this name that ends in /, have their value, salt and metadata."),
         ("wait", _) => (Choice(&["appended", "published", "archived"]), "Waits for the disks of a majority, for a signed checkpoint, or for the archive."),
         ("whole", _) => (Flag, "Refuses the request if an event would be stored in pieces."),
         ("Content-Encoding", _) => (Choice(&["identity", "gzip", "zstd"]), "How the body is compressed."),
