@@ -176,7 +176,7 @@ func (l *Ledger) ForgetPlanned(ctx context.Context, plan *ForgetPlan, options Fo
 			"leaves values that came after its plan, or left a hold: %d; hint: repeat the call, with a new plan", remains.Left))
 	case remains.Undecided > 0 && !options.KeepUndecided:
 		return stopped("undecided", file, fmt.Sprintf(
-			"leaves versions that could match, but cannot be read: %d; hint: erase them, or set KeepUndecided", remains.Undecided))
+			"leaves versions that the filter cannot rule out: %d; hint: erase them, or set KeepUndecided", remains.Undecided))
 	case file == "":
 		return stopped("nothing_found", "", strings.Join(append([]string{"has found nothing"}, plan.Notes...), "; "))
 	}

@@ -22,20 +22,34 @@ groups:
           description: "The follower {{ $labels.name }} lags by {{ $value | humanizeDuration }}."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribepostgreslags
       - alert: ScribePostgresFinding
-        # A comparison from a timer must not end the alert before a person has seen it.
-        expr: scribe_postgres_new_findings > 0 or delta(scribe_postgres_findings_total[1h]) > 0
+        # A follower of 0.1.2 lacks the first metric, so each of its findings counts.
+        expr: >-
+          scribe_postgres_hidden_change > 0
+          or ((scribe_postgres_new_findings > 0 or delta(scribe_postgres_findings_total[1h]) > 0)
+            unless last_over_time(scribe_postgres_hidden_change[1h]))
         labels: { severity: critical }
         annotations:
-          summary: A change of the database may have passed the ledger by.
+          summary: Someone may have changed the database behind the ledger's back.
           description: "The follower {{ $labels.name }} has recorded a finding."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribepostgresfinding
       - alert: ScribePostgresDiffers
-        expr: scribe_postgres_differing_rows > 0
+        expr: scribe_postgres_differing_rows > 0 unless scribe_postgres_differing_rows == scribe_postgres_dropped_rows
         labels: { severity: critical }
         annotations:
           summary: The tables differ from the ledger.
           description: "In the last comparison of {{ $labels.name }}, {{ $value }} rows differed."
           runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribepostgresdiffers
+      - alert: ScribePostgresNeedsDecision
+        # A comparison from a timer must not end the alert before a person has seen it.
+        expr: >-
+          scribe_postgres_dropped_rows > 0
+          or ((scribe_postgres_new_findings > 0 or delta(scribe_postgres_findings_total[1h]) > 0)
+            and scribe_postgres_hidden_change == 0)
+        labels: { severity: warning }
+        annotations:
+          summary: Work on the database needs an operator's decision.
+          description: "The follower {{ $labels.name }} has recorded a new start, a dropped table or the like."
+          runbook_url: https://github.com/scribe-ledger/scribe-ledger/blob/main/docs/monitoring.md#scribepostgresneedsdecision
       - alert: ScribePostgresUnfollowed
         # A deployment has this long to run `setup` after its migrations.
         expr: scribe_postgres_unfollowed_names > 0

@@ -36,6 +36,23 @@ tests:
       - { series: 'scribe_postgres_differing_rows{job="f",name="shop"}', values: 0 0 1 }
     alert_rule_test: [{ alertname: ScribePostgresDiffers, eval_time: 1m }]
     promql_expr_test: [{ expr: 'count(ALERTS{alertname="ScribePostgresDiffers",alertstate="firing"})', eval_time: 2m, exp_samples: [{ value: 1, labels: '{}' }] }]
+  - name: ScribePostgresNeedsDecision, and no critical alert, unless a change may be hidden
+    interval: 1m
+    input_series:
+      - { series: 'scribe_postgres_new_findings{job="f",name="restored"}', values: 0 0 1 }
+      - { series: 'scribe_postgres_hidden_change{job="f",name="restored"}', values: 0 0 0 }
+      - { series: 'scribe_postgres_differing_rows{job="f",name="dropped"}', values: 0 0 5 }
+      - { series: 'scribe_postgres_dropped_rows{job="f",name="dropped"}', values: 0 0 5 }
+      - { series: 'scribe_postgres_new_findings{job="f",name="hidden"}', values: 0 0 1 }
+      - { series: 'scribe_postgres_hidden_change{job="f",name="hidden"}', values: 0 0 1 }
+    alert_rule_test: [{ alertname: ScribePostgresNeedsDecision, eval_time: 1m }]
+    promql_expr_test:
+      - expr: 'count by (alertname, name) (ALERTS)'
+        eval_time: 2m
+        exp_samples:
+          - { value: 1, labels: '{alertname="ScribePostgresNeedsDecision",name="restored"}' }
+          - { value: 1, labels: '{alertname="ScribePostgresNeedsDecision",name="dropped"}' }
+          - { value: 1, labels: '{alertname="ScribePostgresFinding",name="hidden"}' }
   - name: ScribePostgresUnfollowed, after 15 minutes
     interval: 1m
     input_series:

@@ -211,7 +211,7 @@ async function carryOut(client, given, options, progress) {
   });
   if (left) throw stopped('left', `leaves values that came after its plan, or left a hold: ${left}; hint: repeat the call, with a new plan`, file);
   if (undecided && !keepUndecided) {
-    throw stopped('undecided', `leaves versions that could match, but cannot be read: ${undecided}; hint: erase them, or pass keepUndecided`, file);
+    throw stopped('undecided', `leaves versions that the filter cannot rule out: ${undecided}; hint: erase them, or pass keepUndecided`, file);
   }
   if (!file) throw stopped('nothing_found', ['has found nothing', ...notes].join('; '));
   return { file, values: status.values, held, undecided, notes, partial: status.partial === true, otherPlaces, mayKeepVersions };

@@ -288,7 +288,7 @@ impl OrderVerdict {
         );
         stated.extend((undecided > 0).then(|| {
             format!(
-                "NOT COMPLETE: not erased: {} that could match, but cannot be read",
+                "NOT COMPLETE: not erased: {} that the filter cannot rule out",
                 counted(undecided, "version")
             )
         }));

@@ -70,6 +70,18 @@ impl Positions<'_> {
         Ok(Some(Version { position, index: found.head.index, written_ms: found.head.timestamp_ms }))
     }
 
+    /// The newest one among the first `size` entries that names a commit. After a gap, those of earlier releases name none.
+    async fn last_with_commit(&self, mut size: u64) -> Result<Option<Version>> {
+        loop {
+            match self.at(size).await? {
+                Some(one) if one.position.place.last.is_some() => return Ok(Some(one)),
+                // Each gap is a finding.
+                Some(one) if one.position.place.findings > 0 => size = one.index,
+                _ => return Ok(None),
+            }
+        }
+    }
+
     /// The first one that satisfies `is_late`, and the one before it. Retention erases the oldest, so erased ones count as early.
     async fn split(
         &self,
@@ -136,8 +148,15 @@ impl Positions<'_> {
         let is_later = |one: &Version| {
             one.position.place.last.is_some_and(|last| last.time_us > time.as_microsecond())
         };
-        let (early, late) = self.split(is_later).await?;
-        let Some(early) = early else { return Err(too_early(time)) };
+        let mut end = self.end;
+        let (early, dated, late) = loop {
+            let (early, late) = self.split(|one| one.index >= end || is_later(one)).await?;
+            let Some(early) = early else { return Err(too_early(time)) };
+            match self.last_with_commit(early.index + 1).await? {
+                Some(dated) if is_later(&dated) => end = dated.index,
+                dated => break (early, dated, late),
+            }
+        };
         match &late {
             Some(late) => {
                 let earlier = self.earlier_commits(late, time, say).await?;
@@ -151,15 +170,15 @@ impl Positions<'_> {
             ),
         }
         // Copies may lie between the last commit and the next one. The ledger's time says which had begun.
-        let last = early.position.place.last;
-        let has_last = |one: &Version| {
-            let place = one.position.place;
-            one.index >= early.index || (place.last == last && place.done.is_none())
-        };
-        let committed = match last {
-            Some(_) => self.split(has_last).await?.1.map_or(0, |one| one.index + 1),
-            None => 0,
-        };
+        let mut committed = 0;
+        if let Some(dated) = dated {
+            let time_of = |one: &Version| one.position.place.last.map(|last| last.time_us);
+            let has_last = |one: &Version| {
+                one.index >= dated.index
+                    || (time_of(one) == time_of(&dated) && one.position.place.done.is_none())
+            };
+            committed = self.split(has_last).await?.1.map_or(0, |one| one.index + 1);
+        }
         let is_written_later =
             |one: &Version| i128::from(one.written_ms) > time.as_millisecond().into();
         let written = self.split(is_written_later).await?.0.map_or(0, |one| one.index + 1);
@@ -273,10 +292,7 @@ pub async fn rows(
         }
     }
     if newest.place.findings > 0 {
-        say(&format!(
-            "warning: the follower has {}, so changes may be missing\nhint: `scribe history {name}/findings` has them",
-            counted(newest.place.findings, "finding")
-        ));
+        doubts::warn_of_findings(client, name, table, time, say).await?;
     }
     if table.wants_copy() {
         say("warning: a migration or a repair of this table was not yet recorded then");

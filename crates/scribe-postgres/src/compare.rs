@@ -171,10 +171,9 @@ impl<'a> Comparison<'a> {
         let chosen = &schema.chosen;
         let strays = catalog::strays(&mut self.sql, name, &chosen.names, &chosen.schemas).await?;
         let is_held = |one: &String| {
-            schema
-                .tables
-                .iter()
-                .any(|table| table.is_published() && table.catalog.full_name() == *one)
+            schema.tables.iter().any(|table| {
+                table.is_published() && table.unfit().is_none() && table.catalog.full_name() == *one
+            })
         };
         let names =
             schema.unfollowed(strays).into_iter().map(|one| one.name).filter(|one| !is_held(one));
@@ -183,7 +182,10 @@ impl<'a> Comparison<'a> {
             .iter()
             .filter(|table| table.is_published())
             .flat_map(Table::awaited_secrets);
-        let open: std::collections::BTreeSet<String> = names.chain(secrets.cloned()).collect();
+        let dropped = Self::choose(schema.clone()).into_iter().filter(|table| table.is_dropped);
+        let dropped = dropped.map(|table| table.catalog.full_name());
+        let open: std::collections::BTreeSet<String> =
+            names.chain(secrets.cloned()).chain(dropped).collect();
         let mut items = Vec::new();
         for given in &self.options.give_up {
             let fits = |one: &&String| *one == given || one.ends_with(&format!(".{given}"));
@@ -194,7 +196,7 @@ impl<'a> Comparison<'a> {
                     let open: Vec<&str> = open.iter().map(String::as_str).collect();
                     let open = if open.is_empty() { "none".to_owned() } else { open.join(", ") };
                     return Err(Error::input(format!(
-                        "--give-up must name one table or column that is expected and not followed, found `{given}`"
+                        "--give-up must name one table or column that is dropped, or expected and not followed, found `{given}`"
                     ))
                     .hint(format!("such names are: {}", scribe_proof::readable::line(&open))));
                 }
@@ -344,7 +346,7 @@ impl<'a> Comparison<'a> {
             {
                 let strays =
                     snapshot.strays(name, &merged.chosen.names, &merged.chosen.schemas).await?;
-                let (unfollowed, tables) = (merged.unfollowed(strays), Self::choose(schema)?);
+                let (unfollowed, tables) = (merged.unfollowed(strays), Self::choose(schema));
                 let oids: Vec<u32> = tables.iter().map(|table| table.catalog.oid).collect();
                 match snapshot.hold(&oids, &mut self.sql, name).await {
                     Ok(()) => return Ok((snapshot, cut, tables, unfollowed)),
@@ -361,31 +363,20 @@ impl<'a> Comparison<'a> {
     }
 
     /// The published tables, and the dropped ones, which count as empty.
-    fn choose(schema: Schema) -> Result<Vec<Table>> {
-        let mut tables: Vec<Table> = Vec::new();
-        let (dropped, present): (Vec<_>, Vec<_>) =
+    fn choose(schema: Schema) -> Vec<Table> {
+        let (mut dropped, mut tables): (Vec<_>, Vec<_>) =
             schema.tables.into_iter().partition(|table| table.is_dropped);
-        let mut folders: Vec<String> = present.iter().map(|table| table.folder.clone()).collect();
-        for table in present {
-            match (table.is_published(), table.unfit()) {
-                (true, None) if table.is_readable() => tables.push(table),
-                (true, Some(why)) => {
-                    return Err(Error::input(format!(
-                        "`{}` cannot be compared: {why}",
-                        table.catalog.full_name()
-                    )));
-                }
-                // It is reported as not followed, unless it is given up.
-                _ => {}
-            }
-        }
+        let mut folders: Vec<String> = tables.iter().map(|table| table.folder.clone()).collect();
+        // The others are reported as not followed, unless they are given up.
+        tables.retain(Table::is_readable);
+        dropped.retain(|table| !table.work.is_retired);
         for table in dropped {
             if !folders.contains(&table.folder) {
                 folders.push(table.folder.clone());
                 tables.push(table);
             }
         }
-        Ok(tables)
+        tables
     }
 
     /// The result, and the folders with a difference.
@@ -429,6 +420,8 @@ impl<'a> Comparison<'a> {
         let key = self.name.key(COMPARED);
         let last: Compared = unless_erased(cut.read(&key, cut.after).await)?.unwrap_or_default();
         compared.new_findings = compared.findings.saturating_sub(last.findings);
+        compared.suspects_tampering = compared.differing > compared.dropped
+            || compared.new_findings > cut.position.place.findings_to_decide;
         self.show_findings(&cut, compared.new_findings).await?;
         if compared.differing.max(compared.new_findings).max(compared.unfollowed)
             > self.options.limit
@@ -462,6 +455,13 @@ impl<'a> Comparison<'a> {
         for table in tables {
             let before = compared.differing;
             self.compare_table(table, snapshot, cut, compared).await?;
+            if table.is_dropped && compared.differing > before {
+                compared.dropped += compared.differing - before;
+                (self.say)(&scribe_proof::readable::line(&format!(
+                    "note: the table {0} is gone; `--give-up {0}` accepts that, and keeps its rows in the ledger",
+                    table.catalog.full_name()
+                )));
+            }
             folders.extend((compared.differing > before).then(|| table.folder.clone()));
         }
         Ok(folders)

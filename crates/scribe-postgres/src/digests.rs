@@ -56,14 +56,14 @@ struct Block {
 
 /// The proved values below one prefix. The maps are by the number of a block.
 pub(crate) struct Digests {
-    prefix: Vec<u8>,
+    prefix: String,
     secret: Secret,
     wanted: HashMap<u64, u16>,
     blocks: HashMap<u64, Block>,
     /// The blocks that may make room, the oldest first.
     spare: VecDeque<u64>,
     failures: u8,
-    /// The token may not read all entries.
+    /// The node has refused a block to this token.
     pub is_forbidden: bool,
 }
 
@@ -126,10 +126,17 @@ impl Digests {
     ) -> Result<Vec<Option<Digest>>> {
         let (first, size) = (number * WIDTH, checkpoint.size);
         let count = size.get().saturating_sub(first).min(WIDTH);
-        let (page, proof) = tokio::join!(
-            client.entries(first).limit(count).raw().send(),
-            client.inclusion(LeafIndex::new(first), size)
-        );
+        let request = || client.entries(first).limit(count).raw();
+        let page = async {
+            match request().values_below(&self.prefix).send().await {
+                // An older node gives blocks only to a token that may read all.
+                Err(error) if error.code() == Some(ErrorCode::UnknownParameter) => {
+                    request().send().await
+                }
+                page => page,
+            }
+        };
+        let (page, proof) = tokio::join!(page, client.inclusion(LeafIndex::new(first), size));
         let entries = match page {
             Ok(page) if page.entries.len() as u64 == count => page.entries,
             // Other entries of the block may be the reason, so receipts may still work.
@@ -158,8 +165,9 @@ impl Digests {
 
     /// `None` unless the leaf is of a row, and commits to the entry's value. An erased entry has none.
     fn digest(&self, leaf: &[u8], entry: EntryView) -> Option<Digest> {
-        let is_row =
-            |leaf: &Leaf<'_>| leaf.kind == LeafKind::Put && leaf.key.starts_with(&self.prefix);
+        let is_row = |leaf: &Leaf<'_>| {
+            leaf.kind == LeafKind::Put && leaf.key.starts_with(self.prefix.as_bytes())
+        };
         let (leaf, value) = (Leaf::parse(leaf).ok().filter(is_row)?, entry.value?.into_bytes());
         let salt = from_base64("salt", &entry.salt_base64?).ok()?.try_into().ok()?;
         let content_type = entry.content_type.unwrap_or_default();

@@ -34,19 +34,14 @@ pub fn pgoutput(data: &[u8]) {
     for row in change.old.cells().into_iter().chain(change.new.as_deref()) {
         let field = |at| Field {
             name: format!("c{at}"),
+            number: None,
             aliases: Vec::new(),
             missing: Some(Cell::Null),
             is_kept: true,
             is_migrating: false,
         };
         let (fields, key) = ((0..row.len()).map(field).collect(), (0..row.len().min(2)).collect());
-        let layout = Layout {
-            prefix: "n/s.t/".to_owned(),
-            fields,
-            key,
-            is_deferrable: false,
-            is_partitioned: false,
-        };
+        let layout = Layout { prefix: "n/s.t/".to_owned(), fields, key, ..Layout::default() };
         assert!(layout.key(row).len() <= crate::row::KEY_LENGTH_MAX);
         for length_max in [0, ROW_LENGTH_MAX] {
             assert!(layout.differences(row, &layout.encode(row, length_max).json).is_empty());

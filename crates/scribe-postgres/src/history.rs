@@ -12,6 +12,7 @@ use serde_json::{Map, Value};
 use crate::error::{Error, Result};
 use crate::ledger;
 use crate::position::SCHEMA;
+use crate::row::{FORMER_KEY, NEXT_KEY, escaped};
 use crate::schema::{Schema, Table};
 
 /// Characters of a value in a line for people.
@@ -23,6 +24,8 @@ const SHOWN_MAX: usize = 60;
 pub struct RowVersion {
     /// Its leaf index.
     pub index: u64,
+    /// The key that the row had then.
+    pub key: String,
     /// When the ledger got it, in milliseconds since 1970.
     pub timestamp_ms: u64,
     /// Its `source-operation`; or `erased`; or `tombstone`, if no version says why the row is gone.
@@ -60,6 +63,8 @@ impl fmt::Display for RowVersion {
             ("author", "role"),
             ("origin", "origin"),
             ("migration", "migration of"),
+            ("former-key", "from"),
+            ("next-key", "to"),
         ] {
             if let Some(text) = self.metadata.get(&format!("source-{pair}")) {
                 head += &format!("  {word} {}", Value::from(text.as_str()));
@@ -100,7 +105,7 @@ fn operation(version: &Version) -> &str {
 }
 
 fn is_delete(version: &Version) -> bool {
-    matches!(operation(version), "delete" | "repair-delete")
+    matches!(operation(version), "delete" | "repair-delete" | "move-delete" | "detach")
 }
 
 /// Empty if it has no row.
@@ -221,6 +226,7 @@ fn describe(
     let (operation, metadata) = (operation(version).to_owned(), metadata.clone());
     Some(RowVersion {
         index,
+        key: version.version.key.clone().unwrap_or_default(),
         timestamp_ms,
         operation,
         metadata,
@@ -228,7 +234,55 @@ fn describe(
     })
 }
 
-/// Shows the versions of the row with this key, the newest first, until `show` returns false. Nothing is proved.
+/// Index and kind of each version of a key, the oldest first.
+async fn versions(client: &Client, key: &[u8]) -> Result<Vec<(u64, Kind)>> {
+    let mut request = client.history(key);
+    let mut all = Vec::new();
+    loop {
+        let page = match request.send().await {
+            Err(error) if error.is_not_found() => break,
+            page => page?,
+        };
+        all.extend(page.versions.iter().map(|version| (version.index, version.kind)));
+        let Some(cursor) = page.next else { break };
+        request = client.history(key).cursor(cursor);
+    }
+    all.reverse();
+    Ok(all)
+}
+
+/// The versions that a row had at the key from which this version has moved it, the oldest first. Other rows may have had that
+/// key before and since.
+async fn former_versions(client: &Client, moved: &EntryView) -> Result<Vec<(u64, Kind)>> {
+    let Some(former) = moved.metadata.get(FORMER_KEY) else { return Ok(Vec::new()) };
+    let all = match versions(client, former.as_bytes()).await {
+        // The token may read only this key. The version's own line names the other.
+        Err(error) if error.ledger_code() == Some(ErrorCode::Forbidden) => Vec::new(),
+        all => all?,
+    };
+    let mut rows =
+        Vec::from_iter(all.split(|(_, kind)| *kind == Kind::Delete).filter_map(<[_]>::split_last));
+    rows.sort_by_key(|((last, _), _)| last.abs_diff(moved.index));
+    for ((last, _), earlier) in rows {
+        let last = client.entry(*last).with_erasures().send().await?.version;
+        if last.metadata.get(NEXT_KEY) == moved.key.as_ref() {
+            return Ok(earlier.iter().filter(|(index, _)| *index < moved.index).copied().collect());
+        }
+    }
+    Ok(Vec::new())
+}
+
+/// A table keeps its first name in its keys. Returns the key for one that has today's name instead.
+async fn under_first_name(client: &Client, key: &[u8]) -> Option<String> {
+    let (name, rest) = std::str::from_utf8(key).ok()?.split_once('/')?;
+    let (typed, id) = rest.split_once('/')?;
+    let (schema, _) = ledger::read::<Schema>(client, &format!("{name}/{SCHEMA}")).await.ok()??;
+    let table = schema.tables.iter().rfind(|table| escaped(&table.catalog.full_name()) == typed)?;
+    Some(format!("{name}/{}/{id}", table.folder))
+}
+
+/// Shows the versions of the row with this key, also those under its former keys, the newest first, until `show` returns false.
+/// Nothing is proved.
 ///
 /// # Errors
 /// The ledger cannot be asked, or has no version of the key.
@@ -237,37 +291,41 @@ pub async fn history(
     key: &[u8],
     show: &dyn Fn(&RowVersion) -> bool,
 ) -> Result<()> {
-    let (mut cursor, mut newer) = (None::<String>, None::<Version>);
-    let text = String::from_utf8_lossy(key);
+    let mut text = String::from_utf8_lossy(key).into_owned();
+    let mut own = versions(client, key).await?;
+    if own.is_empty()
+        && let Some(other) = under_first_name(client, key).await
+    {
+        own = versions(client, other.as_bytes()).await?;
+        text = other;
+    }
+    if own.is_empty() {
+        return Err(Error::input(format!("the ledger has no version of {}", show_key(key)))
+            .hint("a row's key is NAME/SCHEMA.TABLE/ID; `scribe postgres status` shows how each table's keys begin"));
+    }
     let mut parts = text.split('/');
     let (name, folder) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
     let mut context = Context { client, name, folder, puts: BTreeMap::new() };
-    loop {
-        let mut request = client.history(key);
-        if let Some(cursor) = &cursor {
-            request = request.cursor(cursor);
+    // The versions that are still to come, the next one last. A row that has returned to a key is listed twice.
+    let mut waiting = own;
+    let mut shown = BTreeSet::new();
+    let mut newer = None::<Version>;
+    while let Some((index, _)) = waiting.pop() {
+        if !shown.insert(index) {
+            continue;
         }
-        let page = request.send().await.map_err(|error| match error.is_not_found() {
-            true => Error::input(format!("the ledger has no version of {}", show_key(key)))
-                .hint("a row's key is NAME/SCHEMA.TABLE/ID; `scribe postgres status` shows how each table's keys begin"),
-            false => error.into(),
-        })?;
-        for listed in &page.versions {
-            let version = client.entry(listed.index).with_erasures().send().await?;
-            if let Some(newer) = &newer
-                && let Some(one) = context.describe(newer, Some(&version)).await?
-                && !show(&one)
-            {
-                return Ok(());
-            }
-            newer = Some(version);
-        }
-        cursor = page.next;
-        if cursor.is_none() {
-            if let Some(first) = newer.and_then(|first| describe(&first, None, None)) {
-                show(&first);
-            }
+        let version = client.entry(index).with_erasures().send().await?;
+        if let Some(newer) = &newer
+            && let Some(one) = context.describe(newer, Some(&version)).await?
+            && !show(&one)
+        {
             return Ok(());
         }
+        waiting.extend(former_versions(client, &version.version).await?);
+        newer = Some(version);
     }
+    if let Some(first) = newer.and_then(|first| describe(&first, None, None)) {
+        show(&first);
+    }
+    Ok(())
 }

@@ -44,7 +44,7 @@ pub(crate) async fn read_at<T: DeserializeOwned>(
 pub(crate) async fn puts(
     client: &Client,
     key: &str,
-    goes_on: impl Fn(u64, u64) -> bool,
+    mut goes_on: impl FnMut(u64, u64) -> bool,
 ) -> Result<Vec<u64>> {
     let (mut request, mut indexes) = (client.history(key), Vec::new());
     loop {

@@ -27,7 +27,7 @@ impl Source<'_> {
         }
     }
 
-    async fn next_page(&mut self) -> Result<Vec<Stored>> {
+    pub(crate) async fn next_page(&mut self) -> Result<Vec<Stored>> {
         match self {
             Source::Proved(rows) => rows.next_page().await,
             Source::Plain { client, keys, listed, values } => {

@@ -63,6 +63,17 @@ pub(crate) struct Place {
     pub done: Option<u64>,
     /// The number of findings so far.
     pub findings: u64,
+    /// How many of the newest findings in a row only need a decision. Zero is always safe.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub findings_to_decide: u64,
+}
+
+impl Place {
+    /// The place where the stream continues after a gap. The last commit keeps only its time, by which `rows` searches.
+    pub(crate) fn after_gap(self, lsn: Lsn) -> Place {
+        let last = self.last.map(|last| Commit { lsn: Lsn(0), transaction: 0, ..last });
+        Place { lsn, last, done: None, ..self }
+    }
 }
 
 /// The value of `NAME/position`, which is the last entry of each of the follower's transactions.
@@ -92,11 +103,23 @@ pub struct Finding {
     pub about: String,
     /// What happened.
     pub message: String,
+    /// An operator's own work explains it, such as a restore or a dropped table. Else someone may have hidden a change.
+    #[serde(default)]
+    pub needs_decision: bool,
 }
 
 impl Finding {
     pub(crate) fn new(kind: &str, about: &str, message: impl Into<String>) -> Finding {
-        Finding { kind: kind.to_owned(), about: about.to_owned(), message: message.into() }
+        Finding {
+            kind: kind.to_owned(),
+            about: about.to_owned(),
+            message: message.into(),
+            needs_decision: false,
+        }
+    }
+
+    pub(crate) fn for_operator(self) -> Finding {
+        Finding { needs_decision: true, ..self }
     }
 }
 
@@ -116,6 +139,12 @@ pub struct Compared {
     pub rows: u64,
     /// The keys that differ.
     pub differing: u64,
+    /// Those of them that are rows of dropped tables.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub dropped: u64,
+    /// A row of an existing table differs, or a new finding needs more than a decision.
+    #[serde(default)]
+    pub suspects_tampering: bool,
     /// The rows of the tables that the ledger has erased. They cannot be compared.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub erased: u64,

@@ -11,10 +11,14 @@ pub(crate) const LONG_KEY: &str = "%sha256/";
 /// Longest JSON of a [`Cell::Hashed`].
 const HASHED_LENGTH: usize = 108;
 
+/// In the metadata of a row's first version at a new key, and of its last version at the former one. `scribe forget` reads them.
+pub(crate) const FORMER_KEY: &str = "source-former-key";
+pub(crate) const NEXT_KEY: &str = "source-next-key";
+
 /// The JSON of a [`Cell::Erased`]. No text of a row has its quotes.
 pub(crate) const ERASED: &str = r#"{"erased":true}"#;
 
-/// Whether a value stands for a row that was erased in a table that its own has replaced. No other lacks its key.
+/// Whether a value stands for a row that was erased at another key. No other lacks its key.
 pub(crate) fn is_stand_in(value: &str) -> bool {
     value.strip_suffix('}').is_some_and(|rest| rest.ends_with(ERASED))
         && serde_json::from_str::<Map<String, Value>>(value).is_ok_and(|row| {
@@ -89,6 +93,8 @@ pub(crate) fn unescaped(part: &str) -> String {
 #[derive(Clone, Debug)]
 pub(crate) struct Field {
     pub name: String,
+    /// `None` if the catalog has never shown the column.
+    pub number: Option<i16>,
     /// Other names of the column, under which older values have it.
     pub aliases: Vec<String>,
     /// What a row from before `ADD COLUMN` has; `None` if that is unknown.
@@ -111,6 +117,14 @@ pub(crate) struct Layout {
     /// Rows may share a key until their transaction commits.
     pub is_deferrable: bool,
     pub is_partitioned: bool,
+    /// Rows may have come or gone with a partition.
+    pub is_repartitioned: bool,
+    /// The database no longer keeps `key` unique.
+    pub is_key_outdated: bool,
+    /// The cells of the key to which the rows will move. Some may be there already.
+    pub next_key: Option<Vec<usize>>,
+    /// A new row goes there also if its `key` is free.
+    pub prefers_next_key: bool,
 }
 
 /// The JSON of a row.
@@ -122,8 +136,35 @@ pub(crate) struct Encoded {
 
 impl Layout {
     pub(crate) fn key(&self, row: &[Cell]) -> String {
+        self.key_of(&self.key, row)
+    }
+
+    /// The key that these cells make. `None` if one of them has no text.
+    pub(crate) fn whole_key(&self, cells: &[usize], row: &[Cell]) -> Option<String> {
+        cells.iter().all(|at| row[*at].text().is_some()).then(|| self.key_of(cells, row))
+    }
+
+    /// The texts of a key's columns. `None` if the key does not spell them.
+    pub(crate) fn key_texts(&self, key: &[u8]) -> Option<Vec<String>> {
+        let id = std::str::from_utf8(key).ok()?.strip_prefix(&self.prefix)?;
+        id.split('/')
+            .map(|part| Some(unescaped(part)).filter(|text| escaped(text) == part))
+            .collect()
+    }
+
+    /// The value of a row that is erased at another key.
+    pub(crate) fn stand_in(&self) -> String {
+        self.encode(&vec![Cell::Erased; self.fields.len()], usize::MAX).json
+    }
+
+    /// As [`Self::decode`], for a row that is written again.
+    pub(crate) fn stored_cells(&self, value: &str) -> Vec<Cell> {
+        self.decode(value).into_iter().map(|cell| cell.unwrap_or(Cell::Unchanged)).collect()
+    }
+
+    fn key_of(&self, cells: &[usize], row: &[Cell]) -> String {
         let mut key = self.prefix.clone();
-        for (number, &at) in self.key.iter().enumerate() {
+        for (number, &at) in cells.iter().enumerate() {
             if number > 0 {
                 key.push('/');
             }
@@ -265,6 +306,7 @@ pub(crate) mod tests {
     pub(crate) fn layout(names: &[&str], key: usize) -> Layout {
         let field = |name: &&str| Field {
             name: (*name).to_owned(),
+            number: None,
             aliases: Vec::new(),
             missing: Some(Cell::Null),
             is_kept: true,
@@ -274,8 +316,7 @@ pub(crate) mod tests {
             prefix: "n/s.t/".to_owned(),
             fields: names.iter().map(field).collect(),
             key: (0..key).collect(),
-            is_deferrable: false,
-            is_partitioned: false,
+            ..Layout::default()
         }
     }
 

@@ -3,8 +3,11 @@
 //! A table is known by its OID, and a column by its number. So both may be renamed, and a row keeps its key.
 
 mod columns;
+mod keys;
+mod lineage;
 mod names;
 mod newcomers;
+mod partitions;
 mod places;
 mod secrets;
 #[cfg(test)]
@@ -21,10 +24,11 @@ use crate::database::catalog::{Catalog, Facts, Found, Publication, Watched};
 use crate::lsn::Lsn;
 use crate::name::Name;
 use crate::position::Finding;
-use crate::row::escaped;
 
-/// The message of a finding.
+/// The messages of two findings.
 pub(crate) const DROPPED: &str = "the table was dropped";
+const REPUBLISHED: &str =
+    "the table was out of the publication, or filtered; changes may be missing";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Schema {
@@ -57,6 +61,8 @@ pub(crate) struct Chosen {
     /// The `lc_monetary` of all values, unless it is `C`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub money: Option<String>,
+    /// False if the follower is of a release that records less about tables.
+    pub has_lineages: bool,
 }
 
 /// What a table still needs, and what tells that. Earlier releases do not record it.
@@ -72,7 +78,7 @@ pub(crate) struct Work {
     /// The stream continues after a gap.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub repairs: bool,
-    /// A copy has begun to move its rows to a new primary key. Until one ends, a row may have either key, or both.
+    /// Its rows move to a new primary key, and cannot be traced. Until a copy ends, a row may have either key, or both.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub moves: bool,
     /// Excluded columns of the table that it replaces, which are not found in this one.
@@ -83,10 +89,10 @@ pub(crate) struct Work {
     pub vanished: Vec<String>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub former_names: BTreeSet<String>,
-    /// Its OID before `--start-again`, until the tables are matched. It only adds secrets. Zero on another system.
+    /// Its OID before `--start-again`, until the tables are matched. Zero on another system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub former_oid: Option<u32>,
-    /// [`Found::files`] when the newest column was seen first.
+    /// One of [`Found::files`] at an earlier read. While that file exists, no statement has rewritten all rows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub files: Option<String>,
     /// The number of each dropped column, and an LSN from which on no commit has it.
@@ -101,7 +107,7 @@ pub(crate) struct Work {
     /// The suspects that the stream may still clear, each with the transaction that altered it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub altered: Vec<(i16, u32)>,
-    /// The folders of the tables whose name it has taken, the oldest first. The command line reads this and the next.
+    /// The folders of the tables whose name it has taken, the oldest first. Erasures read this and the next.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub replaces: Vec<String>,
     /// Its rows have had the keys of another primary key.
@@ -110,6 +116,20 @@ pub(crate) struct Work {
     /// It was dropped while the ledger had rows. That is a finding, unless the stream still deletes them.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub checks_drop: bool,
+    /// With `is_dropped`: it was given up, or has become a partition. Its stored rows stay, and are not compared.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_retired: bool,
+    /// The OIDs of new partitions, until their rows are recorded.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub attached: BTreeSet<u32>,
+    /// The OIDs of former partitions that still exist.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub detached: BTreeSet<u32>,
+    /// The ledger may still have rows of a former partition.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_lost_partition: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_unlogged: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -144,6 +164,9 @@ pub(crate) struct Column {
     /// What else decides the text of its values, such as the labels of an enum.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shape: Option<String>,
+    /// See `FoundColumn::label_stamps`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub label_stamps: Vec<String>,
     /// What rows from before `ADD COLUMN` have. The catalog forgets it at a rewrite.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing: Option<String>,
@@ -160,7 +183,10 @@ impl Schema {
     pub(crate) fn watched(&self) -> Watched {
         let tables = self.tables.iter().filter(|table| !table.is_dropped);
         Watched {
-            oids: tables.map(|table| table.catalog.oid).collect(),
+            oids: tables
+                .flat_map(|table| table.work.detached.iter().chain([&table.catalog.oid]))
+                .copied()
+                .collect(),
             patterns: self.chosen.pending.iter().cloned().collect(),
             money: self.chosen.money.clone(),
         }
@@ -172,7 +198,7 @@ impl Schema {
 
     /// Whether a follower that has recorded `self` knows the tables as `merged` does.
     pub(crate) fn is_current(&self, merged: &Schema) -> bool {
-        if !self.chosen.names.is_empty() || !self.chosen.left_out.is_empty() {
+        if self.chosen.has_lineages {
             return self == merged;
         }
         // The follower is of an earlier release.
@@ -181,7 +207,9 @@ impl Schema {
             for table in &mut tables {
                 table.work = Work::default();
                 for column in &mut table.columns {
-                    (column.shape, column.type_id) = (None, None);
+                    column.shape.take_if(|_| self.chosen.names.is_empty());
+                    column.type_id = None;
+                    column.label_stamps.clear();
                     column.missing.take_if(|_| column.is_excluded);
                 }
             }
@@ -190,81 +218,82 @@ impl Schema {
         released(self) == released(merged)
     }
 
-    /// Forgets the OIDs, which mean nothing in another database. Tables are then matched by name, and copied again.
-    pub(crate) fn start_again(&mut self) {
-        self.remember_names();
-        self.publication = Publication::default();
-        self.chosen.given_up.clear();
-        for table in &mut self.tables {
-            if !table.is_dropped {
-                table.work.former_oid = Some(table.catalog.oid);
-            }
-            (table.is_dropped, table.is_copied, table.catalog.oid) = (true, false, 0);
-            table.catalog.stamp = None;
-        }
-    }
-
-    /// On another system, a table has the former OID of another one by chance.
-    pub(crate) fn forget_former_oids(&mut self) {
-        for oid in self.tables.iter_mut().filter_map(|table| table.work.former_oid.as_mut()) {
-            *oid = 0;
-        }
-    }
-
     /// Records what the catalog says now. Returns the changes that may have hidden changes of rows.
     pub(crate) fn merge(&mut self, catalog: &Catalog, name: &Name) -> Vec<Finding> {
         let mut findings = Vec::new();
         let (old, new) = (&self.publication, &catalog.publication);
-        let mut about_publication =
-            |message: &str| findings.push(Finding::new("publication", &name.slot(), message));
+        let about_publication = |message: &str| Finding::new("publication", &name.slot(), message);
+        let about_table =
+            |folder: &str, message: &str| Finding::new("table", &name.key(folder), message);
         if old.stamp.is_some() && old.stamp != new.stamp {
-            about_publication("the publication was altered or dropped; changes may be missing");
-        }
-        if old.trusts_authors && !new.trusts_authors {
-            about_publication(
-                "each role may write messages into the WAL again; authors are no longer recorded",
-            );
-        }
-        for column in self.exclude_wished(catalog) {
-            about_publication(&format!(
-                "its comment excludes {column}, which the ledger no longer gets"
+            findings.push(about_publication(
+                "the publication was altered or dropped; changes may be missing",
             ));
         }
+        if old.trusts_authors && !new.trusts_authors {
+            let message =
+                "each role may write messages into the WAL again; authors are no longer recorded";
+            findings.push(about_publication(message).for_operator());
+        }
+        for column in self.exclude_wished(catalog) {
+            let message = format!("its comment excludes {column}, which the ledger no longer gets");
+            findings.push(about_publication(&message).for_operator());
+        }
         self.publication = catalog.publication.clone();
+        self.chosen.has_lineages = true;
         self.remember_names();
+        // A table that had become a partition stands alone again, and counts as a new one.
+        for table in self.tables.iter_mut().filter(|table| table.work.is_retired) {
+            if catalog.table(table.catalog.oid).is_some() {
+                table.catalog.oid = 0;
+            }
+        }
+        for folder in self.note_partitions(catalog) {
+            findings.push(about_table(
+                &folder,
+                "a partition was detached, and has come back; changes may be missing",
+            ));
+        }
         let declined = self.decline(catalog);
         self.take_wishes(&catalog.wishes);
+        let mut absorbed = Vec::new();
         for table in self.tables.iter_mut().filter(|table| !table.is_dropped) {
-            let messages = match catalog.table(table.catalog.oid) {
-                Some(found) if declined.contains(&found.facts.oid) => {
+            let oid = table.catalog.oid;
+            let found = catalog.table_or_partition(oid);
+            let messages = match found {
+                Some(found) if declined.contains(&oid) => {
                     let facts = Facts { stamp: None, ..found.facts.clone() };
                     table.is_copied = false;
                     table.update(&Found { facts, ..found.clone() }, &self.exclude)
                 }
                 Some(found) => table.update(found, &self.exclude),
-                None => {
-                    (table.is_dropped, table.catalog.stamp) = (true, None);
-                    vec![DROPPED]
-                }
+                None => Vec::from_iter(table.is_published().then_some(DROPPED)),
             };
-            let about = name.key(&table.folder);
-            findings
-                .extend(messages.into_iter().map(|message| Finding::new("table", &about, message)));
+            if catalog.table(oid).is_none() {
+                absorbed.extend(
+                    (found.is_some() && table.is_published() && table.is_copied).then_some(oid),
+                );
+                table.work.is_retired = found.is_some() || !table.is_published();
+                (table.is_dropped, table.catalog.stamp) = (true, None);
+            }
+            for message in messages {
+                findings.push(Finding {
+                    needs_decision: message != REPUBLISHED,
+                    ..about_table(&table.folder, message)
+                });
+            }
         }
         let known = self.tables.len();
         for found in catalog.tables.iter().filter(|found| found.facts.stamp.is_some()) {
             if self.table(found.facts.oid).is_none() && !declined.contains(&found.facts.oid) {
-                let table = self.new_table(found, catalog);
-                let unfit = table.unfit().map(|why| format!("the table cannot be followed: {why}"));
-                findings.extend(
-                    unfit.map(|message| Finding::new("table", &name.key(&table.folder), message)),
-                );
+                let table = self.new_table(found, catalog, &absorbed);
                 self.tables.push(table);
             }
         }
+        self.link_absorbed(&absorbed);
         for folder in self.exclude_in_heirs(known, catalog) {
             let message = "it inherits an excluded column, which the ledger no longer gets";
-            findings.push(Finding::new("table", &name.key(&folder), message));
+            findings.push(about_table(&folder, message).for_operator());
         }
         self.hold_lookalikes(known);
         self.remember_names();
@@ -272,35 +301,6 @@ impl Schema {
         self.link_replaced();
         self.hold_copies(catalog);
         findings
-    }
-
-    /// A table that was dropped and made again continues the keys and the exclusions of the old one.
-    fn new_table(&self, found: &Found, catalog: &Catalog) -> Table {
-        let plain = escaped(&found.facts.full_name());
-        let is_free = |folder: &str| {
-            self.tables.iter().all(|table| table.is_dropped || table.folder != folder)
-        };
-        let has_its_name = |table: &Table| table.catalog.full_name() == found.facts.full_name();
-        let former = (self.tables.iter().rev())
-            .filter(|table| table.is_dropped && is_free(&table.folder))
-            .filter(|table| has_its_name(table) || table.folder == plain)
-            .min_by_key(|table| !has_its_name(table));
-        let folder = former.map(|table| table.folder.clone()).unwrap_or_else(|| {
-            let numbered = (2..).map(|number| format!("{plain}~{number}"));
-            let mut folders = std::iter::once(plain.clone()).chain(numbered);
-            folders
-                .find(|folder| self.tables.iter().all(|table| table.folder != *folder))
-                .unwrap_or_default()
-        });
-        let mut table = Table { folder, key: found.facts.primary_key.clone(), ..Table::default() };
-        table.update(found, &BTreeSet::new());
-        let first_name = catalog.wishes.tables.get(&found.facts.oid);
-        table
-            .work
-            .former_names
-            .extend(first_name.filter(|name| **name != found.facts.full_name()).cloned());
-        self.inherit_secrets(&mut table, catalog);
-        table
     }
 }
 
@@ -331,15 +331,17 @@ impl Table {
 
     /// Whether each row that differs must be written.
     pub(crate) fn wants_all_rows(&self) -> bool {
-        !self.is_copied
-            || self.key != self.catalog.primary_key
-            || self.work.moves
-            || self.work.repairs
+        !self.is_copied || self.moves_unchecked() || self.work.repairs
     }
 
-    /// Whether a migration may have changed the text of its keys.
-    pub(crate) fn migrates_key(&self) -> bool {
-        self.key.iter().any(|number| self.work.migrating.contains(number))
+    /// Whether all its rows must be compared with the ledger's.
+    pub(crate) fn wants_reading(&self) -> bool {
+        self.wants_all_rows() || self.work.purges || !self.work.migrating.is_empty()
+    }
+
+    /// Whether it is gone, and the catalog does not say what it was like at its end.
+    pub(super) fn has_vanished(&self) -> bool {
+        self.is_dropped && !self.work.is_retired
     }
 
     /// Whether the follower has work that needs the stream at a snapshot.
@@ -349,28 +351,25 @@ impl Table {
 
     pub(crate) fn wants_copy(&self) -> bool {
         self.is_readable()
-            && (self.wants_all_rows() || self.work.purges || !self.work.migrating.is_empty())
+            && (self.wants_reading() || self.has_new_key() || self.is_repartitioned())
     }
 
     fn update(&mut self, found: &Found, exclude: &BTreeSet<String>) -> Vec<&'static str> {
-        let (old, new) = (&self.catalog, &found.facts);
-        let lost_partition =
-            old.partitions.iter().any(|(oid, stamp)| new.partitions.get(oid) != Some(stamp));
+        let new = Facts { primary_key: found.key_after(&self.key), ..found.facts.clone() };
+        // The stream may have put rows at a key that is neither the former nor the newest.
+        self.work.moves |= self.has_new_key() && self.catalog.primary_key != new.primary_key;
+        self.work.has_unlogged = found.has_unlogged;
+        let old = &self.catalog;
         let changes = [
             (
                 old.stamp.is_some() && new.stamp.is_none(),
                 "the table was taken out of the publication",
             ),
-            (
-                new.stamp.is_some() && old.stamp != new.stamp,
-                "the table was out of the publication, or filtered; changes may be missing",
-            ),
+            (new.stamp.is_some() && old.stamp != new.stamp, REPUBLISHED),
             (
                 old.sends_old_rows && !new.sends_old_rows,
                 "REPLICA IDENTITY is no longer FULL; old rows cannot be checked",
             ),
-            (old.primary_key != new.primary_key, "the primary key was changed or dropped"),
-            (lost_partition, "a partition was detached or dropped; changes may be missing"),
         ];
         let is_new = old.oid == 0;
         if !is_new && old.full_name() != new.full_name() {

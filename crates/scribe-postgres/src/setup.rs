@@ -157,11 +157,13 @@ fn refusal(relation: &Relation, why: &str) -> Error {
 /// Returns whether `REPLICA IDENTITY FULL` is safe for the table.
 fn check(relation: &Relation, found: &Found, version: u32, say: Say<'_>) -> Result<bool> {
     let facts = &found.facts;
-    let key = || found.columns.iter().filter(|column| facts.primary_key.contains(&column.number));
+    let numbers = found.key_after(&[]);
+    let key = || found.columns.iter().filter(|column| numbers.contains(&column.number));
     let has_virtual = version >= 18 && found.columns.iter().any(|column| column.generated == "v");
-    if facts.primary_key.is_empty() {
+    // Without a primary key, UPDATE needs REPLICA IDENTITY FULL, which a new partition or a virtual column rules out.
+    if facts.primary_key.is_empty() && (numbers.is_empty() || facts.is_partitioned || has_virtual) {
         return Err(refusal(relation, "it has no primary key").hint(
-            "add one, such as: ADD COLUMN id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY",
+            "add one, such as: ADD COLUMN id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY. Without partitions, a unique index of NOT NULL columns also serves",
         ));
     }
     if key().any(|column| !column.generated.is_empty()) {
@@ -539,6 +541,14 @@ pub async fn setup_with(
             Err(error) if optional.contains(&oid) => {
                 say(&format!(
                     "warning: {error}\nhint: `compare` reports it until --exclude-table names it"
+                ));
+                continue;
+            }
+            // A table that has become unfit must not keep the others from being prepared.
+            Err(error) if facts.stamp.is_some() && catalog.tables.len() > 1 => {
+                say(&format!(
+                    "warning: {error}{}",
+                    error.hint.as_ref().map(|hint| format!("\nhint: {hint}")).unwrap_or_default()
                 ));
                 continue;
             }

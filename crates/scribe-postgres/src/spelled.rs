@@ -89,8 +89,10 @@ impl Spelled for Position {
 
     fn shorten(&self) -> Self::Short {
         let Position { format: _, parts: _, place, since, repaired, database, writer } = self;
-        let (Place { lsn, last, done, findings }, Identity { system, timeline, oid }) =
-            (*place, database.clone());
+        let (
+            Place { lsn, last, done, findings, findings_to_decide: _ },
+            Identity { system, timeline, oid },
+        ) = (*place, database.clone());
         let last = last.map(|Commit { lsn, transaction, time_us }| (lsn, transaction, time_us));
         ((lsn, last, done, findings), *since, *repaired, [system, timeline, oid], writer.clone())
     }
@@ -98,8 +100,10 @@ impl Spelled for Position {
     fn expand(short: Self::Short) -> Position {
         let ((lsn, last, done, findings), since, repaired, [system, timeline, oid], writer) = short;
         let last = last.map(|(lsn, transaction, time_us)| Commit { lsn, transaction, time_us });
-        let (place, database) =
-            (Place { lsn, last, done, findings }, Identity { system, timeline, oid });
+        let (place, database) = (
+            Place { lsn, last, done, findings, findings_to_decide: 0 },
+            Identity { system, timeline, oid },
+        );
         Position { format: FORMAT, parts: Vec::new(), place, since, repaired, database, writer }
     }
 }
@@ -170,6 +174,7 @@ fn shorten_table(table: Table) -> ShortTable {
             names,
             kind: _,
             shape: _,
+            label_stamps: _,
             type_id: _,
             missing: _,
             is_excluded,
@@ -237,7 +242,13 @@ mod tests {
         let [system, timeline, oid] = ["1", "2", "3"].map(|digit| digit.repeat(20));
         let position = Position {
             format: FORMAT,
-            place: Place { lsn: Lsn(u64::MAX), last: Some(last), done: Some(!1), findings: !2 },
+            place: Place {
+                lsn: Lsn(u64::MAX),
+                last: Some(last),
+                done: Some(!1),
+                findings: !2,
+                findings_to_decide: 0,
+            },
             parts: Vec::new(),
             since: Lsn(!3),
             repaired: !4,

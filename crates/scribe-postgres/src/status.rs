@@ -97,6 +97,7 @@ impl fmt::Display for Status {
 
 fn state(table: &Table) -> &'static str {
     match table.unfit() {
+        _ if table.work.is_retired => "given up, or now a partition",
         _ if table.is_dropped => "dropped",
         _ if !table.is_published() => "not in the publication",
         Some(why) => why,

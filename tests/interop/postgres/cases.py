@@ -12,6 +12,7 @@ import test_erasure
 import test_failures
 import test_hidden
 import test_kin
+import test_lineage
 import test_logins
 import test_migrations
 import test_past
@@ -27,7 +28,7 @@ AT_ONCE = 4
 
 def main() -> int:
     modules = [test_failures, test_logins, test_hidden, test_rows, test_migrations]
-    modules += [test_past, test_kin, test_erasure, test_states, test_blocks]
+    modules += [test_past, test_kin, test_erasure, test_states, test_blocks, test_lineage]
     cases: dict[str, Case] = {name: case for one in modules for name, case in vars(one).items() if name.startswith("test_")}
     names = [name for name in cases if not sys.argv[1:] or any(word in name for word in sys.argv[1:])]
     with ExitStack() as shared:

@@ -1,4 +1,4 @@
-"""Random migrations, failovers and hidden changes, also while the follower is down.
+"""Random migrations, partitions, keys, new starts, failovers and hidden changes, also while the follower is down.
 
 The judge reads the tables by name, as an application does, and knows each committed change and each secret. It demands:
 no change is missing without a finding, no secret is stored, no alarm is false, and no pass is false.
@@ -22,6 +22,7 @@ from shops import Ledger, Shop, wait
 
 # A column is known here by its first name. `note` marks each change, and only a hidden change touches `balance`.
 TYPES = {"id": "int PRIMARY KEY", "note": "text", "amount": "numeric", "state": "state", "balance": "int", "password": "text"}
+TYPES["day"] = "int NOT NULL DEFAULT 1"
 
 
 @dataclass
@@ -34,9 +35,15 @@ class Table:
     is_published: bool = True
     is_copied: bool = True
     hides: bool = False
+    # Its primary key is `(id, day)`; and by day, the name of each partition.
+    has_wide_key: bool = False
+    partitions: dict[int, str] = field(default_factory=dict)
 
     def __getitem__(self, column: str) -> str:
         return self.names[column][-1]
+
+    def own_rows(self) -> str:
+        return self.name if self.partitions else f"ONLY {self.name}"
 
 
 class Story:
@@ -64,13 +71,69 @@ class Story:
     def change(self, table: Table) -> None:
         number, choose = next(self.numbers), self.random.choice
         key, note, secret = table["id"], f"'note{number}'", f"'SECRET{number}'"
-        one = f"{key} = (SELECT {choose(['min', 'max'])}({key}) FROM ONLY {table.name})"
+        one = f"{key} = (SELECT {choose(['min', 'max'])}({key}) FROM {table.own_rows()})"
+        day = choose(list(table.partitions) or [1])
         columns = ", ".join(table[column] for column in TYPES)
-        insert = f"INSERT INTO {table.name} ({columns}) VALUES ({number}, {note}, 7, '{self.label}', 0, {secret})"
-        update = f"UPDATE ONLY {table.name} SET {table['note']} = {note}, {table['password']} = {secret} WHERE {one}"
-        self.sql(choose([insert, update, update, f"{insert}; DELETE FROM ONLY {table.name} WHERE {one}"]))
+        insert = f"INSERT INTO {table.name} ({columns}) VALUES ({number}, {note}, 7, '{self.label}', 0, {secret}, {day})"
+        update = f"UPDATE {table.own_rows()} SET {table['note']} = {note}, {table['password']} = {secret} WHERE {one}"
+        self.sql(choose([insert, update, update, f"{insert}; DELETE FROM {table.own_rows()} WHERE {one}"]))
+        self.expect(table, number)
+
+    def expect(self, table: Table, number: int) -> None:
         if table.is_published and table.is_copied:
             self.notes.add(f"note{number}")
+
+    def insert(self, table: Table, into: str, day: int) -> int:
+        """The new row has the id of another, so only the wide key tells them apart."""
+        number, columns = next(self.numbers), ", ".join(table[column] for column in TYPES)
+        values = f"min({table['id']}), 'note{number}', 7, '{self.label}', 0, 'SECRET', {day}"
+        self.sql(f"INSERT INTO {into} ({columns}) SELECT {values} FROM {table.own_rows()}")
+        return number
+
+    def add_day_to_key(self, table: Table) -> None:
+        if self.heirs or table.has_wide_key:
+            return
+        name = self.shop.sql(f"SELECT conname FROM pg_constraint WHERE conrelid = '{table.name}'::regclass AND contype = 'p'")
+        self.sql(f"ALTER TABLE {table.name} DROP CONSTRAINT {name}, ADD PRIMARY KEY ({table['id']}, day)")
+        table.has_wide_key = True
+        self.counts["wider keys"] += 1
+        self.expect(table, self.insert(table, table.name, 2))
+
+    def partition(self, table: Table) -> None:
+        """The table becomes the first partition of a new one, or gets a further partition."""
+        if self.heirs or not table.is_published:
+            return
+        name, day = table.name, next(self.numbers)
+        if not table.partitions:
+            self.add_day_to_key(table)
+            table.partitions[1] = first = f"first{day}"
+            self.sql(f"""BEGIN; ALTER TABLE {name} RENAME TO {first};
+                CREATE TABLE {name} (LIKE {first} INCLUDING ALL) PARTITION BY LIST (day);
+                ALTER TABLE {name} ATTACH PARTITION {first} FOR VALUES IN (1, 2); COMMIT""")
+            self.publish(table)
+            self.counts["tables that became partitions"] += 1
+        self.sql(f"CREATE TABLE part{day} (LIKE {name} INCLUDING DEFAULTS)")
+        if self.random.random() < 0.5:
+            self.insert(table, f"part{day}", day)
+        self.sql(f"ALTER TABLE {name} ATTACH PARTITION part{day} FOR VALUES IN ({day})")
+        table.partitions[day] = f"part{day}"
+        self.counts["partitions that came"] += 1
+        if self.random.random() < 0.5:
+            self.publish(table)
+
+    def remove_partition(self, table: Table) -> None:
+        if len(table.partitions) < 2:
+            self.partition(table)
+            self.change(table)
+        if len(table.partitions) > 1:
+            name = table.partitions.pop(self.random.choice(list(table.partitions)[1:]))
+            detach = f"ALTER TABLE {table.name} DETACH PARTITION {name}"
+            self.sql(self.random.choice([f"DROP TABLE {name}", detach, f"{detach} CONCURRENTLY"]))
+            self.counts["partitions that went"] += 1
+
+    def add_label(self, _: Table) -> None:
+        self.label = f"label{next(self.numbers)}"
+        self.sql(f"ALTER TYPE state ADD VALUE '{self.label}'")
 
     def rename(self, table: Table, column: str) -> None:
         name = f"{column}{next(self.numbers)}"
@@ -101,7 +164,7 @@ class Story:
         self.label = old
 
     def widen_key(self, table: Table) -> None:
-        if self.heirs:
+        if self.heirs or table.has_wide_key:
             return
         alter, name, old = f"ALTER TABLE {table.name}", table["id"], f"small{next(self.numbers)}"
         self.sql(f"""BEGIN; {alter} RENAME {name} TO {old}; {alter} ADD {name} bigint; UPDATE {table.name} SET {name} = {old};
@@ -130,7 +193,7 @@ class Story:
         self.sql(f"ALTER TYPE state RENAME VALUE '{old}' TO '{self.label}'")
 
     def move_key(self, table: Table) -> None:
-        if self.heirs:
+        if self.heirs or table.has_wide_key:
             return
         alter, old, new = f"ALTER TABLE {table.name}", table["id"], f"big{next(self.numbers)}"
         self.sql(f"""{alter} ADD {new} bigint; UPDATE {table.name} SET {new} = {self.random.choice(["", "-"])}{old};
@@ -139,7 +202,7 @@ class Story:
         self.true_findings |= {"the primary key was changed", "lacks the columns of its key"}
 
     def swap_table(self, table: Table) -> None:
-        if self.heirs:
+        if self.heirs or table.partitions:
             return
         name, old = table.name, f"old{next(self.numbers)}"
         self.sql(f"""BEGIN; CREATE TABLE fresh (LIKE {name} INCLUDING ALL); INSERT INTO fresh TABLE {name};
@@ -157,7 +220,7 @@ class Story:
         table.is_published = True
 
     def inherit(self, table: Table) -> None:
-        if table.is_published:
+        if table.is_published and not table.partitions:
             self.heirs.append(f"heir{next(self.numbers)}")
             self.sql(f"CREATE TABLE {self.heirs[-1]} () INHERITS ({table.name})")
 
@@ -204,7 +267,9 @@ class Story:
 
         self.is_down = False
         self.log.append(f"compare {arguments}")
-        return wait("compare meets a follower", compared)[:-1]
+        *lines, last = wait("compare meets a follower", compared)
+        assert self.has_hidden or not last["compared"]["suspects_tampering"], f"a false alarm: {lines}"
+        return lines
 
     def settle(self) -> list[Any]:
         """Compares, judges the result, and names each secret for which a copy waits."""
@@ -245,13 +310,24 @@ class Story:
         latest = {entry["key"]: entry.get("value") for entry in entries if entry["key"].startswith(prefix)}
         stored = {key: json.loads(value) for key, value in latest.items() if value}
         texts = ", ".join(f'{table[column]}::text AS "{column}"' for column in columns)
-        rows = json.loads(self.shop.sql(f"SELECT json_agg(r) FROM (SELECT {texts} FROM ONLY {table.name}) AS r"))
-        assert set(stored) == {prefix + row["id"] for row in rows}, f"a false pass: {stored} for {rows}"
-        for row in (row for row in rows if prefix + row["id"] not in differing):
-            version = stored[prefix + row["id"]]
+        rows = json.loads(self.shop.sql(f"SELECT json_agg(r) FROM (SELECT {texts} FROM {table.own_rows()}) AS r"))
+        rows = {prefix + row["id"] + (f"/{row['day']}" if table.has_wide_key else ""): row for row in rows}
+        assert set(stored) == set(rows), f"a false pass: {stored} for {rows}"
+        for key in set(rows) - differing:
+            row, version = rows[key], stored[key]
             for column, text in row.items():
                 values = [version[name] for name in table.names[column] if name in version] or [table.defaults.get(column)]
                 assert text in values, f"a false pass in {column}: {version} for {row}"
+
+    def check_repairs(self, entries: list[Any]) -> None:
+        """A repair must have a value that the version before it lacks, or lack one."""
+        before: dict[str, Any] = {}
+        for entry in (entry for entry in entries if "/public." in entry["key"]):
+            values = Counter(json.loads(entry.get("value", "{}")).values())
+            if entry.get("metadata", {}).get("source-operation") == "repair":
+                assert values != before.get(entry["key"]), f"a repair of an unchanged row: {entry}"
+                self.counts["repairs"] += 1
+            before[entry["key"]] = values
 
     def play(self) -> None:
         self.begin()
@@ -259,6 +335,7 @@ class Story:
         often += [self.add_column, self.retype, self.rename_label, self.swap_table]
         steps = 2 * often + [self.move_key, self.inherit, self.hide, self.hide, self.lose_slot, self.fail_over, self.fail_over]
         steps += [self.rehash_secret, self.rehash_secret, self.rename_label_and_back, self.widen_key]
+        steps += 2 * [self.add_day_to_key, self.partition, self.remove_partition, self.add_label, self.lose_slot]
         for _ in range(self.random.randint(3, 8)):
             step, table = self.random.choice(steps), self.random.choice(self.tables)
             step(table)
@@ -277,6 +354,7 @@ class Story:
         versions = [json.loads(entry["value"]) for entry in entries if "/public." in entry["key"] and "value" in entry]
         missing = self.notes - {version.get("note") for version in versions}
         assert not missing or "started again" in findings or "lacks the columns" in findings, f"missing: {missing}"
+        self.check_repairs(entries)
         self.counts["changes"] += len(self.notes)
         self.counts["changes missing with a finding"] += len(missing)
 

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable
 from contextlib import ExitStack
 
-from shops import Reply, Shop
+from shops import Reply, Shop, run
 from test_erasure import erase, erased_rows, own_ledger
 
 ROWS = 1200
@@ -47,7 +47,13 @@ def test_blocks_and_receipts_give_the_same_result(stack: ExitStack, shared: Shop
     keys = f"{shop.name}/"
     shop.ledger.token = shop.variables["SCRIBE_TOKEN"] = shop.ledger.admit("a", "--read", keys, "--write", keys, "--audit")
     shop.follow()
-    assert counted() == lines and counts["blocks"] == 1 and counts["receipts"] > ROWS - 20, counts
+    assert counted() == lines and counts["blocks"] == 3 and counts["receipts"] < 100, counts
+    page = shop.ledger.ask(f"/v1/entries?raw=true&values_below={keys}public.t/")["entries"]
+    others = [entry for entry in page if "/public.t/" not in entry.get("key", "")]
+    assert len(others) > 5 and not any(one.get(name) for one in others for name in ("value", "salt_base64", "value_length"))
+    for token, name in (shop.ledger.token, "other/"), (shop.ledger.token, ""), (shop.ledger.admit("c", "--read", keys), keys):
+        url = f"{shop.ledger.url}/v1/entries?values_below={name}"
+        assert '"forbidden"' in run("curl", "-s", "--oauth2-bearer", token, url).stdout
     # The rows that are left are a small share of the entries.
     shop.variables["SCRIBE_TOKEN"] = shop.ledger.admit("b", "--read-all")
     shop.sql("DELETE FROM t WHERE id % 20 > 0")

@@ -98,6 +98,11 @@ def test_tls_passwords_urls_and_variables(stack: ExitStack, shared: Shop) -> Non
     use(postgres, "stranger")
     check(f"sslmode=verify-full {stranger}")
     check(f"sslmode=verify-full {stranger} host=other.test", "not valid for name")
+    # The common name counts unless the certificate has another name of the host's kind.
+    for other, refusal in ("IP:127.0.0.1", ""), ("DNS:other.test", "not valid for name"):
+        certify(home, "mixed", "db.test", f"subjectAltName={other}", signer="ca")
+        use(postgres, "mixed")
+        check(f"sslmode=verify-full {ca}", refusal)
     # The manual's other way makes a certificate of version 1.
     run("openssl", "req", "-new", "-key", "server.key", "-subj", "/CN=db.test", "-out", "first.csr", cwd=home)
     run("openssl", "x509", "-req", "-in", "first.csr", "-CA", "ca.crt", "-CAkey", "ca.key", "-out", "first.crt", cwd=home)

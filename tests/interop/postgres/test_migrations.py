@@ -21,6 +21,7 @@ from test_failures import COUNT, counted, counter
 ORDERS = """CREATE TABLE orders (id int PRIMARY KEY, note text, amount numeric);
     INSERT INTO orders SELECT n, 'new', n * 10.5 FROM generate_series(1, 3) AS n;"""
 USERS = "CREATE TABLE users (id int PRIMARY KEY, name text, password text); INSERT INTO users VALUES (1, 'a', 'hunter');"
+UNCHECKED = "finding: public.orders: the primary key was changed, and its rows could not be checked against their former keys"
 
 
 def orders(shop: Shop, more: str = "") -> None:
@@ -161,7 +162,7 @@ def test_the_key_moves_while_the_follower_is_down(_: ExitStack, shop: Shop) -> N
     shop.sql("""BEGIN; ALTER TABLE orders DROP id; ALTER TABLE orders RENAME big TO id; ALTER TABLE orders ADD PRIMARY KEY (id);
         COMMIT; UPDATE orders SET note = 'paid' WHERE id = 101; DELETE FROM orders WHERE id = 101""")
     shop.follow()
-    assert shop.compare() == ["finding: public.orders: the primary key was changed or dropped"]
+    assert shop.compare() == [UNCHECKED]
     assert shop.history("public.orders/101", "note") == ["copy new", "update paid", "delete paid", "gone"]
 
 
@@ -193,7 +194,7 @@ def test_a_kill_while_the_key_moves_loses_no_change(stack: ExitStack, shop: Shop
     for key in 10, 998:
         assert shop.history(f"public.orders/{key}", "note")[-3:] == ["update paid", "delete paid", "gone"]
     assert shop.history("public.orders/1", "note")[-1] == "insert late"
-    assert lines == ["finding: public.orders: the primary key was changed or dropped"]
+    assert lines == [UNCHECKED]
     # After the move, old rows are checked again.
     shop.sql("ALTER TABLE orders ALTER note TYPE text USING 'hidden'; DELETE FROM orders WHERE big = 1")
     shop.until("it has a finding", lambda: "changed unseen in note" in shop.log.read_text())

@@ -167,7 +167,7 @@ def test_tables_are_added_renamed_and_dropped(_: ExitStack, shop: Shop) -> None:
     shop.same()
     assert shop.history("public.a/1", "n") == ["copy 7", "update 8"] and shop.row("public.a~2/5")
     shop.sql("ALTER TABLE old DROP CONSTRAINT a_pkey, ADD PRIMARY KEY (n); UPDATE old SET n = 9")
-    assert shop.compare() == ["finding: public.a: the primary key was changed or dropped"]
+    shop.same()
     assert shop.row("public.a/9") and not shop.row("public.a/1")
     shop.sql("DROP TABLE old")
     assert shop.compare("--repair") == ["public.a/9   only in the ledger", "finding: public.a: the table was dropped"]
@@ -208,9 +208,10 @@ def test_partitions_come_through_their_root(_: ExitStack, shop: Shop) -> None:
     assert len(shop.row("public.t/12")["large"]) == 16_000
     shop.sql("""CREATE TABLE more (LIKE t); INSERT INTO more VALUES (21);
         ALTER TABLE t ATTACH PARTITION more FOR VALUES FROM (20) TO (30); TRUNCATE high""")
-    assert shop.compare("--repair") == ["public.t/12   only in the ledger", "public.t/21   only in the table"]
+    assert shop.compare("--repair") == ["public.t/12   only in the ledger"]
+    assert shop.history("public.t/21", "id") == ["attach 21"]
     shop.sql("ALTER TABLE t DETACH PARTITION more; ALTER TABLE t ATTACH PARTITION more FOR VALUES FROM (20) TO (30)")
-    assert shop.compare() == ["finding: public.t: a partition was detached or dropped; changes may be missing"]
+    assert shop.compare() == ["finding: public.t: a partition was detached, and has come back; changes may be missing"]
 
 
 def test_large_rows_keep_a_hash(_: ExitStack, shop: Shop) -> None:

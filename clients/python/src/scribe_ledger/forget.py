@@ -290,7 +290,7 @@ def _finish(core: Core, plan: ForgetPlan, status: OrderStatus, timeout: float, k
         why = f"leaves values that came after its plan, or left a hold: {left}; hint: repeat the call, with a new plan"
         raise NotForgotten("left", why, status, file)
     if undecided and not keep_undecided:
-        why = f"leaves versions that could match, but cannot be read: {undecided}; hint: erase them, or pass keep_undecided"
+        why = f"leaves versions that the filter cannot rule out: {undecided}; hint: erase them, or pass keep_undecided"
         raise NotForgotten("undecided", why, status, file)
     if not file:
         raise NotForgotten("nothing_found", "; ".join(("has found nothing", *plan.notes)), status)

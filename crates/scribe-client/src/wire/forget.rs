@@ -116,7 +116,7 @@ pub struct ForgetPlan {
     pub would_delete: u64,
     /// What holds keep.
     pub held: Vec<HeldPart>,
-    /// Versions that could match, but are unreadable or untimed. They stay.
+    /// Versions that could match, but are unreadable or untimed, and those of a matching row of PostgreSQL that name someone else. They stay.
     pub undecided: u64,
     /// The leaf indexes of the first few of those.
     pub first_undecided: Vec<u64>,

@@ -8,9 +8,51 @@ use scribe_client::Client;
 use crate::error::{Error, Result};
 use crate::ledger::{self, Keys, Value, Values};
 use crate::name::Name;
-use crate::position::{COMPARED, Compared, REPAIR};
+use crate::position::{COMPARED, Compared, FINDINGS, Finding, REPAIR};
 use crate::progress::Say;
 use crate::schema::Table;
+
+/// The most findings that are read for one warning.
+const FINDINGS_READ_MAX: usize = 1_000;
+
+/// A finding is about the time since the comparison before it. So only those between the comparisons around `time` count.
+pub(super) async fn warn_of_findings(
+    client: &Client,
+    name: &Name,
+    table: &Table,
+    time: Timestamp,
+    say: Say<'_>,
+) -> Result<()> {
+    let mut start = 0;
+    let is_later = |index, ms: u64| {
+        let is_later = ms.cast_signed() > time.as_millisecond();
+        start = if is_later { 0 } else { index };
+        is_later
+    };
+    let later = ledger::puts(client, &name.key(COMPARED), is_later).await?;
+    // The first later one may have taken its snapshot before that time.
+    let end = later.iter().rev().nth(1).copied().unwrap_or(u64::MAX);
+    let key = name.key(FINDINGS);
+    let indexes = ledger::puts(client, &key, |index, _| index > start).await?;
+    for (number, index) in indexes.into_iter().rev().take_while(|index| *index < end).enumerate() {
+        let is_about_table = |finding: &Finding| {
+            finding.about == name.slot()
+                || format!("{}/", finding.about).starts_with(&table.prefix(name))
+        };
+        if number >= FINDINGS_READ_MAX
+            || ledger::read_at::<Finding>(client, &key, index)
+                .await?
+                .as_ref()
+                .is_none_or(is_about_table)
+        {
+            say(&format!(
+                "warning: the follower has a finding near that time, so changes may be missing\nhint: `scribe get {key} --index {index}` shows it"
+            ));
+            break;
+        }
+    }
+    Ok(())
+}
 
 /// A change that passed the stream by has no time. It lies somewhere before the comparison that found it.
 /// `repaired` is the last request that was done at `time`.

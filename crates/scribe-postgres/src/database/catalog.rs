@@ -26,6 +26,8 @@ pub(crate) struct Catalog {
     /// The server's system identifier, if the role may read it.
     pub system: Option<String>,
     pub tables: Vec<Found>,
+    /// Those that are partitions of a published table. The stream has their changes only as that table's.
+    pub partitions: Vec<Found>,
     /// The columns that the patterns of [`Watched`] and of the wishes mean.
     pub named: Vec<Named>,
     pub seen: Seen,
@@ -136,6 +138,10 @@ impl Catalog {
         self.tables.iter().find(|found| found.facts.oid == oid)
     }
 
+    pub(crate) fn table_or_partition(&self, oid: u32) -> Option<&Found> {
+        self.tables.iter().chain(&self.partitions).find(|found| found.facts.oid == oid)
+    }
+
     pub(crate) fn has_column(&self, pattern: &str) -> bool {
         self.named.iter().any(|column| column.pattern == pattern)
     }
@@ -168,8 +174,12 @@ pub(crate) struct Found {
     #[serde(flatten)]
     pub facts: Facts,
     pub columns: Vec<FoundColumn>,
-    /// A hash of the files of table and partitions. `TRUNCATE` and a rewrite change them.
-    pub files: String,
+    /// The files of the table or of its partitions, the newest partition last. `TRUNCATE` and a rewrite change them.
+    pub files: Vec<String>,
+    /// A partition is unlogged or foreign.
+    pub has_unlogged: bool,
+    /// The unique indexes that can stand for a primary key, the best first.
+    pub unique_keys: Vec<Vec<i16>>,
     pub rows_estimate: u64,
     /// The highest number of a column, also of a dropped one.
     pub width: i16,
@@ -207,6 +217,10 @@ pub(crate) struct FoundColumn {
     /// A hash of the enums and composite types inside its type, and the locale of `money`. It also differs after a
     /// change that was taken back.
     pub shape: Option<String>,
+    /// Of an enum: its labels.
+    pub labels: Vec<String>,
+    /// For each transaction that wrote some of them: the type, `xmin`, and their number. Only a rename changes such a stamp.
+    pub label_stamps: Vec<String>,
     /// Empty, or `s` for stored, or `v` for virtual.
     pub generated: String,
     /// The default that rows from before `ADD COLUMN` have.
@@ -218,6 +232,14 @@ pub(crate) struct FoundColumn {
 impl Facts {
     pub(crate) fn full_name(&self) -> String {
         format!("{}.{}", self.schema, self.name)
+    }
+
+    pub(crate) fn has_partition(&self, oid: u32) -> bool {
+        !self.partitions.is_empty() && self.partitions.contains_key(&oid.to_string())
+    }
+
+    pub(crate) fn partition_oids(&self) -> impl Iterator<Item = u32> {
+        self.partitions.keys().filter_map(|oid| oid.parse().ok())
     }
 }
 
@@ -264,7 +286,14 @@ pub(crate) async fn read(
         SELECT c.oid::int8 AS oid, n.nspname AS schema, c.relname AS name, member.stamp, c.relnatts AS width,
             coalesce(member.is_filtered, false) AS is_filtered, c.relreplident = 'f' AS sends_old_rows,
             coalesce(k.conkey, '{{}}') AS primary_key, coalesce(k.condeferrable, false) AS is_deferrable,
-            c.relkind = 'p' AS is_partitioned, coalesce(tree.partitions, '{{}}') AS partitions, tree.files, tree.rows_estimate,
+            c.relkind = 'p' AS is_partitioned, coalesce(tree.partitions, '{{}}') AS partitions, tree.files, tree.rows_estimate, tree.has_unlogged,
+            (SELECT coalesce(json_agg(numbers ORDER BY has_text, cardinality(numbers), numbers), '[]') FROM pg_index i, LATERAL (
+                    SELECT array_agg(a.attnum ORDER BY place) AS numbers, bool_or(a.attcollation <> 0) AS has_text
+                    FROM unnest(i.indkey::int2[]) WITH ORDINALITY AS part (number, place)
+                    JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = number AND a.attnotnull AND a.attgenerated = ''
+                    WHERE place <= i.indnkeyatts) AS parts
+                WHERE k.oid IS NULL AND i.indrelid = c.oid AND i.indisunique AND i.indisvalid AND i.indimmediate
+                    AND i.indpred IS NULL AND cardinality(numbers) = i.indnkeyatts) AS unique_keys,
             (WITH RECURSIVE above (oid) AS (
                     SELECT inhparent FROM pg_inherits WHERE inhrelid = c.oid
                     UNION SELECT inhparent FROM above JOIN pg_inherits ON inhrelid = above.oid)
@@ -274,6 +303,9 @@ pub(crate) async fn read(
             (SELECT coalesce(json_agg(json_build_object('number', a.attnum, 'name', a.attname,
                     'kind', format_type(a.atttypid, a.atttypmod), 'generated', a.attgenerated,
                     'type_id', ARRAY[a.atttypid::int8, a.atttypmod],
+                    'labels', ARRAY(SELECT enumlabel FROM pg_enum WHERE enumtypid = a.atttypid ORDER BY 1),
+                    'label_stamps', ARRAY(SELECT a.atttypid || '/' || e.xmin::text || '/' || count(*) FROM pg_enum e
+                        WHERE enumtypid = a.atttypid GROUP BY e.xmin::text ORDER BY 1),
                     'altered_by', CASE WHEN age(a.xmin) < age(c.xmin) THEN a.xmin::text::int8 END,
                     'shape', CASE WHEN a.atttypid >= 16384 OR a.atttypid IN ('money'::regtype, 'money[]'::regtype) THEN (
                         WITH RECURSIVE inside (oid) AS (
@@ -297,17 +329,30 @@ pub(crate) async fn read(
         CROSS JOIN LATERAL (
             WITH RECURSIVE part (oid, stamp) AS (
                 SELECT c.oid, NULL::text
-                UNION ALL SELECT i.inhrelid, i.xmin::text FROM part JOIN pg_inherits i ON i.inhparent = part.oid WHERE c.relkind = 'p')
+                UNION ALL SELECT i.inhrelid, i.xmin::text FROM part JOIN pg_inherits i ON i.inhparent = part.oid
+                    WHERE c.relkind = 'p' AND NOT i.inhdetachpending)
             SELECT array_agg(oid) AS oids, json_object_agg(oid, part.stamp) FILTER (WHERE oid <> c.oid) AS partitions,
-                left(encode(sha256(string_agg(relfilenode::text, ',' ORDER BY oid)::bytea), 'hex'), 16) AS files,
+                coalesce(array_agg(relfilenode::text ORDER BY oid) FILTER (WHERE relkind = 'r'), '{{}}') AS files,
+                bool_or(relkind = 'f' OR relkind = 'r' AND relpersistence <> 'p') AS has_unlogged,
                 coalesce(sum(greatest(reltuples, 0)) FILTER (WHERE relkind = 'r'), 0)::int8 AS rows_estimate
             FROM part JOIN pg_class USING (oid)) AS tree
         WHERE c.oid = ANY (ARRAY(SELECT prrelid FROM member) || '{{{also}}}'::oid[]) AND c.relkind IN ('r', 'p')
         ORDER BY n.nspname, c.relname"
     );
-    let tables = connection.records(&sql).await?;
-    let mut catalog =
-        Catalog { publication: found, wishes, comment_stamp, system, tables, named, seen };
+    let all: Vec<Found> = connection.records(&sql).await?;
+    let published = all.iter().filter(|found| found.facts.stamp.is_some());
+    let below: BTreeSet<u32> = published.flat_map(|found| found.facts.partition_oids()).collect();
+    let (partitions, tables) = all.into_iter().partition(|found| below.contains(&found.facts.oid));
+    let mut catalog = Catalog {
+        publication: found,
+        wishes,
+        comment_stamp,
+        system,
+        tables,
+        partitions,
+        named,
+        seen,
+    };
     if catalog.has_moved() {
         catalog.match_by_name(connection).await?;
     }

@@ -170,7 +170,7 @@ impl Connection {
         send(&mut self.wire, |out| frontend::query(&(before + sql), out)).await
     }
 
-    /// `None` after the last row. After an error, the connection is of no use.
+    /// `None` after the last row. After a refusal, one more call reads the rest of the result.
     pub(crate) async fn next_row(&mut self) -> Result<Option<Vec<Cell>>> {
         loop {
             match Body::next(&mut self.wire).await? {

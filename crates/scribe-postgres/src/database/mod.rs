@@ -6,6 +6,7 @@ pub(crate) mod charset;
 pub(crate) mod connection;
 mod frame;
 mod login;
+pub(crate) mod partitions;
 pub(crate) mod pgoutput;
 pub(crate) mod server;
 pub(crate) mod snapshot;

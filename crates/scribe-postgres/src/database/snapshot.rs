@@ -20,7 +20,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(5);
 const WATCH: Duration = Duration::from_secs(1);
 
 pub(crate) struct Snapshot {
-    connection: Connection,
+    pub(super) connection: Connection,
     slot: String,
     money: Option<String>,
     /// The server's process.
@@ -166,12 +166,27 @@ impl Snapshot {
         layout: &Layout,
         is_sorted: bool,
     ) -> Result<()> {
+        self.read_where(facts, layout, "true", is_sorted).await
+    }
+
+    /// As [`Self::read`], for the rows that satisfy a condition in SQL.
+    pub(crate) async fn read_where(
+        &mut self,
+        facts: &Facts,
+        layout: &Layout,
+        condition: &str,
+        is_sorted: bool,
+    ) -> Result<()> {
         let column = |at: usize| match &layout.fields[at] {
             field if field.is_kept => format!("source.{}", identifier(&field.name)),
             _ => "NULL".to_owned(),
         };
         let columns: Vec<String> = (0..layout.fields.len()).map(column).collect();
-        let mut sql = format!("SELECT {} FROM {} AS source", columns.join(", "), source(facts));
+        let mut sql = format!(
+            "SELECT {} FROM {} AS source WHERE {condition}",
+            columns.join(", "),
+            source(facts)
+        );
         if is_sorted {
             // `format` gives the text of the stream. A cast does not, for a boolean or a padded text.
             let part = |at: &usize| {

@@ -13,6 +13,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore};
 use sha2::{Digest as _, Sha256, Sha384, Sha512};
 use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
 
 use crate::error::{Error, Result};
 
@@ -192,7 +193,8 @@ struct Verifier {
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-/// libpq takes the common name if the certificate has no other names.
+/// libpq takes the common name unless the certificate has another name of the host's kind: a DNS name, or an IP address.
+/// It also finds an IP address that is written as a DNS name.
 fn has_common_name(certificate: &X509Certificate<'_>, host: &str) -> bool {
     let fits = |name: &str| match name.strip_prefix("*.") {
         Some(domain) => {
@@ -201,8 +203,18 @@ fn has_common_name(certificate: &X509Certificate<'_>, host: &str) -> bool {
         None => name.eq_ignore_ascii_case(host),
     };
     let common = certificate.subject().iter_common_name().next();
-    matches!(certificate.subject_alternative_name(), Ok(None))
-        && common.is_some_and(|name| name.as_str().is_ok_and(fits))
+    let Ok(extension) = certificate.subject_alternative_name() else { return false };
+    let is_address = host.parse::<std::net::IpAddr>().is_ok();
+    let mut has_own_kind = false;
+    for name in extension.iter().flat_map(|extension| &extension.value.general_names) {
+        match name {
+            GeneralName::DNSName(name) if is_address && *name == host => return true,
+            GeneralName::DNSName(_) => has_own_kind |= !is_address,
+            GeneralName::IPAddress(_) => has_own_kind |= is_address,
+            _ => {}
+        }
+    }
+    !has_own_kind && common.is_some_and(|name| name.as_str().is_ok_and(fits))
 }
 
 impl ServerCertVerifier for Verifier {

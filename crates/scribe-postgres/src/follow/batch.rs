@@ -47,6 +47,14 @@ impl Entry {
         tombstones.chain([Entry::json(name.key(T::KEY), value)]).collect()
     }
 
+    /// Names another key of the same row. Metadata takes no control character, so a key with one gets no link.
+    pub(super) fn with_link(mut self, name: &str, key: &str) -> Entry {
+        if !key.contains(char::is_control) {
+            self.metadata.insert(name.to_owned(), key.to_owned());
+        }
+        self
+    }
+
     /// Says that a migration has changed these columns.
     pub(super) fn mark_migration(&mut self, columns: &[String]) {
         let names = scribe_proof::readable::line(&columns.join(", "));

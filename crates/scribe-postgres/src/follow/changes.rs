@@ -18,7 +18,7 @@ use crate::database::pgoutput::{Change, Old};
 use crate::ledger::Value;
 use crate::lsn::Lsn;
 use crate::position::Finding;
-use crate::row::{Cell, ERASED, Layout, sha256};
+use crate::row::{Cell, ERASED, FORMER_KEY, Layout, NEXT_KEY, sha256};
 
 /// Longest list of rows that wait for one key, in bytes.
 const ASIDE_LENGTH_MAX: usize = 1 << 20;
@@ -113,8 +113,7 @@ impl Origin {
         stored: &str,
         operation: &str,
     ) -> Entry {
-        let cells = layout.decode(stored).into_iter().map(|cell| cell.unwrap_or(Cell::Unchanged));
-        self.row(key, layout, &cells.collect::<Vec<_>>(), operation)
+        self.row(key, layout, &layout.stored_cells(stored), operation)
     }
 }
 
@@ -124,6 +123,8 @@ pub(super) struct RowChange<'a> {
     change: &'a Change,
     old_key: Option<String>,
     new_key: Option<String>,
+    /// The keys of the old and of the new row by [`Layout::next_key`], until [`Self::choose_keys`].
+    next_keys: [Option<String>; 2],
 }
 
 impl<'a> RowChange<'a> {
@@ -159,12 +160,33 @@ impl<'a> RowChange<'a> {
         } else {
             old.filter(|old| !lacks_key(old)).map(|old| layout.key(old))
         };
-        Some(RowChange { layout, change, old_key, new_key })
+        let old = if change.old == Old::SameKey { new } else { old };
+        let next_keys = [old, new].map(|row| layout.whole_key(layout.next_key.as_ref()?, row?));
+        Some(RowChange { layout, change, old_key, new_key, next_keys })
+    }
+
+    /// While a table's rows wait for their move, each is at its former key or at its next one. A row stays where it is, and a
+    /// new one never takes the former key of another.
+    pub(super) fn choose_keys(&mut self, known: &Known) {
+        let [old_next, new_next] = std::mem::take(&mut self.next_keys);
+        let is_taken = |key: &Option<String>| {
+            key.as_ref().is_some_and(|key| value(known, key).is_some() || is_erased(known, key))
+        };
+        if is_taken(&old_next) {
+            self.old_key = old_next;
+        } else if new_next.is_none()
+            || self.old_key == self.new_key
+            || !(self.layout.prefers_next_key || is_taken(&self.new_key))
+        {
+            return;
+        }
+        self.new_key = new_next.or(self.new_key.take());
     }
 
     /// The keys that its steps read.
     pub(super) fn keys(&self) -> Vec<String> {
         let mut keys: Vec<String> = self.old_key.iter().chain(&self.new_key).cloned().collect();
+        keys.extend(self.next_keys.iter().flatten().cloned());
         keys.dedup();
         if self.layout.is_deferrable {
             keys.extend(keys.clone().iter().map(|key| aside_key(self.layout, key)));
@@ -176,8 +198,19 @@ impl<'a> RowChange<'a> {
     /// only its key, but marked as a whole row.
     fn whole_old(&self) -> Option<&'a [Cell]> {
         let Old::Whole(old) = &self.change.old else { return None };
-        let mut others = old.iter().enumerate().filter(|(at, _)| !self.layout.key.contains(at));
+        let mut others = old.iter().enumerate().filter(|(at, _)| {
+            !self
+                .layout
+                .key
+                .iter()
+                .chain(self.layout.next_key.iter().flatten())
+                .any(|key| key == at)
+        });
         (!self.layout.is_partitioned || others.any(|(_, cell)| *cell != Cell::Null)).then_some(old)
+    }
+
+    fn may_lack_row(&self) -> bool {
+        self.layout.moves_keys() || self.layout.is_repartitioned
     }
 
     fn is_old(&self, value: &str) -> bool {
@@ -276,6 +309,9 @@ impl<'a> RowChange<'a> {
             None if self.layout.moves_keys() => {
                 origin.migrated(key.as_str(), self.layout, old, &self.layout.migrating())
             }
+            None if self.layout.is_repartitioned => {
+                origin.row(key.as_str(), self.layout, old, "attach")
+            }
             None => unseen("inserted unseen".to_owned()),
         };
         // Neither the time nor the author of that change is known.
@@ -298,6 +334,12 @@ impl<'a> RowChange<'a> {
                 aside.push(current.to_owned())
             }
             Some(_) if self.layout.moves_keys() => {}
+            Some(_) if displaces && self.layout.is_key_outdated => step.gives_up = true,
+            Some(stored) if displaces && self.layout.is_repartitioned => {
+                let mut last = origin.again(key.as_str(), self.layout, stored, "detach");
+                last.metadata.retain(|name, _| !origin.metadata.contains_key(name));
+                step.entries.extend([last, Entry::tombstone(key.as_str())]);
+            }
             Some(_) if displaces => step.findings.push(Finding::new(
                 "row",
                 key,
@@ -306,7 +348,7 @@ impl<'a> RowChange<'a> {
             None if is_erased(known, key) => {
                 aside.extend((displaces && self.layout.is_deferrable).then(|| self.erased_row(new)))
             }
-            None if !displaces && !self.layout.moves_keys() => step.findings.push(Finding::new(
+            None if !displaces && !self.may_lack_row() => step.findings.push(Finding::new(
                 "row",
                 key,
                 format!("inserted unseen, before {}", origin.commit),
@@ -316,12 +358,12 @@ impl<'a> RowChange<'a> {
         let filled = new.contains(&Cell::Unchanged).then(|| self.filled(new, known));
         let is_update = self.old_key.is_some() || self.change.old.cells().is_some();
         let operation = if is_update { "update" } else { "insert" };
-        step.entries.push(origin.row(
-            key.as_str(),
-            self.layout,
-            filled.as_ref().unwrap_or(new),
-            operation,
-        ));
+        let entry =
+            origin.row(key.as_str(), self.layout, filled.as_ref().unwrap_or(new), operation);
+        step.entries.push(match &self.old_key {
+            Some(former) if former != key => entry.with_link(FORMER_KEY, former),
+            _ => entry,
+        });
         self.set_aside(&mut step, key, aside, known, origin);
         step
     }
@@ -368,12 +410,17 @@ impl<'a> RowChange<'a> {
                 (None, Some(stored)) => {
                     step.entries.push(origin.again(key.as_str(), self.layout, stored, "delete"))
                 }
-                (None, None) if self.layout.moves_keys() => {}
+                (None, None) if self.may_lack_row() => {}
                 (None, None) => step.findings.push(Finding::new(
                     "row",
                     key,
                     format!("inserted unseen, before {}", origin.commit),
                 )),
+            }
+            if let Some(next) = &self.new_key
+                && let Some(last) = step.entries.pop()
+            {
+                step.entries.push(last.with_link(NEXT_KEY, next));
             }
             step.entries.push(Entry::tombstone(key.as_str()));
             step.entries.extend(aside.pop().map(|row| origin.put(key.as_str(), row, "return")));

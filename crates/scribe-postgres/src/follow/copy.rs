@@ -1,28 +1,30 @@
 //! Writes the rows of one table that differ from a snapshot: a first copy, a repair or a migration.
 
-use scribe_client::Client;
-use scribe_client::wire::KEYS_GET_MAX;
-
-use super::batch::{BYTES_MAX, Entry, Metadata};
+use super::batch::{Entry, Metadata};
 use super::changes::{BAD_BYTES, Origin, bad_bytes_warning};
+use super::moves::Mover;
 use super::options::Follower;
+use super::partitions::PartitionRecorder;
+use super::unlisted::Unlisted;
 use super::writer::Writer;
 use crate::database::snapshot::Snapshot;
 use crate::error::Result;
-use crate::ledger::{self, Value, Values};
+use crate::ledger::{self, Value};
 use crate::pairs::{Pair, Pairs, Source};
 use crate::progress::{Progress, counted};
-use crate::row::{Cell, KEY_LENGTH_MAX, Layout};
+use crate::row::{Cell, Layout};
 use crate::schema::Table;
 
 /// Decides what each key gets. Pure.
 struct Plan<'a> {
-    origin: Origin,
+    origin: &'a Origin,
     layout: &'a Layout,
     /// Each difference is written. Else only those of a migration, so that `compare` still finds a hidden change.
     is_whole: bool,
     /// Each row gets a version without the excluded columns, so that all earlier versions can be erased.
     purges: bool,
+    /// A row that only one side has may be at another key on the other.
+    moves_keys: bool,
     operation: &'static str,
 }
 
@@ -31,13 +33,11 @@ impl Plan<'_> {
         let Plan { origin, layout, .. } = self;
         let columns = match value {
             Value::Erased(_) => return None,
-            Value::Absent if self.is_whole => {
-                return Some(origin.row(key, layout, row, self.operation));
+            Value::Absent if self.moves_keys => {
+                return Some(origin.migrated(key, layout, row, &layout.migrating()));
             }
             Value::Absent => {
-                return layout
-                    .moves_keys()
-                    .then(|| origin.migrated(key, layout, row, &layout.migrating()));
+                return self.is_whole.then(|| origin.row(key, layout, row, self.operation));
             }
             Value::Present(value) => (layout.differences(row, value), value),
         };
@@ -56,14 +56,15 @@ impl Plan<'_> {
     fn without_row(&self, key: Vec<u8>, value: &Value<String>) -> Vec<Entry> {
         let Plan { origin, layout, .. } = self;
         match value {
-            Value::Present(value) if !self.is_whole && !layout.moves_keys() => {
+            Value::Present(value) if !self.is_whole && !self.moves_keys => {
                 self.purges.then(|| origin.again(key, layout, value, "copy")).into_iter().collect()
             }
-            _ if !self.is_whole && !layout.moves_keys() => Vec::new(),
+            _ if !self.is_whole && !self.moves_keys => Vec::new(),
             // A tombstone has no metadata, so a last version says what made it.
             Value::Present(value) => {
-                let mut last = origin.again(key.clone(), layout, value, "repair-delete");
-                if layout.moves_keys() {
+                let operation = if self.moves_keys { "move-delete" } else { "repair-delete" };
+                let mut last = origin.again(key.clone(), layout, value, operation);
+                if self.moves_keys {
                     last.mark_migration(&layout.migrating());
                 }
                 vec![last, Entry::tombstone(key)]
@@ -82,15 +83,74 @@ pub(super) async fn copy_rows(
     writer: &mut Writer,
 ) -> Result<()> {
     let Follower { client, name, options, say, .. } = *follower;
-    let (layout, prefix, below) = (table.layout(name), table.prefix(name), writer.tree_size());
+    let moved = table.with_new_key();
+    let mut layout = moved.layout(name);
+    let metadata = Metadata::from([("source-lsn".to_owned(), snapshot.lsn.to_string())]);
+    let origin = &Origin {
+        commit: snapshot.lsn,
+        metadata,
+        row_length_max: options.row_length_max,
+        is_converted: snapshot.converts(),
+    };
+    let estimate = snapshot.rows_estimate(table.catalog.oid);
+    let progress = |doing: &str| Progress::new(say, format!("{doing} {}", table.folder), estimate);
+    let mut partitions = None;
+    if table.is_repartitioned() && !table.is_dropped && !table.wants_all_rows() {
+        let bounds = snapshot.partition_bounds(&table.catalog, &table.work.attached).await?;
+        partitions = Some(PartitionRecorder { client, origin, layout: &layout, bounds });
+    }
+    if table.has_new_key() && !table.is_dropped {
+        let mover = Mover { client, origin, table, layout: &layout };
+        let count = mover.move_rows(snapshot, writer, &mut progress("moving")).await?;
+        say(&format!(
+            "moved {}: {} with their past under a new key",
+            table.folder,
+            counted(count, "row")
+        ));
+    }
+    if let Some(partitions) = partitions {
+        let mut gone = 0;
+        // A row that has left has not moved, so it may have either key.
+        let unmoved = Some(table).filter(|table| table.key.len() != moved.key.len());
+        for keyed in unmoved.into_iter().chain([&moved]).filter(|_| table.work.has_lost_partition) {
+            gone += partitions
+                .record_detached(keyed, snapshot, writer, &mut progress("listing"))
+                .await?;
+        }
+        let unlisted = Unlisted::new(&layout, &table.work.replaces, name);
+        let come = partitions.record_attached(table, unlisted, snapshot, writer).await?;
+        say(&format!(
+            "partitions of {}: {} attached, {} detached",
+            table.folder,
+            counted(come, "row"),
+            counted(gone, "row")
+        ));
+    }
+    if !is_asked && !table.wants_reading() {
+        return Ok(());
+    }
+    if table.moves_unchecked() && !table.is_dropped {
+        layout.key.iter().for_each(|at| layout.fields[*at].is_migrating = true);
+    }
+    write_differences(follower, table, is_asked, (origin, &layout), snapshot, writer).await
+}
+
+/// Reads all rows of both sides.
+async fn write_differences(
+    follower: &Follower<'_>,
+    table: &Table,
+    is_asked: bool,
+    (origin, layout): (&Origin, &Layout),
+    snapshot: &mut Snapshot,
+    writer: &mut Writer,
+) -> Result<()> {
+    let Follower { client, name, options, say, .. } = *follower;
+    let (prefix, below) = (table.prefix(name), writer.tree_size());
     let (lsn, estimate) = (snapshot.lsn, snapshot.rows_estimate(table.catalog.oid));
-    let metadata = Metadata::from([("source-lsn".to_owned(), lsn.to_string())]);
-    let (row_length_max, is_converted) = (options.row_length_max, snapshot.converts());
-    let origin = Origin { commit: lsn, metadata, row_length_max, is_converted };
-    let rows = (!table.is_dropped).then_some((&table.catalog, &layout));
+    let rows = (!table.is_dropped).then_some((&table.catalog, layout));
     let mut pairs = Pairs::new(snapshot, rows, Source::plain(client, &prefix)).await?;
     let is_whole = is_asked || table.wants_all_rows();
-    let has_new_keys = !table.is_copied || table.work.moves;
+    let has_new_keys = !table.is_copied || table.moves_unchecked();
     // A repair that was asked for is marked as one, also in a ledger without rows.
     let is_first = pairs.is_first_copy && has_new_keys;
     let (operation, doing, done) = match is_whole {
@@ -98,19 +158,13 @@ pub(super) async fn copy_rows(
         true => ("repair", "repairing", "repaired"),
         false => ("copy", "migrating", "migrated"),
     };
-    let plan = Plan { origin, layout: &layout, is_whole, purges: table.work.purges, operation };
+    let moves_keys = layout.moves_keys() && !table.traces_move() && !is_first;
+    let plan = Plan { origin, layout, is_whole, moves_keys, purges: table.work.purges, operation };
     let mut progress = Progress::new(say, format!("{doing} {}", table.folder), estimate);
     let (mut written, mut has_bad_bytes) = (0, false);
-    let mut unlisted = ledger::may_have_erasures(client).await?.then(|| {
-        let replaced = table.work.replaces.iter().rev().filter(|_| has_new_keys);
-        let erased = vec![Cell::Erased; layout.fields.len()];
-        Unlisted {
-            prefix_length: prefix.len(),
-            replaced: replaced.map(|folder| name.key(&format!("{folder}/"))).collect(),
-            stand_in: layout.encode(&erased, usize::MAX).json,
-            ..Unlisted::default()
-        }
-    });
+    let replaced = if has_new_keys { &table.work.replaces[..] } else { &[] };
+    let mut unlisted =
+        ledger::may_have_erasures(client).await?.then(|| Unlisted::new(layout, replaced, name));
     while let Some(Pair { key, row, value, .. }) = pairs.next().await? {
         let mut step = match &row {
             Some(row) => {
@@ -160,68 +214,4 @@ pub(super) async fn copy_rows(
         ));
     }
     Ok(())
-}
-
-/// Rows whose keys are not in the ledger's list. An erasure may have deleted them, and then they must stay out.
-#[derive(Default)]
-struct Unlisted {
-    entries: Vec<Entry>,
-    bytes: usize,
-    prefix_length: usize,
-    /// The prefixes of the tables that this one replaces, the newest first.
-    replaced: Vec<String>,
-    /// The value for a row that is erased there.
-    stand_in: String,
-}
-
-impl Unlisted {
-    /// Returns whether it is full.
-    fn push(&mut self, entry: Entry) -> bool {
-        self.bytes += entry.value.as_ref().map_or(0, String::len);
-        self.entries.push(entry);
-        self.entries.len() >= KEYS_GET_MAX || self.bytes > BYTES_MAX
-    }
-
-    /// An erased row must not come back because its table was rebuilt. The newest table that has its key decides.
-    async fn keep_erased(&mut self, client: &Client) -> Result<()> {
-        let (mut open, mut values) = (self.entries.iter_mut().collect::<Vec<_>>(), Values::new());
-        for prefix in &self.replaced {
-            let former =
-                |entry: &Entry| [prefix.as_bytes(), &entry.key[self.prefix_length..]].concat();
-            let mut asked;
-            (asked, open) = open
-                .into_iter()
-                .partition::<Vec<_>, _>(|entry| former(entry).len() <= KEY_LENGTH_MAX);
-            while !asked.is_empty() {
-                let keys: Vec<Vec<u8>> = asked.iter().map(|entry| former(entry)).collect();
-                let found = values.first(client, &keys, None).await?;
-                for (entry, value) in asked.drain(..found.len()).zip(found) {
-                    match value.into_text() {
-                        Value::Erased(_) => entry.value = Some(self.stand_in.clone()),
-                        Value::Absent => open.push(entry),
-                        Value::Present(_) => {}
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Copies those that are not erased, and returns their number.
-    async fn write(&mut self, client: &Client, writer: &mut Writer) -> Result<u64> {
-        self.keep_erased(client).await?;
-        let (mut values, mut written) = (Values::new(), 0);
-        while !self.entries.is_empty() {
-            let keys: Vec<&[u8]> = self.entries.iter().map(|entry| &entry.key[..]).collect();
-            let found = values.first(client, &keys, None).await?;
-            for (entry, value) in self.entries.drain(..found.len()).zip(found) {
-                if !matches!(value, Value::Erased(_)) {
-                    writer.copy(vec![entry]).await?;
-                    written += 1;
-                }
-            }
-        }
-        self.bytes = 0;
-        Ok(written)
-    }
 }

@@ -20,9 +20,14 @@ pub(super) struct Counts {
     pub copied: u64,
     pub uncopied_tables: u64,
     pub findings: u64,
-    /// The findings that the last comparison has shown.
-    pub findings_compared: u64,
+    /// The findings that the last comparison has shown. `None` until that is read.
+    pub findings_compared: Option<u64>,
+    /// See `Place::findings_to_decide`.
+    pub findings_to_decide: u64,
+    /// When this process last made a finding that needs more than a decision.
+    pub suspected_us: Option<i64>,
     pub differing: u64,
+    pub dropped: u64,
 }
 
 impl Counts {
@@ -61,7 +66,11 @@ impl Metrics {
             now_us().saturating_sub(time_us.unwrap_or(self.started_us)).max(0) as f64 / 1e6
         };
         let lag = age(counts.complete_us);
-        let new_findings = counts.findings.saturating_sub(counts.findings_compared);
+        let new_findings =
+            counts.findings_compared.map_or(0, |shown| counts.findings.saturating_sub(shown));
+        // A comparison from a timer must not end the alert before a person has seen it.
+        let is_suspected = new_findings > counts.findings_to_decide
+            || (counts.suspected_us.is_some() && age(counts.suspected_us) < 3_600.0);
         let metrics = [
             (
                 "scribe_postgres_following",
@@ -123,6 +132,16 @@ impl Metrics {
                 "scribe_postgres_differing_rows",
                 "Rows that differed in that comparison",
                 counts.differing as f64,
+            ),
+            (
+                "scribe_postgres_dropped_rows",
+                "Those of them whose table was dropped",
+                counts.dropped as f64,
+            ),
+            (
+                "scribe_postgres_hidden_change",
+                "1 if a finding that is new, or of the last hour, points to a hidden change",
+                f64::from(is_suspected),
             ),
         ];
         let mut text = String::new();

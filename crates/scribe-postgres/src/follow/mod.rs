@@ -16,10 +16,13 @@ mod batch;
 mod changes;
 mod copy;
 pub(crate) mod metrics;
+mod moves;
 pub(crate) mod options;
+mod partitions;
 mod session;
 mod start;
 mod tables;
+mod unlisted;
 mod writer;
 
 use std::time::Duration;

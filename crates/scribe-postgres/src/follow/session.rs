@@ -234,7 +234,9 @@ impl<'a> Session<'a> {
         }
         let (lsn, mut counts) = (self.place().lsn, options.metrics.counts());
         let compared = compared.map(|found| found.0).unwrap_or_default();
-        (counts.findings_compared, counts.differing) = (compared.findings, compared.differing);
+        (counts.findings_compared, counts.differing) =
+            (Some(compared.findings), compared.differing);
+        counts.dropped = compared.dropped;
         counts.kept_bytes = pulse.kept_bytes;
         counts.lag_bytes = pulse.flushed.0.saturating_sub(lsn.0);
         for (end, time_us) in self.sample.take().into_iter().chain([(pulse.flushed, time_us)]) {
@@ -396,14 +398,21 @@ impl<'a> Session<'a> {
     /// Returns false if the change must be tried again, because the schema has changed.
     async fn change(&mut self, change: &Change) -> Result<bool> {
         let layout = self.tables.layout(change.oid);
+        let transaction = self.open.as_ref().ok_or_else(no_transaction)?.commit.transaction;
+        if let Some(layout) = &layout
+            && self.tables.meet_labels(layout, change, transaction, &mut self.writer).await?
+        {
+            return Ok(false);
+        }
         let mut row = layout.as_ref().and_then(|layout| RowChange::new(layout, change));
         for is_first in [true, false] {
             if !self.next_step()? {
                 continue;
             }
             let mut step = Step::default();
-            if let Some(row) = &row {
+            if let Some(row) = &mut row {
                 self.fetch(row.keys()).await?;
+                row.choose_keys(&self.known);
                 step = if is_first {
                     let check = row.check(&self.known, self.origin()?);
                     let open = self.open.as_mut().ok_or_else(no_transaction)?;
@@ -428,7 +437,7 @@ impl<'a> Session<'a> {
             if step.gives_up {
                 (step, row) = (Step::default(), None);
                 self.tables
-                    .give_up(change.oid, "too many rows share a key", &mut self.writer)
+                    .give_up(change.oid, "several rows share a key", &mut self.writer)
                     .await?;
             }
             self.add(step, true).await?;

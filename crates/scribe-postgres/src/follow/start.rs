@@ -165,6 +165,7 @@ pub(super) async fn start(
         Position { format: FORMAT, writer: follower.id.clone(), ..position.unwrap_or_default() };
     let gap = failure.as_ref().map(|why| {
         Finding::new("gap", &name.slot(), format!("started again, changes may be missing: {why}"))
+            .for_operator()
     });
     if let Some(lsn) = resumed {
         failure = None;
@@ -177,7 +178,7 @@ pub(super) async fn start(
             table.work.gone.clear();
             table.work.repairs = table.is_copied;
         }
-        position.place = Place { lsn, last: None, done: None, ..position.place };
+        position.place = position.place.after_gap(lsn);
         (position.since, position.database) = (lsn, database.clone());
     } else if failure.is_some() {
         let is_restored =
@@ -192,7 +193,7 @@ pub(super) async fn start(
     let is_new = failure.is_some() || position.place.lsn == Lsn(0);
     if is_new {
         check_publication(follower, &catalog, &schema)?;
-        position.place = Place { findings: position.place.findings, ..Place::default() };
+        position.place = position.place.after_gap(Lsn(0));
         position.database = database;
     }
     gap.iter().for_each(|gap| (follower.say)(&gap.to_string()));
@@ -241,13 +242,7 @@ pub(super) async fn start(
         let gap = (!is_new).then(|| Finding::new("gap", &name.slot(), message));
         gap.iter().for_each(|gap| (follower.say)(&gap.to_string()));
         writer.saved.since = confirmed;
-        writer
-            .add(
-                Vec::new(),
-                gap.as_slice(),
-                Place { lsn: confirmed, last: None, done: None, ..place },
-            )
-            .await?;
+        writer.add(Vec::new(), gap.as_slice(), place.after_gap(confirmed)).await?;
     }
     // The stream repeats what the slot still has, from the last transaction on. That shows a restored database.
     let expected = writer.batch.place.last.filter(|last| last.lsn >= confirmed);
@@ -360,7 +355,9 @@ fn check_publication(follower: &Follower<'_>, catalog: &Catalog, schema: &Schema
         )
     } else if published.peek().is_none() {
         format!("the publication {publication} names no table")
-    } else if let Some((table, why)) = published.find_map(|table| Some((table, table.unfit()?))) {
+    } else if published.clone().all(|table| table.unfit().is_some())
+        && let Some((table, why)) = published.find_map(|table| Some((table, table.unfit()?)))
+    {
         format!("`{}` cannot be followed: {why}", table.catalog.full_name())
     } else {
         return Ok(());

@@ -1,6 +1,6 @@
 //! Keeps `NAME/schema` up to date, and copies or repairs tables.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -12,12 +12,12 @@ use super::options::Follower;
 use super::writer::Writer;
 use crate::database::catalog::{self, Seen};
 use crate::database::connection::Connection;
-use crate::database::pgoutput::Relation;
+use crate::database::pgoutput::{Change, Relation};
 use crate::database::snapshot::{Snapshot, give_way};
 use crate::error::Result;
 use crate::ledger::{Keys, may_have_erasures};
 use crate::position::{Commit, Finding, GIVE_UP};
-use crate::row::Layout;
+use crate::row::{Cell, Layout};
 use crate::schema::{DROPPED, Schema, Sent, Table, Unfollowed};
 
 /// The schema is written whole. So the tables that are copied within this time share one version of it.
@@ -44,6 +44,10 @@ pub(super) struct Tables<'a> {
     awaited: Option<u32>,
     /// What the log has named.
     unfollowed: Vec<Unfollowed>,
+    /// The table that the stream has described last. It describes a partition directly after its root.
+    last_described: Option<u32>,
+    /// By OID of a table and number of an enum column: the labels at the last read of the catalog.
+    labels: HashMap<u32, BTreeMap<i16, BTreeSet<String>>>,
 }
 
 impl<'a> Tables<'a> {
@@ -57,6 +61,8 @@ impl<'a> Tables<'a> {
             seen: Seen::default(),
             awaited: None,
             unfollowed: Vec::new(),
+            last_described: None,
+            labels: HashMap::new(),
         }
     }
 
@@ -81,6 +87,9 @@ impl<'a> Tables<'a> {
             Some(commit) => drop(self.catch_up(commit.transaction, writer).await?),
             None => self.refresh(writer).await?,
         }
+        if self.meet_partition(oid, writer).await? {
+            return Ok(());
+        }
         let sent = Sent {
             names: columns,
             commit: commit.map_or(writer.batch.place.lsn, |commit| commit.lsn),
@@ -98,7 +107,8 @@ impl<'a> Tables<'a> {
                     scribe_proof::readable::line(&doubtful)
                 );
                 let finding =
-                    Finding::new("table", &self.follower.name.key(&table.folder), message);
+                    Finding::new("table", &self.follower.name.key(&table.folder), message)
+                        .for_operator();
                 (self.follower.say)(&finding.to_string());
                 writer.add(Vec::new(), &[finding], writer.batch.place).await?;
             }
@@ -109,6 +119,53 @@ impl<'a> Tables<'a> {
         let layout = self.bind(oid, &sent);
         self.relations.insert(oid, (sent, layout));
         Ok(())
+    }
+
+    /// Returns whether the stream describes a partition. One that the catalog lacks may have come and gone between two reads.
+    async fn meet_partition(&mut self, oid: u32, writer: &mut Writer) -> Result<bool> {
+        let root = self.last_described.replace(oid);
+        let is_root =
+            |table: &Table| Some(table.catalog.oid) == root && table.catalog.is_partitioned;
+        let Some(at) = self.schema.tables.iter().position(is_root) else { return Ok(false) };
+        let is_partition = self.schema.tables[at].catalog.has_partition(oid);
+        if !is_partition && self.schema.table(oid).is_none() {
+            self.edit(None, writer, |tables| tables[at].work.has_lost_partition = true).await?;
+        }
+        Ok(is_partition)
+    }
+
+    /// A label that was added and renamed between two reads of the catalog shows only in the stream. Returns whether the
+    /// layout may have changed.
+    pub(super) async fn meet_labels(
+        &mut self,
+        layout: &Layout,
+        change: &Change,
+        transaction: u32,
+        writer: &mut Writer,
+    ) -> Result<bool> {
+        let (Some(labels), Some(row)) = (self.labels.get(&change.oid), &change.new) else {
+            return Ok(false);
+        };
+        let mut numbers = BTreeSet::new();
+        for (field, cell) in
+            layout.fields.iter().zip(row).filter(|(field, _)| field.is_kept && !field.is_migrating)
+        {
+            if let (Some(number), Cell::Text(text)) = (field.number, cell)
+                && labels.get(&number).is_some_and(|known| !known.contains(text))
+            {
+                numbers.insert(number);
+            }
+        }
+        if !numbers.is_empty() && !self.catch_up(transaction, writer).await? {
+            let edit = |tables: &mut Vec<Table>| {
+                tables
+                    .iter_mut()
+                    .filter(|table| table.catalog.oid == change.oid)
+                    .for_each(|table| table.migrate(&numbers));
+            };
+            self.edit(None, writer, edit).await?;
+        }
+        Ok(!numbers.is_empty())
     }
 
     /// Records the migrations up to this transaction. Returns false if they were recorded already.
@@ -148,9 +205,19 @@ impl<'a> Tables<'a> {
         }
         // After the catalog: each row with a column that it shows as dropped was committed before this.
         let End { lsn } = self.sql.record("SELECT pg_current_wal_insert_lsn() AS lsn").await?;
-        for table in &mut schema.tables {
-            if let Some(found) = catalog.table(table.catalog.oid) {
-                table.note_gone(found.width, lsn.parse()?);
+        self.labels.clear();
+        for (at, table) in schema.tables.iter_mut().enumerate() {
+            let Some(found) = catalog.table_or_partition(table.catalog.oid) else { continue };
+            table.note_gone(found.width, lsn.parse()?);
+            // A new file alone is no reason to write the schema: each TRUNCATE makes one.
+            for table in [table].into_iter().chain(self.schema.tables.get_mut(at)) {
+                table.work.files = found.files.last().cloned();
+            }
+            for column in found.columns.iter().filter(|column| !column.labels.is_empty()) {
+                self.labels
+                    .entry(found.facts.oid)
+                    .or_default()
+                    .insert(column.number, column.labels.iter().cloned().collect());
             }
         }
         self.seen = catalog.seen;
@@ -179,7 +246,7 @@ impl<'a> Tables<'a> {
         while let Some(at) = self.schema.tables.iter().position(|table| table.work.checks_drop) {
             let key = self.follower.name.key(&self.schema.tables[at].folder);
             let was_empty = self.is_gone(&key, &self.schema) && !self.has_rows(&key).await?;
-            let finding = (!was_empty).then(|| Finding::new("table", &key, DROPPED));
+            let finding = (!was_empty).then(|| Finding::new("table", &key, DROPPED).for_operator());
             self.edit(finding, writer, |tables| tables[at].work.checks_drop = false).await?;
         }
         Ok(())
@@ -223,9 +290,11 @@ impl<'a> Tables<'a> {
         let Follower { client, name, say, .. } = *self.follower;
         for table in schema.tables.iter().filter(|table| !table.is_dropped) {
             let has_moved = self.schema.table(table.catalog.oid).is_some_and(|old| {
-                old.key != table.key
+                (table.has_new_key() && table.moves_unchecked() && !old.moves_unchecked())
                     || (table.migrates_key() && !old.migrates_key())
-                    || (old.is_copied && old.work.replaces != table.work.replaces)
+                    || (old.is_copied
+                        && !table.is_repartitioned()
+                        && old.work.replaces != table.work.replaces)
             });
             if has_moved && may_have_erasures(client).await? {
                 say(&format!(
@@ -288,7 +357,8 @@ impl<'a> Tables<'a> {
             "table",
             &about,
             format!("{why}; changes are missing until the table is copied again"),
-        );
+        )
+        .for_operator();
         let edit = |tables: &mut Vec<Table>| {
             tables
                 .iter_mut()
@@ -330,7 +400,7 @@ impl<'a> Tables<'a> {
         let name = self.follower.name;
         self.refresh(writer).await?;
         self.give_up_names(writer).await?;
-        let mut wanted = self.wanted();
+        let wanted = self.wanted();
         // The snapshot must know each table as the schema does. Else the stream would not have all its later changes.
         let mut as_of_snapshot = self.schema.clone();
         as_of_snapshot.merge(&snapshot.catalog, name);
@@ -348,14 +418,6 @@ impl<'a> Tables<'a> {
             Err(error) if error.may_pass() => return Ok(false),
             held => held?,
         }
-        for table in wanted.iter_mut().filter(|table| !table.is_dropped) {
-            table.work.was_rekeyed |= table.migrates_key()
-                || (!table.key.is_empty() && table.key != table.catalog.primary_key);
-            // Crash during the copy: the table's changes still apply, under the new keys.
-            table.work.moves |= table.is_copied && table.key != table.catalog.primary_key;
-            (table.key, table.was_deferrable) =
-                (table.catalog.primary_key.clone(), table.catalog.is_deferrable);
-        }
         let edit = |tables: &mut Vec<Table>| {
             for table in wanted.iter().filter(|table| !table.is_dropped) {
                 // The stream is past the end of each former table with these keys.
@@ -363,7 +425,7 @@ impl<'a> Tables<'a> {
                 tables
                     .iter_mut()
                     .filter(|other| other.folder == table.folder)
-                    .for_each(|other| *other = table.clone());
+                    .for_each(Table::begin_copy);
             }
         };
         self.edit(None, writer, edit).await?;
@@ -390,7 +452,19 @@ impl<'a> Tables<'a> {
         for (at, table) in wanted.iter().enumerate() {
             // Crash here: the tables of this group still want their copy, or the request is still open. The next
             // follower takes a new snapshot, and writes only the rows that differ.
+            let key = self.follower.name.key(&table.folder);
+            let is_unchecked = table.is_copied
+                && !table.is_dropped
+                && table.moves_unchecked()
+                && self.has_rows(&key).await?;
             copy_rows(self.follower, table, self.is_asked(table), snapshot, writer).await?;
+            if is_unchecked {
+                let message = "the primary key was changed, and its rows could not be checked against their former keys";
+                let finding = Finding::new("table", &key, message).for_operator();
+                (self.follower.say)(&finding.to_string());
+                writer.add(Vec::new(), &[finding], writer.batch.place).await?;
+                writer.flush_all().await?;
+            }
             if at + 1 < wanted.len() && since.elapsed() < GROUP {
                 continue;
             }
@@ -400,8 +474,7 @@ impl<'a> Tables<'a> {
             let edit = |tables: &mut Vec<Table>| {
                 tables.retain(|table| !table.is_dropped || !is_done(table));
                 for table in tables.iter_mut().filter(|table| is_done(table)) {
-                    (table.is_copied, table.work.purges, table.work.repairs) = (true, false, false);
-                    table.work.moves = false;
+                    table.end_copy();
                     match reshaped.get(&table.catalog.oid) {
                         // Some rows have the new text already, and some were left because of it.
                         Some(columns) => table.migrate(columns),

@@ -6,7 +6,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::batch::{Batch, Cutting, Entry};
-use super::metrics::Metrics;
+use super::metrics::{Metrics, now_us};
 use crate::error::{Error, Result};
 use crate::name::Name;
 use crate::position::{FINDINGS, Finding, POSITION, Place, Position};
@@ -60,6 +60,14 @@ impl Writer {
     ) -> Result<()> {
         step.extend(findings.iter().map(|finding| Entry::json(self.name.key(FINDINGS), finding)));
         place.findings += findings.len() as u64;
+        for finding in findings {
+            if finding.needs_decision {
+                place.findings_to_decide += 1;
+            } else {
+                place.findings_to_decide = 0;
+                self.metrics.counts().suspected_us = Some(now_us());
+            }
+        }
         while !self.batch.has_room(&step) {
             self.flush().await?;
         }
@@ -88,6 +96,7 @@ impl Writer {
         (self.saved, self.saved_at) = (position, Instant::now());
         let mut counts = self.metrics.counts();
         counts.findings = place.findings;
+        counts.findings_to_decide = place.findings_to_decide;
         if let Some(last) = place.last {
             counts.complete_up_to(last.time_us);
         }

@@ -11,13 +11,23 @@ use crate::database::catalog::{Found, FoundColumn, MONEY};
 use crate::name::Name;
 use crate::row::{Cell, Field, Layout};
 
-/// Whether each value has the same text in both types. Then a value that differs was changed.
-fn keeps_text(old: &str, new: &str) -> bool {
-    let is_integer = |kind| ["smallint", "integer", "bigint"].contains(&kind);
-    let is_text = |kind: &str| {
-        kind == "text" || (kind.starts_with("character varying") && !kind.ends_with("[]"))
+/// Whether each value of the old type has the same text in the new one. Then a value that differs was changed. A type is
+/// its OID and its modifier, which is -1 without a limit.
+fn keeps_text((old, old_limit): (u32, i32), (new, new_limit): (u32, i32)) -> bool {
+    const NUMERIC: u32 = 1_700;
+    /// `time` and `timestamp`, with and without a zone, and `bit varying`.
+    const WITH_PRECISION: [u32; 5] = [1_083, 1_114, 1_184, 1_266, 1_562];
+    /// The integers; `text` and `varchar`; and the arrays of each.
+    const FAMILIES: [&[u32]; 4] =
+        [&[20, 21, 23], &[25, 1_043], &[1_005, 1_007, 1_016], &[1_009, 1_015]];
+    let scale = |limit: i32| (limit >= 0).then(|| (limit - 4) & 0xffff);
+    let is_wider = match old {
+        NUMERIC => new_limit < 0 || scale(old_limit) == scale(new_limit),
+        _ if WITH_PRECISION.contains(&old) => new_limit < 0 || (0..=new_limit).contains(&old_limit),
+        _ => old_limit == new_limit,
     };
-    old == new || (is_integer(old) && is_integer(new)) || (is_text(old) && is_text(new))
+    (old == new && is_wider)
+        || FAMILIES.iter().any(|oids| oids.contains(&old) && oids.contains(&new))
 }
 
 impl Column {
@@ -32,9 +42,19 @@ impl Column {
             (None, new) => new.as_ref().is_some_and(|new| new.contains(MONEY)),
             (old, new) => old != new,
         };
+        let has_all_labels = !self.label_stamps.is_empty()
+            && self.label_stamps.iter().all(|stamp| found.label_stamps.contains(stamp));
         let was_left_out = self.is_generated && found.generated.is_empty();
         was_left_out
-            || (!self.kind.is_empty() && (is_reshaped || !keeps_text(&self.kind, &found.kind)))
+            || self.is_retyped(found)
+            || (!self.kind.is_empty() && is_reshaped && !has_all_labels)
+    }
+
+    /// Whether it has another type now, in which its values may have another text.
+    pub(super) fn is_retyped(&self, found: &FoundColumn) -> bool {
+        !self.kind.is_empty()
+            && self.kind != found.kind
+            && !self.type_id.is_some_and(|old| keeps_text(old, found.type_id))
     }
 }
 
@@ -43,7 +63,7 @@ impl Table {
     pub(super) fn update_columns(&mut self, found: &Found) {
         let (mut migrating, mut named) = (BTreeSet::new(), Vec::new());
         // A rewrite fills a new column, and makes the catalog forget its default.
-        let is_rewritten = self.work.files.as_ref() != Some(&found.files);
+        let is_rewritten = self.work.files.as_ref().is_none_or(|file| !found.files.contains(file));
         for column in &mut self.columns {
             column.is_dropped = found.columns.iter().all(|found| found.number != column.number);
         }
@@ -53,7 +73,7 @@ impl Table {
             let is_new = self.columns.get(at).is_none_or(|column| column.number != new.number);
             if is_new {
                 self.columns.insert(at, Column { number: new.number, ..Column::default() });
-                self.work.files = Some(found.files.clone());
+                self.work.files = found.files.last().cloned();
             }
             // A column before it came and went unseen, perhaps with the same name.
             follows_gap |= is_new
@@ -73,6 +93,7 @@ impl Table {
             column.kind.clone_from(&new.kind);
             column.type_id = Some(new.type_id);
             column.shape.clone_from(&new.shape);
+            column.label_stamps.clone_from(&new.label_stamps);
             column.missing = new.missing.clone().or(column.missing.take());
             if column.is_generated && new.generated.is_empty() {
                 self.work.once_generated.insert(new.number);
@@ -139,12 +160,8 @@ impl Table {
 
     /// The columns that had another type in the stream than they have now, as before a migration was taken back.
     fn retyped(places: &[Place<'_>], types: &[(u32, i32)]) -> BTreeSet<i16> {
-        // The OIDs of the integers, and those of `text` and `varchar`. See `keeps_text`.
-        let families: [&[u32]; 2] = [&[20, 21, 23], &[25, 1_043]];
-        let differs = |now: (u32, i32), then: (u32, i32)| {
-            now != then
-                && !families.iter().any(|oids| oids.contains(&now.0) && oids.contains(&then.0))
-        };
+        // The type of that time may itself have been a migration, so a wider type of today is not enough.
+        let differs = |now, then| !keeps_text(then, now) || !keeps_text(now, then);
         let pairs = places.iter().map(|place| place.column).zip(types);
         pairs
             .filter_map(|(column, then)| differs(column?.type_id?, *then).then_some(column?.number))
@@ -172,7 +189,8 @@ impl Table {
         name: &Name,
     ) -> Option<Layout> {
         let mut layout = self.lay_out(&sent.names, &self.place(sent, patterns), name)?;
-        layout.fields.iter_mut().for_each(|field| field.is_migrating |= self.work.moves);
+        let is_unchecked = self.moves_unchecked();
+        layout.fields.iter_mut().for_each(|field| field.is_migrating |= is_unchecked);
         Some(layout)
     }
 
@@ -187,9 +205,9 @@ impl Table {
         let key_of = |numbers: &[i16]| numbers.iter().map(place).collect::<Option<Vec<_>>>();
         // Once the column of the old key is dropped, the new key serves until the rows have moved.
         let new_key = || key_of(&self.catalog.primary_key).filter(|_| self.unfit().is_none());
-        let is_rekeyed = self.key != self.catalog.primary_key && self.unfit().is_none();
         let field = |((name, column), may_be_secret): ((&String, &Option<&Column>), &bool)| Field {
             name: name.clone(),
+            number: column.map(|column| column.number),
             aliases: column
                 .iter()
                 .flat_map(|column| &column.names)
@@ -199,8 +217,7 @@ impl Table {
             missing: column.map(|column| column.missing.clone().map_or(Cell::Null, Cell::Text)),
             is_kept: !may_be_secret && column.is_none_or(Column::is_kept),
             // The catalog no longer says what became of an unknown column, or of a dropped column or table.
-            is_migrating: is_rekeyed
-                || self.is_dropped
+            is_migrating: self.has_vanished()
                 || column
                     .is_none_or(|one| one.is_dropped || self.work.migrating.contains(&one.number)),
         };
@@ -210,6 +227,10 @@ impl Table {
             key: key_of(&self.key).or_else(new_key)?,
             is_deferrable: self.was_deferrable,
             is_partitioned: self.catalog.is_partitioned,
+            is_repartitioned: self.is_repartitioned(),
+            is_key_outdated: self.key != self.catalog.primary_key,
+            next_key: new_key().filter(|_| self.traces_move() && !self.may_keys_collide()),
+            prefers_next_key: self.prefers_new_key(),
         })
     }
 }

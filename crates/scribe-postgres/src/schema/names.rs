@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::{Column, Schema, Table};
+use super::{Chosen, Column, Schema, Table};
 use crate::database::catalog::{Catalog, Stray, Wishes};
 use crate::row::{escaped, unescaped};
 
@@ -22,6 +22,13 @@ impl fmt::Display for Unfollowed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let line = format!("{}   not followed: {}", self.name, self.reason);
         f.write_str(&scribe_proof::readable::line(&line))
+    }
+}
+
+impl Chosen {
+    /// The database's administrator can add to `left_out`, but cannot take from `names`.
+    fn has_given_up(&self, name: &str) -> bool {
+        self.left_out.contains(name) && !self.names.contains(name)
     }
 }
 
@@ -81,6 +88,9 @@ impl Schema {
         // Earlier releases recorded no names. The folder is the name that the user chose then.
         let is_first = self.chosen.names.is_empty();
         for table in self.tables.iter().filter(|table| table.is_published()) {
+            if table.unfit().is_some() && self.chosen.has_given_up(&table.catalog.full_name()) {
+                continue;
+            }
             let first = Some(unescaped(&table.folder)).filter(|_| is_first);
             self.chosen.names.extend(first.filter(|name| !self.chosen.left_out.contains(name)));
             self.chosen.left_out.remove(&table.catalog.full_name());
@@ -104,13 +114,14 @@ impl Schema {
         for table in &mut self.tables {
             table.work.lost.retain(|column| column != name);
             table.acquit(name);
+            table.work.is_retired |= table.is_dropped && table.catalog.full_name() == name;
         }
     }
 
     /// All that is expected and not followed. `strays` are the database's candidates.
     pub(crate) fn unfollowed(&self, strays: Vec<Stray>) -> Vec<Unfollowed> {
         let mut all = Vec::new();
-        for Stray { name, parent, is_table, .. } in strays {
+        for Stray { oid, name, parent, is_table } in strays {
             let reason = match parent {
                 _ if self.chosen.names.contains(&name) && is_table => {
                     "a followed table had this name, and this one is not in the publication"
@@ -120,7 +131,7 @@ impl Schema {
                     "a followed table had this name, which is now a view or a foreign table"
                         .to_owned()
                 }
-                _ if self.chosen.left_out.contains(&name) => continue,
+                _ if self.chosen.left_out.contains(&name) || self.is_detached(oid) => continue,
                 Some(parent) => format!("it inherits from {parent}, whose SELECT shows its rows"),
                 None => "it is in a schema that setup has named".to_owned(),
             };
@@ -128,7 +139,17 @@ impl Schema {
         }
         for table in self.tables.iter().filter(|table| table.is_published()) {
             let name = table.catalog.full_name();
-            all.extend(table.why_held().map(|reason| Unfollowed { name: name.clone(), reason }));
+            let unfit = table.unfit().filter(|_| !self.chosen.has_given_up(&name));
+            let unlogged = "a partition is unlogged or foreign, so its changes are not in the WAL; set it LOGGED, or detach it";
+            let reasons = unfit
+                .into_iter()
+                .chain(table.work.has_unlogged.then_some(unlogged))
+                .map(str::to_owned);
+            all.extend(
+                reasons
+                    .chain(table.why_held())
+                    .map(|reason| Unfollowed { name: name.clone(), reason }),
+            );
             for (_, name) in table.suspects() {
                 let reason = format!(
                     "it may have had the name of an excluded column; name it with --exclude-column, \

@@ -109,7 +109,7 @@ impl Table {
         };
         let width = self.width();
         // Then columns may have come and gone of which the catalog says nothing.
-        let is_open = self.is_dropped
+        let is_open = self.has_vanished()
             || self.catalog.is_filtered
             || sent.is_ahead
             || (1..=width).filter(may_be_there).count() < sent.names.len();

@@ -21,7 +21,7 @@ pub(crate) fn check_pattern<'a>(pattern: &str, columns: &'a [Named]) -> Result<V
         return Err(Error::input(format!(
             "--exclude-column names no column of a table: `{pattern}`"
         ))
-        .hint("write COLUMN, TABLE.COLUMN or SCHEMA.TABLE.COLUMN, without quotes"));
+        .hint("write COLUMN, TABLE.COLUMN or SCHEMA.TABLE.COLUMN, without quotes. A dropped column is known only to `follow --exclude-column`"));
     }
     // A bare name may also fit the key of a table that the user does not want to follow.
     let is_meant = |column: &&&Named| column.is_published || found.iter().all(|one| one.is_key);
@@ -59,7 +59,14 @@ impl Schema {
     /// Adds columns to leave out. `catalog` must have been asked for these patterns.
     pub(crate) fn exclude(&mut self, patterns: &[String], catalog: &Catalog) -> Result<()> {
         for pattern in patterns {
-            if self.exclude.insert(pattern.clone()) {
+            if !self.exclude.insert(pattern.clone()) {
+                continue;
+            }
+            let mut is_of_past = false;
+            for table in self.tables.iter_mut().filter(|table| !table.is_dropped) {
+                is_of_past |= table.exclude_dropped(pattern, catalog);
+            }
+            if !is_of_past || catalog.has_column(pattern) {
                 for column in check_pattern(pattern, &catalog.named)? {
                     self.expect_secret(&column.name, catalog);
                 }
@@ -283,6 +290,28 @@ impl Table {
         other.folder == self.folder
             || other.has_had(&self.catalog.full_name())
             || self.work.former_names.iter().any(|name| other.has_had(name))
+    }
+
+    /// Stored rows still have a dropped column. Returns whether the pattern means one, and then lets the next copy remove it.
+    fn exclude_dropped(&mut self, pattern: &str, catalog: &Catalog) -> bool {
+        let patterns = BTreeSet::from([pattern.to_owned()]);
+        // After a restore the OID may mean another table, and then only the schema counts.
+        let today =
+            catalog.table(self.catalog.oid).filter(|found| found.facts.stamp == self.catalog.stamp);
+        let is_meant = |column: &&Column| {
+            let is_gone = today
+                .is_some_and(|found| found.columns.iter().all(|live| live.number != column.number));
+            (column.is_dropped || is_gone)
+                && column.names.iter().any(|name| self.fitting(&patterns, name).next().is_some())
+        };
+        let numbers =
+            Vec::from_iter(self.columns.iter().filter(is_meant).map(|column| column.number));
+        for column in self.columns.iter_mut().filter(|column| numbers.contains(&column.number)) {
+            self.work.purges |= column.is_kept();
+            column.is_excluded = true;
+            column.missing = None;
+        }
+        !numbers.is_empty()
     }
 
     /// Whether a column that has had this name is stored.

@@ -95,11 +95,29 @@ fn only_a_type_that_may_change_the_text_migrates() {
         ("integer", "bigint", false),
         ("character varying(20)", "text", false),
         ("numeric", "numeric(8,2)", true),
+        ("numeric(8,2)", "numeric(12,2)", false),
+        ("numeric(8,2)", "numeric(12,3)", true),
+        ("numeric(8,2)", "numeric", false),
+        ("timestamp(3)", "timestamp", false),
+        ("timestamp", "timestamp(3)", true),
         ("text", "jsonb", true),
     ] {
         let with_kind = |kind: &str| {
             let mut table = found(1, "t", &["id", "value"]);
             kind.clone_into(&mut table.columns[1].kind);
+            table.columns[1].type_id = match kind {
+                "integer" => (23, -1),
+                "bigint" => (20, -1),
+                "character varying(20)" => (1_043, 24),
+                "text" => (25, -1),
+                "numeric" => (1_700, -1),
+                "numeric(8,2)" => (1_700, 524_294),
+                "numeric(12,2)" => (1_700, 786_438),
+                "numeric(12,3)" => (1_700, 786_439),
+                "timestamp" => (1_114, -1),
+                "timestamp(3)" => (1_114, 3),
+                _ => (3_802, -1),
+            };
             vec![table]
         };
         let mut schema = Schema::default();

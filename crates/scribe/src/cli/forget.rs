@@ -251,7 +251,7 @@ fn show_plan(request: &ForgetRequest, plan: &ForgetPlan) -> String {
     let undecided = Vec::from_iter(plan.first_undecided.iter().map(u64::to_string));
     lines.extend(show_keys(&undecided, plan.undecided).map(|entries| {
         format!(
-            "stays: {} that could match, but cannot be read: entry {entries}",
+            "stays: {} that the filter cannot rule out: entry {entries}",
             counted(plan.undecided, "version")
         )
     }));
@@ -343,10 +343,10 @@ fn expect_complete(
     }
     if remains.undecided > 0 && !arguments.keep_undecided {
         let rule = format!(
-            "not erased: {} that could match. A filter never erases what is unreadable or untimed",
+            "not erased: {} that could match. A filter never erases what is unreadable or untimed, nor a version of a row that names someone else",
             counted(remains.undecided, "version")
         );
-        return Err(Failure::user(rule).hint("`scribe query NAME FILTER --undecided` lists them").hint(format!(
+        return Err(Failure::user(rule).hint("`scribe query NAME FILTER --undecided` lists such events; the plan names such rows").hint(format!(
             "`scribe erase KEY --index N --no-delete --reference {} --yes` erases one. Repeat this command with --keep-undecided to keep the rest",
             arguments.reference
         )));

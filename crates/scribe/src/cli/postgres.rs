@@ -29,7 +29,7 @@ const ROW_LENGTH_MIN: usize = 64 << 10;
 ///
 /// Your application keeps its database. The follower appends each committed change of the chosen tables to the ledger,
 /// exactly once and in commit order, by logical replication. A row is the JSON value of NAME/SCHEMA.TABLE/ID. It needs
-/// PostgreSQL 14 or newer with wal_level = logical, and tables with a primary key.
+/// PostgreSQL 14 or newer with wal_level = logical, and tables with a primary key or a unique index.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example: follow two tables, and check that the ledger has what they have
   $ scribe postgres setup \"$DSN\" --name shop --table orders --table payments | psql \"$ADMIN\"
@@ -111,7 +111,7 @@ struct Follow {
     #[command(flatten)]
     database: DatabaseArgs,
     /// Keep a column out of the ledger from now on: COLUMN, TABLE.COLUMN or SCHEMA.TABLE.COLUMN; may be repeated. The
-    /// ledger remembers it
+    /// ledger remembers it. It may be a dropped column that stored rows still have
     #[arg(long = "exclude-column", value_name = "COLUMN")]
     exclude: Vec<String>,
     /// If the slot is lost, or the database was restored, upgraded or lost commits in a failover: record the gap, and
@@ -148,7 +148,7 @@ struct Compare {
     /// Let the follower append the rows that differ, marked as repairs, and compare again. The exit code is still 3
     #[arg(long)]
     repair: bool,
-    /// First stop expecting this table or column, which compare has reported as not followed; may be repeated. The
+    /// First stop expecting this table or column, which compare has reported as not followed or gone; may be repeated. The
     /// ledger records that. It needs --write NAME/repair
     #[arg(long, value_name = "NAME")]
     give_up: Vec<String>,
@@ -198,8 +198,8 @@ struct Rows {
     /// The table as it was called then: TABLE or SCHEMA.TABLE
     #[arg(long, value_name = "TABLE")]
     table: String,
-    /// A time with its zone, such as 2026-03-10T23:59:59Z
-    #[arg(long, value_name = "TIME")]
+    /// A time with its zone, such as 2026-03-10T23:59:59Z. A day means its beginning in UTC
+    #[arg(long, value_name = "TIME", value_parser = parse_as_of)]
     as_of: jiff::Timestamp,
     #[command(flatten)]
     client: ClientArgs,
@@ -226,6 +226,10 @@ struct Status {
 struct Stop {
     #[command(flatten)]
     database: DatabaseArgs,
+}
+
+fn parse_as_of(text: &str) -> Result<jiff::Timestamp, jiff::Error> {
+    format!("{text}T00:00:00Z").parse().or_else(|_| text.parse())
 }
 
 fn parse_row_length(text: &str) -> Result<usize, String> {
@@ -384,14 +388,36 @@ async fn compare(arguments: Compare) -> Result<(), Failure> {
             unprinted.replace(Some(failure));
         }
     };
-    match scribe_postgres::compare(&address, &verifying, name, &options, &tell, &show).await? {
-        (first, again) if first.unfollowed > 0 && again.as_ref().unwrap_or(&first).differing == 0 => Err(Failure::verification("the ledger lacks tables or columns that are expected")
-            .hint("`scribe postgres setup --table TABLE` prints the SQL that follows a table; --give-up NAME stops expecting it")),
-        (_, Some(again)) if again.differing == 0 => Err(Failure::verification("the tables differed from the ledger, which is repaired now")),
-        (first, _) if first.differing > 0 => Err(Failure::verification("the tables differ from the ledger")
-            .hint("`scribe history KEY` shows what the ledger saw; --repair appends the rows as they are now")),
-        (first, _) if first.new_findings > 0 => Err(Failure::verification("changes may have passed the ledger by, see the findings")
-            .hint(format!("`scribe history {name}/findings` has all findings"))),
-        _ => unprinted.into_inner().map_or(Ok(()), Err),
-    }
+    let (first, again) =
+        scribe_postgres::compare(&address, &verifying, name, &options, &tell, &show).await?;
+    let is_repaired = again.is_some_and(|again| again.differing == 0);
+    let findings = format!("`scribe history {name}/findings` has all findings");
+    let unfollowed = (first.unfollowed > 0).then(|| {
+        "`scribe postgres setup --table TABLE` prints the SQL that follows a table; --give-up NAME stops expecting it".to_owned()
+    });
+    let failure = if is_repaired {
+        Failure::verification("the tables differed from the ledger, which is repaired now")
+    } else if first.differing > first.dropped {
+        Failure::verification("the tables differ from the ledger: someone may have changed them behind its back")
+            .hint("`scribe postgres history KEY` shows what the ledger saw. Once you know the cause, --repair appends the rows as they are now")
+    } else if first.suspects_tampering {
+        Failure::verification(
+            "someone may have changed the database behind the ledger's back, see the findings",
+        )
+        .hint(findings)
+    } else if first.unfollowed > 0 {
+        Failure::verification(
+            "an operator must decide: the ledger lacks tables or columns that are expected",
+        )
+    } else if first.dropped > 0 {
+        Failure::verification(
+            "an operator must decide: the ledger has rows of a table that is gone",
+        )
+    } else if first.new_findings > 0 {
+        Failure::verification("an operator must decide: no row differs, but were the findings above planned work?")
+            .hint(format!("if so, nothing is left to do: once this result is recorded, they are no longer new. {findings}"))
+    } else {
+        return unprinted.into_inner().map_or(Ok(()), Err);
+    };
+    Err(failure.maybe_hint(unfollowed))
 }

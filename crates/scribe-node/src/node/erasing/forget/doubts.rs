@@ -80,9 +80,6 @@ pub(super) fn check_search(
             ),
         }
     }));
-    if let Some(key) = matches.found.keys().next().filter(|_| keys.as_one().is_none()) {
-        notes.push(format!("note: a filter takes only the versions that match. If `{}` is one person's row, and no stream, name it as a key", show_key(key)));
-    }
     Ok(notes)
 }
 

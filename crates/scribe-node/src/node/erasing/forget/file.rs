@@ -13,6 +13,7 @@ use scribe_store::internal::read_many;
 
 use super::caller::{OrderCaller, Visibility};
 use super::status::{OrderEntry, fold_values, order_entries};
+use super::tables::Connectors;
 use crate::ledger::erasures::State;
 use crate::node::erasing::Erasing;
 use crate::node::erasing::order::{OrderError, invalid};
@@ -108,13 +109,22 @@ impl PageDraft {
         store: &Store,
         visibility: &dyn Visibility,
     ) -> io::Result<Result<PageDraft, OrderError>> {
+        // The other keys of a database's row belong to the place that names the row.
+        let connectors = Connectors::of(store, &self.places, store.applied_size())?;
+        let tables = Vec::from_iter(
+            self.places
+                .iter()
+                .filter_map(|keys| connectors.table_prefix(&keys.start))
+                .map(Keys::of_name),
+        );
         for entry in order_entries(store, &self.reference, LeafIndex::new(self.cursor.next))? {
             let OrderEntry { logged, state, closed_by } = entry?;
             if !store.with_erasures(|all| visibility.sees_entry(all, &logged.erasure))? {
                 self.cursor.is_partial = true;
                 continue;
             }
-            let is_elsewhere = !self.places.iter().any(|keys| keys.contains(&logged.erasure.keys));
+            let is_elsewhere =
+                !self.places.iter().chain(&tables).any(|keys| keys.contains(&logged.erasure.keys));
             self.cursor.has_other_places |= is_elsewhere && state != State::Ended;
             match state {
                 State::Requested | State::Confirmed | State::Ended => continue,

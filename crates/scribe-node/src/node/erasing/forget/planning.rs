@@ -17,9 +17,12 @@ use scribe_store::internal::CompactErasures as _;
 
 use super::caller::OrderCaller;
 use super::doubts::{check_names, check_search, note_pending};
+use super::row_history::RowReader;
+use super::rows::RowSearch;
 use super::selection::{Selection, whole_entry};
 use super::split_lines::{SOURCES, split_lines};
 use super::status::{order_entries, view_of};
+use super::tables::Connectors;
 use crate::limits;
 use crate::node::ReadError;
 use crate::node::erasing::Erasing;
@@ -225,6 +228,17 @@ impl Erasing {
         let since =
             if let SearchPurpose::Count { since } = purpose { since.min(size.get()) } else { 0 };
         let length = size.get() - since;
+        let places = selection.places();
+        let read = self.read_store(move |store| {
+            let connectors = Connectors::of(store, &places, size)?;
+            Ok((connectors.check_prefixes(store, &places, size)?, connectors))
+        });
+        let (has_all_prefixes, connectors) = read.await?;
+        let mut may_lack = selection.may_lack.clone();
+        if let SearchPurpose::Plan = purpose {
+            has_all_prefixes?;
+            may_lack.extend(connectors.check_columns(selection)?);
+        }
         for (number, (prefix, query)) in (1..).zip(&selection.searches) {
             let _turn = self.state.searching.lock().await;
             let progress = |left| {
@@ -235,12 +249,13 @@ impl Erasing {
             all.results += report.tally.results;
             if let SearchPurpose::Plan = purpose {
                 let is_rerun = self.has_erased(reference, Keys::of_name(prefix)).await?;
-                all.notes.extend(check_search(
-                    &mut matches,
-                    report,
-                    &selection.may_lack,
-                    is_rerun,
-                )?);
+                all.notes.extend(check_search(&mut matches, report, &may_lack, is_rerun)?);
+                let is_plain = |key: &&Vec<u8>| {
+                    prefix.ends_with('/') && connectors.table_prefix(key).is_none()
+                };
+                all.notes.extend(matches.found.keys().find(is_plain).map(|key| {
+                    format!("note: a filter takes only the versions that match. If `{}` is one person's row, and no stream, name it as a key", show_key(key))
+                }));
             }
             let Matches { found, undecided, .. } = matches;
             let stays = |key: &[u8]| !selection.ranges.iter().any(|keys| keys.has(key));
@@ -249,7 +264,36 @@ impl Erasing {
             );
             all = self.read_store(move |_| Ok(all.with(found))).await?;
         }
-        Ok(all)
+        let (selection, own_reference) = (selection.clone(), reference.to_owned());
+        let read = self.read_store(move |store| {
+            let reader = RowReader { store, size };
+            let search = RowSearch {
+                reader,
+                connectors: &connectors,
+                selection: &selection,
+                reference: &own_reference,
+                results: &all.found,
+            };
+            let rows = search.run()?;
+            let places = selection.places();
+            let beyond = Vec::from_iter(
+                rows.found
+                    .keys()
+                    .filter(|key| !places.iter().any(|keys| keys.has(key)))
+                    .map(|key| Keys::one(key)),
+            );
+            all.notes.extend(rows.notes());
+            all.undecided.extend(rows.undecided.into_values().flatten());
+            Ok((all.with(rows.found), beyond, rows.refusal))
+        });
+        let (all, other_keys, refusal) = read.await?;
+        for keys in other_keys {
+            self.expect_allowed(&whole_entry(reference, keys), &caller.writer)?;
+        }
+        match (purpose, refusal) {
+            (SearchPurpose::Plan, Some(refusal)) => Err(refusal),
+            _ => Ok(all),
+        }
     }
 
     /// Whether an order has erased versions of these keys.

@@ -1,0 +1,185 @@
+//! What an order must know of the tables that `scribe postgres` follows: former names of columns, and former prefixes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use scribe_proof::erasure::Keys;
+use scribe_proof::filter::Field;
+use scribe_proof::index::TreeSize;
+use scribe_proof::readable::line;
+use serde::Deserialize;
+
+use super::selection::Selection;
+use crate::node::erasing::order::{OrderError, invalid};
+use crate::node::erasing::survey::{Erased, Survey};
+use crate::store::Store;
+
+/// A part of the value of `NAME/schema`.
+#[derive(Default, Deserialize)]
+struct Schema {
+    tables: Vec<Table>,
+}
+
+#[derive(Deserialize)]
+struct Table {
+    folder: String,
+    columns: Vec<Column>,
+    #[serde(default)]
+    work: Lineage,
+}
+
+#[derive(Deserialize)]
+struct Column {
+    names: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Lineage {
+    /// The folders of the tables whose rows it may have taken.
+    replaces: Vec<String>,
+    was_rekeyed: bool,
+}
+
+/// The connectors below which an order has places, by name.
+pub(super) struct Connectors(BTreeMap<String, Schema>);
+
+impl Connectors {
+    /// Blocks.
+    pub(super) fn of(store: &Store, places: &[Keys], size: TreeSize) -> io::Result<Connectors> {
+        let names = places
+            .iter()
+            .filter_map(|keys| Some(std::str::from_utf8(&keys.start).ok()?.split_once('/')?.0));
+        let mut schemas = BTreeMap::new();
+        for name in BTreeSet::from_iter(names) {
+            let latest = |key: &str| store.latest(format!("{name}/{key}").as_bytes(), size);
+            let Some((_, version)) = latest("position")?.zip(latest("schema")?) else { continue };
+            // Rows name their other keys themselves, so an erased schema still leaves that.
+            let value = store.entry_of(&version)?.value();
+            let schema = if value.is_empty() {
+                Some(Schema::default())
+            } else {
+                serde_json::from_slice(&value).ok()
+            };
+            schemas.extend(schema.map(|schema| (name.to_owned(), schema)));
+        }
+        Ok(Connectors(schemas))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// `NAME/SCHEMA.TABLE/`, if the key begins so.
+    pub(super) fn table_prefix<'a>(&self, key: &'a [u8]) -> Option<&'a str> {
+        let key = std::str::from_utf8(key).ok()?;
+        let (name, rest) = key.split_once('/')?;
+        let (folder, id) = rest.split_once('/')?;
+        (self.0.contains_key(name) && folder.contains('.')).then(|| &key[..key.len() - id.len()])
+    }
+
+    /// Each table, with the name of its connector and its keys.
+    fn tables(&self) -> impl Iterator<Item = (&str, Keys, &Table)> {
+        self.0.iter().flat_map(|(name, schema)| {
+            schema.tables.iter().map(move |table| {
+                (name.as_str(), Keys::of_name(&format!("{name}/{}/", table.folder)), table)
+            })
+        })
+    }
+
+    fn tables_with(&self, key: &[u8]) -> impl Iterator<Item = &Table> {
+        let prefix = self.table_prefix(key).unwrap_or_default();
+        let (name, folder) = prefix.trim_end_matches('/').split_once('/').unwrap_or_default();
+        self.0
+            .get(name)
+            .into_iter()
+            .flat_map(|schema| &schema.tables)
+            .filter(move |table| table.folder == folder)
+    }
+
+    pub(super) fn was_rekeyed(&self, key: &[u8]) -> bool {
+        self.tables_with(key).any(|table| table.work.was_rekeyed)
+    }
+
+    pub(super) fn has_column(&self, key: &[u8], name: &str) -> bool {
+        let mut columns = self.tables_with(key).flat_map(|table| &table.columns);
+        columns.any(|column| column.names.iter().any(|known| known == name))
+    }
+
+    /// A stored row has the column names of its time. So a filter must have all names of a column, though the rows may lack
+    /// some. Returns those names.
+    pub(super) fn check_columns(&self, selection: &Selection) -> Result<Vec<String>, OrderError> {
+        let mut all = Vec::new();
+        for (prefix, query) in &selection.searches {
+            let is_named =
+                |name: &&String| query.filter.fields().contains(&Field::Path((*name).clone()));
+            let tables = self.tables().filter(|(_, keys, _)| keys.overlaps(&Keys::of_name(prefix)));
+            for Column { names } in tables
+                .flat_map(|(_, _, table)| &table.columns)
+                .filter(|column| column.names.len() > 1)
+            {
+                let Some(named) = names.iter().find(is_named) else { continue };
+                if let Some(other) =
+                    names.iter().find(|name| !is_named(name) && !selection.may_lack.contains(name))
+                {
+                    let rule = format!(
+                        "nothing was erased: the column «{named}» was renamed, and stored rows may have it as «{other}»"
+                    );
+                    let terms = Vec::from_iter(names.iter().map(|name| format!("{name}=VALUE")))
+                        .join(" OR ");
+                    let hint = format!(
+                        "name each: {terms}. If «{other}» now means another column, pass --may-lack {other}"
+                    );
+                    return Err(invalid(line(&rule), Some(&line(&hint))));
+                }
+                all.extend(names.iter().cloned());
+            }
+        }
+        Ok(all)
+    }
+
+    /// A rebuilt table has its rows below several prefixes. Only the user knows whether the same id means the same person there,
+    /// so the order must name a place in each. Blocks.
+    pub(super) fn check_prefixes(
+        &self,
+        store: &Store,
+        places: &[Keys],
+        size: TreeSize,
+    ) -> io::Result<Result<(), OrderError>> {
+        for (name, _, table) in
+            self.tables().filter(|(_, _, table)| !table.work.replaces.is_empty())
+        {
+            let prefixes = Vec::from_iter(
+                table
+                    .work
+                    .replaces
+                    .iter()
+                    .chain([&table.folder])
+                    .map(|folder| format!("{name}/{folder}/")),
+            );
+            let is_unnamed =
+                |prefix: &&String| !places.iter().any(|keys| keys.overlaps(&Keys::of_name(prefix)));
+            let ids = places.iter().filter_map(|keys| {
+                prefixes.iter().find_map(|prefix| keys.start.strip_prefix(prefix.as_bytes()))
+            });
+            for id in ids {
+                for prefix in prefixes.iter().filter(is_unnamed) {
+                    let other = Keys::of_name(&format!("{prefix}{}", String::from_utf8_lossy(id)));
+                    if Survey::of_range(store, &other, (TreeSize::EMPTY, size), Erased::Skip)?
+                        .values
+                        > 0
+                    {
+                        let rule = format!(
+                            "nothing was erased: the table was rebuilt, and the order leaves out {other}"
+                        );
+                        let hint = format!(
+                            "name that place, too, or search there: --in {prefix} --filter COLUMN=VALUE"
+                        );
+                        return Ok(Err(invalid(rule, Some(&line(&hint)))));
+                    }
+                }
+            }
+        }
+        Ok(Ok(()))
+    }
+}

@@ -1,0 +1,69 @@
+//! Partitions come and go without a change in the stream. The schema notes that, and `follow/partitions.rs` records their
+//! rows. Pure.
+
+use super::{Schema, Table};
+use crate::database::catalog::{Catalog, Facts};
+
+impl Schema {
+    /// Returns the folders of the tables with a partition that has come back: nothing shows what happened to it meanwhile.
+    pub(super) fn note_partitions(&mut self, catalog: &Catalog) -> Vec<String> {
+        let mut folders = Vec::new();
+        for table in self.tables.iter_mut().filter(|table| table.is_published()) {
+            table.work.detached.retain(|oid| catalog.table_or_partition(*oid).is_some());
+            if catalog
+                .table(table.catalog.oid)
+                .is_some_and(|found| table.note_partitions(&found.facts))
+            {
+                folders.push(table.folder.clone());
+            }
+        }
+        // A detached partition is an archive of rows whose history the ledger has. Only `setup --table` follows it.
+        for facts in catalog.tables.iter().map(|found| &found.facts) {
+            if self.is_detached(facts.oid) && self.table(facts.oid).is_none() {
+                self.chosen.left_out.insert(facts.full_name());
+            }
+        }
+        folders
+    }
+
+    pub(super) fn is_detached(&self, oid: u32) -> bool {
+        self.tables.iter().any(|table| !table.is_dropped && table.work.detached.contains(&oid))
+    }
+
+    /// Lets each root know the folders of the followed tables that have become its partitions, so that erased rows stay out.
+    pub(super) fn link_absorbed(&mut self, absorbed: &[u32]) {
+        for &oid in absorbed {
+            let Some(folder) = self.table(oid).map(|table| table.folder.clone()) else { continue };
+            for root in self.tables.iter_mut().filter(|root| root.catalog.has_partition(oid)) {
+                if root.folder != folder && !root.work.replaces.contains(&folder) {
+                    root.work.replaces.push(folder.clone());
+                }
+            }
+        }
+    }
+}
+
+impl Table {
+    /// Returns whether a partition has come back.
+    fn note_partitions(&mut self, new: &Facts) -> bool {
+        let old = &self.catalog;
+        let has_stayed = |oid: &u32| {
+            old.partitions.get(&oid.to_string()) == new.partitions.get(&oid.to_string())
+        };
+        for oid in old.partition_oids().filter(|oid| !has_stayed(oid)) {
+            self.work.has_lost_partition = true;
+            self.work.detached.insert(oid);
+        }
+        let mut has_returned = false;
+        for oid in new.partition_oids().filter(|oid| !has_stayed(oid)) {
+            self.work.attached.insert(oid);
+            has_returned |= self.work.detached.remove(&oid);
+        }
+        has_returned
+    }
+
+    /// Whether rows may have come or gone with a partition, and the ledger does not have that yet.
+    pub(crate) fn is_repartitioned(&self) -> bool {
+        self.work.has_lost_partition || !self.work.attached.is_empty()
+    }
+}

@@ -1,0 +1,225 @@
+"""A table has one lineage. New slots, partitions and keys continue it, raise no alarm, and forgive no hidden change."""
+
+import json
+import os
+import threading
+from collections.abc import Callable
+from contextlib import ExitStack
+
+from rig.postgres import Postgres
+from shops import SCRIBE, Reply, Shop, run
+from test_erasure import erase, erased_rows, own_ledger
+from test_migrations import ORDERS, orders, unfollowed
+from test_past import NOW, rows, said
+
+EVENTS = """CREATE TABLE events (id int, day int, note text, PRIMARY KEY (id, day)) PARTITION BY LIST (day);
+    CREATE TABLE one PARTITION OF events FOR VALUES IN (1); CREATE TABLE two PARTITION OF events FOR VALUES IN (2);
+    CREATE TABLE rest PARTITION OF events DEFAULT;
+    INSERT INTO events VALUES (1, 1, 'new'), (2, 2, 'new'), (9, 9, 'new');"""
+TO_UUID = """ALTER TABLE orders ADD uuid uuid NOT NULL DEFAULT gen_random_uuid();
+    ALTER TABLE orders DROP CONSTRAINT orders_pkey, ADD PRIMARY KEY (uuid);"""
+
+
+def begin(shop: Shop, script: str) -> None:
+    shop.sql(script)
+    shop.setup(flags=("--schema=public",))
+    shop.follow()
+
+
+def written(shop: Shop, operation: str) -> list[str]:
+    entries = [one for one in shop.entries("public.") if one.get("metadata", {}).get("source-operation") == operation]
+    return sorted(one["key"].removeprefix(f"{shop.name}/public.") for one in entries)
+
+
+def forget(shop: Shop, *arguments: str, code: int = 0) -> str:
+    done = run(SCRIBE, "forget", *arguments, "--yes", code=code, env=os.environ | shop.variables, cwd=shop.ledger.home)
+    return done.stdout + done.stderr
+
+
+def test_lineage_outlasts_a_dump(stack: ExitStack, shared: Shop) -> None:
+    shop = Shop(stack, Postgres(stack), shared.ledger)
+    begin(shop, ORDERS + ORDERS.replace("orders", "jobs") + "ALTER TABLE orders ADD passport text DEFAULT 'P-1'")
+    shop.sql(f"""ALTER TABLE orders DROP passport, ADD cur text DEFAULT 'EUR'; ALTER TABLE orders RENAME note TO memo;
+        ALTER TABLE orders RENAME TO sales; ALTER PUBLICATION scribe_{shop.name} DROP TABLE jobs""")
+    shop.compare("--give-up=jobs")
+    shop.release()
+    time = shop.sql("UPDATE sales SET memo = 'paid' WHERE id = 3;" + NOW)
+    shop.follow()
+    shop.same()
+    shop.same()
+    shop.release()
+    dump = run("pg_dump", shop.postgres.dsn(shop.database)).stdout
+    shop.postgres = Postgres(stack)
+    shop.postgres.sql(f"CREATE DATABASE {shop.database}")
+    shop.dsn = shop.postgres.dsn(shop.database, "follower")
+    assert shop.is_applied(dump)
+    shop.sql("UPDATE sales SET memo = 'late' WHERE id = 2")
+    shop.setup()
+    shop.follow("--start-again")
+    assert "an operator must decide" in shop.refusal("compare", code=3) and shop.metric("hidden_change") == 0
+    shop.same()
+    assert written(shop, "repair") == ["orders/2"] and shop.row("public.jobs/1")
+    then = rows(shop, "sales", time)
+    assert "paid" in then and "late" not in then and "finding" not in then, then
+    assert '"new" -> "late"' in said(shop, "postgres", "history", f"{shop.name}/public.sales/2")
+    shop.release()
+    shop.follow("--exclude-column=sales.passport")
+    shop.same()
+    assert shop.row("public.orders/1") == {"id": "1", "memo": "new", "amount": "10.5", "cur": "EUR"}
+
+
+def test_lineage_records_the_rows_of_partitions(_: ExitStack, shop: Shop) -> None:
+    begin(shop, EVENTS)
+    shop.sql("""ALTER TABLE events DETACH PARTITION one;
+        CREATE TABLE three (LIKE events); INSERT INTO three VALUES (3, 3, 'loaded'), (4, 3, 'loaded');
+        ALTER TABLE events ATTACH PARTITION three FOR VALUES IN (3); UPDATE events SET note = 'paid' WHERE id = 4""")
+    shop.setup(flags=("--schema=public",))
+    shop.same()
+    assert shop.history("public.events/1/1", "note") == ["copy new", "detach new", "gone"]
+    assert shop.history("public.events/3/3", "note") == ["attach loaded"] and not shop.entries("public.one/")
+    # This partition comes and goes while the follower is down.
+    shop.release()
+    shop.sql("""CREATE TABLE five PARTITION OF events FOR VALUES IN (5); INSERT INTO events VALUES (5, 5, 'brief');
+        DROP TABLE five""")
+    shop.follow()
+    shop.same()
+    shop.sql("DROP TABLE three; TRUNCATE two; ALTER TABLE rest SET UNLOGGED")
+    lines = shop.compare()
+    assert len(lines) == 2 and lines[0] == "public.events/2/2   only in the ledger" and "unlogged" in lines[1], lines
+    assert shop.metric("hidden_change") == 0
+    shop.sql("ALTER TABLE events ATTACH PARTITION one FOR VALUES IN (1)")
+    assert "has come back" in shop.compare()[-1] and shop.metric("hidden_change") == 1
+
+
+def test_lineage_continues_in_a_partitioned_table(_: ExitStack, shop: Shop) -> None:
+    begin(shop, ORDERS + "ALTER TABLE orders ADD day int NOT NULL DEFAULT 1")
+    shop.release()
+    shop.sql("""ALTER TABLE orders ALTER note TYPE text USING CASE id WHEN 3 THEN 'hidden' ELSE note END;
+        BEGIN; ALTER TABLE orders DROP CONSTRAINT orders_pkey; ALTER TABLE orders RENAME TO old;
+        CREATE TABLE orders (LIKE old, PRIMARY KEY (id, day)) PARTITION BY LIST (day);
+        ALTER TABLE orders ATTACH PARTITION old FOR VALUES IN (1); CREATE TABLE two PARTITION OF orders FOR VALUES IN (2); COMMIT;
+        UPDATE orders SET note = 'paid' WHERE id = 1; INSERT INTO orders VALUES (4, 'early', 0, 2)""")
+    shop.setup(flags=("--schema=public",))
+    shop.sql("UPDATE orders SET note = 'sent' WHERE id = 1")
+    shop.follow()
+    assert shop.compare() == ["public.orders/3/1   differs in note"]
+    text = said(shop, "postgres", "history", f"{shop.name}/public.orders/1/1")
+    assert '"new" -> "paid"' in text and '"paid" -> "sent"' in text and written(shop, "attach") == ["orders/4/2"], text
+    shop.sql("ALTER TABLE orders DETACH PARTITION old")
+    shop.same()
+    shop.sql("DROP TABLE old")
+    shop.same()
+
+
+def test_lineage_gives_each_row_of_a_wider_key_its_own_past(_: ExitStack, shop: Shop) -> None:
+    orders(shop)
+    shop.release()
+    shop.sql("""ALTER TABLE orders ADD line int; UPDATE orders SET line = 1;
+        ALTER TABLE orders DROP CONSTRAINT orders_pkey, ADD PRIMARY KEY (id, line);
+        INSERT INTO orders VALUES (1, 'pen', 0, 2), (1, 'ink', 0, 3); DELETE FROM orders WHERE line = 3;
+        UPDATE orders SET note = note || '!' WHERE id = 1""")
+    shop.follow()
+    shop.same()
+    assert shop.history("public.orders/1", "note") == ["copy new", "update new", "update new!", "move-delete new!", "gone"]
+    assert shop.history("public.orders/1/2", "note") == ["insert pen", "update pen!"] and not written(shop, "repair")
+
+
+def test_lineage_of_rows_outlasts_a_kill_during_their_move(stack: ExitStack, shared: Shop) -> None:
+    shop = own_ledger(stack, shared)
+    orders(shop, "INSERT INTO orders SELECT generate_series(4, 700); INSERT INTO orders VALUES (701, 'hunter')")
+    erase(shop, "public.orders/701")
+    shop.release()
+    shop.sql(TO_UUID)
+    one_by_one, size = threading.Lock(), shop.ledger.size()
+
+    def kill(_: str, ask: Callable[[], Reply]) -> Reply:
+        with one_by_one:
+            if next(shop.ledger.entries(f"{shop.name}/public.orders/", size), None):
+                shop.kill()
+                return 503, b""
+            return ask()
+
+    shop.variables["SCRIBE_SERVER"] = shop.ledger.proxy(stack, kill)
+    shop.start()
+    assert shop.ended()[0] == -9 and 0 < len(written(shop, "move")) < 701
+    shop.release()
+    shop.sql("UPDATE orders SET note = 'paid' WHERE id IN (1, 400, 700); DELETE FROM orders WHERE id IN (2, 401, 699)")
+    shop.variables["SCRIBE_SERVER"] = shop.ledger.url
+    shop.follow()
+    assert erased_rows(shop) == 1 and "hunter" not in str(shop.entries())
+    assert len(written(shop, "update")) == len(written(shop, "delete")) == 3 and not written(shop, "repair")
+
+
+def test_lineage_reads_no_table_for_a_wider_type(_: ExitStack, shop: Shop) -> None:
+    orders(shop, "CREATE TYPE state AS ENUM ('open'); ALTER TABLE orders ADD state state, ALTER amount TYPE numeric(8, 2)")
+    shop.sql("ALTER TYPE state ADD VALUE 'void'; ALTER TABLE orders ALTER amount TYPE numeric(12, 2); VACUUM FULL orders")
+    shop.same()
+    shop.sql("ALTER TABLE orders ADD more int; UPDATE orders SET state = 'void'")
+    shop.same()
+    assert shop.metric("copied_rows_total") == 3
+    shop.release()
+    shop.sql("ALTER TYPE state ADD VALUE 'a'; UPDATE orders SET state = 'a'; ALTER TYPE state RENAME VALUE 'a' TO 'b'")
+    shop.sql("ALTER TABLE orders ALTER amount TYPE numeric(14, 2) USING CASE id WHEN 2 THEN 0 ELSE amount END")
+    shop.follow()
+    assert shop.compare() == ["public.orders/2   differs in amount, state"]
+
+
+def test_lineage_of_one_unfit_table_stops_no_other(_: ExitStack, shop: Shop) -> None:
+    links = "CREATE TABLE links (a int NOT NULL, b int NOT NULL, UNIQUE (b, a)); INSERT INTO links VALUES (1, 2);"
+    begin(shop, ORDERS + links + "ALTER TABLE orders ALTER amount SET NOT NULL, ADD UNIQUE (amount)")
+    shop.sql("ALTER TABLE orders DROP CONSTRAINT orders_pkey; UPDATE links SET a = 3")
+    assert unfollowed(shop) == ["public.orders"] and shop.row("public.links/2/3")
+    assert not shop.compare("--give-up=orders")
+    shop.sql("DROP TABLE links")
+    result = json.loads(shop.scribe("compare", "--output=json", code=3).stdout.splitlines()[-1])["compared"]
+    assert (result["dropped"], result["suspects_tampering"]) == (1, False)
+    assert not shop.compare("--give-up=links") and shop.row("public.links/2/3")
+
+
+def test_lineage_lets_forget_take_former_keys(stack: ExitStack, shared: Shop) -> None:
+    shop = own_ledger(stack, shared)
+    orders(shop, "UPDATE orders SET note = 'person' || id")
+    prefix = f"{shop.name}/public.orders/"
+    # Each row takes the former key of the next one.
+    shop.sql("""ALTER TABLE orders ADD big int; UPDATE orders SET big = id + 1;
+        ALTER TABLE orders DROP CONSTRAINT orders_pkey, ADD PRIMARY KEY (big)""")
+    shop.same()
+    assert "the past of another row" in forget(shop, "T-0", f"--key={prefix}2", code=1)
+    shop.sql(TO_UUID)
+    shop.same()
+    key = "--key=" + prefix + shop.sql("DELETE FROM orders WHERE id = 1 RETURNING uuid")
+    shop.same()
+    assert "done: wrote" in forget(shop, "T-1", key)
+    assert "person1" not in str(shop.entries()) and "person2" in str(shop.entries("public.orders/2"))
+    # The former key's column is dropped, and a hold keeps that key for the first run.
+    former = shop.sql("SELECT uuid FROM orders WHERE id = 2")
+    shop.sql("ALTER TABLE orders DROP uuid, ADD PRIMARY KEY (id, big)")
+    assert "could not be checked" in shop.compare()[0]
+    hold = json.loads(said(shop, "hold", "add", prefix + former, "--output=json").splitlines()[0])
+    assert "under hold" in forget(shop, "T-2", f"--prefix={prefix}2/", f"--in={prefix}", "--filter=id=2")
+    said(shop, "hold", "end", str(hold["index"]), "--yes")
+    forget(shop, "T-2", f"--prefix={prefix}2/")
+    assert "person2" not in str(shop.entries()) and "person3" in str(shop.entries("public.orders/3"))
+
+
+def test_lineage_lets_forget_take_older_versions(stack: ExitStack, shared: Shop) -> None:
+    shop = own_ledger(stack, shared)
+    begin(
+        shop,
+        """CREATE TABLE t (id int PRIMARY KEY, customer int, card text);
+        INSERT INTO t VALUES (1, NULL, 'anna'), (2, 0, 'guest'), (3, 18, 'bob'), (4, 17, 'anna')""",
+    )
+    shop.sql("ALTER TABLE t RENAME customer TO client; UPDATE t SET client = 17, id = id + 10 WHERE id < 3")
+    shop.same()
+    prefix = f"{shop.name}/public.t/"
+    assert "was renamed" in forget(shop, "T-1", f"--in={prefix}", "--filter=client=17", code=1)
+    order = "T-1", f"--in={prefix}", "--filter=client=17 OR customer=17"
+    for _ in range(2):
+        assert f"other versions of 1 row ({prefix}2)" in forget(shop, *order, code=1)
+    assert "anna" not in str(shop.entries()) and "guest" in str(shop.entries())
+    assert "done: wrote" in forget(shop, *order, f"--key={prefix}2")
+    assert "guest" not in str(shop.entries()) and shop.row("public.t/3")["card"] == "bob"
+    shop.sql("ALTER TABLE t RENAME TO old; CREATE TABLE t (LIKE old INCLUDING ALL); INSERT INTO t TABLE old")
+    shop.setup("t")
+    shop.same()
+    assert "public.t~2/3" in forget(shop, "T-2", f"--key={prefix}3", code=1)
