@@ -119,6 +119,9 @@ pub(crate) struct Work {
     /// With `is_dropped`: it was given up, or has become a partition. Its stored rows stay, and are not compared.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_retired: bool,
+    /// The stream has none of its changes from before its new key.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub began_with_new_key: bool,
     /// The OIDs of new partitions, until their rows are recorded.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub attached: BTreeSet<u32>,

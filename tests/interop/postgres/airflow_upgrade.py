@@ -47,7 +47,8 @@ def main() -> int:
     old, new, programs = (Path(argument, "bin") for argument in sys.argv[1:])
     with ExitStack() as stack:
         shop = Shop(stack, postgres := Postgres(stack), Ledger(stack))
-        variables = {"AIRFLOW__DATABASE__SQL_ALCHEMY_CONN": f"postgresql://admin@127.0.0.1:{postgres.port}/{shop.database}"}
+        address = f"postgresql+psycopg2://admin@127.0.0.1:{postgres.port}/{shop.database}"
+        variables = {"AIRFLOW__DATABASE__SQL_ALCHEMY_CONN": address}
         variables |= {"AIRFLOW__USAGE_DATA_COLLECTION__ENABLED": "False", "AIRFLOW_HOME": str(directory(stack))}
 
         def airflow(release: Path, *arguments: str) -> str:
@@ -56,6 +57,7 @@ def main() -> int:
         airflow(old, "db", "migrate")
         shop.setup(flags=SETUP)
         shop.follow()
+        airflow(old, "dags", "reserialize")
         airflow(old, "dags", "test", "example_xcom")
         is_suspected = settle(shop, "Airflow " + airflow(old, "version").split()[-1])
         variables["AIRFLOW_HOME"] = str(directory(stack))

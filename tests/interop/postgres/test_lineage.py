@@ -197,7 +197,7 @@ def test_lineage_lets_forget_take_former_keys(stack: ExitStack, shared: Shop) ->
     assert "could not be checked" in shop.compare()[0]
     hold = json.loads(said(shop, "hold", "add", prefix + former, "--output=json").splitlines()[0])
     assert "under hold" in forget(shop, "T-2", f"--prefix={prefix}2/", f"--in={prefix}", "--filter=id=2")
-    said(shop, "hold", "end", str(hold["index"]), "--yes")
+    said(shop, "hold", "end", str(hold["index"]))
     forget(shop, "T-2", f"--prefix={prefix}2/")
     assert "person2" not in str(shop.entries()) and "person3" in str(shop.entries("public.orders/3"))
 
@@ -215,7 +215,8 @@ def test_lineage_lets_forget_take_older_versions(stack: ExitStack, shared: Shop)
     assert "was renamed" in forget(shop, "T-1", f"--in={prefix}", "--filter=client=17", code=1)
     order = "T-1", f"--in={prefix}", "--filter=client=17 OR customer=17"
     for _ in range(2):
-        assert f"other versions of 1 row ({prefix}2)" in forget(shop, *order, code=1)
+        text = forget(shop, *order, code=1)
+        assert f"other versions of 1 row ({prefix}2)" in text, text
     assert "anna" not in str(shop.entries()) and "guest" in str(shop.entries())
     assert "done: wrote" in forget(shop, *order, f"--key={prefix}2")
     assert "guest" not in str(shop.entries()) and shop.row("public.t/3")["card"] == "bob"

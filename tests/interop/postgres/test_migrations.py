@@ -167,7 +167,7 @@ def test_the_key_moves_while_the_follower_is_down(_: ExitStack, shop: Shop) -> N
 
 
 def test_a_kill_while_the_key_moves_loses_no_change(stack: ExitStack, shop: Shop) -> None:
-    # Most new keys are the old keys of other rows. The copy takes two transactions, of which the ledger gets one.
+    # Most new keys are the old keys of other rows. The move takes several transactions, of which the ledger gets one.
     more = "INSERT INTO orders SELECT generate_series(4, 1200);"
     orders(shop, more + "ALTER TABLE orders ADD big int; UPDATE orders SET big = id + 1")
     shop.release()
@@ -185,7 +185,7 @@ def test_a_kill_while_the_key_moves_loses_no_change(stack: ExitStack, shop: Shop
     shop.start()
     assert shop.ended()[0] == -9
     shop.release()
-    assert [shop.row(f"public.orders/{key}")["big"] == key for key in ("10", "998")].count(True) == 1
+    assert [shop.row(f"public.orders/{key}") is None for key in ("10", "998")].count(True) == 1
     shop.sql("""UPDATE orders SET note = 'paid' WHERE big IN (10, 998); DELETE FROM orders WHERE big IN (10, 998);
         INSERT INTO orders VALUES (0, 'late', 0, 1)""")
     shop.variables["SCRIBE_SERVER"] = shop.ledger.url

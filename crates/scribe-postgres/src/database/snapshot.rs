@@ -115,14 +115,16 @@ impl Snapshot {
         for found in &tables {
             sql += &format!("LOCK TABLE {} IN ACCESS SHARE MODE NOWAIT;", source(&found.facts));
         }
-        self.connection.query(&sql).await.map_err(|error| match error.state.as_str() {
-            "55P03" | "42P01" | "3F000" => changed(),
-            _ => with_rights_hint(error),
-        })?;
+        let locked =
+            self.connection.query(&sql).await.map_err(|error| match error.state.as_str() {
+                "55P03" | "42P01" | "3F000" => changed(),
+                _ => with_rights_hint(error),
+            });
+        // A refusal may be about another table that has taken the name since.
         let watched =
             Watched { oids: oids.to_vec(), patterns: Vec::new(), money: self.money.clone() };
         match wanted(&catalog::read(now, name, &watched).await?) == tables {
-            true => Ok(()),
+            true => locked.map(drop),
             false => Err(changed()),
         }
     }

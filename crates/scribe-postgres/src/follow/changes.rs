@@ -172,7 +172,18 @@ impl<'a> RowChange<'a> {
         let is_taken = |key: &Option<String>| {
             key.as_ref().is_some_and(|key| value(known, key).is_some() || is_erased(known, key))
         };
-        if is_taken(&old_next) {
+        // A row that has come with a partition is at neither key, and another row may have its former one.
+        let is_elsewhere = || {
+            let stored = self.old_key.as_ref().and_then(|key| value(known, key));
+            let next = stored.and_then(|stored| {
+                self.layout
+                    .whole_key(self.layout.next_key.as_ref()?, &self.layout.stored_cells(stored))
+            });
+            !is_taken(&self.old_key) || (next.is_some() && next != old_next)
+        };
+        let may_be_attached =
+            self.layout.is_repartitioned && self.layout.prefers_next_key && old_next.is_some();
+        if is_taken(&old_next) || (may_be_attached && is_elsewhere()) {
             self.old_key = old_next;
         } else if new_next.is_none()
             || self.old_key == self.new_key

@@ -286,23 +286,14 @@ impl<'a> Tables<'a> {
     }
 
     /// An erasure holds for a key. Says so where rows get other keys, and the follower cannot keep the erased ones out.
-    async fn warn_of_moved_rows(&self, schema: &Schema) -> Result<()> {
+    async fn warn_of_moved_rows(&self, table: &Table) -> Result<()> {
         let Follower { client, name, say, .. } = *self.follower;
-        for table in schema.tables.iter().filter(|table| !table.is_dropped) {
-            let has_moved = self.schema.table(table.catalog.oid).is_some_and(|old| {
-                (table.has_new_key() && table.moves_unchecked() && !old.moves_unchecked())
-                    || (table.migrates_key() && !old.migrates_key())
-                    || (old.is_copied
-                        && !table.is_repartitioned()
-                        && old.work.replaces != table.work.replaces)
-            });
-            if has_moved && may_have_erasures(client).await? {
-                say(&format!(
-                    "warning: rows that were erased under their former keys may be stored again below {}\n\
-                     hint: if the table still has such rows, erase their new keys, too",
-                    scribe_proof::readable::line(&table.prefix(name))
-                ));
-            }
+        if !table.is_dropped && may_have_erasures(client).await? {
+            say(&format!(
+                "warning: rows that were erased under their former keys may be stored again below {}\n\
+                 hint: if the table still has such rows, erase their new keys, too",
+                scribe_proof::readable::line(&table.prefix(name))
+            ));
         }
         Ok(())
     }
@@ -319,7 +310,13 @@ impl<'a> Tables<'a> {
         if schema == self.schema {
             return Ok(());
         }
-        self.warn_of_moved_rows(&schema).await?;
+        for (old, table) in self.schema.tables.iter().zip(&schema.tables) {
+            let has_taken_name =
+                old.catalog.oid == table.catalog.oid && old.work.replaces != table.work.replaces;
+            if has_taken_name && old.is_copied && !table.is_repartitioned() {
+                self.warn_of_moved_rows(table).await?;
+            }
+        }
         schema
             .warnings_of_newcomers(&self.schema)
             .iter()
@@ -457,6 +454,9 @@ impl<'a> Tables<'a> {
                 && !table.is_dropped
                 && table.moves_unchecked()
                 && self.has_rows(&key).await?;
+            if table.moves_unchecked() || table.migrates_key() {
+                self.warn_of_moved_rows(table).await?;
+            }
             copy_rows(self.follower, table, self.is_asked(table), snapshot, writer).await?;
             if is_unchecked {
                 let message = "the primary key was changed, and its rows could not be checked against their former keys";

@@ -62,8 +62,8 @@ impl Table {
         let new = &self.catalog.primary_key;
         self.key.iter().all(|number| new.contains(number))
             && new.iter().all(|number| !self.work.migrating.contains(number))
-            && self.catalog.sends_old_rows
-            && !self.catalog.is_partitioned
+            && (self.work.began_with_new_key
+                || (self.catalog.sends_old_rows && !self.catalog.is_partitioned))
     }
 
     /// Where a row of today has the columns of its key.
@@ -100,6 +100,7 @@ impl Table {
         self.work.purges = false;
         self.work.repairs = false;
         self.work.moves = false;
+        self.work.began_with_new_key = false;
         self.work.has_lost_partition = false;
         self.work.attached.clear();
     }

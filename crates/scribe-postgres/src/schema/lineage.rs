@@ -84,6 +84,7 @@ impl Schema {
         // The stream has each change of that partition: first as its own, then as the root's.
         if absorbed.contains(&oid) && found.facts.has_partition(oid) && table.is_readable() {
             table.is_copied = true;
+            table.work.began_with_new_key = table.has_new_key();
             table.work.attached =
                 found.facts.partition_oids().filter(|other| *other != oid).collect();
         }

@@ -195,11 +195,13 @@ impl RowSearch<'_> {
         columns: &[&str],
         all: &mut RowVersions,
     ) -> io::Result<()> {
+        // They are counted by their place, because the two versions of a move are not in the order of their indexes.
+        let versions = Vec::from_iter(
+            row.iter().flat_map(|stay| stay.puts.iter().map(|index| (&stay.key, *index))),
+        );
         let mut owners = Vec::new();
-        for stay in row {
-            for &index in &stay.puts {
-                owners.push((index, self.owner(&stay.key, index, columns)?));
-            }
+        for (place, (key, index)) in (0..).zip(&versions) {
+            owners.push((place, self.owner(key, *index, columns)?));
         }
         if owners.iter().all(|(_, owner)| *owner != Owner::Sought) {
             return Ok(());
@@ -207,20 +209,12 @@ impl RowSearch<'_> {
         let newest = &row[row.len() - 1];
         owners.extend(newest.has_ended.then_some((u64::MAX, Owner::Nobody)));
         let (taken, kept) = divide(&owners);
-        let (mut taken, mut kept) = (BTreeSet::from_iter(taken), BTreeSet::from_iter(kept));
-        // The two versions of a move are not in the order of their indexes, and a result goes in any case.
-        taken.extend(
-            owners.iter().filter(|(_, owner)| *owner == Owner::Sought).map(|(index, _)| index),
-        );
-        kept.retain(|index| !taken.contains(index));
-        for stay in row {
-            for (indexes, list) in [(&taken, &mut all.found), (&kept, &mut all.undecided)] {
-                for index in stay.puts.iter().filter(|index| indexes.contains(index)) {
-                    list.entry(stay.key.clone()).or_default().push(*index);
-                }
+        let is_current = !newest.has_ended && taken.last() == owners.last().map(|(place, _)| place);
+        for (places, list) in [(taken, &mut all.found), (kept, &mut all.undecided)] {
+            for (key, index) in places.into_iter().map(|place| versions[place as usize]) {
+                list.entry(key.clone()).or_default().push(index);
             }
         }
-        let is_current = !newest.has_ended && taken.contains(&newest.end_with(NEXT_KEY));
         all.existing.extend(is_current.then(|| newest.key.clone()));
         Ok(())
     }
