@@ -66,7 +66,7 @@ impl Relation {
     pub(super) fn in_words(&self, earlier_name: &str) -> String {
         let overlap = &self.overlap;
         let common = count_of(overlap.equal, "event");
-        match self.kinship {
+        let words = match self.kinship {
             Kinship::Edited => format!(
                 "is what was sent from {earlier_name}, less some lines; its {common} from there are not sent again"
             ),
@@ -79,6 +79,13 @@ impl Relation {
             ),
             Kinship::Unclear => format!(
                 "has {common} in common with {earlier_name}, but also changed or repeated ones; it is sent whole"
+            ),
+        };
+        match overlap.uncompared.saturating_sub(overlap.skipped()) {
+            0 => words,
+            lines => format!(
+                "{words}. Neither compared nor sent: {} in the place of erased events",
+                count_of(lines, "line")
             ),
         }
     }
@@ -158,7 +165,12 @@ impl Walker<'_> {
     ) -> Result<Option<Relation>, Error> {
         let ends = self.catalog.ends(self.ledger, &numbers)?;
         let earlier = Vec::from_iter(numbers.into_iter().zip(&ends));
-        self.windows(file, &earlier, |number| self.overlap(number, file, true))
+        self.windows(
+            file,
+            &earlier,
+            |number| self.overlap(number, file, true),
+            |number| self.has_inner_row(number, file),
+        )
     }
 
     /// As [`Walker::relation`], with the files that a dry run would have sent before. Their numbers count from 0.
@@ -179,15 +191,18 @@ impl Walker<'_> {
             file,
             &Vec::from_iter(unsent.iter().map(|(_, ends)| *ends).enumerate()),
             overlap,
+            |number| Ok(unsent[number].0.length().0 > file.length().0),
         )
     }
 
-    /// What this file shares with the earlier ones that it overlaps. Only one with an end among its unknown lines is walked.
+    /// What this file shares with the earlier ones that it overlaps. Only one with an end among its unknown lines is walked, or
+    /// one that `may_contain` it.
     fn windows(
         &self,
         file: &SurveyedFile,
         earlier: &[(Number, &Ends)],
         overlap_with: impl Fn(Number) -> Result<Overlap, Error>,
+        may_contain: impl Fn(Number) -> Result<bool, Error>,
     ) -> Result<Option<Relation>, Error> {
         let mut widened_line = None;
         let mut lines_of_ends = vec![[None; 2]; earlier.len()];
@@ -221,7 +236,11 @@ impl Walker<'_> {
             let first = first.filter(|line| *line > 1 || is_document(self.format));
             let may_be_inside = is_document(self.format)
                 && shared.is_none()
-                && (ends.first.is_none() || ends.last.is_none());
+                && (ends.first.is_none()
+                    || ends.last.is_none()
+                    || self.format.csv.is_some()
+                        && first.or(last).is_none()
+                        && may_contain(*number)?);
             if !may_be_inside && !first.into_iter().chain(last).any(|line| is_new(&shared, line)) {
                 continue;
             }
@@ -392,7 +411,50 @@ impl Walker<'_> {
             }
         }
         self.offer_all(&mut walk, &mut places)?;
-        walk.finish()
+        let mut overlap = walk.finish()?;
+        // An export that has its newest row first may have lost the erased one, and got another.
+        if is_document(self.format) && overlap.begins_uncompared() {
+            overlap.may_renew_erased |=
+                file.first_length != self.catalog.get(number).position.first_length;
+        }
+        Ok(overlap)
+    }
+
+    /// Whether a table has a row from the middle of a longer position. It looks for rows that lie a third of its length apart.
+    fn has_inner_row(&self, number: Number, file: &SurveyedFile) -> Result<bool, Error> {
+        let known = self.catalog.get(number);
+        let (stored_rows, rows) = (known.position.cursor.events, file.length().0);
+        if stored_rows <= rows {
+            return Ok(false);
+        }
+        let step = (rows / 3).max(stored_rows.div_ceil(RECEIPTS_MAX as u64));
+        let key = self.header.position_key(number);
+        let mut history = History::new(self.ledger, &key, 0..known.index + 1, Order::OldestFirst);
+        let mut numbers = 0_u64..;
+        let mut places = Vec::new();
+        while let Some(version) = history.read()? {
+            let position =
+                self.header.decode_position(&key, version.index, version.value.as_deref())?;
+            let sent = position
+                .spans(version.index)
+                .into_iter()
+                .filter(|span| !matches!(span.batch, Batch::Skipped(_)));
+            places.extend(
+                sent.flat_map(Span::places)
+                    .zip(&mut numbers)
+                    .filter(|(_, number)| number % step == 0)
+                    .map(|(place, _)| place),
+            );
+        }
+        let mut samples = StoredEvent::fetch(self.ledger, &places)?;
+        samples.retain(|sample| !sample.is_erased());
+        let mut events = Events::open(&file.snapshot, self.format, Progress::default())?;
+        while let Some(event) = events.read()? {
+            if samples.iter().any(|sample| sample.is_of(&event.bytes)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn offer_all(&self, walk: &mut Walk<'_>, places: &mut Vec<Span>) -> Result<(), Error> {

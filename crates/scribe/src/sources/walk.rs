@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 use super::error::Error;
 use super::ledger::StoredEvent;
 use super::position::{Batch, Span};
-use super::reading::{Event, Events, Progress};
+use super::reading::{Event, Events, Progress, is_document};
 use super::survey::SurveyedFile;
 use crate::events::input::InputFormat;
 use crate::limits::MIB;
@@ -52,7 +52,7 @@ pub(super) struct Overlap {
     pub(super) start: FileStart,
     /// The file goes on after the last common event.
     pub(super) has_more: bool,
-    /// Some lines that seem new may be erased events.
+    /// Nothing tells whether some lines are new, or erased events.
     pub(super) may_renew_erased: bool,
     /// The entries of the lines that are equal or uncompared. Each span follows so many events of the file.
     pub(super) spans: Vec<(u64, Span)>,
@@ -71,6 +71,12 @@ impl Overlap {
         let earlier = self.spans.partition_point(|(before, _)| *before < event);
         let (before, span) = self.spans[..earlier].last()?;
         (event - before <= span.batch.events()).then(|| span.place(event - before - 1))
+    }
+
+    /// Whether its first line stands in the place of the first stored event, which cannot be compared.
+    pub(super) fn begins_uncompared(&self) -> bool {
+        self.start == FileStart::Level
+            && self.uncompared_lines.first().is_some_and(|lines| lines.contains(&1))
     }
 
     /// The number of the first event without an entry.
@@ -219,6 +225,9 @@ impl<'a> Walk<'a> {
         }
         found.add_uncompared(before - uncompared, uncompared, &std::mem::take(&mut self.erased));
         found.may_renew_erased |= erased > 0 && passed > erased;
+        // A neighbour of the erased event is missing, too. The line in their place may be that neighbour, changed.
+        found.may_renew_erased |=
+            found.equal > 0 && uncompared > 0 && absent > 0 && is_document(self.format);
         self.has_lost_erased |= erased > passed && absent == 0;
         found.changed += passed - uncompared;
         found.replaced += absent.min(passed - uncompared);

@@ -708,3 +708,20 @@ fn short_table_with_a_changed_row_brings_no_erased_row_back() {
         step(&node, 1, "may have lines that are erased", &format!("{export}; {send}"));
     }
 }
+
+#[test]
+fn table_after_an_erasure_loses_no_row_and_brings_none_back() {
+    let node = Served::start();
+    let held = "may have lines that are erased";
+    for (name, erased, edit, exit, said) in [
+        ("neighbour", 50, "/^50,/d; s/^51,open/51,closed/", 1, held),
+        ("top", 1, "s/^1,open/1000,new/", 1, held),
+        ("inside", 50, "2,30d; 180,999d", 0, "Neither compared nor sent: 1 line"),
+    ] {
+        let send = format!("scribe append {name} {name} --csv --source {name}");
+        let export = format!("mkdir {name}; (echo id,state; seq -f %g,open 200) >{name}/a.csv");
+        let erase = format!("scribe erase --prefix {name} --filter id={erased} --yes");
+        step(&node, 0, "1 value erased", &format!("{export}; {send} && {erase}"));
+        step(&node, exit, said, &format!("sed '{edit}' {name}/a.csv >{name}/b.csv; {send}"));
+    }
+}

@@ -57,6 +57,7 @@ pub(super) fn check_search(
         ));
     }
     let mut notes = std::mem::take(&mut matches.notes);
+    notes.extend(report.query.filter.notes().iter().map(|note| format!("warning: {note}")));
     let word = "warning: a word also finds another person's event that mentions it, in any field; name a field where you can";
     notes.extend(report.query.filter.has_words().then(|| word.to_owned()));
     notes.extend((tally.in_names > 0).then(|| format!("warning: not erased: {}", Tally::IN_NAMES)));
