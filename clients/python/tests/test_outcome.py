@@ -117,6 +117,10 @@ def test_no_call_overtakes_the_beginning_of_a_watch(node: Node) -> None:
             assert steps == ["GET", "answer", "PUT", "answer"]
             await watch.ready()
             assert (await anext(watch)).text == "v"
+            with pytest.raises(TimeoutError):
+                await asyncio.wait_for(anext(watch), 0.05)
+            await ledger.put("k", "after a cancelled read")
+            assert (await anext(watch)).text == "after a cancelled read"
             await watch.aclose()
 
     asyncio.run(main())

@@ -161,9 +161,10 @@ class AsyncLedger:
             return span.result() if span.done() else (yield Run(span.result))
 
         def follow() -> Steps[None]:
-            yield from self._core.watch(watch, (yield from result()), verified)
+            first, end = yield from result()
+            yield from self._core.watch(watch, (max(first, watch.next_index or 0), end), verified)
 
-        return AsyncWatch(self._drive(follow()), lambda: self._run(result()))
+        return AsyncWatch(lambda: self._drive(follow()), lambda: self._run(result()))
 
     def _begin(self, watch: WatchState) -> Future[tuple[int, float]]:
         """Asks where a watch begins. An error waits for the watch's reader."""

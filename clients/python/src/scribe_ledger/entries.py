@@ -143,9 +143,9 @@ class IncludedValue(Included):
         return self.value.decode()
 
     def save(self, path: str | os.PathLike[str]) -> None:
-        """Writes the value to `path`, and its receipt to `path.tlog-proof`: what `scribe verify` reads.
+        """Writes the value to `path`, and its receipt to `path.tlog-proof`.
 
-        The receipt shows the metadata to its reader.
+        `scribe verify PATH.tlog-proof --value PATH --vkey ledger.vkey` verifies both. The receipt shows the metadata to its reader.
         """
         save_with_receipt(path, self.value, self.receipt)
 

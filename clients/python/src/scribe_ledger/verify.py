@@ -485,6 +485,7 @@ def _parse(text: str, trust: Trust) -> tuple[int, bytes, Leaf | None, bytes, byt
     check(len(text) <= RECEIPT_MAX and len(text.encode()) <= RECEIPT_MAX, "it is longer than 196608 bytes")
     head, separator, note = text.partition("\n\n")
     lines = head.split("\n")
+    check(not text.startswith("{"), "it is JSON, and no receipt; hint: `scribe verify` reads the files of --values and --out")
     check(separator and len(lines) >= 3 and lines[0] == "c2sp.org/tlog-proof@v1", "it is no tlog-proof")
     check(lines[1].startswith("extra ") and lines[2].startswith("index "), "it has no lines extra and index")
     check(len(lines) <= 67, "it has more than 64 hashes")

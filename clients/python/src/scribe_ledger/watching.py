@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import Any, TypeVar
 
@@ -69,10 +70,11 @@ class WatchState:
 
 
 class AsyncWatch(AsyncGenerator[T, None]):
-    """The entries of a watch of the asyncio client."""
+    """The entries of a watch of the asyncio client. After a cancelled read, as by `wait_for`, the next one continues."""
 
-    def __init__(self, entries: AsyncGenerator[T, None], begun: Callable[[], Awaitable[object]]) -> None:
-        self._entries = entries
+    def __init__(self, follow: Callable[[], AsyncGenerator[T, None]], begun: Callable[[], Awaitable[object]]) -> None:
+        self._follow = follow
+        self._entries = follow()
         self._begun = begun
 
     async def ready(self) -> None:
@@ -80,7 +82,12 @@ class AsyncWatch(AsyncGenerator[T, None]):
         await self._begun()
 
     async def asend(self, value: None) -> T:
-        return await self._entries.asend(value)
+        try:
+            return await self._entries.asend(value)
+        except asyncio.CancelledError:
+            # The cancellation has ended the generator and its connection. The new one sends nothing until it is read.
+            self._entries = self._follow()
+            raise
 
     async def athrow(self, *error: Any) -> T:
         return await self._entries.athrow(*error)

@@ -37,7 +37,7 @@ use super::common::verifying::evidence::{EvidenceFile, metadata_of};
 use super::common::verifying::trust::{
     Trusted, nothing_trusted, or_variables, trust, trusted_policy,
 };
-use super::output::{Failure, Output, show_key, show_kind, show_time};
+use super::output::{Exit, Failure, Output, say, show_key, show_kind, show_time};
 use crate::limits;
 
 /// Bytes that tell which kind of proof a file has, also if it is packed.
@@ -219,12 +219,39 @@ pub fn run(mut arguments: Arguments) -> Result<(), Failure> {
     let (vkey, policy) = (arguments.vkey.as_deref(), arguments.policy.as_deref());
     match (&arguments.receipt, &arguments.old, &arguments.new, &arguments.proof) {
         (Some(receipt), ..) => {
-            verify_receipt(&arguments, receipt, trusted_policy(vkey, policy)?, output)
+            let verified =
+                verify_receipt(&arguments, receipt, trusted_policy(vkey, policy)?, output);
+            if arguments.value.is_some() { verified } else { name_saved_pair(receipt, verified) }
         }
         (None, Some(old), Some(new), Some(proof)) => {
             verify_growth(old, new, proof, trust(vkey, policy)?.as_deref(), output)
         }
         _ => Err(Failure::user("pass a receipt, or --old, --new and --proof")),
+    }
+}
+
+/// The clients save a value as FILE, and its receipt as FILE.tlog-proof. A user who names only one of them needs both.
+fn name_saved_pair(path: &Path, verified: Result<(), Failure>) -> Result<(), Failure> {
+    let named = path.to_string_lossy();
+    let value = named.strip_suffix(".tlog-proof").unwrap_or(&named);
+    let receipt = format!("{value}.tlog-proof");
+    if !(Path::new(value).is_file() && Path::new(&receipt).is_file()) {
+        return verified;
+    }
+    let hint =
+        format!("to verify the value, pass `{receipt}` as the file, and `{value}` as --value");
+    match verified {
+        Err(failure) if value == named && failure.exit == Exit::Verification => {
+            Err(Failure::verification(format!(
+                "not verified: `{value}` alone is no valid proof, but has a receipt beside it"
+            ))
+            .hint(hint))
+        }
+        Ok(()) if value != named => {
+            say(format_args!("hint: {hint}"));
+            Ok(())
+        }
+        verified => verified,
     }
 }
 

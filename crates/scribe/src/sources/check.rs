@@ -151,7 +151,12 @@ impl Source<'_> {
                         Some(relation) if relation.is_shared() => {
                             let overlap = relation.overlap;
                             let (equal, skipped) = (overlap.equal, overlap.skipped());
-                            let erased = overlap.uncompared - skipped;
+                            // Such a file is held back, because those lines may be new.
+                            let erased = if overlap.may_renew_erased {
+                                0
+                            } else {
+                                overlap.uncompared - skipped
+                            };
                             first_missing = Some(overlap.first_unknown());
                             (Comparison { equal, erased, skipped, ..Comparison::default() }, 0)
                         }

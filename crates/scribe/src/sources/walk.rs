@@ -79,13 +79,14 @@ impl Overlap {
             && self.uncompared_lines.first().is_some_and(|lines| lines.contains(&1))
     }
 
-    /// The number of the first event without an entry.
+    /// The number of the first event that may lack an entry.
     pub(super) fn first_unknown(&self) -> u64 {
         let mut known = 0;
         for (before, span) in &self.spans {
             known += if *before == known { span.batch.events() } else { 0 };
         }
-        known + 1
+        let unclear = self.uncompared_lines.first().filter(|_| self.may_renew_erased);
+        (known + 1).min(unclear.map_or(u64::MAX, |lines| *lines.start()))
     }
 
     /// How many of the uncompared lines `--from-end` has left out.

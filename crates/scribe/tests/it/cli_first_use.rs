@@ -111,3 +111,13 @@ fn checkpoint_covers_the_write_before_it() {
         assert_eq!(node.ok(&["checkpoint"]).lines().nth(1), Some(size));
     }
 }
+
+#[test]
+fn either_file_of_a_saved_pair_names_the_whole_command() {
+    let node = Served::start();
+    let save = "printf {} >o.json; scribe put o {}; scribe vkey >vkey; scribe prove o --out o.json.tlog-proof";
+    expect(&node, 0, "", save);
+    says(&node, 3, "verify o.json --vkey vkey", "has a receipt beside it");
+    says(&node, 0, "verify o.json.tlog-proof --vkey vkey", "`o.json` as --value");
+    says(&node, 0, "verify o.json.tlog-proof --value o.json --vkey vkey", "valid");
+}

@@ -723,5 +723,6 @@ fn table_after_an_erasure_loses_no_row_and_brings_none_back() {
         let erase = format!("scribe erase --prefix {name} --filter id={erased} --yes");
         step(&node, 0, "1 value erased", &format!("{export}; {send} && {erase}"));
         step(&node, exit, said, &format!("sed '{edit}' {name}/a.csv >{name}/b.csv; {send}"));
+        step(&node, 3 * exit, "missing", &format!("{send} --check"));
     }
 }
