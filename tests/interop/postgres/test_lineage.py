@@ -97,8 +97,8 @@ def test_lineage_continues_in_a_partitioned_table(_: ExitStack, shop: Shop) -> N
     shop.sql("""ALTER TABLE orders ALTER note TYPE text USING CASE id WHEN 3 THEN 'hidden' ELSE note END;
         BEGIN; ALTER TABLE orders DROP CONSTRAINT orders_pkey; ALTER TABLE orders RENAME TO old;
         CREATE TABLE orders (LIKE old, PRIMARY KEY (id, day)) PARTITION BY LIST (day);
-        ALTER TABLE orders ATTACH PARTITION old FOR VALUES IN (1); CREATE TABLE two PARTITION OF orders FOR VALUES IN (2); COMMIT;
-        UPDATE orders SET note = 'paid' WHERE id = 1; INSERT INTO orders VALUES (4, 'early', 0, 2)""")
+        ALTER TABLE orders ATTACH PARTITION old FOR VALUES IN (1); CREATE TABLE two PARTITION OF orders FOR VALUES IN (2);
+        COMMIT; UPDATE orders SET note = 'paid' WHERE id = 1; INSERT INTO orders VALUES (4, 'early', 0, 2)""")
     shop.setup(flags=("--schema=public",))
     shop.sql("UPDATE orders SET note = 'sent' WHERE id = 1")
     shop.follow()

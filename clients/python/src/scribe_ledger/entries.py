@@ -145,7 +145,8 @@ class IncludedValue(Included):
     def save(self, path: str | os.PathLike[str]) -> None:
         """Writes the value to `path`, and its receipt to `path.tlog-proof`.
 
-        `scribe verify PATH.tlog-proof --value PATH --vkey ledger.vkey` verifies both. The receipt shows the metadata to its reader.
+        `scribe verify PATH.tlog-proof --value PATH --vkey ledger.vkey` verifies both.
+        The receipt shows the metadata to its reader.
         """
         save_with_receipt(path, self.value, self.receipt)
 

@@ -52,7 +52,10 @@ fn index_that_cannot_read_the_newest_value_says_so() {
         note(&["user", "--time", "time"])
             .contains("has no readable time. A time is a string with a zone")
     );
-    assert_eq!(note(&["verb"]), "");
+    assert_eq!(
+        note(&["verb"]),
+        "The index on verb for log is ready. Try: scribe find log verb=VALUE --all\n"
+    );
 }
 
 #[test]

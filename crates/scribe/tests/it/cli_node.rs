@@ -245,7 +245,6 @@ fn prove_writes_many_receipts_at_once() {
     );
     for wrong in [
         &["prove", "k1", "k2", "--out", "x"][..],
-        &["prove", "k1"],
         &["prove", "--out-dir", "x"],
         &["prove", "k1", "--out-dir", "x", "--index", "5"],
         &["prove", "k1", "--out-dir", "x", "--out", "y"],

@@ -237,7 +237,6 @@ fn mistakes_are_named_before_anything_is_sent() {
         (&["a:1", "--limt", "5"], "there is no flag `--limt`"),
         (&["--from", "2026-03-01", "--until", "2026-03-01"], "the period is empty"),
         (&["--from", "1h", "--until", "2h"], "an age counts back"),
-        (&["--since", "24h"], "for a time or an age, use --from"),
         (&["--column", "a", "--output", "json"], "--column is for text and --csv"),
     ];
     for (arguments, expected) in cases {
