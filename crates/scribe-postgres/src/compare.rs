@@ -453,6 +453,12 @@ impl<'a> Comparison<'a> {
     ) -> Result<Vec<String>> {
         let mut folders = Vec::new();
         for table in tables {
+            if table.work.has_unchecked && !table.is_dropped {
+                (self.say)(&scribe_proof::readable::line(&format!(
+                    "note: a new partition of {} sends no old rows, so its changes are not checked; run `scribe postgres setup` again",
+                    table.catalog.full_name()
+                )));
+            }
             let before = compared.differing;
             self.compare_table(table, snapshot, cut, compared).await?;
             if table.is_dropped && compared.differing > before {

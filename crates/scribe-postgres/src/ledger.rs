@@ -234,6 +234,46 @@ impl Values {
         Ok(values)
     }
 
+    /// The places of those keys whose newest version is a tombstone, after a value that is erased.
+    pub(crate) async fn erased_and_deleted(
+        &mut self,
+        client: &Client,
+        keys: &[&[u8]],
+    ) -> Result<Vec<usize>> {
+        let has_value = |entry: Option<WithErasure<EntryView>>| {
+            entry.and_then(|entry| entry.version.value).is_some_and(|value| !is_stand_in(&value))
+        };
+        let mut places = Vec::new();
+        let mut first = 0;
+        while first < keys.len() {
+            let latest = self.entries(client, &keys[first..], None).await?;
+            let tombstones = Vec::from_iter(latest.into_iter().map(|entry| {
+                entry
+                    .filter(|entry| entry.version.kind == Kind::Delete)
+                    .map(|entry| entry.version.index)
+            }));
+            let Some(&oldest) = tombstones.iter().flatten().min() else {
+                first += tombstones.len();
+                continue;
+            };
+            // One request rules most keys out: an erasure of a row takes its earlier versions, too.
+            let earlier =
+                self.entries(client, &keys[first..first + tombstones.len()], Some(oldest)).await?;
+            for (entry, tombstone) in earlier.into_iter().zip(tombstones) {
+                if tombstone.is_some() && !has_value(entry) {
+                    let last = self
+                        .entries(client, &keys[first..=first], tombstone)
+                        .await?
+                        .pop()
+                        .flatten();
+                    places.extend((last.is_some() && !has_value(last)).then_some(first));
+                }
+                first += 1;
+            }
+        }
+        Ok(places)
+    }
+
     /// The latest versions of the first keys.
     async fn entries<K: AsRef<[u8]>>(
         &mut self,

@@ -198,8 +198,10 @@ fn check(relation: &Relation, found: &Found, version: u32, say: Say<'_>) -> Resu
             relation.sql()
         ));
     }
-    if key()
-        .any(|column| ["text", "character", "citext"].iter().any(|kind| column.kind.contains(kind)))
+    if facts.stamp.is_none()
+        && key().any(|column| {
+            ["text", "character", "citext"].iter().any(|kind| column.kind.contains(kind))
+        })
     {
         say(&format!(
             "warning: the primary key of {} is text; keys stay for ever, so it must hold no personal data and no secret, such as the key of a session",

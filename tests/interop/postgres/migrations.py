@@ -118,6 +118,7 @@ class Story:
         self.sql(f"ALTER TABLE {name} ATTACH PARTITION part{day} FOR VALUES IN ({day})")
         table.partitions[day] = f"part{day}"
         self.counts["partitions that came"] += 1
+        self.true_findings.add("while a partition sent no old rows")
         if self.random.random() < 0.5:
             self.publish(table)
 

@@ -224,3 +224,47 @@ def test_lineage_lets_forget_take_older_versions(stack: ExitStack, shared: Shop)
     shop.setup("t")
     shop.same()
     assert "public.t~2/3" in forget(shop, "T-2", f"--key={prefix}3", code=1)
+
+
+def test_lineage_keeps_a_forgotten_row_out_of_a_partition_that_returns(stack: ExitStack, shared: Shop) -> None:
+    shop = own_ledger(stack, shared)
+    begin(shop, EVENTS + "INSERT INTO events VALUES (7, 2, 'hunter')")
+    shop.sql("UPDATE events SET day = 1 WHERE id = 7; ALTER TABLE events DETACH PARTITION one")
+    shop.same()
+    prefix = f"{shop.name}/public.events/"
+    assert "under another key" in forget(shop, "T-1", f"--key={prefix}7/1", code=1)
+    assert "in a detached partition" in forget(shop, "T-1", f"--in={prefix}", "--filter=id=7")
+    shop.sql("ALTER TABLE events ATTACH PARTITION one FOR VALUES IN (1)")
+    assert erased_rows(shop, code=3) == 1 and "hunter" not in str(shop.entries())
+    assert shop.row("public.events/1/1")["note"] == "new"
+
+
+def test_lineage_leaves_unchecked_work_on_partitions_to_an_operator(_: ExitStack, shop: Shop) -> None:
+    begin(shop, EVENTS)
+    shop.sql("""BEGIN; ALTER TABLE events DETACH PARTITION rest; CREATE TABLE nine PARTITION OF events FOR VALUES IN (9);
+        INSERT INTO events TABLE rest; DELETE FROM rest; ALTER TABLE events ATTACH PARTITION rest DEFAULT; COMMIT""")
+    assert "an operator must decide" in shop.refusal("compare", code=3)
+    shop.sql("VACUUM FULL events")
+    assert "sends no old rows" in shop.scribe("compare").stderr
+    shop.sql("""ALTER TABLE events ALTER note TYPE text USING CASE id WHEN 9 THEN 'hidden' ELSE note END;
+        UPDATE events SET id = id WHERE id = 9""")
+    (finding,) = shop.compare()
+    assert "a column was rewritten" in finding
+    shop.sql("BEGIN; DROP TABLE one; ALTER TABLE events DROP CONSTRAINT events_pkey, ADD PRIMARY KEY (day, id); COMMIT")
+    shop.same()
+
+
+def test_lineage_leaves_a_detached_first_partition_out(stack: ExitStack, shared: Shop) -> None:
+    shop = own_ledger(stack, shared)
+    orders(shop, "UPDATE orders SET note = 'hunter' WHERE id = 1")
+    shop.sql("""UPDATE orders SET id = 9 WHERE id = 1; ALTER TABLE orders RENAME TO old;
+        WITH gone AS (DELETE FROM old WHERE id = 9 RETURNING *) INSERT INTO old TABLE gone""")
+    shop.same()
+    forget(shop, "T-1", f"--key={shop.name}/public.orders/9")
+    shop.sql("""CREATE TABLE orders (LIKE old INCLUDING ALL) PARTITION BY RANGE (id);
+        ALTER TABLE orders ATTACH PARTITION old FOR VALUES FROM (0) TO (10)""")
+    shop.setup("orders")
+    shop.same()
+    shop.sql("ALTER TABLE orders DETACH PARTITION old")
+    shop.same()
+    assert not shop.entries("public.old/") and "hunter" not in str(shop.entries())

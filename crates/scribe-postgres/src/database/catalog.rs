@@ -178,6 +178,11 @@ pub(crate) struct Found {
     pub files: Vec<String>,
     /// A partition is unlogged or foreign.
     pub has_unlogged: bool,
+    /// A partition lacks `REPLICA IDENTITY FULL`, which a new one does not inherit.
+    pub has_unchecked: bool,
+    pub default_partitions: Vec<u32>,
+    /// Of a partitioned table: changes with each statement that alters a column.
+    pub column_stamp: Option<String>,
     /// The unique indexes that can stand for a primary key, the best first.
     pub unique_keys: Vec<Vec<i16>>,
     pub rows_estimate: u64,
@@ -287,6 +292,8 @@ pub(crate) async fn read(
             coalesce(member.is_filtered, false) AS is_filtered, c.relreplident = 'f' AS sends_old_rows,
             coalesce(k.conkey, '{{}}') AS primary_key, coalesce(k.condeferrable, false) AS is_deferrable,
             c.relkind = 'p' AS is_partitioned, coalesce(tree.partitions, '{{}}') AS partitions, tree.files, tree.rows_estimate, tree.has_unlogged,
+            tree.has_unchecked, ARRAY(SELECT partdefid::int8 FROM pg_partitioned_table WHERE partdefid = ANY (tree.oids) ORDER BY 1) AS default_partitions,
+            (SELECT sum(a.xmin::text::int8)::text FROM pg_attribute a WHERE a.attrelid = c.oid AND c.relkind = 'p') AS column_stamp,
             (SELECT coalesce(json_agg(numbers ORDER BY has_text, cardinality(numbers), numbers), '[]') FROM pg_index i, LATERAL (
                     SELECT array_agg(a.attnum ORDER BY place) AS numbers, bool_or(a.attcollation <> 0) AS has_text
                     FROM unnest(i.indkey::int2[]) WITH ORDINALITY AS part (number, place)
@@ -334,6 +341,7 @@ pub(crate) async fn read(
             SELECT array_agg(oid) AS oids, json_object_agg(oid, part.stamp) FILTER (WHERE oid <> c.oid) AS partitions,
                 coalesce(array_agg(relfilenode::text ORDER BY oid) FILTER (WHERE relkind = 'r'), '{{}}') AS files,
                 bool_or(relkind = 'f' OR relkind = 'r' AND relpersistence <> 'p') AS has_unlogged,
+                bool_or(oid <> c.oid AND relkind = 'r' AND relreplident <> 'f') AS has_unchecked,
                 coalesce(sum(greatest(reltuples, 0)) FILTER (WHERE relkind = 'r'), 0)::int8 AS rows_estimate
             FROM part JOIN pg_class USING (oid)) AS tree
         WHERE c.oid = ANY (ARRAY(SELECT prrelid FROM member) || '{{{also}}}'::oid[]) AND c.relkind IN ('r', 'p')

@@ -99,7 +99,14 @@ pub(super) async fn copy_rows(
         let bounds = snapshot.partition_bounds(&table.catalog, &table.work.attached).await?;
         partitions = Some(PartitionRecorder { client, origin, layout: &layout, bounds });
     }
+    let mut gone = 0;
     if table.has_new_key() && !table.is_dropped {
+        // A row that has left does not move, and may have either key.
+        if let Some(partitions) = partitions.as_ref().filter(|_| table.work.has_lost_partition) {
+            gone += partitions
+                .record_detached(table, snapshot, writer, &mut progress("listing"))
+                .await?;
+        }
         let mover = Mover { client, origin, table, layout: &layout };
         let count = mover.move_rows(snapshot, writer, &mut progress("moving")).await?;
         say(&format!(
@@ -109,15 +116,13 @@ pub(super) async fn copy_rows(
         ));
     }
     if let Some(partitions) = partitions {
-        let mut gone = 0;
-        // A row that has left has not moved, so it may have either key.
-        let unmoved = Some(table).filter(|table| table.key.len() != moved.key.len());
-        for keyed in unmoved.into_iter().chain([&moved]).filter(|_| table.work.has_lost_partition) {
+        if table.work.has_lost_partition {
             gone += partitions
-                .record_detached(keyed, snapshot, writer, &mut progress("listing"))
+                .record_detached(&moved, snapshot, writer, &mut progress("listing"))
                 .await?;
         }
-        let unlisted = Unlisted::new(&layout, &table.work.replaces, name);
+        let mut unlisted = Unlisted::new(&layout, &table.work.replaces, name);
+        unlisted.may_return_erased = ledger::may_have_erasures(client).await?;
         let come = partitions.record_attached(table, unlisted, snapshot, writer).await?;
         say(&format!(
             "partitions of {}: {} attached, {} detached",

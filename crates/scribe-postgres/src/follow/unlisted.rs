@@ -19,6 +19,8 @@ pub(super) struct Unlisted {
     replaced: Vec<String>,
     /// The value for a row that is erased there.
     stand_in: String,
+    /// A deleted key may be of a row that left with its partition, was erased, and now comes back with it.
+    pub may_return_erased: bool,
 }
 
 impl Unlisted {
@@ -30,6 +32,7 @@ impl Unlisted {
             prefix_length: layout.prefix.len(),
             replaced: replaced.iter().rev().map(|folder| name.key(&format!("{folder}/"))).collect(),
             stand_in: layout.stand_in(),
+            may_return_erased: false,
         }
     }
 
@@ -68,6 +71,12 @@ impl Unlisted {
     /// Copies those that are neither stored nor erased, and returns their number.
     pub(super) async fn write(&mut self, client: &Client, writer: &mut Writer) -> Result<u64> {
         self.keep_erased(client).await?;
+        if self.may_return_erased {
+            let keys = Vec::from_iter(self.entries.iter().map(|entry| &entry.key[..]));
+            for at in Values::new().erased_and_deleted(client, &keys).await? {
+                self.entries[at].value = Some(self.stand_in.clone());
+            }
+        }
         let (mut values, mut written) = (Values::new(), 0);
         while !self.entries.is_empty() {
             let keys: Vec<&[u8]> = self.entries.iter().map(|entry| &entry.key[..]).collect();

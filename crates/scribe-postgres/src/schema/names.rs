@@ -46,8 +46,11 @@ impl Schema {
         let mut declined = Vec::new();
         for facts in catalog.tables.iter().map(|found| &found.facts) {
             let (oid, name) = (facts.oid, facts.full_name());
+            // A table that became a partition is still published, under the name that its root has taken.
+            let was_first_partition =
+                self.is_detached(oid) && catalog.wishes.tables.get(&oid) != Some(&name);
             if facts.stamp.is_some()
-                && catalog.wishes.unnamed.contains(&oid)
+                && (catalog.wishes.unnamed.contains(&oid) || was_first_partition)
                 && (self.chosen.given_up.contains(&oid) || self.chosen.left_out.contains(&name))
                 && !self.chosen.names.contains(&name)
                 && !self.table(oid).is_some_and(Table::is_published)

@@ -3,18 +3,22 @@
 
 use super::{Schema, Table};
 use crate::database::catalog::{Catalog, Facts};
+use crate::row::escaped;
 
 impl Schema {
     /// Returns the folders of the tables with a partition that has come back: nothing shows what happened to it meanwhile.
-    pub(super) fn note_partitions(&mut self, catalog: &Catalog) -> Vec<String> {
+    /// With each, whether it is a default partition, which people detach to move its rows into a new one.
+    pub(super) fn note_partitions(&mut self, catalog: &Catalog) -> Vec<(String, bool)> {
         let mut folders = Vec::new();
         for table in self.tables.iter_mut().filter(|table| table.is_published()) {
             table.work.detached.retain(|oid| catalog.table_or_partition(*oid).is_some());
-            if catalog
-                .table(table.catalog.oid)
-                .is_some_and(|found| table.note_partitions(&found.facts))
-            {
-                folders.push(table.folder.clone());
+            let Some(found) = catalog.table(table.catalog.oid) else { continue };
+            let returned = table.note_partitions(&found.facts);
+            if !returned.is_empty() {
+                folders.push((
+                    table.folder.clone(),
+                    returned.iter().all(|oid| found.default_partitions.contains(oid)),
+                ));
             }
         }
         // A detached partition is an archive of rows whose history the ledger has. Only `setup --table` follows it.
@@ -33,9 +37,15 @@ impl Schema {
     /// Lets each root know the folders of the followed tables that have become its partitions, so that erased rows stay out.
     pub(super) fn link_absorbed(&mut self, absorbed: &[u32]) {
         for &oid in absorbed {
-            let Some(folder) = self.table(oid).map(|table| table.folder.clone()) else { continue };
+            let Some(partition) = self.table(oid).cloned() else { continue };
+            let folder = &partition.folder;
             for root in self.tables.iter_mut().filter(|root| root.catalog.has_partition(oid)) {
-                if root.folder != folder && !root.work.replaces.contains(&folder) {
+                // The application reads the root. The name that made room for it is not expected once it is detached.
+                let name = partition.catalog.full_name();
+                if partition.has_had(&root.catalog.full_name()) && *folder != escaped(&name) {
+                    self.chosen.names.remove(&name);
+                }
+                if root.folder != *folder && !root.work.replaces.contains(folder) {
                     root.work.replaces.push(folder.clone());
                 }
             }
@@ -44,8 +54,8 @@ impl Schema {
 }
 
 impl Table {
-    /// Returns whether a partition has come back.
-    fn note_partitions(&mut self, new: &Facts) -> bool {
+    /// Returns the partitions that have come back.
+    fn note_partitions(&mut self, new: &Facts) -> Vec<u32> {
         let old = &self.catalog;
         let has_stayed = |oid: &u32| {
             old.partitions.get(&oid.to_string()) == new.partitions.get(&oid.to_string())
@@ -54,12 +64,12 @@ impl Table {
             self.work.has_lost_partition = true;
             self.work.detached.insert(oid);
         }
-        let mut has_returned = false;
+        let mut returned = Vec::new();
         for oid in new.partition_oids().filter(|oid| !has_stayed(oid)) {
             self.work.attached.insert(oid);
-            has_returned |= self.work.detached.remove(&oid);
+            returned.extend(self.work.detached.take(&oid));
         }
-        has_returned
+        returned
     }
 
     /// Whether rows may have come or gone with a partition, and the ledger does not have that yet.

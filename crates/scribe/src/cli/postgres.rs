@@ -414,8 +414,9 @@ async fn compare(arguments: Compare) -> Result<(), Failure> {
             "an operator must decide: the ledger has rows of a table that is gone",
         )
     } else if first.new_findings > 0 {
-        Failure::verification("an operator must decide: no row differs, but were the findings above planned work?")
-            .hint(format!("if so, nothing is left to do: once this result is recorded, they are no longer new. {findings}"))
+        Failure::verification("an operator must decide: no row differs now, but were the findings above planned work?")
+            .hint(format!("a new start or copy takes rows as they are, also a hidden change. `scribe query {name}/ '@meta.source-operation:repair*'` lists those rows"))
+            .hint(format!("once this result is recorded, these findings are no longer new. {findings}"))
     } else {
         return unprinted.into_inner().map_or(Ok(()), Err);
     };

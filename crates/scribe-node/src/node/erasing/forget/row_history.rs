@@ -12,6 +12,7 @@ use scribe_proof::leaf::LeafKind;
 use crate::limits::PAGE_LIMIT_MAX;
 use crate::store::Store;
 
+pub(super) const OPERATION: &str = "source-operation";
 pub(super) const FORMER_KEY: &str = "source-former-key";
 pub(super) const NEXT_KEY: &str = "source-next-key";
 /// The two versions of a move are neighbours, unless the connector's position comes between them.
@@ -78,6 +79,43 @@ impl RowReader<'_> {
 
     fn is_erased(&self, index: u64) -> io::Result<bool> {
         Ok(self.store.entry(LeafIndex::new(index))?.is_some_and(|entry| entry.erased_by.is_some()))
+    }
+
+    /// Whether this version is one half of a DELETE and an INSERT at another key below `prefix`, which follow each other in one
+    /// transaction. PostgreSQL sends a row's move to another partition so.
+    pub(super) fn may_be_partition_move(
+        &self,
+        stay: &Stay,
+        link: &str,
+        prefix: &str,
+    ) -> io::Result<bool> {
+        let own = stay.end_with(link);
+        let (operations, near) = if link == FORMER_KEY {
+            (["insert", "delete"], own.saturating_sub(MOVE_DISTANCE_MAX)..=own)
+        } else {
+            (["delete", "insert"], own..=own + MOVE_DISTANCE_MAX)
+        };
+        if self.pair(own, OPERATION)?.as_deref() != Some(operations[0]) {
+            return Ok(false);
+        }
+        for index in near {
+            let Some(entry) = self.store.entry(LeafIndex::new(index))? else { break };
+            let key = entry.parsed()?.key;
+            if key != stay.key
+                && key.starts_with(prefix.as_bytes())
+                && self.pair(index, OPERATION)?.as_deref() == Some(operations[1])
+                && self.pair(index, "source-lsn")? == self.pair(own, "source-lsn")?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Whether the database may still have the row of this stay, also in a detached partition.
+    pub(super) fn may_exist(&self, stay: &Stay) -> io::Result<bool> {
+        Ok(!stay.has_ended
+            || self.pair(stay.end_with(NEXT_KEY), OPERATION)?.as_deref() == Some("detach"))
     }
 
     /// The stays of this one's row, the oldest first. All are below `prefix`.

@@ -11,7 +11,7 @@ use scribe_proof::readable::{line, show_key};
 use scribe_store::internal::{CompactErasures as _, Put, fold_puts};
 use serde_json::{Map, Value};
 
-use super::row_history::{FORMER_KEY, NEXT_KEY, RowReader, Stay};
+use super::row_history::{FORMER_KEY, NEXT_KEY, OPERATION, RowReader, Stay};
 use super::selection::Selection;
 use super::status::order_entries;
 use super::tables::Connectors;
@@ -50,7 +50,7 @@ impl RowVersions {
             format!("warning: not erased: other versions of {rows}, in which the filter's columns have other values. `scribe postgres history KEY` shows them. If a whole row is this person's, add its key to the order")
         });
         let existing = named(self.existing.iter().collect()).map(|rows| {
-            format!("warning: the database may still have {rows}. Delete or anonymize them there: an UPDATE stores the whole row again")
+            format!("warning: the database may still have {rows}, also in a detached partition. Delete or anonymize them there: an UPDATE stores the whole row again")
         });
         undecided.into_iter().chain(existing).collect()
     }
@@ -132,13 +132,9 @@ impl RowSearch<'_> {
         )
     }
 
-    /// A key means the row that had it last.
+    /// A key means the row that had it last, and each earlier one that has ended there.
     fn add_named_row(&self, key: &[u8], all: &mut RowVersions) -> io::Result<()> {
-        let mut earlier = self.reader.stays(key)?;
-        let Some((prefix, newest)) = self.connectors.table_prefix(key).zip(earlier.pop()) else {
-            return Ok(());
-        };
-        let row = self.reader.row(newest, prefix)?;
+        let Some(prefix) = self.connectors.table_prefix(key) else { return Ok(()) };
         let mut refuse = |why: &str, how: &str| {
             let hint = format!("{how}: --in {prefix} --filter COLUMN=VALUE");
             all.refusal = Some(invalid(
@@ -146,41 +142,52 @@ impl RowSearch<'_> {
                 Some(&line(&hint)),
             ));
         };
-        for stay in earlier.iter().filter(|stay| !row.contains(stay)) {
-            if self
-                .reader
-                .pair(stay.end_with(NEXT_KEY), NEXT_KEY)?
-                .is_some_and(|next| !self.is_named(next.as_bytes()))
-            {
+        let mut taken = BTreeSet::new();
+        for stay in self.reader.stays(key)?.into_iter().rev() {
+            if taken.contains(&stay.puts[0]) {
+                continue;
+            }
+            let row = self.reader.row(stay.clone(), prefix)?;
+            let newest = &row[row.len() - 1];
+            if !taken.is_empty() && !self.is_named(&newest.key) {
+                if self.reader.pair(stay.end_with(NEXT_KEY), NEXT_KEY)?.is_some() {
+                    refuse(
+                        "also has the past of another row, which has moved to another key",
+                        "search the row in place of naming its key",
+                    );
+                }
+                continue;
+            }
+            if self.filtered_columns(key).is_none() && self.has_unknown_key(&row, prefix)? {
                 refuse(
-                    "also has the past of another row, which has moved to another key",
-                    "search the row in place of naming its key",
+                    "is a row that may have versions under another key, which the ledger does not know",
+                    "search the table, too",
                 );
             }
-        }
-        if self.has_unknown_key(&row)? && self.filtered_columns(key).is_none() {
-            refuse(
-                "is a row that may have versions under another key, which the ledger does not know",
-                "search the table, too",
+            all.existing.extend(
+                (taken.is_empty() && self.reader.may_exist(newest)?).then(|| newest.key.clone()),
             );
-        }
-        for stay in row {
-            all.existing.extend((!stay.has_ended).then(|| stay.key.clone()));
-            all.found.entry(stay.key).or_default().extend(stay.puts);
+            for stay in row {
+                taken.insert(stay.puts[0]);
+                all.found.entry(stay.key).or_default().extend(stay.puts);
+            }
         }
         Ok(())
     }
 
     /// Whether the row may have moved without a link, as earlier releases did it, and as it is when the former key is dropped.
-    fn has_unknown_key(&self, row: &VecDeque<Stay>) -> io::Result<bool> {
+    fn has_unknown_key(&self, row: &VecDeque<Stay>, prefix: &str) -> io::Result<bool> {
         let was_rekeyed = self.connectors.was_rekeyed(&row[0].key);
         for (stay, link) in [(&row[0], FORMER_KEY), (&row[row.len() - 1], NEXT_KEY)] {
             let pair = |name| self.reader.pair(stay.end_with(link), name);
-            let may_be_move = match (link, pair("source-operation")?.as_deref()) {
+            let may_be_move = match (link, pair(OPERATION)?.as_deref()) {
                 (FORMER_KEY, Some("copy")) => was_rekeyed && pair("source-migration")?.is_some(),
                 (FORMER_KEY, Some("update" | "repair" | "move"))
                 | (NEXT_KEY, Some("move-delete" | "repair-delete")) => was_rekeyed,
-                _ => false,
+                _ => {
+                    self.connectors.is_partitioned(&stay.key)
+                        && self.reader.may_be_partition_move(stay, link, prefix)?
+                }
             };
             if may_be_move && pair(link)?.is_none() {
                 return Ok(true);
@@ -209,7 +216,8 @@ impl RowSearch<'_> {
         let newest = &row[row.len() - 1];
         owners.extend(newest.has_ended.then_some((u64::MAX, Owner::Nobody)));
         let (taken, kept) = divide(&owners);
-        let is_current = !newest.has_ended && taken.last() == owners.last().map(|(place, _)| place);
+        let is_current =
+            self.reader.may_exist(newest)? && taken.last() == Some(&(versions.len() as u64 - 1));
         for (places, list) in [(taken, &mut all.found), (kept, &mut all.undecided)] {
             for (key, index) in places.into_iter().map(|place| versions[place as usize]) {
                 list.entry(key.clone()).or_default().push(index);

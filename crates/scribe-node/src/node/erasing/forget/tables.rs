@@ -24,8 +24,14 @@ struct Schema {
 struct Table {
     folder: String,
     columns: Vec<Column>,
+    catalog: CatalogFacts,
     #[serde(default)]
     work: Lineage,
+}
+
+#[derive(Deserialize)]
+struct CatalogFacts {
+    is_partitioned: bool,
 }
 
 #[derive(Deserialize)]
@@ -99,6 +105,10 @@ impl Connectors {
 
     pub(super) fn was_rekeyed(&self, key: &[u8]) -> bool {
         self.tables_with(key).any(|table| table.work.was_rekeyed)
+    }
+
+    pub(super) fn is_partitioned(&self, key: &[u8]) -> bool {
+        self.tables_with(key).any(|table| table.catalog.is_partitioned)
     }
 
     pub(super) fn has_column(&self, key: &[u8], name: &str) -> bool {
