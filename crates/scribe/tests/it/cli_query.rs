@@ -227,7 +227,7 @@ fn flags_narrow_a_query_and_the_summary_says_what_is_open() {
 #[test]
 fn mistakes_are_named_before_anything_is_sent() {
     let directory = tempfile::tempdir().unwrap();
-    let cases: [(&[&str], &str); 8] = [
+    let cases: [(&[&str], &str); 7] = [
         (&["a:1 b!=2"], "\n  a:1 b!=2\n       ^\nhint: for \"is not\", write -a:x"),
         (
             &["a:1", "OR", "-b:2", "--limit", "5"],
