@@ -221,9 +221,10 @@ def test_lineage_lets_forget_take_older_versions(stack: ExitStack, shared: Shop)
     assert "done: wrote" in forget(shop, *order, f"--key={prefix}2")
     assert "guest" not in str(shop.entries()) and shop.row("public.t/3")["card"] == "bob"
     shop.sql("ALTER TABLE t RENAME TO old; CREATE TABLE t (LIKE old INCLUDING ALL); INSERT INTO t TABLE old")
+    shop.sql("UPDATE t SET id = -id")
     shop.setup("t")
     shop.same()
-    assert "public.t~2/3" in forget(shop, "T-2", f"--key={prefix}3", code=1)
+    assert "public.t~2/" in forget(shop, "T-2", f"--key={prefix}3", code=1)
 
 
 def test_lineage_keeps_a_forgotten_row_out_of_a_partition_that_returns(stack: ExitStack, shared: Shop) -> None:
@@ -268,3 +269,27 @@ def test_lineage_leaves_a_detached_first_partition_out(stack: ExitStack, shared:
     shop.sql("ALTER TABLE orders DETACH PARTITION old")
     shop.same()
     assert not shop.entries("public.old/") and "hunter" not in str(shop.entries())
+
+
+def test_lineage_of_a_forgotten_row_outlasts_a_replaced_column_and_a_restore(stack: ExitStack, shared: Shop) -> None:
+    shop = own_ledger(stack, shared)
+    begin(shop, "CREATE TABLE t (id int PRIMARY KEY, who int, card text); INSERT INTO t VALUES (1, 7, 'anna'), (2, 7, 'anna')")
+    shop.sql("DELETE FROM t WHERE id = 1; ALTER TABLE t DROP who, ADD uid text; UPDATE t SET uid = 'u7'; DELETE FROM t")
+    shop.same()
+    order = "T-1", f"--in={shop.name}/public.t/"
+    assert "may have replaced a dropped column (who)" in forget(shop, *order, "--filter=uid=u7", code=1)
+    forget(shop, *order, "--filter=uid=u7 OR who=7", "--may-lack=uid")
+    shop.release()
+    shop.scribe("stop")
+    shop.sql("INSERT INTO t VALUES (1, 'anna', 'u7'), (3, 'bob', 'u8')")
+    shop.follow("--start-again")
+    assert erased_rows(shop, code=3) == 1 and "anna" not in str(shop.entries()) and shop.row("public.t/3")["card"] == "bob"
+
+
+def test_lineage_of_a_waiting_table_has_no_default_of_a_secret(_: ExitStack, shop: Shop) -> None:
+    script = ORDERS + "ALTER TABLE orders ADD pin text DEFAULT 'hunter';"
+    shop.sql(script + script.replace("orders", "backup"))
+    shop.setup(flags=("--schema=public", "--exclude-column=orders.pin"))
+    shop.start()
+    shop.until("it has copied", lambda: shop.row("public.orders/1"))
+    assert unfollowed(shop) == ["public.backup"] and "hunter" not in str(shop.entries())

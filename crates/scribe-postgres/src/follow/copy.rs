@@ -170,6 +170,9 @@ async fn write_differences(
     let replaced = if has_new_keys { &table.work.replaces[..] } else { &[] };
     let mut unlisted =
         ledger::may_have_erasures(client).await?.then(|| Unlisted::new(layout, replaced, name));
+    if let Some(unlisted) = &mut unlisted {
+        unlisted.may_return_erased = table.wants_all_rows();
+    }
     while let Some(Pair { key, row, value, .. }) = pairs.next().await? {
         let mut step = match &row {
             Some(row) => {

@@ -19,7 +19,7 @@ pub(super) struct Unlisted {
     replaced: Vec<String>,
     /// The value for a row that is erased there.
     stand_in: String,
-    /// A deleted key may be of a row that left with its partition, was erased, and now comes back with it.
+    /// A deleted key may be of a row that was erased, and now comes back with its partition or with a backup.
     pub may_return_erased: bool,
 }
 

@@ -135,6 +135,19 @@ impl Schema {
         let vanished = || self.chosen.pending.iter().filter(|name| !catalog.has_column(name));
         for table in tables.iter_mut().filter(|table| !table.is_dropped) {
             table.work.vanished = vanished().filter(|_| !table.is_copied).cloned().collect();
+            // The default of the awaited secret is a value of rows. The catalog keeps each default for a later read.
+            let held = catalog
+                .table(table.catalog.oid)
+                .filter(|_| table.awaited_secrets().next().is_some());
+            for found in
+                held.iter().flat_map(|held| &held.columns).filter(|found| found.missing.is_some())
+            {
+                table
+                    .columns
+                    .iter_mut()
+                    .filter(|column| column.number == found.number)
+                    .for_each(|column| column.missing = None);
+            }
         }
     }
 

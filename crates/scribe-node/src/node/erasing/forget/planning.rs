@@ -248,6 +248,7 @@ impl Erasing {
                 scan(reading, reference, prefix, query, since..size.get(), &all, &progress).await?;
             all.results += report.tally.results;
             if let SearchPurpose::Plan = purpose {
+                connectors.check_replaced_columns(prefix, &report.tally, &selection.may_lack)?;
                 let is_rerun = self.has_erased(reference, Keys::of_name(prefix)).await?;
                 all.notes.extend(check_search(&mut matches, report, &may_lack, is_rerun)?);
                 let is_plain = |key: &&Vec<u8>| {

@@ -6,12 +6,13 @@ use std::io;
 use scribe_proof::erasure::Keys;
 use scribe_proof::filter::Field;
 use scribe_proof::index::TreeSize;
+use scribe_proof::query::Tally;
 use scribe_proof::readable::line;
 use serde::Deserialize;
 
 use super::selection::Selection;
 use crate::node::erasing::order::{OrderError, invalid};
-use crate::node::erasing::survey::{Erased, Survey};
+use crate::node::reading::query::has_no_version;
 use crate::store::Store;
 
 /// A part of the value of `NAME/schema`.
@@ -37,6 +38,8 @@ struct CatalogFacts {
 #[derive(Deserialize)]
 struct Column {
     names: Vec<String>,
+    #[serde(default)]
+    is_dropped: bool,
 }
 
 #[derive(Default, Deserialize)]
@@ -124,7 +127,7 @@ impl Connectors {
             let is_named =
                 |name: &&String| query.filter.fields().contains(&Field::Path((*name).clone()));
             let tables = self.tables().filter(|(_, keys, _)| keys.overlaps(&Keys::of_name(prefix)));
-            for Column { names } in tables
+            for Column { names, .. } in tables
                 .flat_map(|(_, _, table)| &table.columns)
                 .filter(|column| column.names.len() > 1)
             {
@@ -148,7 +151,47 @@ impl Connectors {
         Ok(all)
     }
 
-    /// A rebuilt table has its rows below several prefixes. Only the user knows whether the same id means the same person there,
+    /// A column may have replaced a dropped one, as a UUID replaces a number. Rows that left before that have only the old value,
+    /// which only the user knows.
+    pub(super) fn check_replaced_columns(
+        &self,
+        prefix: &str,
+        tally: &Tally,
+        may_lack: &[String],
+    ) -> Result<(), OrderError> {
+        let columns =
+            Vec::from_iter(self.tables_with(prefix.as_bytes()).flat_map(|table| &table.columns));
+        let names = |is_dropped: bool| {
+            BTreeSet::from_iter(
+                columns
+                    .iter()
+                    .filter(|column| column.is_dropped == is_dropped)
+                    .flat_map(|column| &column.names)
+                    .map(String::as_str),
+            )
+        };
+        let (dropped, live) = (names(true), names(false));
+        let has_other_rows = !dropped.is_empty()
+            && tally.fields.iter().map(|field| field.events).sum::<u64>() < tally.events;
+        let may_replace = |name: &&String| {
+            live.contains(name.as_str())
+                && !may_lack.contains(name)
+                && (has_other_rows || dropped.contains(name.as_str()))
+        };
+        let Some(name) = tally.fields.iter().map(|field| &field.name).find(may_replace) else {
+            return Ok(());
+        };
+        let rule = format!(
+            "nothing was erased: «{name}» may have replaced a dropped column ({}), and older rows have only that",
+            Vec::from_iter(dropped).join(", ")
+        );
+        let hint = format!(
+            "if so, add the person's former value to the filter with OR. In any case, pass --may-lack {name}"
+        );
+        Err(invalid(line(&rule), Some(&line(&hint))))
+    }
+
+    /// A rebuilt table has its rows below several prefixes. Only the user knows which key a person has there,
     /// so the order must name a place in each. Blocks.
     pub(super) fn check_prefixes(
         &self,
@@ -169,24 +212,19 @@ impl Connectors {
             );
             let is_unnamed =
                 |prefix: &&String| !places.iter().any(|keys| keys.overlaps(&Keys::of_name(prefix)));
-            let ids = places.iter().filter_map(|keys| {
-                prefixes.iter().find_map(|prefix| keys.start.strip_prefix(prefix.as_bytes()))
-            });
-            for id in ids {
-                for prefix in prefixes.iter().filter(is_unnamed) {
-                    let other = Keys::of_name(&format!("{prefix}{}", String::from_utf8_lossy(id)));
-                    if Survey::of_range(store, &other, (TreeSize::EMPTY, size), Erased::Skip)?
-                        .values
-                        > 0
-                    {
-                        let rule = format!(
-                            "nothing was erased: the table was rebuilt, and the order leaves out {other}"
-                        );
-                        let hint = format!(
-                            "name that place, too, or search there: --in {prefix} --filter COLUMN=VALUE"
-                        );
-                        return Ok(Err(invalid(rule, Some(&line(&hint)))));
-                    }
+            if prefixes.iter().all(|prefix| is_unnamed(&prefix)) {
+                continue;
+            }
+            for prefix in prefixes.iter().filter(is_unnamed) {
+                let other = Keys::of_name(prefix);
+                if !has_no_version(store, other.clone(), size)? {
+                    let rule = format!(
+                        "nothing was erased: the table was rebuilt, and the order leaves out {other}"
+                    );
+                    let hint = format!(
+                        "name the row's key there, too, or search: --in {prefix} --filter COLUMN=VALUE"
+                    );
+                    return Ok(Err(invalid(rule, Some(&line(&hint)))));
                 }
             }
         }
