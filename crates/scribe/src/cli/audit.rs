@@ -40,7 +40,7 @@ use crate::world::blocking;
   $ scribe audit http://127.0.0.1:8001 --vkey ledger.vkey --checkpoint checkpoint-2030-01-31.txt
 
 Example: check the data directory of a stopped node, and what it signed last
-  $ scribe audit ./scribe-data --key-dir ./scribe-keys --checkpoint checkpoint.txt --vkey ledger.vkey
+  $ scribe audit ./scribe-data --key-dir ./scribe-keys --checkpoint kept.txt --vkey ledger.vkey
 
 Example: check that an evidence file leaves nothing out, without trust in the nodes
   $ scribe audit http://127.0.0.1:8001 --policy policy.txt --evidence march.evidence
