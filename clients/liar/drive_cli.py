@@ -93,7 +93,7 @@ def result_of(call: Json, status: int, lines: list[Json], said: str) -> Json:
         result["entries"] = [shown(line) for line in lines if "checkpoint_size" in line]
         result["indexes"] = [entry["index"] for entry in result["entries"]]
     # Exit 1 is also the result "no value".
-    is_absent = status == 1 and re.search(r"that is (proved as of|the node's word)", said)
+    is_absent = status == 1 and re.search(r"that is proved as of|the node says so, without a proof", said)
     if status and not is_absent:
         code = re.search(r"^error: .* \((\w+)\)$", said, re.MULTILINE)
         name = "NeedsNewerVersion" if "newer version of scribe" in said else ERRORS.get(status, f"exit {status}")

@@ -196,14 +196,12 @@ def main():
             for case, (code, said) in zip(cases, pool.map(lambda case: ask(command, case, work), cases)):
                 # Another key is given on the command line; one that no command line holds was not given.
                 unasked = "another key" in case["name"] and b"\0" in base64.b64decode(case["key_base64"])
-                # The example reads only the exact text, as other people's verifiers do.
-                is_inexact = name != "scribe verify" and case["name"].startswith("mailed")
-                wanted = 0 if unasked else WANTED["mismatch" if is_inexact else case["verdict"]]
+                wanted = 0 if unasked else WANTED[case["verdict"]]
                 if code != wanted:
                     sys.exit(f"receipts: {name}, `{case['name']}` ({case['receipt']}): exit {code}, must be {wanted}: {said}")
                 if wanted == 0 and "index " not in said:
                     sys.exit(f"receipts: {name}, `{case['name']}`: no index in {said}")
-                counts["mismatch" if is_inexact else case["verdict"]] += 1
+                counts[case["verdict"]] += 1
         print(f"receipts: {name} takes {counts['valid']} fresh receipts with and {counts['exists']} without a value, "
               f"refuses {counts['mismatch']} changed or foreign ones, and {counts['unreadable']} that lack a cosignature")
 
