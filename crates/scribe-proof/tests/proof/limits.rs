@@ -250,10 +250,10 @@ fn receipt_text() {
     long.checkpoint_note.insert(text.len() + 1, 'x');
     assert!(matches!(long.verify(&key), Err(ReceiptError::Checkpoint(_))));
     // At the limit the text is parsed (and refused), beyond it is not.
-    let nonsense = "x".repeat(RECEIPT_LENGTH_MAX);
+    let nonsense = "x".repeat(RECEIPT_LENGTH_MAX - 1) + "\n";
     assert!(matches!(scribe_proof::Receipt::parse(&nonsense), Err(ReceiptError::Line { .. })));
     assert_eq!(
-        scribe_proof::Receipt::parse(&(nonsense + "x")),
+        scribe_proof::Receipt::parse(&format!("x{nonsense}")),
         Err(ReceiptError::TooLong { found: 196_609, max: RECEIPT_LENGTH_MAX })
     );
 }

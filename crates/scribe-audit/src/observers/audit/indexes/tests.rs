@@ -212,7 +212,7 @@ fn states_before_an_erasure_are_computed_as_far_as_their_values_are_left() {
     ledger.add_state(&rule(2), 5_303);
     let (report, _) = ledger.audit(&ledger, true).unwrap();
     assert_eq!((report.index_states_computed, report.index_states_erased), (2, 7));
-    assert!(report.notes[0].contains("after 7 of 9 index states"), "{report:?}");
+    assert!(report.notes[0].starts_with("7 of 9 index states"), "{report:?}");
     assert_eq!(ledger.audit(&ledger, false).unwrap().0.index_states_counted, 9);
 }
 
