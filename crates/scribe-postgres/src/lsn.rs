@@ -12,6 +12,11 @@ use crate::error::Error;
 #[serde(into = "String", try_from = "String")]
 pub(crate) struct Lsn(pub u64);
 
+impl Lsn {
+    /// After each commit: an end that is not known yet.
+    pub(crate) const OPEN: Lsn = Lsn(u64::MAX);
+}
+
 impl fmt::Display for Lsn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:X}/{:X}", self.0 >> 32, self.0 & 0xFFFF_FFFF)

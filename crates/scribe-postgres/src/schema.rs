@@ -131,6 +131,10 @@ pub(crate) struct Work {
     /// The ledger may still have rows of a former partition.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_lost_partition: bool,
+    /// A column may have been rewritten while a partition sent no old rows. A change without its old row can cover that,
+    /// if it commits before this place. The place is open until each partition sends old rows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unchecked_before: Option<Lsn>,
     /// This and the next two are those of [`Found`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_unlogged: bool,
@@ -256,9 +260,9 @@ impl Schema {
                 table.catalog.oid = 0;
             }
         }
-        for (folder, needs_decision) in self.note_partitions(catalog) {
+        for folder in self.note_partitions(catalog) {
             let message = "a partition was detached, and has come back; changes may be missing";
-            findings.push(Finding { needs_decision, ..about_table(&folder, message) });
+            findings.push(about_table(&folder, message).for_operator());
         }
         let declined = self.decline(catalog);
         self.take_wishes(&catalog.wishes);
@@ -364,21 +368,19 @@ impl Table {
         let new = Facts { primary_key: found.key_after(&self.key), ..found.facts.clone() };
         // The stream may have put rows at a key that is neither the former nor the newest.
         self.work.moves |= self.has_new_key() && self.catalog.primary_key != new.primary_key;
-        // The next UPDATE of such a partition would take a value that the rewrite has changed for its own.
-        let is_rewritten_unchecked = self.is_copied
+        if self.is_copied
             && (self.work.has_unchecked || found.has_unchecked)
             && self.work.files.as_ref().is_some_and(|file| !found.files.contains(file))
             && self.work.column_stamp.is_some()
-            && self.work.column_stamp != found.column_stamp;
+            && self.work.column_stamp != found.column_stamp
+        {
+            self.work.unchecked_before = Some(Lsn::OPEN);
+        }
         self.work.has_unlogged = found.has_unlogged;
         self.work.has_unchecked = found.has_unchecked;
         self.work.column_stamp.clone_from(&found.column_stamp);
         let old = &self.catalog;
         let changes = [
-            (
-                is_rewritten_unchecked,
-                "a column was rewritten while a partition sent no old rows, so a later UPDATE can cover a changed value; run setup after each new partition",
-            ),
             (
                 old.stamp.is_some() && new.stamp.is_none(),
                 "the table was taken out of the publication",

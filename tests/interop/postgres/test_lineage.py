@@ -11,6 +11,7 @@ from shops import SCRIBE, Reply, Shop, run
 from test_erasure import erase, erased_rows, own_ledger
 from test_migrations import ORDERS, orders, unfollowed
 from test_past import NOW, rows, said
+from test_rows import LARGE
 
 EVENTS = """CREATE TABLE events (id int, day int, note text, PRIMARY KEY (id, day)) PARTITION BY LIST (day);
     CREATE TABLE one PARTITION OF events FOR VALUES IN (1); CREATE TABLE two PARTITION OF events FOR VALUES IN (2);
@@ -88,7 +89,57 @@ def test_lineage_records_the_rows_of_partitions(_: ExitStack, shop: Shop) -> Non
     assert len(lines) == 2 and lines[0] == "public.events/2/2   only in the ledger" and "unlogged" in lines[1], lines
     assert shop.metric("hidden_change") == 0
     shop.sql("ALTER TABLE events ATTACH PARTITION one FOR VALUES IN (1)")
-    assert "has come back" in shop.compare()[-1] and shop.metric("hidden_change") == 1
+    assert "has come back" in shop.compare()[-1] and shop.metric("hidden_change") == 0
+
+
+def test_lineage_suspects_a_partition_with_new_bounds_only_if_a_row_differs(_: ExitStack, shop: Shop) -> None:
+    begin(shop, EVENTS)
+    again = "BEGIN; ALTER TABLE events DETACH PARTITION two; {} ALTER TABLE events ATTACH PARTITION two FOR VALUES IN (2, 3); COMMIT"
+    shop.sql(again.format(""))
+    assert "an operator must decide" in shop.refusal("compare", code=3) and shop.metric("hidden_change") == 0
+    shop.same()
+    shop.sql(again.format("UPDATE two SET note = 'hidden';"))
+    assert "someone may have changed" in shop.refusal("compare", code=3)
+
+
+def test_lineage_completes_a_row_that_is_updated_right_after_its_partition_came(_: ExitStack, shop: Shop) -> None:
+    begin(shop, EVENTS + "ALTER TABLE events ADD large text")
+    shop.sql(f"""CREATE TABLE three (LIKE events); INSERT INTO three VALUES (3, 3, 'loaded', {LARGE});
+        BEGIN; ALTER TABLE events ATTACH PARTITION three FOR VALUES IN (3); UPDATE events SET note = 'paid' WHERE id = 3; COMMIT""")
+    shop.same()
+    assert len(shop.row("public.events/3/3")["large"]) == 16_000
+
+
+def test_lineage_keeps_the_default_of_a_new_partition_from_the_other_rows(_: ExitStack, shop: Shop) -> None:
+    begin(shop, EVENTS)
+    for day, is_column_known in (3, True), (4, False):
+        add = f"ALTER TABLE events ADD source{day} text;"
+        shop.sql(f"CREATE TABLE import{day} (LIKE events); INSERT INTO import{day} VALUES ({day}, {day}, 'loaded');")
+        if is_column_known:
+            shop.sql(add)
+            shop.same()
+        shop.sql(f"""BEGIN; {"" if is_column_known else add} ALTER TABLE import{day} ADD source{day} text DEFAULT 'import';
+            ALTER TABLE events ATTACH PARTITION import{day} FOR VALUES IN ({day}); COMMIT""")
+        shop.same()
+        assert shop.row(f"public.events/{day}/{day}")[f"source{day}"] == "import"
+    assert shop.history("public.events/1/1", "note") == ["copy new"]
+
+
+def test_lineage_reports_a_rewrite_only_if_a_change_can_cover_it(_: ExitStack, shop: Shop) -> None:
+    begin(shop, EVENTS + "ALTER TABLE events ADD amount int DEFAULT 1")
+    new = "CREATE TABLE part{0} PARTITION OF events FOR VALUES IN ({0}); INSERT INTO events VALUES ({0}, {0}, 'new');"
+    shop.sql(new.format(3))
+    shop.same()
+    shop.sql("ALTER TABLE events ALTER amount TYPE bigint; INSERT INTO events VALUES (30, 3); UPDATE one SET note = 'paid'")
+    shop.same()
+    shop.setup(flags=("--schema=public",))
+    shop.same()
+    shop.sql(new.format(4) + "UPDATE events SET note = 'sent'")
+    shop.same()
+    shop.sql("""BEGIN; ALTER TABLE events ALTER amount TYPE bigint USING CASE day WHEN 4 THEN 9 ELSE amount END;
+        UPDATE part4 SET note = 'covered'; COMMIT""")
+    (line,) = shop.compare()
+    assert "may have been rewritten" in line, line
 
 
 def test_lineage_continues_in_a_partitioned_table(_: ExitStack, shop: Shop) -> None:

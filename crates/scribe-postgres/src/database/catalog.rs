@@ -180,7 +180,6 @@ pub(crate) struct Found {
     pub has_unlogged: bool,
     /// A partition lacks `REPLICA IDENTITY FULL`, which a new one does not inherit.
     pub has_unchecked: bool,
-    pub default_partitions: Vec<u32>,
     /// Of a partitioned table: changes with each statement that alters a column.
     pub column_stamp: Option<String>,
     /// The unique indexes that can stand for a primary key, the best first.
@@ -230,6 +229,8 @@ pub(crate) struct FoundColumn {
     pub generated: String,
     /// The default that rows from before `ADD COLUMN` have.
     pub missing: Option<String>,
+    /// The OID of the table or partition that has this default. Each partition has its own.
+    pub missing_in: Option<u32>,
     /// The transaction that has altered it, as by a rename, if the table has got no column since.
     pub altered_by: Option<u32>,
 }
@@ -292,7 +293,7 @@ pub(crate) async fn read(
             coalesce(member.is_filtered, false) AS is_filtered, c.relreplident = 'f' AS sends_old_rows,
             coalesce(k.conkey, '{{}}') AS primary_key, coalesce(k.condeferrable, false) AS is_deferrable,
             c.relkind = 'p' AS is_partitioned, coalesce(tree.partitions, '{{}}') AS partitions, tree.files, tree.rows_estimate, tree.has_unlogged,
-            tree.has_unchecked, ARRAY(SELECT partdefid::int8 FROM pg_partitioned_table WHERE partdefid = ANY (tree.oids) ORDER BY 1) AS default_partitions,
+            tree.has_unchecked,
             (SELECT sum(a.xmin::text::int8)::text FROM pg_attribute a WHERE a.attrelid = c.oid AND c.relkind = 'p') AS column_stamp,
             (SELECT coalesce(json_agg(numbers ORDER BY has_text, cardinality(numbers), numbers), '[]') FROM pg_index i, LATERAL (
                     SELECT array_agg(a.attnum ORDER BY place) AS numbers, bool_or(a.attcollation <> 0) AS has_text
@@ -326,10 +327,12 @@ pub(crate) async fn read(
                                 WHERE attrelid = t.typrelid AND attnum > 0),
                             CASE WHEN t.oid = 'money'::regtype THEN '{MONEY}' || nullif(current_setting('lc_monetary'), 'C') END
                         ), ',' ORDER BY t.oid) FROM inside JOIN pg_type t USING (oid)) END,
-                    'missing', (SELECT array_to_string(m.attmissingval, '') FROM pg_attribute m
-                        WHERE m.attrelid = ANY (tree.oids) AND m.attname = a.attname AND m.atthasmissing
-                        ORDER BY m.attrelid LIMIT 1)) ORDER BY a.attnum), '[]')
-                FROM pg_attribute a WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped) AS columns
+                    'missing', added.missing, 'missing_in', added.attrelid::int8) ORDER BY a.attnum), '[]')
+                FROM pg_attribute a LEFT JOIN LATERAL (
+                    SELECT m.attrelid, array_to_string(m.attmissingval, '') AS missing FROM pg_attribute m
+                    WHERE m.attrelid = ANY (tree.oids) AND m.attname = a.attname AND m.atthasmissing
+                    ORDER BY m.attrelid LIMIT 1) AS added ON true
+                WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped) AS columns
         FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
         LEFT JOIN member ON member.prrelid = c.oid
         LEFT JOIN pg_constraint k ON k.conrelid = c.oid AND k.contype = 'p'

@@ -8,7 +8,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use serde::{Deserialize, Serialize};
 
@@ -55,6 +55,8 @@ pub(super) struct Step {
     pub findings: Vec<Finding>,
     /// The change cannot be recorded, and the table needs a new copy.
     pub gives_up: bool,
+    /// The numbers of the large columns that neither the change nor the ledger has, in a row that came with a partition.
+    pub unknown_columns: BTreeSet<i16>,
 }
 
 /// What all entries of one transaction have in common.
@@ -220,6 +222,11 @@ impl<'a> RowChange<'a> {
         (!self.layout.is_partitioned || others.any(|(_, cell)| *cell != Cell::Null)).then_some(old)
     }
 
+    /// Whether it is an update or a delete that cannot be checked against the ledger.
+    pub(super) fn lacks_old_row(&self) -> bool {
+        self.old_key.is_some() && self.whole_old().is_none()
+    }
+
     fn may_lack_row(&self) -> bool {
         self.layout.moves_keys() || self.layout.is_repartitioned
     }
@@ -367,6 +374,14 @@ impl<'a> RowChange<'a> {
             _ => {}
         }
         let filled = new.contains(&Cell::Unchanged).then(|| self.filled(new, known));
+        if let Some(filled) = filled.as_ref().filter(|_| self.layout.is_repartitioned) {
+            let cells = self.layout.fields.iter().zip(filled);
+            let unknown =
+                cells.filter(|(field, cell)| !field.is_migrating && **cell == Cell::Unchanged);
+            step.unknown_columns.extend(
+                unknown.filter(|(field, _)| field.is_kept).filter_map(|(field, _)| field.number),
+            );
+        }
         let is_update = self.old_key.is_some() || self.change.old.cells().is_some();
         let operation = if is_update { "update" } else { "insert" };
         let entry =

@@ -398,7 +398,7 @@ impl<'a> Session<'a> {
     /// Returns false if the change must be tried again, because the schema has changed.
     async fn change(&mut self, change: &Change) -> Result<bool> {
         let layout = self.tables.layout(change.oid);
-        let transaction = self.open.as_ref().ok_or_else(no_transaction)?.commit.transaction;
+        let Commit { transaction, lsn, .. } = self.open.as_ref().ok_or_else(no_transaction)?.commit;
         if let Some(layout) = &layout
             && self.tables.meet_labels(layout, change, transaction, &mut self.writer).await?
         {
@@ -424,6 +424,9 @@ impl<'a> Session<'a> {
                         return Ok(false);
                     }
                     self.follower.options.metrics.counts().changes += 1;
+                    if row.lacks_old_row() {
+                        self.tables.meet_unchecked(change.oid, lsn, &mut self.writer).await?;
+                    }
                     self.add(check, false).await?;
                     row.arrive(&self.known, self.origin()?)
                 } else {
@@ -439,6 +442,9 @@ impl<'a> Session<'a> {
                 self.tables
                     .give_up(change.oid, "several rows share a key", &mut self.writer)
                     .await?;
+            }
+            if !step.unknown_columns.is_empty() {
+                self.tables.read_again(change.oid, &step.unknown_columns, &mut self.writer).await?;
             }
             self.add(step, true).await?;
         }

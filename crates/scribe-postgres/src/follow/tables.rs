@@ -16,6 +16,7 @@ use crate::database::pgoutput::{Change, Relation};
 use crate::database::snapshot::{Snapshot, give_way};
 use crate::error::Result;
 use crate::ledger::{Keys, may_have_erasures};
+use crate::lsn::Lsn;
 use crate::position::{Commit, Finding, GIVE_UP};
 use crate::row::{Cell, Layout};
 use crate::schema::{DROPPED, Schema, Sent, Table, Unfollowed};
@@ -157,15 +158,44 @@ impl<'a> Tables<'a> {
             }
         }
         if !numbers.is_empty() && !self.catch_up(transaction, writer).await? {
-            let edit = |tables: &mut Vec<Table>| {
-                tables
-                    .iter_mut()
-                    .filter(|table| table.catalog.oid == change.oid)
-                    .for_each(|table| table.migrate(&numbers));
-            };
-            self.edit(None, writer, edit).await?;
+            self.read_again(change.oid, &numbers, writer).await?;
         }
         Ok(!numbers.is_empty())
+    }
+
+    /// The stream does not show what these columns have, so the next copy reads them, as after a migration.
+    pub(super) async fn read_again(
+        &mut self,
+        oid: u32,
+        numbers: &BTreeSet<i16>,
+        writer: &mut Writer,
+    ) -> Result<()> {
+        let edit = |tables: &mut Vec<Table>| {
+            tables
+                .iter_mut()
+                .filter(|table| table.catalog.oid == oid)
+                .for_each(|table| table.migrate(numbers));
+        };
+        self.edit(None, writer, edit).await
+    }
+
+    /// A change that lacks its old row takes a rewritten value for its own, and no comparison finds that afterwards. Only
+    /// then is the rewrite a finding.
+    pub(super) async fn meet_unchecked(
+        &mut self,
+        oid: u32,
+        commit: Lsn,
+        writer: &mut Writer,
+    ) -> Result<()> {
+        let may_cover = |table: &Table| {
+            table.catalog.oid == oid && table.work.unchecked_before.is_some_and(|end| commit < end)
+        };
+        let Some(at) = self.schema.tables.iter().position(may_cover) else { return Ok(()) };
+        let message = "a column may have been rewritten while a partition sent no old rows, and a later change there can \
+                       cover a changed value; run setup after each new partition";
+        let key = self.follower.name.key(&self.schema.tables[at].folder);
+        let finding = Finding::new("table", &key, message).for_operator();
+        self.edit(Some(finding), writer, |tables| tables[at].work.unchecked_before = None).await
     }
 
     /// Records the migrations up to this transaction. Returns false if they were recorded already.
@@ -209,6 +239,9 @@ impl<'a> Tables<'a> {
         for (at, table) in schema.tables.iter_mut().enumerate() {
             let Some(found) = catalog.table_or_partition(table.catalog.oid) else { continue };
             table.note_gone(found.width, lsn.parse()?);
+            if table.work.unchecked_before == Some(Lsn::OPEN) && !found.has_unchecked {
+                table.work.unchecked_before = Some(lsn.parse()?);
+            }
             // A new file alone is no reason to write the schema: each TRUNCATE makes one.
             for table in [table].into_iter().chain(self.schema.tables.get_mut(at)) {
                 table.work.files = found.files.last().cloned();

@@ -79,7 +79,14 @@ impl Table {
             follows_gap |= is_new
                 && self.columns[..at].last().is_some_and(|last| last.number + 1 != new.number);
             let column = &mut self.columns[at];
+            // The default says what the stored rows have, so it must be of a partition whose rows the ledger had.
+            let is_foreign = new.missing_in.is_some_and(|oid| self.work.attached.contains(&oid));
+            let is_known = !column.kind.is_empty();
+            if !is_foreign && !(is_known && found.facts.is_partitioned) {
+                column.missing = new.missing.clone().or(column.missing.take());
+            }
             if follows_gap
+                || (is_new && is_foreign)
                 || column.is_recast(new)
                 || (is_new && is_rewritten && new.missing.is_none())
             {
@@ -94,7 +101,6 @@ impl Table {
             column.type_id = Some(new.type_id);
             column.shape.clone_from(&new.shape);
             column.label_stamps.clone_from(&new.label_stamps);
-            column.missing = new.missing.clone().or(column.missing.take());
             if column.is_generated && new.generated.is_empty() {
                 self.work.once_generated.insert(new.number);
             }

@@ -7,18 +7,14 @@ use crate::row::escaped;
 
 impl Schema {
     /// Returns the folders of the tables with a partition that has come back: nothing shows what happened to it meanwhile.
-    /// With each, whether it is a default partition, which people detach to move its rows into a new one.
-    pub(super) fn note_partitions(&mut self, catalog: &Catalog) -> Vec<(String, bool)> {
+    /// Operators do that to change its bounds, or to empty a default partition. So only a row that differs is suspect.
+    pub(super) fn note_partitions(&mut self, catalog: &Catalog) -> Vec<String> {
         let mut folders = Vec::new();
         for table in self.tables.iter_mut().filter(|table| table.is_published()) {
             table.work.detached.retain(|oid| catalog.table_or_partition(*oid).is_some());
             let Some(found) = catalog.table(table.catalog.oid) else { continue };
-            let returned = table.note_partitions(&found.facts);
-            if !returned.is_empty() {
-                folders.push((
-                    table.folder.clone(),
-                    returned.iter().all(|oid| found.default_partitions.contains(oid)),
-                ));
+            if table.note_partitions(&found.facts) {
+                folders.push(table.folder.clone());
             }
         }
         // A detached partition is an archive of rows whose history the ledger has. Only `setup --table` follows it.
@@ -54,8 +50,8 @@ impl Schema {
 }
 
 impl Table {
-    /// Returns the partitions that have come back.
-    fn note_partitions(&mut self, new: &Facts) -> Vec<u32> {
+    /// Returns whether a partition has come back.
+    fn note_partitions(&mut self, new: &Facts) -> bool {
         let old = &self.catalog;
         let has_stayed = |oid: &u32| {
             old.partitions.get(&oid.to_string()) == new.partitions.get(&oid.to_string())
@@ -64,12 +60,12 @@ impl Table {
             self.work.has_lost_partition = true;
             self.work.detached.insert(oid);
         }
-        let mut returned = Vec::new();
+        let mut has_returned = false;
         for oid in new.partition_oids().filter(|oid| !has_stayed(oid)) {
             self.work.attached.insert(oid);
-            returned.extend(self.work.detached.take(&oid));
+            has_returned |= self.work.detached.remove(&oid);
         }
-        returned
+        has_returned
     }
 
     /// Whether rows may have come or gone with a partition, and the ledger does not have that yet.
