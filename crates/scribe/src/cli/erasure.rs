@@ -259,7 +259,8 @@ async fn warn_of_guard(client: &Client, delay_ms: u64, second_author: bool) {
     if second_author && client.members().await.is_ok_and(|members| members.len() < 2) {
         say(
             "warning: this ledger has one node. Only the operator of a second node can confirm the end of a hold, a rule \
-             of retention, or the end of this guard; `scribe cluster --help` shows how a node joins",
+             of retention, or the end of this guard. A restore pauses retention with such a hold, which also stops `scribe forget` there; \
+             `scribe cluster --help` shows how a node joins",
         );
     }
     if delay_ms > USUAL_DELAY_MAX_MS {

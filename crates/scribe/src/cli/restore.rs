@@ -226,6 +226,9 @@ pub async fn run(arguments: Arguments) -> Result<(), Failure> {
         say(super::common::erasure::later::STOPPED_RULES);
     }
     super::common::erasure::later::warn_of_left(&carried.not_repeated);
+    if carried.erasures > 0 {
+        say(super::common::erasure::later::SENT_AGAIN);
+    }
     if warn_if_moved(&bucket, restored.size).await? && signs && note.is_none() {
         return Err(Failure::user("an archive that has moved cannot say what the ledger signed last")
             .hint("restore from the new place, or give --trust-checkpoint the file of the last checkpoint"));

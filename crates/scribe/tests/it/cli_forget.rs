@@ -256,6 +256,32 @@ fn request_of_another_author_is_shown_and_a_partial_view_confirms_nothing() {
     expect(&node, 0, "the file is partial", "scribe verify T-17* --vkey vkey");
 }
 
+#[test]
+fn corrected_filter_under_a_guard_does_not_keep_the_mistaken_request() {
+    let node = fill(Served::start(), 2);
+    let forget = |code, filters: &str, text| {
+        says(&node, code, &format!("forget T-17 {filters} --yes --server unix:scribe-keys"), text)
+    };
+    let (mistaken, meant) =
+        ("--in audit/ --filter user.id=u-1", "--in audit/ --filter user.id=u-1042");
+    run(&node, 0, "erasure guard --delay 1h --server unix:scribe-keys");
+    forget(2, mistaken, "T-17");
+    forget(1, meant, "scribe erasure cancel T-17");
+    forget(2, "--key mail/7", "T-17");
+    forget(2, &format!("{mistaken} {meant}"), "T-17");
+    run(&node, 0, "erasure cancel T-17 --server unix:scribe-keys");
+    forget(2, meant, "T-17");
+}
+
+#[test]
+fn prefix_does_not_leave_the_key_of_its_own_name() {
+    let node = fill(Served::start(), 1);
+    run(&node, 0, "put c/1 ann@example.com");
+    says(&node, 1, "forget T-17 --prefix c/1/ --yes", "leaves out the values of the key `c/1`");
+    says(&node, 0, "forget T-17 --prefix c/1/ --key c/1 --yes", "done");
+    says(&node, 0, "forget T-17 --prefix c/1/ --yes", "wrote T-17");
+}
+
 #[tokio::test]
 async fn order_takes_only_what_its_plan_has_shown() {
     let node = fill(Served::start(), 2);

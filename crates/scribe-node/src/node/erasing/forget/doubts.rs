@@ -4,15 +4,16 @@
 use std::io;
 
 use scribe_proof::erasure::Keys;
-use scribe_proof::index::TreeSize;
+use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::query::{Report, Tally, counted, grouped};
 use scribe_proof::readable::{line, show_key};
 use scribe_store::internal::CompactErasures as _;
 
 use super::caller::Visibility;
 use super::selection::{Selection, refused, whole_entry};
-use crate::ledger::erasures::Erasures;
-use crate::node::erasing::matching::Matches;
+use super::status::{OrderEntry, fold_values, order_entries};
+use crate::ledger::erasures::{Erasures, State};
+use crate::node::erasing::matching::{Found, Matches};
 use crate::node::erasing::order::{OrderError, invalid};
 use crate::node::erasing::strictness::expect_names;
 use crate::node::erasing::survey::{Erased, Survey};
@@ -113,12 +114,69 @@ pub(super) fn check_names(
             notes.push(format!("warning: {found}"));
         }
     }
+    for below in &selection.ranges {
+        let Some(key) = below.start.strip_suffix(b"/") else { continue };
+        let own = whole_entry("", Keys::one(key));
+        if places.iter().any(|other| other.has(key))
+            || !store.with_erasures(|all| visibility.sees_entry(all, &own))?
+        {
+            continue;
+        }
+        if Survey::of_range(store, &own.keys, (TreeSize::EMPTY, size), Erased::Skip)?.values > 0 {
+            let rule = format!(
+                "nothing was erased: `{}` names the keys below it, and leaves out the values of the key `{}`",
+                show_key(&below.start),
+                show_key(key)
+            );
+            let hint = "name that key, too; a hold keeps what must stay. `scribe erase --prefix` takes only the prefix";
+            return Ok(Err(invalid(rule, Some(hint))));
+        }
+    }
     for keys in &selection.ranges {
         if has_no_version(store, keys.clone(), size)? {
             notes.push(format!("warning: nothing was ever written to {keys}; is the name right?"));
         }
     }
     Ok(Ok(notes))
+}
+
+/// Under a guard, a run adds to the requests that wait. If its author has requested values in a searched place that it no longer
+/// finds, the earlier filter may have been a mistake, and the approver would confirm both. Blocks.
+pub(super) fn check_requests(
+    store: &Store,
+    (reference, author): (&str, &[u8]),
+    selection: &Selection,
+    found: &Found,
+) -> io::Result<Result<(), OrderError>> {
+    let searched =
+        Vec::from_iter(selection.searches.iter().map(|(prefix, _)| Keys::of_name(prefix)));
+    if searched.is_empty() || store.with_erasures(|all| all.guard().is_none())? {
+        return Ok(Ok(()));
+    }
+    let is_stray = |key: &[u8], index: LeafIndex| {
+        searched.iter().any(|keys| keys.has(key))
+            && !selection.ranges.iter().any(|keys| keys.has(key))
+            && found.get(key).is_none_or(|indexes| indexes.binary_search(&index.get()).is_err())
+    };
+    for entry in order_entries(store, reference, LeafIndex::FIRST)? {
+        let OrderEntry { logged, state: State::Requested, .. } = entry? else { continue };
+        if *logged.author != *author {
+            continue;
+        }
+        let first_stray = |first: &mut Option<LeafIndex>, key: &[u8], index| {
+            *first = first.or(is_stray(key, index).then_some(index));
+        };
+        if let Some(index) = fold_values(store, &logged, first_stray)? {
+            let rule = format!(
+                "nothing was requested: order {reference} already requests entry {index}, which this request's filters do not find"
+            );
+            let hint = format!(
+                "if the earlier filter was a mistake, first run `scribe erasure cancel {reference}`. Else name both filters in one request"
+            );
+            return Ok(Err(invalid(rule, Some(&hint))));
+        }
+    }
+    Ok(Ok(()))
 }
 
 /// For a run that erases nothing: a later erasure may have taken the person's values, and the run does not wait for that.

@@ -16,7 +16,7 @@ use scribe_proof::readable::show_key;
 use scribe_store::internal::CompactErasures as _;
 
 use super::caller::OrderCaller;
-use super::doubts::{check_names, check_search, note_pending};
+use super::doubts::{check_names, check_requests, check_search, note_pending};
 use super::row_history::RowReader;
 use super::rows::RowSearch;
 use super::selection::{Selection, whole_entry};
@@ -88,6 +88,13 @@ impl Erasing {
         let searched = self
             .search(reading, &request.reference, &selection, (SearchPurpose::Plan, size), caller)
             .await?;
+        let (own, reference) = (selection.clone(), request.reference.clone());
+        let author = caller.writer.author();
+        let checked = self.read_store(move |store| {
+            Ok(check_requests(store, (&reference, &author), &own, &searched.found)?
+                .map(|()| searched))
+        });
+        let searched = checked.await??;
         // A request may be cancelled, so the file's search must meet its versions again.
         let requested =
             searched.found.values().filter_map(|indexes| indexes.first().copied()).min();

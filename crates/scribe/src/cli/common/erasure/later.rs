@@ -22,6 +22,9 @@ pub(crate) const NAME_IT: &str = "if this is a copy of that ledger, name it with
 pub(crate) const STOPPED_RULES: &str = "warning: retention is stopped, because this copy may lack later holds or rules. A hold \
     with the reference rule-N-needs-review or rule-N-was-changed refuses each erasure of that rule's keys, and no list ends it\n\
     hint: on the running node, check `scribe retention list` and `scribe hold list`, set what is missing, then `scribe hold end` that hold";
+pub(crate) const SENT_AGAIN: &str = "warning: the repeated erasures cover only the entries of this copy. A source or a shipper \
+    sends its later events again, also those that were erased\n\
+    hint: when the senders have caught up, repeat each `scribe forget` that came after this copy";
 
 /// Reads the file of `scribe erasure list --out`, or that of a restore. Refuses one that is marked as not whole.
 pub(crate) fn read(path: &Path) -> Result<List, Failure> {
@@ -131,6 +134,9 @@ pub(crate) fn describe(Owed { erasures, holds, rules, .. }: &Owed) -> String {
 pub(crate) fn warn_of(owed: &Owed) {
     owed.doubts.iter().for_each(|doubt| say(format_args!("warning: {doubt}")));
     warn_of_left(&owed.left);
+    if !owed.erasures.is_empty() {
+        say(SENT_AGAIN);
+    }
     if owed.is_stopped {
         say(STOPPED_RULES);
     }
