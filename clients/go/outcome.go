@@ -74,7 +74,6 @@ func (p writeProgress) outcome(err error) (Outcome, *uint64) {
 	if p.index != nil {
 		return Written, p.index
 	}
-	mayPass := errors.As(err, new(*Unreachable))
 	if refused := new(Refused); errors.As(err, &refused) {
 		first, _ := attached[Outcome](err)
 		switch {
@@ -85,12 +84,21 @@ func (p writeProgress) outcome(err error) (Outcome, *uint64) {
 		case refused.Code == "idempotency_mismatch" && first != NotWritten:
 			return Unknown, nil
 		}
-		mayPass = refused.Status == http.StatusRequestTimeout || refused.Status == http.StatusTooManyRequests ||
-			refused.Status > http.StatusNotImplemented
 	}
 	// A repeat that the ledger has not judged says nothing about the first call.
-	if errors.As(err, new(*OutcomeUnknown)) || mayPass && p.mayBeRepeat {
+	if errors.As(err, new(*OutcomeUnknown)) || IsRetryable(err) && p.mayBeRepeat {
 		return Unknown, nil
 	}
 	return NotWritten, nil
+}
+
+// IsRetryable reports whether the same call may succeed later, as after an outage. A proxy reports that as [Refused].
+// Repeat a write with the idempotency key of [OutcomeOf].
+func IsRetryable(err error) bool {
+	if errors.As(err, new(*Unreachable)) || errors.As(err, new(*OutcomeUnknown)) {
+		return true
+	}
+	var refused *Refused
+	return errors.As(err, &refused) && (refused.Status == http.StatusRequestTimeout ||
+		refused.Status == http.StatusTooManyRequests || refused.Status > http.StatusNotImplemented)
 }

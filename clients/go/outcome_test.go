@@ -144,6 +144,9 @@ func TestWritesAndWatches(t *testing.T) {
 				script.replies.Store("", row.reply)
 				err := fmt.Errorf("wrapped: %w", errors.Join(write("k", IdempotencyKey(row.key))))
 				runtime.GC()
+				if status := row.reply.status; status != 0 && row.outcome != Written && IsRetryable(err) != (status > 501) {
+					t.Errorf("write %d, %+v: IsRetryable is %v", at, row, IsRetryable(err))
+				}
 				found := OutcomeOf(err)
 				hasKey := row.key == "" && len(found.IdempotencyKey) == 32 || found.IdempotencyKey == "mine"
 				if found.Outcome != row.outcome || !hasKey || (found.Index != nil && *found.Index == 7) != (row.outcome == Written) {

@@ -307,6 +307,9 @@ func (l *Ledger) append(ctx context.Context, write *Write, wait string) (_ *Appe
 	for name, value := range write.Metadata {
 		call.header.Set("Scribe-Meta-"+name, value)
 	}
+	if len(write.Metadata) > 0 {
+		call.header.Set("Scribe-Metadata-Count", strconv.Itoa(len(write.Metadata)))
+	}
 	if write.ifAbsent {
 		call.header.Set("If-None-Match", "*")
 	}

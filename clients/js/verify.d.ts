@@ -4,6 +4,8 @@ export type Step =
 
 /** What the client adds to an error of a write or of a watch. */
 export interface ErrorFields {
+  /** Whether the same call may succeed later, as after an outage. Repeat a write with `idempotencyKey`. */
+  readonly retryable?: boolean;
   /** Of a write. `written`: it is done. `unknown`: repeat it with `idempotencyKey`. `not_written`: begin again. */
   readonly outcome?: 'written' | 'unknown' | 'not_written';
   readonly idempotencyKey?: string;

@@ -190,7 +190,8 @@ class Liar(ThreadingHTTPServer):
         if "since" in query:
             choices.append(replace(request, query=query | {"since": str(self.random.randrange(400))}))
         for name in set(headers) & {"if-match", "if-none-match", "scribe-meta-by"}:
-            choices.append(replace(request, headers={key: value for key, value in headers.items() if key != name}))
+            dropped = (name, "scribe-metadata-count")
+            choices.append(replace(request, headers={key: value for key, value in headers.items() if key not in dropped}))
         other = self.random.choice(KEYS)
         if "key" in query:
             choices.append(replace(request, query=query | {"key": other}))

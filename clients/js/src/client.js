@@ -418,6 +418,7 @@ export class Ledger {
           + 'without control characters or outer spaces');
       }
       headers[`scribe-meta-${name}`] = toHeader(text);
+      headers['scribe-metadata-count'] = String(Object.keys(metadata).length);
     }
     key = toKey(key);
     if (wait !== 'appended') {

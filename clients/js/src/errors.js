@@ -7,6 +7,9 @@ export { NeedsNewerVersion, VerificationError as VerificationFailed } from './ve
 export const show = (text) => visible(String(text).replace(/scribe_\w{38}/g, 'scribe_…')).slice(0, 1000);
 
 class ScribeError extends Error {
+  /** Whether the same call may succeed later, as after an outage. Repeat a write with `idempotencyKey`. */
+  retryable = false;
+
   constructor(message, fields) {
     super(message);
     Object.assign(this, { name: new.target.name }, fields);
@@ -14,10 +17,14 @@ class ScribeError extends Error {
 }
 
 /** No node could be reached. Nothing was done. */
-export class Unreachable extends ScribeError {}
+export class Unreachable extends ScribeError {
+  retryable = true;
+}
 
 /** The node refused. `code` is stable: branch on it. `currentIndex` is the key's newest version, if the node told it. */
-export class Refused extends ScribeError {}
+export class Refused extends ScribeError {
+  retryable = [408, 429].includes(this.status) || this.status > 501;
+}
 
 /** The value of `entry` is gone for good, by the order `erasure`: both are proved. After a write, all of it is appended. */
 export class Erased extends ScribeError {}
@@ -26,7 +33,9 @@ export class Erased extends ScribeError {}
 export class NotForgotten extends ScribeError {}
 
 /** The write may be in the ledger. Sent again with the same `idempotencyKey`, it is appended at most once. */
-export class OutcomeUnknown extends ScribeError {}
+export class OutcomeUnknown extends ScribeError {
+  retryable = true;
+}
 
 /** An argument cannot be used. Nothing was sent. */
 export class InvalidArgument extends ScribeError {

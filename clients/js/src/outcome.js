@@ -1,5 +1,5 @@
 // Says in each error of a write what became of that write (ERROR-5 of clients/SPEC.md).
-import { OutcomeUnknown, Refused, Unreachable, VerificationFailed } from './errors.js';
+import { OutcomeUnknown, VerificationFailed } from './errors.js';
 
 /**
  * @typedef {object} WriteProgress How far a write has come.
@@ -21,15 +21,14 @@ export const newProgress = (given) => ({ idempotencyKey: String(given ?? crypto.
  * @param {WriteProgress} progress
  */
 function outcomeOf(error, { mayBeRepeat, index, isPartial }) {
-  const { code, status, firstOutcome, currentIndex } = error;
+  const { code, firstOutcome, currentIndex } = error;
   if (isPartial) return { outcome: 'unknown' };
   if (index !== undefined) return { outcome: error instanceof VerificationFailed ? 'unknown' : 'written', index };
   if (code === 'erased') return { outcome: 'written' };
   if (code === 'not_published' || firstOutcome === 'written') return { outcome: 'written', index: currentIndex };
   if (code === 'idempotency_mismatch' && firstOutcome !== 'not_written') return { outcome: 'unknown' };
   // A repeat that the ledger has not judged says nothing about the first call.
-  const mayPass = error instanceof Unreachable || (error instanceof Refused && ([408, 429].includes(status) || status > 501));
-  return { outcome: error instanceof OutcomeUnknown || (mayPass && mayBeRepeat) ? 'unknown' : 'not_written' };
+  return { outcome: error instanceof OutcomeUnknown || (error.retryable && mayBeRepeat) ? 'unknown' : 'not_written' };
 }
 
 /**

@@ -103,6 +103,7 @@ describe('writes and watches', { skip: !process.env.SCRIBE && 'SCRIBE does not n
         await assert.rejects(write({ idempotencyKey }), { outcome, idempotencyKey: idempotencyKey ?? /^[\w-]{36}$/, ...index && { index } });
       }
     }
+    await assert.rejects(ledger.get('k'), { retryable: true });
     await assert.rejects(appended.verify(), { outcome: 'written', index: appended.index });
     await assert.rejects(ledger.forget('T-1', { keys: ['k'] }), { outcome: 'unknown', idempotencyKey: 'T-1' });
   });

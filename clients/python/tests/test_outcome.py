@@ -56,10 +56,28 @@ def test_outcomes(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
                 error = pickle.loads(pickle.dumps(raised(scribe.ScribeError, write, idempotency_key=key)))
                 assert (error.outcome, error.index) == (outcome, index), reply
                 assert re.fullmatch(key or "[0-9a-f]{32}", error.idempotency_key)
+        for reply, retryable in (DOWN, True), (problem(502, "x"), True), (problem(403, "forbidden"), False):
+            monkeypatch.setattr(ledger, "_send", lambda _, reply=reply: (reply, None))
+            assert raised(scribe.ScribeError, ledger.get, "k").retryable is retryable
+        monkeypatch.setattr(ledger, "_send", lambda _: (DOWN, None))
         error = raised(scribe.OutcomeUnknown, appended.verify)
         assert (error.outcome, error.index) == ("written", appended.index)
         error = raised(scribe.Unreachable, ledger.forget, "T-1", keys=["k"])
         assert (error.outcome, error.idempotency_key) == ("unknown", "T-1")
+
+
+def test_a_proxy_that_drops_metadata_gets_nothing_written(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    """[WRITE-9] as nginx does with a name that has an underscore"""
+    with scribe.connect(node.url, vkey=node.vkey) as ledger:
+        send = ledger._send
+
+        def dropping(step: Any) -> Any:
+            step.call.headers.pop("scribe-meta-user_id", None)
+            return send(step)
+
+        monkeypatch.setattr(ledger, "_send", dropping)
+        error = raised(scribe.Refused, ledger.put, "dropped", "v", metadata={"user_id": "7", "shop": "a"}, wait="appended")
+        assert (error.code, error.outcome) == ("metadata_invalid", "not_written") and ledger.get("dropped") is None
 
 
 def test_the_transfer_of_the_manual(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:

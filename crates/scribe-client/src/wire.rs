@@ -91,6 +91,8 @@ pub const HEADER_TREE_SIZE: &str = "scribe-tree-size";
 pub const HEADER_MIN_INDEX: &str = "scribe-min-index";
 /// Prefix of the headers that carry user metadata; the rest is the pair's name.
 pub const HEADER_META_PREFIX: &str = "scribe-meta-";
+/// Request header: the number of those headers that the client has sent. The node refuses a put that has lost one.
+pub const HEADER_METADATA_COUNT: &str = "scribe-metadata-count";
 /// Response header: `true` if the answer was remembered under the idempotency key.
 pub const HEADER_REPLAYED: &str = "scribe-replayed";
 /// Response header: the code of a refusal, for `HEAD`, whose answer has no body.

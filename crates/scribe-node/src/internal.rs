@@ -331,11 +331,14 @@ pub async fn learn_erasures(node: &Node) -> bool {
     Box::pin(node.inner.archiving.learn_erasures()).await
 }
 
-/// The indexes that this writer's first request with this idempotency key has appended; none if its condition failed.
+pub use crate::node::writing::replay::{FirstWrite, WrittenKey};
+
+/// What this writer's first request with this idempotency key has done, beside a second one that writes these keys.
 pub fn first_write<'a>(
     node: &'a Node,
     key: &'a str,
     writer: &'a crate::node::Writer,
-) -> futures::future::BoxFuture<'a, Option<std::ops::Range<u64>>> {
-    Box::pin(node.inner.writing.first_write(key, writer))
+    second: Vec<WrittenKey>,
+) -> futures::future::BoxFuture<'a, Option<FirstWrite>> {
+    Box::pin(node.inner.writing.first_write(key, writer, second))
 }

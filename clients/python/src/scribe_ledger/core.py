@@ -686,6 +686,8 @@ class Core:
             headers["content-type"] = sent.content_type
         for name, text in sent.metadata.items():
             headers["scribe-meta-" + name] = text
+        if sent.metadata:
+            headers["scribe-metadata-count"] = str(len(sent.metadata))
         for name, text in headers.items():
             if text != text.strip(" "):
                 raise InvalidArgument(f"put cannot send a space at either end of {name}; hint: strip it, or use a transaction")

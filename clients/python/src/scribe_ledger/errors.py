@@ -37,6 +37,8 @@ class ScribeError(Exception):
     """Of a write: its entry, if the node has named one."""
     next_index: int | None = None
     """Of a watch: pass it as `from_index` to continue. `None` if the watch never knew its first index."""
+    retryable: bool = False
+    """Whether the same call may succeed later, as after an outage. Repeat a write with `idempotency_key`."""
     _may_pass = False  # only the deadline has ended the attempts
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -52,6 +54,8 @@ def _restore(kind: type[ScribeError], args: tuple[Any, ...]) -> ScribeError:
 
 class Unreachable(ScribeError):
     """No node answered. This call wrote nothing: try again later."""
+
+    retryable = True
 
 
 class Refused(ScribeError):
@@ -74,6 +78,7 @@ class Refused(ScribeError):
         lost: bool = False,
         filter_at: tuple[int, int] | None = None,
     ) -> None:
+        self.retryable = status in (408, 429) or status > 501
         self.filter_at = filter_at
         """Where the mistake in a query's filter begins and ends, in bytes of its UTF-8."""
         self.lost = lost
@@ -132,6 +137,8 @@ class NeedsNewerVersion(VerificationFailed):
 
 class OutcomeUnknown(ScribeError):
     """The write may be in the ledger. Send the same write with this `idempotency_key`: it is appended once."""
+
+    retryable = True
 
     idempotency_key: str
     outcome: Outcome | None = "unknown"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from .errors import Outcome, OutcomeUnknown, Refused, Unreachable, VerificationFailed
+from .errors import Outcome, OutcomeUnknown, Refused, ScribeError, VerificationFailed
 
 
 @dataclass(slots=True)
@@ -37,7 +37,6 @@ class WriteProgress:
             return "unknown", self.index
         if self.index is not None:
             return "unknown" if isinstance(error, VerificationFailed) else "written", self.index
-        may_pass = isinstance(error, Unreachable)
         if isinstance(error, Refused):
             if error.code == "erased":
                 return "written", error.index
@@ -45,6 +44,6 @@ class WriteProgress:
                 return "written", error.current_index
             if error.code == "idempotency_mismatch" and error._first_outcome != "not_written":
                 return "unknown", None
-            may_pass = error.status in (408, 429) or error.status > 501
+        may_pass = isinstance(error, ScribeError) and error.retryable
         # A repeat that the ledger has not judged says nothing about the first call.
         return "unknown" if isinstance(error, OutcomeUnknown) or (may_pass and self.may_be_repeat) else "not_written", None

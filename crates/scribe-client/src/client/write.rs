@@ -13,8 +13,8 @@ use crate::error::Error;
 use crate::retry::Safety;
 use crate::wire::{
     Appended, CheckOperation, DeleteOperation, HEADER_IDEMPOTENCY_KEY, HEADER_META_PREFIX,
-    HEADER_PROVE, MEDIA_JSON, Operation, ProofWanted, PutOperation, TransactionRequest,
-    TransactionResponse, bytes::to_members,
+    HEADER_METADATA_COUNT, HEADER_PROVE, MEDIA_JSON, Operation, ProofWanted, PutOperation,
+    TransactionRequest, TransactionResponse, bytes::to_members,
 };
 
 /// What a write waits for.
@@ -220,6 +220,9 @@ impl Put<'_> {
                 )));
             }
             call.header(&header, value)?;
+        }
+        if !self.metadata.is_empty() {
+            call.header(HEADER_METADATA_COUNT, &self.metadata.len().to_string())?;
         }
         self.condition.add_to(&mut call)?;
         call.body = Some(self.value);

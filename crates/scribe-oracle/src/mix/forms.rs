@@ -14,6 +14,7 @@ const RULES: &str = "it shows rules of access; the simulator's outsiders check t
 /// Routes and arguments that the mix does not draw, each with the reason.
 const EXCUSED: &[(&str, &str)] = &[
     ("GET /v1/entries ?values_below", "it only leaves values out; `postgres compare` sends it"),
+    ("PUT /v1/keys/{key} Scribe-Metadata-Count", "it only refuses a request, before any write"),
     ("POST /v1/streams/{key} ?timeout", "the node ignores it"),
     ("POST /v1/streams/{key} ?events_in", "it only decides how a body is split, before any write"),
     ("POST /v1/streams/{key} ?keep_repeats", "`just bursts` sends it while the node is killed"),

@@ -405,8 +405,12 @@ async fn retry_with_the_same_idempotency_key_gets_the_same_answer() {
     for member in ["index", "timestamp_ms", "leaf_hash", "tree_size"] {
         assert_eq!(first.json()[member], again.json()[member]);
     }
-    put("k", "once", "other").await.problem(422, "idempotency_mismatch");
-    put("k2", "once", "v").await.problem(422, "idempotency_mismatch");
+    // Only a request for the same key can be the operation that is written.
+    for (key, value, outcome) in [("k", "other", Some("written")), ("k2", "v", None)] {
+        let refused = put(key, "once", value).await;
+        refused.problem(422, "idempotency_mismatch");
+        assert_eq!(refused.json()["first_outcome"].as_str(), outcome);
+    }
     put("k", "", "v").await.problem(400, "invalid_argument");
     put("k", &"i".repeat(256), "v").await.problem(400, "invalid_argument");
     assert_eq!(put("k", &"i".repeat(255), "v").await.status, 201);

@@ -20,7 +20,7 @@ function metadataOf(text) {
     }
     headers[header] = headerText(value.trim());
   }
-  return headers;
+  return { ...headers, "Scribe-Metadata-Count": String(Object.keys(headers).length) };
 }
 
 export class Append extends Page {

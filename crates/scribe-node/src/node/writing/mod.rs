@@ -4,7 +4,7 @@
 //! request's deadline. So clients do not notice short elections. A write with an unknown outcome is retried only with
 //! an idempotency key. Writes from another node are never forwarded again.
 
-mod replay;
+pub(crate) mod replay;
 pub(crate) mod stream;
 
 use std::pin::pin;

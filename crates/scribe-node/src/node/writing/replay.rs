@@ -8,7 +8,9 @@
 use std::io;
 use std::ops::Range;
 
+use bytes::Bytes;
 use scribe_proof::hash::leaf_hash;
+use scribe_proof::leaf::LeafKind;
 
 use super::Writing;
 use crate::access::rules::Writer;
@@ -17,16 +19,46 @@ use crate::sequencer::{Operation, Transaction, UnitAppended, UnitOutcome, WriteK
 use crate::store::{Entry, Store};
 use crate::world::blocking;
 
+/// What the first request with an idempotency key has appended.
+#[derive(Debug, Clone)]
+pub struct FirstWrite {
+    /// Empty if its condition failed.
+    pub indexes: Range<u64>,
+    /// Whether it has put and deleted the very keys of the second request. Only then can both be one operation.
+    pub has_same_keys: bool,
+}
+
+/// A key that a request writes, and whether it deletes it.
+pub type WrittenKey = (Bytes, bool);
+
 impl Writing {
-    /// The indexes that this writer's first request with this idempotency key has appended, if this node can tell. The
-    /// range is empty if its condition failed.
-    pub(crate) async fn first_write(&self, key: &str, writer: &Writer) -> Option<Range<u64>> {
+    /// What this writer's first request with this idempotency key has done, if this node can tell. The second request
+    /// writes the keys in `second`.
+    pub(crate) async fn first_write(
+        &self,
+        key: &str,
+        writer: &Writer,
+        mut second: Vec<WrittenKey>,
+    ) -> Option<FirstWrite> {
         // The leader has applied the first request before it refuses another. This node may lag.
         self.base.barrier().await.ok()?;
         let hash = key_hash(key, writer).ok()?;
         let store = self.base.store.clone();
-        let found = blocking::io(move || store.idempotent(&hash)).await.ok()??;
-        Some(found.first.get()..found.first.get() + u64::from(found.count))
+        let found = blocking::io(move || {
+            let Some(found) = store.idempotent(&hash)? else { return Ok(None) };
+            let mut first = Vec::new();
+            if usize::from(found.count) == second.len() {
+                for entry in store.entries(found.first, second.len(), usize::MAX)? {
+                    let leaf = entry.parsed()?;
+                    first.push((Bytes::copy_from_slice(leaf.key), leaf.kind == LeafKind::Delete));
+                }
+            }
+            first.sort_unstable();
+            second.sort_unstable();
+            let indexes = found.first.get()..found.first.get() + u64::from(found.count);
+            Ok(Some(FirstWrite { indexes, has_same_keys: first == second }))
+        });
+        found.await.ok()?
     }
 
     /// How many versions the part with this idempotency key has appended, if this node can tell.

@@ -16,6 +16,7 @@ use scribe_client::Outcome;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::bytes::to_members;
 use scribe_client::wire::{ErasedProblem, MEDIA_PROBLEM, NotReady, Problem};
+use scribe_node::internal::FirstWrite;
 use scribe_node::internal::budget::NoMemory;
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafError;
@@ -177,10 +178,16 @@ impl ApiError {
         self
     }
 
-    /// Adds what the first request with this idempotency key has appended: these indexes, or none if its condition failed.
+    /// Adds what the first request with this idempotency key has done.
     #[must_use]
-    pub(crate) fn about_first_request(mut self, indexes: Range<u64>) -> ApiError {
-        let problem = &mut self.0.problem;
+    pub(crate) fn about_first_request(mut self, first: FirstWrite) -> ApiError {
+        let (problem, indexes) = (&mut self.0.problem, first.indexes);
+        // A second write may have reused the idempotency key, or a retry may have made a new name. So there is no outcome.
+        if !indexes.is_empty() && !first.has_same_keys {
+            problem.detail +=
+                &format!("; that one has written other keys, from index {} on", indexes.start);
+            return self.hint("each write needs its own idempotency key: unless this request is a retry of that one, send it with a new key");
+        }
         problem.tree_size = Some(indexes.end);
         if indexes.is_empty() {
             problem.detail += "; its condition failed, so it wrote nothing";

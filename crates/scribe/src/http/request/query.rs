@@ -8,7 +8,7 @@ use bytes::Bytes;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, HeaderName, HeaderValue, Request};
 use scribe_client::code::ErrorCode;
-use scribe_client::wire::{HEADER_IDEMPOTENCY_KEY, HEADER_META_PREFIX};
+use scribe_client::wire::{HEADER_IDEMPOTENCY_KEY, HEADER_META_PREFIX, HEADER_METADATA_COUNT};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::Metadata;
 
@@ -347,6 +347,7 @@ impl WriteHeaders {
         let mut if_none_match = None;
         let mut idempotency_key = None;
         let mut pairs: Vec<(String, String)> = Vec::new();
+        let mut pair_count = None;
         for (name, value) in fields {
             match *name {
                 CONTENT_TYPE => once(&mut content_type, name, value)?,
@@ -365,9 +366,14 @@ impl WriteHeaders {
                         pairs.push((pair.to_owned(), metadata_text(name, value)?));
                     } else if text == HEADER_IDEMPOTENCY_KEY {
                         once(&mut idempotency_key, name, value)?;
+                    } else if text == HEADER_METADATA_COUNT {
+                        once(&mut pair_count, name, value)?;
                     }
                 }
             }
+        }
+        if let Some(sent) = pair_count {
+            expect_all_pairs(sent, pairs.len())?;
         }
         let condition = match (if_match, if_none_match) {
             // A proxy may have sent the request twice, since HTTP calls PUT and DELETE idempotent.
@@ -396,6 +402,20 @@ impl WriteHeaders {
             metadata,
         })
     }
+}
+
+/// A proxy may drop a header in silence, and the entry would lack that metadata for good. One that adds a pair does no harm.
+fn expect_all_pairs(sent: &HeaderValue, found: usize) -> Result<(), ApiError> {
+    let sent = parse_number("Scribe-Metadata-Count", sent.to_str().unwrap_or(""))?;
+    if found as u64 >= sent {
+        return Ok(());
+    }
+    let rule =
+        format!("the client has sent {sent} Scribe-Meta headers, and only {found} have arrived");
+    Err(ApiError::new(ErrorCode::MetadataInvalid, rule).hint(
+        "a proxy has dropped some. nginx drops names with _ or . unless it has `ignore_invalid_headers off`. Set that, \
+         write - in the names, or send a transaction",
+    ))
 }
 
 fn once<'a>(
@@ -621,6 +641,9 @@ mod tests {
         assert_eq!(read.idempotency_key.as_deref(), Some("once"));
         let names: Vec<&str> = read.metadata.pairs.iter().map(|pair| pair.0.as_str()).collect();
         assert_eq!(names, ["a", "b"]);
+        let mut counted = fields.clone();
+        counted.append("scribe-metadata-count", HeaderValue::from_static("2"));
+        assert_eq!(WriteHeaders::parse(&counted).unwrap().metadata, read.metadata);
 
         for (name, value) in [
             ("if-none-match", "*"),
@@ -629,6 +652,8 @@ mod tests {
             ("idempotency-key", "twice"),
             ("content-encoding", "gzip"),
             ("scribe-meta-n!", "name"),
+            ("scribe-metadata-count", "3"),
+            ("scribe-metadata-count", "two"),
         ] {
             let mut wrong = fields.clone();
             wrong.append(name, HeaderValue::from_str(value).unwrap());

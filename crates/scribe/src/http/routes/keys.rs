@@ -14,7 +14,7 @@ use hyper::body::Incoming;
 use scribe_client::code::ErrorCode;
 use scribe_client::wire::{self, HEADER_META_PREFIX, ProofWanted};
 use scribe_node::internal::budget::Portion;
-use scribe_node::internal::first_write;
+use scribe_node::internal::{WrittenKey, first_write};
 use scribe_proof::index::{LeafIndex, TreeSize};
 use scribe_proof::leaf::LeafKind;
 
@@ -91,11 +91,12 @@ pub(crate) async fn put(
 ) -> Reply {
     // The request is freed before the wait, and the write is moved on: with many connections, each byte that a waiting
     // future holds is a miss of the processor's cache.
-    let (idempotency_key, appending, wait, proof, memory) = {
+    let (named, appending, wait, proof, memory) = {
         let Put { write, wait, proof, memory } =
             read_put(app, caller, watch, request, parameters).await?;
         let late = watch.sleep(limits::REQUEST_TIMEOUT_MS);
-        (write.idempotency_key.clone(), app.node.append_until(write, late), wait, proof, memory)
+        let named = write.idempotency_key.clone().map(|name| (name, write.key.clone()));
+        (named, app.node.append_until(write, late), wait, proof, memory)
     };
     let wish = prove::announce(app, wait, proof);
     let appended = appending.await;
@@ -103,7 +104,7 @@ pub(crate) async fn put(
     let appended = match appended {
         Ok(appended) => appended,
         // Boxed, so that the future of a plain write stays small.
-        Err(error) => return Err(Box::pin(refusal(app, caller, error, idempotency_key)).await),
+        Err(error) => return Err(Box::pin(refusal(app, caller, error, named, false)).await),
     };
     if wait != Wait::Appended {
         wait_for(app, wait, appended.tree_size, appended.index).await?;
@@ -111,22 +112,24 @@ pub(crate) async fn put(
     Ok(appended_reply(app, caller, &appended, proof).await)
 }
 
-/// The refusal of a put or delete.
+/// The refusal of a put or delete. `named` has its idempotency key and its key.
 async fn refusal(
     app: &App,
     caller: &Caller,
     error: AppendError,
-    idempotency_key: Option<String>,
+    named: Option<(String, Bytes)>,
+    deletes: bool,
 ) -> ApiError {
     let has_version = matches!(error, AppendError::ConditionFailed { current_index: Some(_), .. });
     let refused = ApiError::from_append(error, false);
     // Without an idempotency key, the node cannot tell a proxy's second attempt from another client's write.
-    if has_version && idempotency_key.is_none() {
+    if has_version && named.is_none() {
         return refused.hint(
             "if a proxy or library has repeated this request, that version may be yours; an Idempotency-Key tells",
         );
     }
-    explain_mismatch(app, caller, refused, idempotency_key).await
+    let named = named.map(|(name, key)| (name, vec![(key, deletes)]));
+    explain_mismatch(app, caller, refused, named).await
 }
 
 /// Adds to `idempotency_mismatch` what the first request did. Each principal has its own idempotency keys, so it learns
@@ -135,15 +138,17 @@ pub(super) async fn explain_mismatch(
     app: &App,
     caller: &Caller,
     refused: ApiError,
-    idempotency_key: Option<String>,
+    named: Option<(String, Vec<WrittenKey>)>,
 ) -> ApiError {
-    let Some(key) = idempotency_key.filter(|_| refused.code() == ErrorCode::IdempotencyMismatch)
+    let Some((key, written)) = named.filter(|_| refused.code() == ErrorCode::IdempotencyMismatch)
     else {
         return refused;
     };
     let writer = caller.writer(app);
-    match tokio::time::timeout(FIRST_WRITE_WAIT, first_write(&app.node, &key, &writer)).await {
-        Ok(Some(indexes)) => refused.about_first_request(indexes),
+    match tokio::time::timeout(FIRST_WRITE_WAIT, first_write(&app.node, &key, &writer, written))
+        .await
+    {
+        Ok(Some(first)) => refused.about_first_request(first),
         _ => refused,
     }
 }
@@ -212,7 +217,7 @@ async fn delete(
         ApiError::invalid_argument(format!("a delete takes no body, found {found}"))
     })
     .await?;
-    let idempotency_key = write.idempotency_key.clone();
+    let named = write.idempotency_key.clone().map(|name| (name, key.clone()));
     let wish = prove::announce(app, wait, prove::wanted(fields));
     let appended = app
         .node
@@ -227,7 +232,7 @@ async fn delete(
     drop(wish);
     let appended = match appended {
         Ok(appended) => appended,
-        Err(error) => return Err(refusal(app, caller, error, idempotency_key).await),
+        Err(error) => return Err(refusal(app, caller, error, named, true).await),
     };
     wait_for(app, wait, appended.tree_size, appended.index).await?;
     Ok(appended_reply(app, caller, &appended, prove::wanted(fields)).await)

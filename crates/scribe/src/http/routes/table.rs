@@ -56,6 +56,7 @@ const WRITE_HEADERS: &[&str] = &[
     "If-None-Match",
     "Content-Type",
     "Scribe-Meta-*",
+    "Scribe-Metadata-Count",
     "Scribe-Prove",
 ];
 

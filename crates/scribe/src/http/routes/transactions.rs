@@ -30,7 +30,7 @@ use crate::http::request::cursor::KeysCursor;
 use crate::http::request::query::{self, Query};
 use crate::limits;
 use crate::node::Node;
-use crate::sequencer::Transaction;
+use crate::sequencer::{Operation, Transaction, WriteKind};
 use crate::world::blocking;
 
 /// Keys scanned for one page: deleted and newer keys are skipped, and a page must end even among very many of them.
@@ -93,12 +93,17 @@ pub(crate) async fn transaction(
         })
         .collect::<Result<Vec<_>, ApiError>>()?;
     let room = app.writes.of(caller.id()).reserve(body.bytes.len()).await?;
+    let written = operations.iter().filter_map(|operation| match operation {
+        Operation::Write { key, kind, .. } => Some((key.clone(), *kind == WriteKind::Delete)),
+        Operation::Check { .. } => None,
+    });
+    let named = idempotency_key.clone().map(|name| (name, written.collect()));
     let wish = prove::announce(&app, wait, proof);
     let appended = app
         .node
         .append_transaction(Transaction {
             operations,
-            idempotency_key: idempotency_key.clone(),
+            idempotency_key,
             writer: caller.writer(&app),
         })
         .await
@@ -106,7 +111,7 @@ pub(crate) async fn transaction(
     drop((body, room, wish));
     let appended = match appended {
         Ok(appended) => appended,
-        Err(refused) => return Err(explain_mismatch(&app, &caller, refused, idempotency_key).await),
+        Err(refused) => return Err(explain_mismatch(&app, &caller, refused, named).await),
     };
     if let Some(last) = appended.tree_size.last_index() {
         wait_for(&app, wait, appended.tree_size, last).await?;
